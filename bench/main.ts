@@ -1,6 +1,17 @@
-/** `npm run bench -- [NAME] [--json]`: measures, and prints a table or one JSON object per line. */
+/** `npm run bench -- [NAME] [--json]`: measures, and prints a table or one JSON object per line; then what holds. */
 
 import { parseArgs } from 'node:util'
+import {
+  type Aims,
+  codecAims,
+  coreAims,
+  growthAims,
+  kvAims,
+  retainedAims,
+  sizeAims,
+  stepAims,
+  walAims,
+} from './aims.ts'
 import { benchCodec } from './codec.bench.ts'
 import { runProcess } from '../examples/kv/process.ts'
 import { benchCore } from './core.bench.ts'
@@ -14,21 +25,22 @@ import { growthTable, retainedTable, sizeTable, stepTable } from './small-tables
 import { benchStep } from './step.bench.ts'
 import { codecTable, coreTable, kvTable, type Table, tcpTable, walTable } from './tables.ts'
 import { benchTcp, receiveTcp } from './tcp.bench.ts'
+import { judge } from './verdict.ts'
 import { benchWal } from './wal.bench.ts'
 
 /** Measures, and hands each result to `tell`. */
 type Bench<Result> = (tell: (result: Result) => void) => void | Promise<void>
 
 const benches: Readonly<Record<string, (json: boolean) => void | Promise<void>>> = {
-  core: (json) => measure(benchCore, coreTable, json),
-  codec: (json) => measure(benchCodec, codecTable, json),
-  tcp: (json) => measure(benchTcp, tcpTable, json),
-  wal: (json) => measure(benchWal, walTable, json),
-  kv: (json) => measure(benchKv, kvTable, json),
-  growth: (json) => measure(benchGrowth, growthTable, json),
-  retained: (json) => measure(benchRetained, retainedTable, json),
-  step: (json) => measure(benchStep, stepTable, json),
-  size: (json) => measure(benchSize, sizeTable, json),
+  core: (json) => measure(benchCore, coreTable, coreAims, json),
+  codec: (json) => measure(benchCodec, codecTable, codecAims, json),
+  tcp: (json) => measure(benchTcp, tcpTable, () => [], json),
+  wal: (json) => measure(benchWal, walTable, walAims, json),
+  kv: (json) => measure(benchKv, kvTable, kvAims, json),
+  growth: (json) => measure(benchGrowth, growthTable, growthAims, json),
+  retained: (json) => measure(benchRetained, retainedTable, retainedAims, json),
+  step: (json) => measure(benchStep, stepTable, stepAims, json),
+  size: (json) => measure(benchSize, sizeTable, sizeAims, json),
 }
 
 const usage = `Usage: npm run bench -- [${Object.keys(benches).join('|')}] [--json]`
@@ -55,15 +67,21 @@ function chosen(): () => void | Promise<void> {
   return () => bench(values.json)
 }
 
-function measure<Result>(
+async function measure<Result>(
   bench: Bench<Result>,
   { header, row }: Table<Result>,
+  aimsOf: Aims<Result>,
   json: boolean,
-): void | Promise<void> {
+): Promise<void> {
   if (!json) console.log(`${machine()}\n\n${header}`)
-  return bench((result) => {
+  const all: Result[] = []
+  await bench((result) => {
+    all.push(result)
     console.log(json ? lineOf(result as object) : row(result))
   })
+  if (!json) console.log()
+  const aims = all.flatMap((result) => aimsOf(result, all))
+  process.exitCode = judge(aims, json ? console.error : console.log)
 }
 
 async function main(): Promise<void> {

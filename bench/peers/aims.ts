@@ -1,15 +1,7 @@
-/** What the figures are to be, and whether they are. They are said, and change no exit code: another machine has other ones. */
+/** What the figures beside other cores are to be, and whether they are. */
 
+import type { Aim } from '../verdict.ts'
 import type { PeerResult } from './result.ts'
-
-/** Something that is to hold. */
-export interface Aim {
-  readonly what: string
-  readonly aim: string
-  /** What was measured. */
-  readonly figure: string
-  readonly holds: boolean
-}
 
 /** All of them that the results say something about. */
 export function aimsOf(results: readonly PeerResult[]): readonly Aim[] {
@@ -57,6 +49,7 @@ function speed(own: Maybe, outstanding: number, least: number): Aim | null {
     aim: `>= ${least.toLocaleString('en-US')} entries for each second of the processor`,
     figure: own.entriesPerCpuSecond.toLocaleString('en-US'),
     holds: own.entriesPerCpuSecond >= least,
+    isOfMachine: true,
   }
 }
 

@@ -1,17 +1,19 @@
 /** `npm run bench:peers`: quorate beside other implementations of Raft. See options.ts. */
 
+import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { NotRun } from '../../test/support/compile.ts'
 import { lineOf, machine } from '../machine.ts'
+import { judge } from '../verdict.ts'
 import { aimsOf } from './aims.ts'
 import { PeerError } from './answers.ts'
 import { chartOf, readResults } from './chart.ts'
 import { type Contender, type Implementation, implementations } from './contenders.ts'
-import { helpText, readOptions } from './options.ts'
+import { helpText, readOptions, type Run } from './options.ts'
 import { type PeerResult, resultsOf } from './result.ts'
-import { aimRow, peerRow, peersHeader } from './tables.ts'
+import { peerRow, peersHeader } from './tables.ts'
 import { effort, type PeerLoad, quickEffort, takeTurns } from './turns.ts'
 
 /** Groups of three and of five take their turns together, since they are compared with each other too. */
@@ -29,6 +31,21 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   }
   if (request.kind === 'error') return fail(request.message, 2)
   if (request.kind === 'chart') return draw(request.file)
+  const cores = await compareCores(request)
+  const others = request.isCoresOnly
+    ? []
+    : ['wal', 'codec', 'kv'].map((name) => compare(name, request.isJson))
+  return others.includes(1) ? 1 : cores
+}
+
+/** The log, the codec and the service are benchmarks by themselves, with peers of their own. */
+function compare(name: string, isJson: boolean): 0 | 1 {
+  console.error(`\nnpm run bench -- ${name}`)
+  const args = ['scripts/bench.mjs', name, ...(isJson ? ['--json'] : [])]
+  return spawnSync(process.execPath, args, { stdio: 'inherit' }).status === 0 ? 0 : 1
+}
+
+async function compareCores(request: Run): Promise<0 | 1 | 2> {
   const contenders: Contender[] = []
   let others = 0
   for (const one of implementations(dirname(fileURLToPath(import.meta.url)))) {
@@ -38,8 +55,7 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   }
   if (others === 0) return fail('nothing to compare with: see above what each needs', 2)
   try {
-    await measure(contenders, request)
-    return 0
+    return await measure(contenders, request)
   } catch (error) {
     if (error instanceof PeerError) return fail(error.message, 1)
     throw error
@@ -68,10 +84,7 @@ async function prepare(one: Implementation): Promise<readonly Contender[]> {
   }
 }
 
-async function measure(
-  contenders: readonly Contender[],
-  { isQuick, isJson }: { readonly isQuick: boolean; readonly isJson: boolean },
-): Promise<void> {
+async function measure(contenders: readonly Contender[], { isQuick, isJson }: Run): Promise<0 | 1> {
   const all: PeerResult[] = []
   await takeTurns(contenders, rounds, isQuick ? quickEffort : effort, (load, turns) => {
     const isFirst = all.length === 0
@@ -87,7 +100,7 @@ async function measure(
       console.log(`${results.map(peerRow).join('\n')}\n`)
     }
   })
-  if (!isJson) for (const aim of aimsOf(all)) console.log(aimRow(aim))
+  return judge(aimsOf(all), isJson ? console.error : console.log)
 }
 
 function fail<Code extends 1 | 2>(message: string, code: Code): Code {

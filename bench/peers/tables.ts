@@ -1,6 +1,5 @@
 /** The results as lines, for people. */
 
-import type { Aim } from './aims.ts'
 import type { PeerResult } from './result.ts'
 
 export const peersHeader =
@@ -19,8 +18,4 @@ export function peerRow(result: PeerResult): string {
     result.bytesPerEntry.toLocaleString('en-US').padStart(13),
     result.load.toFixed(0).padStart(8),
   ].join('')
-}
-
-export function aimRow({ what, aim, figure, holds }: Aim): string {
-  return `${holds ? 'holds         ' : 'does not hold '} ${what}: ${aim}: ${figure}`
 }

@@ -27,7 +27,7 @@ export interface Effort {
   readonly firstWarmUpMs: number
 }
 
-export const effort: Effort = { turns: 5, turnMs: 250, warmUpMs: 1000, firstWarmUpMs: 2000 }
+export const effort: Effort = { turns: 11, turnMs: 150, warmUpMs: 1000, firstWarmUpMs: 2000 }
 export const quickEffort: Effort = { turns: 3, turnMs: 80, warmUpMs: 500, firstWarmUpMs: 1000 }
 
 /** Somebody's turns at one load. */

@@ -176,14 +176,20 @@ describe('the chart', () => {
 
 describe('the command line', () => {
   it('takes what is said', () => {
-    expect(readOptions([])).toEqual({ kind: 'run', isQuick: false, isJson: false })
-    expect(readOptions(['--quick', '--json'])).toEqual({ kind: 'run', isQuick: true, isJson: true })
+    expect(readOptions([])).toEqual({ kind: 'run', isQuick: false, isJson: false, isCoresOnly: false })
+    expect(readOptions(['--quick', '--json'])).toEqual({
+      kind: 'run',
+      isQuick: true,
+      isJson: true,
+      isCoresOnly: true,
+    })
+    expect(readOptions(['--cores'])).toMatchObject({ isQuick: false, isCoresOnly: true })
     expect(readOptions(['--chart', 'results'])).toEqual({ kind: 'chart', file: 'results' })
     expect(readOptions(['-h'])).toEqual({ kind: 'help' })
   })
 
   it.each([
-    [['--fast'], "Unknown option '--fast'; the options are --quick, --json, --chart, --help"],
+    [['--fast'], "Unknown option '--fast'; the options are --quick, --cores, --json, --chart, --help"],
     [['go'], /^Unexpected argument 'go'/],
   ])('%j is refused in one line', (args, message) => {
     const request = readOptions(args)
