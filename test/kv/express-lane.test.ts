@@ -4,7 +4,8 @@ import { createServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { json } from '../../examples/kv/server/answer.ts'
-import { ExpressLane, readExpress } from '../../examples/kv/server/express-lane.ts'
+import { ExpressLane } from '../../examples/kv/server/express-lane.ts'
+import { ExpressReader } from '../../examples/kv/server/express-reader.ts'
 import type { Request } from '../../examples/kv/server/request.ts'
 
 const plain = 'PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc'
@@ -12,7 +13,7 @@ const plain = 'PUT /kv/a HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc'
 test('a plain request is read with its path, query, headers and body', async () => {
   const bytes =
     'PUT /kv/a%2Fb?timeout=5 HTTP/1.1\r\nhost: x\r\nIf-Match:  "1" \r\nContent-Length: 3\r\n\r\nabc'
-  const request = readExpress(Buffer.from(bytes)) as Request
+  const request = new ExpressReader().read(Buffer.from(bytes)) as Request
   expect([request.method, request.path, request.query.get('timeout')]).toEqual(['PUT', '/kv/a%2Fb', '5'])
   expect([request.header('if-match'), request.header('if-none-match')]).toEqual(['"1"', undefined])
   expect(Buffer.from(await request.body(3)).toString()).toBe('abc')
@@ -46,7 +47,18 @@ test.each([
   ['a header of spaces and a control character', plain.replace('Host: x', `A:${' '.repeat(7000)}\x01`)],
   ['no HTTP', '\0\0 nonsense\r\n\r\n'],
 ])('%s is left to node:http', (_name, bytes) => {
-  expect(readExpress(Buffer.from(bytes))).toBeNull()
+  const reader = new ExpressReader()
+  expect(reader.read(Buffer.from(bytes))).toBeNull()
+  // Also behind one whose headers are remembered.
+  expect(reader.read(Buffer.from(plain))).not.toBeNull()
+  expect(reader.read(Buffer.from(bytes))).toBeNull()
+})
+
+test('each request of a connection has its own headers, whatever came before and after it', () => {
+  const reader = new ExpressReader()
+  const conditions = ['If-Match: "1"\r\n', 'If-Match: "1"\r\n', 'If-Match: "2"\r\n', '']
+  const requests = conditions.map((line) => reader.read(Buffer.from(plain.replace('Host', `${line}Host`))))
+  expect(requests.map((request) => request?.header('if-match'))).toEqual(['"1"', '"1"', '"2"', undefined])
 })
 
 /** A server that says back who has read the request, and its body. */

@@ -6,26 +6,12 @@
 
 import type { Socket } from 'node:net'
 import { type Answer, writeAnswer } from './answer.ts'
-import { readTarget, type Request, tooLarge } from './request.ts'
-
-/** A method, a target without control characters or spaces, and the version that keeps connections. */
-const firstLine = /^(GET|PUT|DELETE) (\/kv\/[!-~]*) HTTP\/1\.1\r\n/
-/** One header after the other: a name, and a value of visible ASCII. Nothing in it can match in two ways, or it took minutes to fail. */
-const headerLine = /([A-Za-z\d-]+):([ -~\t]*)\r\n/y
-/** These mean more than this lane knows. */
-const notHere: ReadonlySet<string> = new Set([
-  'transfer-encoding',
-  'expect',
-  'upgrade',
-  'trailer',
-  'te',
-  'http2-settings',
-])
+import { ExpressReader } from './express-reader.ts'
+import type { Request } from './request.ts'
 
 /** Milliseconds between two looks at the connections, and after how many on which nothing has moved one is ended. */
 const watchMs = 10_000
 const patience = 3
-const maxHead = 8192
 
 /** What the lane needs of the server around it. */
 export interface Lane {
@@ -76,6 +62,7 @@ class ExpressConnection {
   readonly #socket: Socket
   readonly #lane: Lane
   readonly #isStopping: () => boolean
+  readonly #reader = new ExpressReader()
   #isAnswering = false
   #moved = 0
   #silence = 0
@@ -119,7 +106,7 @@ class ExpressConnection {
       this.#socket.unshift(chunk)
       return
     }
-    const request = readExpress(chunk)
+    const request = this.#reader.read(chunk)
     if (request === null) {
       this.#handOver(chunk)
       return
@@ -169,42 +156,4 @@ class ExpressConnection {
     socket.unshift(chunk)
     socket.resume()
   }
-}
-
-/** The request, if the bytes are exactly one of those that this lane is for; else null. */
-export function readExpress(bytes: Buffer): Request | null {
-  const headEnd = bytes.indexOf('\r\n\r\n')
-  if (headEnd < 0 || headEnd > maxHead) return null
-  const head = bytes.toString('latin1', 0, headEnd + 2)
-  const [line, method = '', target = ''] = firstLine.exec(head) ?? []
-  if (line === undefined) return null
-  const headers = readHeaders(head, line.length)
-  if (headers === null || !headers.has('host')) return null
-  const length = headers.get('content-length') ?? '0'
-  if (!/^\d{1,7}$/.test(length) || headEnd + 4 + Number(length) !== bytes.length) return null
-  return {
-    method,
-    ...readTarget(target),
-    header: (name) => headers.get(name),
-    body: (limit) => {
-      if (Number(length) > limit) throw tooLarge(limit)
-      return bytes.subarray(headEnd + 4)
-    },
-  }
-}
-
-function readHeaders(head: string, from: number): ReadonlyMap<string, string> | null {
-  const headers = new Map<string, string>()
-  headerLine.lastIndex = from
-  for (let at = from; at < head.length; at = headerLine.lastIndex) {
-    const match = headerLine.exec(head)
-    if (match === null) return null
-    const name = (match[1] as string).toLowerCase()
-    const value = (match[2] as string).trim()
-    // What stands twice is for those who know whether it may.
-    if (headers.has(name) || notHere.has(name)) return null
-    if (name === 'connection' && value.toLowerCase() !== 'keep-alive') return null
-    headers.set(name, value)
-  }
-  return headers
 }

@@ -65,18 +65,19 @@ export function unreadable({ code }: NodeJS.ErrnoException): Problem {
   return badRequest('ERR_HTTP', 'This is no request in HTTP/1.1', 'Use a client that speaks it')
 }
 
+const keyFix = `A key is 1 to ${maxKeyBytes} bytes of UTF-8, percent-encoded behind /kv/`
+
 /** The key in a path: all that follows `/kv/`. */
 export function keyIn(path: string): string {
-  const fix = `A key is 1 to ${maxKeyBytes} bytes of UTF-8, percent-encoded behind /kv/`
-  let key: string
+  let key = path.slice('/kv/'.length)
   try {
-    key = decodeURIComponent(path.slice('/kv/'.length))
+    if (key.includes('%')) key = decodeURIComponent(key)
   } catch (error) {
-    throw new Problem(400, 'ERR_KEY', 'The key is no percent-encoded UTF-8', fix, { cause: error })
+    throw new Problem(400, 'ERR_KEY', 'The key is no percent-encoded UTF-8', keyFix, { cause: error })
   }
   const length = Buffer.byteLength(key)
-  if (length === 0) throw badRequest('ERR_KEY', 'The key has 0 bytes', fix)
-  if (length > maxKeyBytes) throw badRequest('ERR_KEY', `The key has ${length} bytes`, fix)
+  if (length === 0) throw badRequest('ERR_KEY', 'The key has 0 bytes', keyFix)
+  if (length > maxKeyBytes) throw badRequest('ERR_KEY', `The key has ${length} bytes`, keyFix)
   return key
 }
 
