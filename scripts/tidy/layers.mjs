@@ -22,7 +22,7 @@ const rows = [
   {
     name: 'core/base',
     files:
-      /^src\/core\/(types|messages|errors|invariant|random|trace|validity|conf-state|check-option|entry-size|entry-list|list-parts)\.ts$/,
+      /^src\/core\/(types|messages|errors|invariant|random|trace|validity|conf-state|check-option|entry-size|entry-list|list-parts|renewed)\.ts$/,
     may: [],
   },
   {

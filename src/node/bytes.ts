@@ -23,6 +23,23 @@ export function plainPart(bytes: Uint8Array, from = 0, length: number = bytes.le
   return new Uint8Array(bytes.buffer, bytes.byteOffset + from, length)
 }
 
+/** As large as the pool of Node's Buffers. */
+const slabSize = 8192
+let slab = new Uint8Array()
+let used = 0
+
+/** So many zeros. Few of them share their memory with others: to get it for each, and to free it, takes longer than to propose them. */
+export function allocate(length: number): Uint8Array {
+  if (length > slabSize / 4) return new Uint8Array(length)
+  // One that somebody has transferred to another thread has no length any more.
+  if (used + length >= slab.length) {
+    slab = new Uint8Array(slabSize)
+    used = 0
+  }
+  used += length
+  return slab.subarray(used - length, used)
+}
+
 /** Collects parts, one behind the other. */
 export class Parts {
   #bytes: Uint8Array

@@ -1,6 +1,7 @@
 /** One request of a caller: until when it is waited for, and what the caller hears when it is given up. */
 
 import { checkAbove0 } from '../core/check-option.ts'
+import { renewed } from '../core/renewed.ts'
 import type { NodeId } from '../core/types.ts'
 import type { Transport } from '../transport/transport.ts'
 import { OutcomeUnknownError, RefusedError } from './errors.ts'
@@ -24,15 +25,23 @@ export interface Pending {
   giveUp(why: unknown): void
 }
 
+/**
+ * How often the signal of a question serves another one: in Node 20 each has a hidden class of its own, which slows down all that touches
+ * it. Not for ever, since a transport may leave a listener on it, and of more than ten Node warns.
+ */
+const reuses = 7
+
 /** The requests of a node that wait. Their time is looked at with every tick, which is exact enough and costs no timer for each. */
 export class Calls {
   readonly #now: Now
   readonly #usual: number
   /** What ends the listening to the signal of each, if it has one: a signal that is listened to lives on. */
-  readonly #pending = new Map<Pending, (() => void) | null>()
+  #pending = new Map<Pending, (() => void) | null>()
   /** No deadline is before it. */
   #earliest = Infinity
   #stopped: Error | null = null
+  /** Of questions that nobody gave up, each with the number of those that it has served. */
+  readonly #spare: [AbortController, number][] = []
 
   constructor(now: Now, usual: number) {
     this.#now = now
@@ -43,10 +52,13 @@ export class Calls {
     return this.#pending.size
   }
 
+  /** @throws RefusedError if its signal is aborted already */
   begin({ signal, timeoutMs }: CallOptions): Call {
     const limit = timeoutMs ?? this.#usual
     checkAbove0('timeoutMs', limit)
-    return new Call(this, this.#now() + limit, signal ?? null, limit)
+    const call = new Call(this, this.#now() + limit, signal ?? null, limit)
+    if (signal?.aborted === true) throw call.refusal(signal.reason ?? undefined, 'Nothing was done')
+    return call
   }
 
   /** Milliseconds until then. */
@@ -74,6 +86,7 @@ export class Calls {
 
   /** Those whose time is over hear so. */
   expire(): void {
+    this.#pending = renewed(this.#pending)
     const now = this.#now()
     if (now < this.#earliest) return
     this.#earliest = Infinity
@@ -91,7 +104,7 @@ export class Calls {
 
   /** Asks another node something, for as long as somebody waits for what it was asked. */
   async ask(transport: Transport, node: NodeId, question: Uint8Array, deadline: number): Promise<Uint8Array> {
-    const over = new AbortController()
+    const [over, served] = this.#spare.pop() ?? [new AbortController(), 0]
     const pending: Pending = {
       deadline,
       giveUp: () => {
@@ -103,6 +116,7 @@ export class Calls {
       return (await transport.request?.(node, question, over.signal)) ?? new Uint8Array()
     } finally {
       this.remove(pending)
+      if (!over.signal.aborted && served < reuses) this.#spare.push([over, served + 1])
     }
   }
 

@@ -20,8 +20,9 @@ interface DiskOwner {
 export function isDiskStuck(node: DiskOwner, age: number): boolean {
   const { raw, options } = node
   const { maxWriteMs } = options
+  if (age < maxWriteMs) return false
   const status = raw.status()
-  if (age < maxWriteMs || status.role !== 'leader') return false
+  if (status.role !== 'leader') return false
   if (age >= 2 * maxWriteMs) return true
   const target = bestSuccessor(status)
   if (target !== null && status.transferee === null) {

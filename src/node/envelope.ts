@@ -2,7 +2,7 @@
 
 import { checkWhole } from '../core/check-option.ts'
 import type { NodeId } from '../core/types.ts'
-import { Cursor, Parts } from './bytes.ts'
+import { allocate, Cursor, Parts } from './bytes.ts'
 
 /** The number of a session: the index of the entry that opened it. */
 export type SessionId = number
@@ -33,7 +33,7 @@ const present = 4
 /** A command, with the mark of its session if it belongs to one. */
 export function sealCommand(command: Uint8Array, mark: SessionMark | null): Uint8Array {
   if (mark === null) {
-    const bytes = new Uint8Array(command.length + 1)
+    const bytes = allocate(command.length + 1)
     bytes.set(command, 1)
     return bytes
   }

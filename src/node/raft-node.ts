@@ -163,12 +163,13 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
    */
   async read(query: Query, { consistency = 'linearizable', ...options }: ReadOptions = {}): Promise<Answer> {
     this.#engine.enter()
-    if (consistency !== 'local') await this.#seeing(consistency, this.#engine.calls.begin(options))
+    const call = this.#engine.calls.begin(options)
+    if (consistency !== 'local') await this.#seeing(consistency, call)
     return this.#engine.applier.query(query)
   }
 
   /** Resolves when this node's state machine has seen every write that was finished before the call; with the index of the last. */
-  barrier(options: CallOptions = {}): Promise<LogIndex> {
+  async barrier(options: CallOptions = {}): Promise<LogIndex> {
     return this.#seeing('linearizable', this.#engine.calls.begin(options))
   }
 
@@ -217,10 +218,17 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     )
   }
 
-  /** Makes a snapshot now. @returns of which index; `null` if there is nothing new, one is being made already, or the leader sent a newer one meanwhile */
-  async snapshot(): Promise<{ readonly index: LogIndex; readonly term: Term } | null> {
+  /**
+   * Makes a snapshot now, unless the last one is of the present state.
+   * @param options - without them it is waited for as long as it takes. One that was begun is finished, whoever gives up waiting
+   * @returns of which index; `null` if nothing is applied, one is being made already, or the leader sent a newer one meanwhile
+   */
+  async snapshot(options?: CallOptions): Promise<{ readonly index: LogIndex; readonly term: Term } | null> {
     this.#engine.enter()
-    return this.#engine.taker.take()
+    const call = options && this.#engine.calls.begin(options)
+    const taking = this.#engine.taker.take()
+    const taken = await (call?.after(taking, 'A snapshot was begun') ?? taking)
+    return taken && { index: taken.index, term: taken.term }
   }
 
   /** The node at a glance. `confIndex` is that of the last change that was asked for, the same on every node. */
@@ -260,9 +268,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     return this
   }
 
-  /**
-   * Every event from now on, in order.
-   */
+  /** Every event from now on, in order. */
   events({ buffer = 1024, signal }: EventOptions = {}): EventStream {
     return eventStream(this.#engine.announcer, buffer, this.#engine.stopped, signal)
   }

@@ -40,7 +40,8 @@ export interface Transport {
    * Asks `to` something that is no part of the protocol. Rejects if no answer comes: then it is not known whether the question
    * has arrived. A transport without this carries the protocol only, and nothing can be forwarded over it. One that has it has to work:
    * a new node waits for answers before it takes part.
-   * @param signal - ends the waiting. Who passes one has a time of its own in mind, which may be minutes: no other limit counts then
+   * @param signal - ends the waiting. Who passes one has a time of its own in mind, which may be minutes: no other limit counts then.
+   * Once the promise is settled it means nothing any more: it may come again, with another question
    */
   request?(to: NodeId, question: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
   /** Where `id` can be reached from now on, as it came with the change of the membership that added it. */

@@ -199,6 +199,7 @@ export class Connection {
 
   /** `false` if that was enough for now. */
   #write(pieces: readonly Uint8Array[]): boolean {
+    if (pieces.length === 1) return this.#socket.write(pieces[0] as Uint8Array)
     this.#socket.cork()
     for (const piece of pieces) this.#socket.write(piece)
     this.#socket.uncork()

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '../../core/types.ts'
 import { describeValue } from '../../core/errors.ts'
+import { renewed } from '../../core/renewed.ts'
 import { noAnswer, type TransportError } from './transport-error.ts'
 
 interface Question {
@@ -12,10 +13,13 @@ interface Question {
 const fixUnknown = 'It is not known whether it was acted on: ask in a way that may be repeated'
 const fixUnsent = 'Nothing has happened: ask again later, or another node'
 
+/** Questions. */
+const renewEvery = 32
+
 export class Questions {
   readonly #peer: NodeId
   readonly #timeout: number
-  readonly #waiting = new Map<number, Question>()
+  #waiting = new Map<number, Question>()
   #last = 0
 
   /** @param timeout - in milliseconds */
@@ -105,6 +109,7 @@ export class Questions {
   #nextNumber(): number {
     do this.#last = (this.#last + 1) % 2 ** 32
     while (this.#waiting.has(this.#last))
+    if (this.#last % renewEvery === 0) this.#waiting = renewed(this.#waiting)
     return this.#last
   }
 }
