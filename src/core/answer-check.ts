@@ -10,10 +10,10 @@ import type { Raft } from './raft/state.ts'
 import type { LogIndex, Snapshot } from './types.ts'
 import { notWritten, type WriteCheck } from './write-check.ts'
 
-const whenDone = {
-  what: 'A response of MsgStorageAppend was stepped',
-  fix: 'Write what MsgStorageAppend holds first, durably',
-}
+const whenDone = [
+  'A response of MsgStorageAppend was stepped',
+  'Write what MsgStorageAppend holds first, durably',
+] as const
 
 /** Compares what one node is told of its writes with its storage. */
 export class AnswerCheck {
@@ -35,9 +35,10 @@ export class AnswerCheck {
    * @returns the snapshot in it, if it is installed: of one that another has taken the place of that need not be so yet
    */
   checkAppended({ term, lastEntry, snapshot, commit }: MsgStorageAppendResp): Snapshot | null {
-    const { log, term: now, options } = this.#raft
-    if (options.referenceBehaviour) return snapshot
-    const counts = lastEntry !== null && term === now && log.unstable.term(lastEntry.index) === lastEntry.term
+    const { log } = this.#raft
+    if (this.#raft.options.referenceBehaviour) return snapshot
+    const counts =
+      lastEntry !== null && term === this.#raft.term && log.unstable.term(lastEntry.index) === lastEntry.term
     if (counts && !this.#storage.holdsEntry(lastEntry, null))
       throw notWritten(`the entries up to index ${lastEntry.index}`, whenDone)
     const { barrier } = log
@@ -45,12 +46,13 @@ export class AnswerCheck {
       throw notWritten(`the hard state of commit index ${barrier}`, whenDone)
     if (snapshot === null) return null
     const { index } = snapshot
-    if (index > log.applied && !this.#handedOut.hasSnapshot(index))
+    const { snapshots } = this.#handedOut
+    if (index > log.applied && !snapshots.includes(index))
       throw new ReadyMisuseError(
         `The snapshot at index ${index} was not handed out to be written`,
         'Step the responses as they are',
       )
-    if (!this.#storage.holdsSnapshot(index, (other) => this.#handedOut.hasSnapshot(other))) {
+    if (!this.#storage.holdsSnapshot(index, snapshots)) {
       if (log.unstable.snapshot?.index !== index) return null
       throw notWritten(`the snapshot at index ${index}`, whenDone)
     }
@@ -73,10 +75,10 @@ export class AnswerCheck {
 
   /** What this node says to itself once it is durable: is it? */
   checkOwnAnswer(m: MsgAppResp | MsgVoteResp): void {
-    const { log, term, options } = this.#raft
-    if (m.term !== term || m.reject || options.referenceBehaviour) return
+    const { term } = this.#raft
+    if (m.term !== term || m.reject || this.#raft.options.referenceBehaviour) return
     if (m.type === 'MsgAppResp') {
-      const held = log.term(m.match)
+      const held = this.#raft.log.term(m.match)
       if (typeof held === 'number' && !this.#storage.holdsEntry({ index: m.match, term: held }, null))
         throw notWritten(`the entries up to index ${m.match}`, whenDone)
     } else if ((this.#storage.storedHardState()?.term ?? 0) < m.term)

@@ -44,7 +44,9 @@ function sortedIds(ids: Iterable<NodeId>): readonly NodeId[] {
 }
 
 /** The same configuration in canonical form: sorted lists, frozen. It must have no flaw (see `confStateFlaw`). */
-export function canonicalConfState(config: ConfState): ConfState {
+export function canonicalConfState(
+  config: Record<Exclude<keyof ConfState, 'autoLeave'>, Iterable<NodeId>> & Pick<ConfState, 'autoLeave'>,
+): ConfState {
   return Object.freeze({
     voters: sortedIds(config.voters),
     votersOutgoing: sortedIds(config.votersOutgoing),

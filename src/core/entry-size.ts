@@ -4,7 +4,7 @@
  */
 
 import type { ProposedEntry } from './messages.ts'
-import type { Bytes, ConfChange, ConfChangeV2, Entry } from './types.ts'
+import type { Bytes, ConfChange, Entry } from './types.ts'
 
 /** The bytes an entry carries for the application: its data, or its encoded membership change. 0 for an empty entry. */
 export function payloadSize(entry: ProposedEntry): Bytes {
@@ -62,12 +62,8 @@ export function countWithin(
 /** The bytes of a membership change on the wire. */
 export function confChangeSize(change: ConfChange): Bytes {
   const context = change.context === null ? 0 : bytesSize(change.context.length)
-  if (change.version === 2) return confChangeV2Size(change) + context
-  return 2 + 1 + varintSize(change.nodeId) + context
-}
-
-function confChangeV2Size(change: ConfChangeV2): Bytes {
-  let size = 2
+  if (change.version === 1) return 2 + 1 + varintSize(change.nodeId) + context
+  let size = 2 + context
   for (const { nodeId } of change.changes) size += bytesSize(2 + 1 + varintSize(nodeId))
   return size
 }

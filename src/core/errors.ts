@@ -49,13 +49,13 @@ export type RaftErrorCode =
 /** What every error of this library is. */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'
-  override readonly name: string
+  declare readonly name: string
   /** Stable and documented; tell errors apart by it. */
-  readonly code: RaftErrorCode
+  declare readonly code: RaftErrorCode
   /** What to do about it, in a sentence. It is the end of the message too. */
-  readonly fix: string
+  declare readonly fix: string
   /** The value that was refused, where there is one. */
-  readonly value: unknown
+  declare readonly value: unknown
 
   constructor(code: RaftErrorCode, what: string, fix: string, value?: unknown, cause?: unknown) {
     super(`${what}. ${fix}`, cause === undefined ? undefined : { cause })
@@ -70,7 +70,7 @@ export class RaftError extends Error {
 export class OptionsError extends RaftError {
   static override readonly name = 'OptionsError'
   /** The option's name. */
-  readonly option: string
+  declare readonly option: string
 
   constructor(option: string, expected: string, value: unknown, fix?: string) {
     const what = `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
@@ -96,11 +96,11 @@ export class MessageError extends RaftError {
 export class ConfChangeError extends RaftError {
   static override readonly name = 'ConfChangeError'
   /** Which rule forbids it. */
-  readonly rule: ConfChangeRule
+  declare readonly rule: ConfChangeRule
 
   constructor(rule: ConfChangeRule, value: unknown) {
-    const text = confChangeRules[rule]
-    super('ERR_CONF_CHANGE', text.what, text.fix, value)
+    const [what, fix] = confChangeRules[rule]
+    super('ERR_CONF_CHANGE', what, fix, value)
     this.rule = rule
   }
 }
@@ -114,31 +114,16 @@ export type ConfChangeRule =
   | 'simple-in-joint'
   | 'more-than-one-voter'
 
-const confChangeRules: Readonly<Record<ConfChangeRule, { what: string; fix: string }>> = {
-  'already-joint': {
-    what: 'The configuration is joint already',
-    fix: 'Leave it first: propose a change without changes',
-  },
-  'not-joint': {
-    what: 'There is no joint configuration to leave',
-    fix: 'There is nothing to do',
-  },
-  'no-voters-before': {
-    what: 'A configuration without voters cannot become joint',
-    fix: 'Pass a voter',
-  },
-  'no-voters-left': {
-    what: 'The change removes every voter',
-    fix: 'Keep at least one voter',
-  },
-  'simple-in-joint': {
-    what: 'The configuration is joint already',
-    fix: 'Leave it first: propose a change without changes',
-  },
-  'more-than-one-voter': {
-    what: 'A simple change may add or remove one voter only',
-    fix: 'Use transition `implicit`',
-  },
+const confChangeRules: Readonly<Record<ConfChangeRule, [what: string, fix: string]>> = {
+  'already-joint': ['The configuration is joint already', 'Leave it first: propose a change without changes'],
+  'not-joint': ['There is no joint configuration to leave', 'There is nothing to do'],
+  'no-voters-before': ['A configuration without voters cannot become joint', 'Pass a voter'],
+  'no-voters-left': ['The change removes every voter', 'Keep at least one voter'],
+  'simple-in-joint': [
+    'The configuration is joint already',
+    'Leave it first: propose a change without changes',
+  ],
+  'more-than-one-voter': ['A simple change may add or remove one voter only', 'Use transition `implicit`'],
 }
 
 /** The order ready, append, send, apply, advance was not kept (`ERR_READY_MISUSE`). Nothing has changed. */
@@ -156,8 +141,8 @@ export class ReadyMisuseError extends RaftError {
  */
 export class LogLostError extends RaftError {
   static override readonly name = 'LogLostError'
-  readonly commit: LogIndex
-  readonly lastIndex: LogIndex
+  declare readonly commit: LogIndex
+  declare readonly lastIndex: LogIndex
 
   constructor(commit: LogIndex, lastIndex: LogIndex) {
     super(

@@ -12,8 +12,8 @@ export class HandedOut {
   readonly #raft: Raft
   /** The indexes of membership changes that were handed out to be applied, ascending. */
   readonly #confChanges: LogIndex[] = []
-  /** The indexes of snapshots that were handed out to be written, ascending (async). */
-  #snapshots: LogIndex[] = []
+  /** The indexes of snapshots that were handed out and are not said to be written yet, ascending (async). */
+  snapshots: LogIndex[] = []
 
   constructor(raft: Raft) {
     this.#raft = raft
@@ -29,19 +29,9 @@ export class HandedOut {
     return this.#confChanges.length > length
   }
 
-  /** A snapshot at `index` goes to the append queue. */
-  noteSnapshot(index: LogIndex): void {
-    this.#snapshots.push(index)
-  }
-
-  /** Was a snapshot at `index` handed out, and not said to be written yet? */
-  hasSnapshot(index: LogIndex): boolean {
-    return this.#snapshots.includes(index)
-  }
-
   /** The snapshot at `index` is written, and with it all before. */
   snapshotWritten(index: LogIndex): void {
-    this.#snapshots = this.#snapshots.filter((waiting) => waiting > index)
+    this.snapshots = this.snapshots.filter((waiting) => waiting > index)
   }
 
   /** A membership change is about to be made or skipped: each that was handed out, in order, and none else. */
@@ -59,19 +49,14 @@ export class HandedOut {
   /** Refuses entries up to `index` as applied while a membership change among them is not. */
   checkConfChangesApplied(index: LogIndex): void {
     if (this.#nextConfChange() === undefined) return
-    const overtaken = this.#overtakenTo()
+    // A snapshot that is written stands for the changes up to it, also before that has been said (async).
+    const overtaken = Math.max(0, ...this.snapshots.filter((at) => at < this.#raft.log.storedFirstIndex()))
     const next = this.#confChanges.find((change) => change > overtaken)
     if (next !== undefined && next <= index)
       throw new ReadyMisuseError(
         `The membership change at index ${next} was not applied`,
         'Call applyConfChange or skipConfChange first',
       )
-  }
-
-  /** A snapshot that is written stands for the changes up to it, also before that has been said (async). */
-  #overtakenTo(): LogIndex {
-    const written = this.#snapshots.filter((index) => index < this.#raft.log.storedFirstIndex())
-    return Math.max(0, ...written)
   }
 
   /** The first membership change that was handed out and is not in force yet. */

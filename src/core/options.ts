@@ -244,22 +244,21 @@ function unthrowing<A extends unknown[], R>(name: string, call: (...args: A) => 
 
 /** The types say so already; callers in plain JavaScript have not read them. */
 function checkEach(o: Readonly<Record<keyof RaftOptions, unknown>>): void {
-  const { id, storage, applied, electionTick, readOnly } = o
-  checkOwnId(id)
+  checkOwnId(o.id)
   for (const [name, least] of Object.entries(leastCounts))
     checkWhole(name, o[name as keyof RaftOptions], least)
   for (const [name, least] of Object.entries(leastSizes)) {
     const size = o[name as keyof RaftOptions]
     if (size !== Infinity) checkWhole(name, size, least)
   }
-  if (!isObject(storage))
-    throw new OptionsError('storage', 'a storage', storage, 'Pass a WalStorage or a MemStorage')
-  checkMethods('storage', storage, storageMethods)
-  if (applied !== null) checkWhole('applied', applied, 0)
-  if ((electionTick as number) > maxTicks)
-    throw new OptionsError('electionTick', `at most ${maxTicks}`, electionTick)
-  if (readOnly !== 'safe' && readOnly !== 'lease-based')
-    throw new OptionsError('readOnly', '"safe" or "lease-based"', readOnly)
+  if (!isObject(o.storage))
+    throw new OptionsError('storage', 'a storage', o.storage, 'Pass a WalStorage or a MemStorage')
+  checkMethods('storage', o.storage, storageMethods)
+  if (o.applied !== null) checkWhole('applied', o.applied, 0)
+  if ((o.electionTick as number) > maxTicks)
+    throw new OptionsError('electionTick', `at most ${maxTicks}`, o.electionTick)
+  if (o.readOnly !== 'safe' && o.readOnly !== 'lease-based')
+    throw new OptionsError('readOnly', '"safe" or "lease-based"', o.readOnly)
   for (const name of ['random', 'trace', 'invariants'] as const)
     if (o[name] !== null && typeof o[name] !== 'function') throw new OptionsError(name, 'a function', o[name])
 }

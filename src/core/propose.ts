@@ -21,7 +21,7 @@ export function proposeAll(raft: Raft, entries: readonly ProposedEntry[]): ConfC
   const result = proposeOnLeader(raft, role, entries)
   if (typeof result === 'string') return { dropped: result }
   const index = raft.log.lastIndex - entries.length + 1
-  const refused = result.refused[0]
+  const refused = result[0]
   return refused === undefined ? { index, term } : { refused: refused.why, index, term }
 }
 

@@ -35,7 +35,7 @@ import { proposeAll, proposeOne } from './propose.ts'
 import { handleSnapshotStatus, handleUnreachable, type SnapshotOutcome } from './raft/snapshot.ts'
 import { startRaft } from './raft/start.ts'
 import { forgetLeader, leaderOf, type Raft } from './raft/state.ts'
-import { step, storageWritten, storageApplied } from './raft/step.ts'
+import { step, storageAppended, storageApplied } from './raft/step.ts'
 import { tick } from './raft/tick.ts'
 import { startTransfer } from './raft/transfer.ts'
 import { ReadyCycle } from './ready-cycle.ts'
@@ -110,7 +110,8 @@ export class RawNode {
       let dropped: DropReason | null = null
       if (message.type === 'MsgStorageAppendResp') {
         const snapshot = this.#cycle.answers.checkAppended(message)
-        storageWritten(this.#raft, message, snapshot, this.#cycle.answers.writtenCommit(message.commit))
+        this.#raft.log.durableTo(this.#cycle.answers.writtenCommit(message.commit))
+        storageAppended(this.#raft, message.term, message.lastEntry, snapshot)
       } else if (message.type === 'MsgStorageApplyResp') {
         const last = lastOf(message.entries)
         if (last !== undefined) this.#cycle.handedOut.checkConfChangesApplied(last.index)

@@ -20,7 +20,7 @@ import { step, storageAppended } from './raft/step.ts'
 import type { Ready } from './ready.ts'
 import { storageAppend, storageApply } from './storage-messages.ts'
 import { notWritten, WriteCheck } from './write-check.ts'
-import type { EntryId, HardState, LogIndex, ReadState, RoleName, NodeId, SoftState, Term } from './types.ts'
+import type { EntryId, HardState, LogIndex, RoleName, NodeId, SoftState, Term } from './types.ts'
 
 /** The cycle of `ready` and `advance` of one node. */
 export class ReadyCycle {
@@ -80,9 +80,12 @@ export class ReadyCycle {
     const committedEntries = log.nextCommitted(!this.#async)
     const last = lastOf(committedEntries)
     const hasConfChange = last !== undefined && this.handedOut.noteConfChanges(committedEntries)
+    // Does a membership change wait for a write of which the answer has not been asked for? (async)
+    const { barrier } = log
+    const mustTellCommit = barrier !== null && barrier !== this.#barrier
+    this.#barrier = barrier
     // The commit index may be lost, the others tell it again; but not where a membership rests on it (see RaftLog.#upToBarrier).
-    const restsOnCommit =
-      !options.referenceBehaviour && (this.#async ? this.#mustTellCommit() : hasConfChange)
+    const restsOnCommit = !options.referenceBehaviour && (this.#async ? mustTellCommit : hasConfChange)
     const mustSync =
       unstable.hasNextEntries ||
       this.#raft.term !== this.#term ||
@@ -97,12 +100,11 @@ export class ReadyCycle {
     // Only a leader speaks before its write is durable: its MsgApps promise nothing, for it does not count itself before
     // (thesis §10.2.1). Everybody else's messages tell of a term, a vote or a log that a crash could still take back.
     const isLeader = role.name === 'leader'
-    const toSelf = this.#async ? none : outbox.takeToSelf()
     const ready: Ready = {
       softState,
       hardState,
-      readStates: this.#takeReadStates(),
-      droppedReads: this.#takeDroppedReads(),
+      readStates: takeAll(this.#raft.readStates),
+      droppedReads: takeAll(this.#raft.droppedReads),
       entries,
       snapshot,
       committedEntries,
@@ -115,17 +117,17 @@ export class ReadyCycle {
             { hardState, entries, snapshot, mustSync },
             late,
             lastEntry === null ? null : { term: lastEntry.term, index: lastEntry.index },
-            this.#commitToWrite(),
+            mustTellCommit,
           )
         : null,
       storageApply: this.#async ? storageApply(this.#raft, committedEntries) : null,
     }
     unstable.acceptInProgress()
-    if (snapshot !== null && this.#async) this.handedOut.noteSnapshot(snapshot.index)
+    if (snapshot !== null && this.#async) this.handedOut.snapshots.push(snapshot.index)
     // One Ready at a time is never too much to be applied at once.
     if (last !== undefined)
       log.acceptApplying(last.index, this.#async ? entriesSize(committedEntries) : 0, !this.#async)
-    if (!this.#async) this.#remember(ready, toSelf, lastEntry)
+    if (!this.#async) this.#remember(ready, lastEntry)
     return ready
   }
 
@@ -155,19 +157,19 @@ export class ReadyCycle {
   }
 
   #hasWork(): boolean {
-    const { log, outbox, readStates, droppedReads, term, vote, role } = this.#raft
+    const raft = this.#raft
     return (
-      !outbox.isEmpty ||
-      log.unstable.hasNextEntries ||
-      log.unstable.nextSnapshot() !== null ||
-      log.hasNextCommitted(!this.#async) ||
-      readStates.length > 0 ||
-      droppedReads.length > 0 ||
-      term !== this.#term ||
-      vote !== this.#vote ||
-      log.committed !== this.#commit ||
-      role.name !== this.#role ||
-      leaderOf(this.#raft) !== this.#leader
+      !raft.outbox.isEmpty ||
+      raft.log.unstable.hasNextEntries ||
+      raft.log.unstable.nextSnapshot() !== null ||
+      raft.log.hasNextCommitted(!this.#async) ||
+      raft.readStates.length > 0 ||
+      raft.droppedReads.length > 0 ||
+      raft.term !== this.#term ||
+      raft.vote !== this.#vote ||
+      raft.log.committed !== this.#commit ||
+      raft.role.name !== this.#role ||
+      leaderOf(raft) !== this.#leader
     )
   }
 
@@ -191,37 +193,11 @@ export class ReadyCycle {
     return { term, vote, commit }
   }
 
-  #takeReadStates(): readonly ReadState[] {
-    const { readStates } = this.#raft
-    if (readStates.length === 0) return none
-    this.#raft.readStates = []
-    return readStates
-  }
-
-  #takeDroppedReads(): readonly Uint8Array[] {
-    const { droppedReads } = this.#raft
-    if (droppedReads.length === 0) return none
-    this.#raft.droppedReads = []
-    return droppedReads
-  }
-
-  /** Does a membership change wait for a write of which the answer has not been asked for? (async) */
-  #mustTellCommit(): boolean {
-    const { barrier } = this.#raft.log
-    return barrier !== null && barrier !== this.#barrier
-  }
-
-  #commitToWrite(): { readonly commit: LogIndex; readonly mustTell: boolean } {
-    const mustTell = this.#mustTellCommit()
-    this.#barrier = this.#raft.log.barrier
-    return { commit: this.#commit, mustTell }
-  }
-
-  #remember(ready: Ready, toSelf: readonly PeerMessage[], lastEntry: EntryId | null): void {
-    const { role, log, term } = this.#raft
+  #remember(ready: Ready, lastEntry: EntryId | null): void {
+    const { role, term } = this.#raft
     const out = this.#outstanding
     out.give(ready, role.name === 'leader')
-    out.toSelf = toSelf
+    out.toSelf = this.#raft.outbox.takeToSelf()
     out.term = term
     out.lastEntry = lastEntry
     out.overwritten =
@@ -229,7 +205,7 @@ export class ReadyCycle {
     out.match = 0
     if (role.name === 'leader' && role.selfAckDue) {
       role.selfAckDue = false
-      out.match = log.next - 1
+      out.match = this.#raft.log.next - 1
     }
   }
 
@@ -248,7 +224,7 @@ export class ReadyCycle {
 
   /** Does storage hold what was to be written? Three comparisons, which are worth it in production too. */
   #checkWritten({ hardState, snapshot }: Ready, { lastEntry, overwritten }: Outstanding): void {
-    if (snapshot !== null && !this.#storage.holdsSnapshot(snapshot.index, () => false))
+    if (snapshot !== null && !this.#storage.holdsSnapshot(snapshot.index, none))
       throw notWritten(`the snapshot at index ${snapshot.index}`, whenAdvanced)
     if (lastEntry !== null && overwritten !== null && !this.#storage.holdsEntry(lastEntry, overwritten))
       throw notWritten(`the entries up to index ${lastEntry.index}`, whenAdvanced)
@@ -258,9 +234,14 @@ export class ReadyCycle {
   }
 }
 
-const whenAdvanced = {
-  what: 'advance() was called',
-  fix: 'Call storage.append(ready) before persistedMessages are sent, and before advance()',
+const whenAdvanced = [
+  'advance() was called',
+  'Call storage.append(ready) before persistedMessages are sent, and before advance()',
+] as const
+
+/** Empties a list, which mostly is empty. */
+function takeAll<Item>(items: Item[]): readonly Item[] {
+  return items.length === 0 ? none : items.splice(0)
 }
 
 /** Mostly there is only one of them. */

@@ -2,38 +2,32 @@
 
 import type { MsgStorageAppend, MsgStorageAppendResp, MsgStorageApply, PeerMessage } from './messages.ts'
 import type { Raft } from './raft/state.ts'
-import type { Entry, EntryId, LogIndex } from './types.ts'
+import type { Entry, EntryId } from './types.ts'
 
 /** What is to be written. */
 type Write = Pick<MsgStorageAppend, 'hardState' | 'entries' | 'snapshot' | 'mustSync'>
-
-/** The commit index, for the answer to a write. */
-interface CommitToWrite {
-  readonly commit: LogIndex
-  readonly mustTell: boolean
-}
 
 /**
  * The write, and what may be said once it is durable; null if there is neither.
  * @param answers - what this node says then
  * @param lastEntry - the last entry that is not durable; null if all are
- * @param commitToWrite - the commit index that was to be written by now, and whether this node waits to hear that it is durable
+ * @param mustTellCommit - whether this node waits to hear that the commit index is durable
  */
 export function storageAppend(
-  { id: from, term, options }: Raft,
+  { id: from, term, log, options }: Raft,
   { hardState, entries, snapshot, mustSync }: Write,
   answers: readonly PeerMessage[],
   lastEntry: EntryId | null,
-  commitToWrite: CommitToWrite,
+  mustTellCommit: boolean,
 ): MsgStorageAppend | null {
   const isEmpty = hardState === null && entries.length === 0 && snapshot === null && answers.length === 0
-  if (isEmpty && !commitToWrite.mustTell) return null
+  if (isEmpty && !mustTellCommit) return null
   // A mere commit index need not be synced, unless somebody waits: to ask would make it so. The reference does.
   const isLazy = !mustSync && answers.length === 0 && !options.referenceBehaviour
   const responses: (PeerMessage | MsgStorageAppendResp)[] = [...answers]
   // The last entry is asked for not only with the write that carries it: the answer to that one does not count any more if the term has
   // changed meanwhile.
-  if ((lastEntry !== null && !isLazy) || snapshot !== null || commitToWrite.mustTell)
+  if ((lastEntry !== null && !isLazy) || snapshot !== null || mustTellCommit)
     responses.push({
       type: 'MsgStorageAppendResp',
       from: 'AppendThread',
@@ -41,7 +35,7 @@ export function storageAppend(
       term,
       lastEntry,
       snapshot,
-      commit: commitToWrite.commit,
+      commit: log.committed,
     })
   return {
     type: 'MsgStorageAppend',

@@ -52,7 +52,7 @@ export class WriteCheck {
    * @param before - what storage held at its index when the write was given out; `null` where several writes may be under way
    */
   holdsEntry({ index, term }: EntryId, before: StoredTerm | null): boolean {
-    const { log, term: newest } = this.#raft
+    const { log } = this.#raft
     this.#last = Math.max(this.#last, index)
     if (log.stored.term(index) === term) return true
     const stored = log.storedTerm(index)
@@ -62,20 +62,19 @@ export class WriteCheck {
       const last = log.stored.lastIndex()
       // What was durable already is there still, unless a snapshot is about to take its place.
       if (last < index && (snapshot !== null || last >= offset - 1)) return false
-    } else if (stored <= newest && (before === null || stored === before)) return false
+    } else if (stored <= this.#raft.term && (before === null || stored === before)) return false
     throw flawed(`term(${index})`, neither, stored)
   }
 
   /**
    * Is the snapshot of `index` installed?
-   * @param isOut - was a snapshot at this index handed out, whose write is not said to be done?
+   * @param out - the indexes of snapshots that were handed out, whose writes are not said to be done
    */
-  holdsSnapshot(index: LogIndex, isOut: (index: LogIndex) => boolean): boolean {
-    const { log } = this.#raft
-    const first = log.storedFirstIndex()
+  holdsSnapshot(index: LogIndex, out: readonly LogIndex[]): boolean {
+    const first = this.#raft.log.storedFirstIndex()
     if (first > index) return true
     // Until then only what is applied can have been compacted, or an earlier snapshot have been installed.
-    if (first <= log.applying + 1 || isOut(first - 1)) return false
+    if (first <= this.#raft.log.applying + 1 || out.includes(first - 1)) return false
     throw flawed('firstIndex()', neither, first)
   }
 }
@@ -86,12 +85,7 @@ function isSame(a: HardState | null, b: HardState | null): boolean {
   return a?.term === b?.term && a?.vote === b?.vote && a?.commit === b?.commit
 }
 
-/** What a caller has done too early, and what comes first. */
-interface Misuse {
-  readonly what: string
-  readonly fix: string
-}
-
-export function notWritten(missing: string, { what, fix }: Misuse): ReadyMisuseError {
+/** With what a caller has done too early, and what comes first */
+export function notWritten(missing: string, [what, fix]: readonly [string, string]): ReadyMisuseError {
   return new ReadyMisuseError(`${what}, but storage does not hold ${missing}`, fix)
 }

@@ -29,11 +29,11 @@ export interface Candidate {
 /** Until it is open, a node hears nobody and does not stand for election. */
 export class Admission {
   readonly #node: Candidate
+  /** Those it began with. Who waits to be added knows none, and cannot tell when all have answered. */
+  readonly #voters: readonly NodeId[]
   /** So many others have to say that they have never seen it: with fewer it could not take part in a majority anyway. */
   readonly #needed: number
   readonly #asked = new Set<NodeId>()
-  /** Who waits to be added does not, and cannot tell when all have answered. */
-  readonly #knowsMembers: boolean
   #strangers = 0
   /** When the last of them said so. */
   #since = 0
@@ -43,24 +43,23 @@ export class Admission {
 
   constructor(node: Candidate) {
     this.#node = node
-    const { storage, raw, options } = node
-    const { voters } = raw.status().confState
-    const isAlone = voters.join() === String(options.id)
-    this.#isOpen = isAlone || !isUntouched(storage) || options.transport.request === undefined
-    this.#knowsMembers = voters.length > 0
+    const { voters } = node.raw.status().confState
+    const isAlone = voters.join() === String(node.options.id)
+    this.#isOpen = isAlone || !isUntouched(node.storage) || node.options.transport.request === undefined
+    this.#voters = voters
     this.#needed = Math.max(1, Math.floor(voters.length / 2))
-    this.#electionMs = Math.min(options.electionMs, 10_000)
+    this.#electionMs = Math.min(node.options.electionMs, 10_000)
   }
 
   /** Asks the other first members, if there are any. Who waits to be added asks those that it hears from: {@link Admission.heard}. */
   begin(): void {
-    for (const id of this.#node.raw.status().confState.voters) this.heard(id)
+    for (const id of this.#voters) this.heard(id)
   }
 
   /** Once it is, it stays so. Who has not answered yet is given an election timeout: it may be the one that knows. */
   get isOpen(): boolean {
     if (this.#isOpen) return true
-    const haveAllAnswered = this.#knowsMembers && this.#strangers === this.#asked.size
+    const haveAllAnswered = this.#voters.length > 0 && this.#strangers === this.#asked.size
     const isOver = this.#node.options.now() - this.#since >= this.#electionMs
     this.#isOpen = this.#strangers >= this.#needed && (haveAllAnswered || isOver)
     return this.#isOpen

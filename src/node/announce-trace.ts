@@ -18,7 +18,7 @@ export function announceTrace(announcer: Announcer, event: TraceEvent): void {
     announcer.note('leaderElected', { leader: event.leader, term })
   else if (event.type === 'entriesAppended') {
     const { entries, truncatedFrom } = event
-    const [first, last] = [entries[0] as Entry, entries[entries.length - 1] as Entry]
-    announcer.note('logAppended', { from: first.index, to: last.index, truncatedFrom, entries })
+    const from = (entries[0] as Entry).index
+    announcer.note('logAppended', { from, to: from + entries.length - 1, truncatedFrom, entries })
   } else if (event.type === 'committed') announcer.note('logCommitted', { index: event.to, term })
 }

@@ -71,9 +71,8 @@ function answerProposals<C, R, Q, A>(
   isServed: boolean,
 ): Promise<Uint8Array> {
   return new Promise((resolve) => {
-    const { results, options } = engine
     // What is said of each beside its result has room behind it.
-    const limit = 0.9 * options.maxMessageBytes
+    const limit = 0.9 * engine.options.maxMessageBytes
     const ends: (Done<Outcome<R>> | Error)[] = []
     let left = proposals.length
     const end = (at: number, how: Done<Outcome<R>> | Error): void => {
@@ -82,7 +81,7 @@ function answerProposals<C, R, Q, A>(
       const parts = new Parts(32 * ends.length)
       for (const one of ends) {
         if (one instanceof Error) putError(parts, one)
-        else putDone(parts, one, results, limit)
+        else putDone(parts, one, engine.options.codecs.result, limit)
       }
       resolve(parts.done())
     }

@@ -1,7 +1,7 @@
 /** Applies what is committed to the state machine, once each, and says what came of it (§5.3, thesis §6.3). */
 
 import type { ConfState, EntryNormal, LogIndex } from '../core/types.ts'
-import { unseal, type SessionId, type SessionMark } from './envelope.ts'
+import { unseal, type SessionMark } from './envelope.ts'
 import { StateMachineError } from './errors.ts'
 import type { Codecs, ResolvedNodeOptions } from './options.ts'
 import type { Participants } from './roll-call.ts'
@@ -11,7 +11,6 @@ import type { StateMachine } from './state-machine.ts'
 /** What an applied entry has come to. */
 export type Outcome<Result> =
   | { readonly type: 'result'; readonly result: Result }
-  | { readonly type: 'session'; readonly session: SessionId }
   /** A command of a session that is not open, or whose answer is not kept any more. */
   | { readonly type: 'no-session' }
   | { readonly type: 'membership'; readonly confState: ConfState }
@@ -51,7 +50,7 @@ export class Applier<Command, Result, Query, Answer> {
     switch (envelope.type) {
       case 'openSession':
         this.#sessions.open(index)
-        return { type: 'session', session: index }
+        return { type: 'nothing' }
       case 'closeSession':
         this.#sessions.close(envelope.session)
         return { type: 'nothing' }

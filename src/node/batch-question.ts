@@ -106,7 +106,8 @@ export function decodeProposed(bytes: Uint8Array, asked: NodeId): readonly Answe
 function readAnswer(cursor: Cursor, asked: NodeId): AnsweredProposal {
   const kind = cursor.number()
   if (kind > noSession) return readError(kind, cursor, asked)
-  const [index, term] = [cursor.number(), cursor.number()]
+  const index = cursor.number()
+  const term = cursor.number()
   if (kind === withResult) return { outcome: { type: 'result', result: cursor.bytes() }, index, term }
   return { outcome: { type: kind === withoutResult ? 'nothing' : 'no-session' }, index, term }
 }

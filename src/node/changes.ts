@@ -39,7 +39,7 @@ export class Changes<Command, Result, Query, Answer> {
   async change(change: MembershipChange, ifIndex: LogIndex | null, call: Call): Promise<ConfState> {
     checkChange(change)
     let begun: IncompleteChangeError | null = null
-    const made = { isHere: true }
+    let isMadeHere = true as boolean
     for (;;) {
       // Whoever has changed something else meanwhile is not overruled.
       const expected: LogIndex | null = begun?.confIndex ?? ifIndex
@@ -49,15 +49,15 @@ export class Changes<Command, Result, Query, Answer> {
         const confState = await this.#requests.onLeader<ConfState>(
           call,
           () => {
-            made.isHere = false
+            isMadeHere = false
             return { type: 'changeMembership', change, ifIndex: expected, timeoutMs: call.share }
           },
           () => {
-            made.isHere = true
+            isMadeHere = true
             return this.changeHere(change, expected, call)
           },
         )
-        if (!made.isHere && isMember(confState, this.#engine.options.id)) await this.#heard(call)
+        if (!isMadeHere && isMember(confState, this.#engine.options.id)) await this.#heard(call)
         return confState
       } catch (error) {
         if (error instanceof IncompleteChangeError && passing.has(error.reason)) begun = error
@@ -77,7 +77,7 @@ export class Changes<Command, Result, Query, Answer> {
     ifIndex: LogIndex | null,
     call: Call,
   ): Promise<ConfState | null> {
-    const { raw, addresses } = this.#engine
+    const { raw } = this.#engine
     if (this.#isChanging) throw this.#refusal('change-pending', 'Another change is under way')
     this.#isChanging = true
     try {
@@ -87,7 +87,7 @@ export class Changes<Command, Result, Query, Answer> {
       await this.#requests.applied(index, call)
       if (!(await this.#settled(call))) return null
       if (ifIndex !== null) this.#checkUnchanged(ifIndex)
-      return (await this.#takeAll(stepsOf(change, raw.status().confState, addresses), call))
+      return (await this.#takeAll(stepsOf(change, raw.status().confState, this.#engine.addresses), call))
         ? raw.status().confState
         : null
     } finally {
@@ -159,11 +159,10 @@ export class Changes<Command, Result, Query, Answer> {
    * @returns what it has come to; null if it is in no log that lasts, since this node does not lead (any more)
    */
   async #take(step: Step, from: LogIndex, call: Call): Promise<Reached | null> {
-    const { raw, proposals } = this.#engine
     for (const learner of step.after) await this.#caughtUp(learner, call)
     await this.#quorumIsThere(step, call)
     this.#checkUnchanged(from)
-    const { index, term, refused } = raw.proposeConfChange(step.proposal)
+    const { index, term, refused } = this.#engine.raw.proposeConfChange(step.proposal)
     if (refused !== undefined)
       throw this.#refusal(
         refused === 'pending-change' ? 'change-pending' : 'impossible-change',
@@ -173,7 +172,7 @@ export class Changes<Command, Result, Query, Answer> {
     this.#engine.wake()
     const outcome = await call.after(
       new Promise<Outcome<Result> | 'lost' | null>((resolve) => {
-        proposals.await(index, term, resolve)
+        this.#engine.proposals.await(index, term, resolve)
       }),
       `The change was appended at index ${index}`,
     )

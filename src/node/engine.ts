@@ -30,7 +30,6 @@ import { type Participants, RollCall } from './roll-call.ts'
 import { Sessions } from './sessions.ts'
 import { SnapshotTaker } from './snapshot-taker.ts'
 import { type Addresses, asAsync, isWhole, type LastChange, Snapshots } from './snapshots.ts'
-import type { Codec } from './state-machine.ts'
 import { Signal } from './signal.ts'
 import { within } from './within.ts'
 import { Ticker } from './ticker.ts'
@@ -53,7 +52,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   leader: NodeId | null = null
   /** Somebody else leads, or nobody; or a moment has passed, so that who has given up waiting is not kept for long. */
   readonly leaderChange: Signal = new Signal()
-  readonly reads: Reads
+  readonly reads: Reads = new Reads()
   readonly applier: Applier<Command, Result, Query, Answer>
   readonly announcer: Announcer
   readonly sessions: Sessions = new Sessions()
@@ -81,7 +80,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   /** What is left to be ended after a failure. */
   #down: Promise<void> = Promise.resolve()
   #state: 'running' | 'draining' | 'stopped' = 'running'
-  #end: { resolve: () => void; reject: (error: Error) => void } = { resolve: () => {}, reject: () => {} }
+  #end!: { resolve: () => void; reject: (error: Error) => void }
 
   private constructor(options: ResolvedNodeOptions<Command, Result, Query, Answer>) {
     this.options = options
@@ -90,8 +89,6 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     this.calls = new Calls(now, options.timeoutMs)
     this.applier = new Applier(options, this)
     this.snapshots = new Snapshots(options, this)
-    // What tells the contexts of this life from those of an earlier one.
-    this.reads = new Reads(Math.random())
     this.announcer = new Announcer(id, now, (error) => {
       this.log('error', `a listener threw: ${describeCause(error)}`, error)
     })
@@ -116,9 +113,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     this.#ticker = new Ticker(
       now,
       options.tickMs,
-      () => {
-        this.#tick()
-      },
+      () => this.#tick(),
       // A leader must not miss a tick: its lease and its look at the quorum rest on them. Everybody else has been asleep, and first
       // looks at what has come in meanwhile before it takes the leader for dead.
       () => (this.leader === options.id ? 2 * options.electionTick : Math.ceil(options.electionTick / 2)),
@@ -129,7 +124,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   static async start<C, R, Q, A>(options: ResolvedNodeOptions<C, R, Q, A>): Promise<Engine<C, R, Q, A>> {
     if (options.bootstrap !== null) await bootstrap(options)
     const engine = new Engine(options)
-    const snapshot = asAsync(options.storage).snapshot()
+    const snapshot = engine.storage.snapshot()
     if (snapshot !== 'temporarily-unavailable' && snapshot.index > 0) {
       await engine.#install(snapshot)
       engine.#reach(snapshot.index)
@@ -144,11 +139,6 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
 
   get isRunning(): boolean {
     return this.#state === 'running'
-  }
-
-  /** How results travel. */
-  get results(): Codec<Result> {
-    return this.options.codecs.result
   }
 
   status(): Status {
@@ -287,12 +277,9 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     let bytes = 0
     for (const entry of entries) {
       const { index, term } = entry
-      if (entry.type === 'EntryNormal') {
-        bytes += entry.data?.length ?? 0
-        this.proposals.applied(index, term, this.applier.apply(entry))
-      } else {
-        this.proposals.applied(index, term, this.#members.apply(entry))
-      }
+      const isNormal = entry.type === 'EntryNormal'
+      if (isNormal) bytes += entry.data?.length ?? 0
+      this.proposals.applied(index, term, isNormal ? this.applier.apply(entry) : this.#members.apply(entry))
     }
     const last = entries[entries.length - 1] as Entry
     this.taker.applied(entries.length, bytes)
@@ -321,8 +308,8 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   }
 
   readStates({ readStates, droppedReads }: Pick<Ready, 'readStates' | 'droppedReads'>): void {
-    for (const { context, index } of readStates) this.reads.confirmed(context, index)
-    for (const context of droppedReads) this.reads.dropped(context)
+    for (const { context, index } of readStates) this.reads.settle(context, index)
+    for (const context of droppedReads) this.reads.settle(context, null)
   }
 
   softState({ leader }: Pick<NonNullable<Ready['softState']>, 'leader'>): void {

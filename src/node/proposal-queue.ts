@@ -24,13 +24,13 @@ const questionPart = 1 / 64
 export interface QueueOwner<Result> {
   readonly options: {
     readonly id: NodeId
+    readonly codecs: { readonly result: Codec<Result> }
     readonly forward: boolean
     readonly transport: Transport
     readonly maxPendingBytes: number
     readonly maxMessageBytes: number
   }
   readonly calls: Calls
-  readonly results: Codec<Result>
   readonly raw: RawNode
   readonly proposals: Proposals<Outcome<Result>>
   readonly leader: NodeId | null
@@ -77,14 +77,10 @@ export class ProposalQueue<Result> {
 
   #append(proposal: One<Result>): void {
     if (proposal.isSettled) return
-    const { raw, proposals } = this.#node
-    const { index, term, dropped } = raw.propose(proposal.data)
-    if (index === undefined) {
-      this.#dropped(proposal, dropped)
-      return
-    }
+    const { index, term, dropped } = this.#node.raw.propose(proposal.data)
+    if (index === undefined) return this.#dropped(proposal, dropped)
     proposal.index = index
-    proposals.await(index, term, (outcome) => {
+    this.#node.proposals.await(index, term, (outcome) => {
       if (outcome === 'lost') this.#untakenBy(proposal)
       else if (outcome === null) proposal.overtaken()
       else proposal.done({ outcome, index, term })
@@ -92,9 +88,8 @@ export class ProposalQueue<Result> {
   }
 
   #dropped(proposal: One<Result>, why: DropReason | undefined): void {
-    const { leader } = this.#node
     if (why !== 'overloaded' && why !== 'log-full') return this.#untakenBy(proposal)
-    proposal.fail(new RefusedError('overloaded', `The log takes no more: ${why}`, leader))
+    proposal.fail(new RefusedError('overloaded', `The log takes no more: ${why}`, this.#node.leader))
   }
 
   /** Nothing has happened. It is tried again when somebody else leads, or after a moment. */
@@ -131,17 +126,20 @@ export class ProposalQueue<Result> {
   async #ask(leader: NodeId, batch: readonly One<Result>[]): Promise<void> {
     if (batch.length === 0) return
     for (const proposal of batch) proposal.asked = leader
-    const { calls, options } = this.#node
     let last = 0
     for (const { deadline } of batch) last = Math.max(last, deadline)
     let answers: readonly AnsweredProposal[]
     try {
-      const answer = await calls.ask(options.transport, leader, encodeProposals(batch), last)
+      const answer = await this.#node.calls.ask(
+        this.#node.options.transport,
+        leader,
+        encodeProposals(batch),
+        last,
+      )
       answers = decodeProposed(answer, leader)
     } catch (error) {
       const isTold = isPassing(error) || error instanceof RefusedError
-      const what = `Node ${leader} was asked, and no proper answer came`
-      const known = isTold ? (error as Error) : new OutcomeUnknownError(what, error)
+      const known = isTold ? (error as Error) : unanswered(leader, error)
       for (const proposal of batch) this.#failed(proposal, known)
       return
     }
@@ -156,21 +154,23 @@ export class ProposalQueue<Result> {
 
   #answered(proposal: One<Result>, answer: AnsweredProposal | undefined, leader: NodeId): void {
     if (proposal.isSettled) return
-    if (answer === undefined)
-      proposal.fail(new OutcomeUnknownError(`Node ${leader} was asked, and no proper answer came`))
+    if (answer === undefined) proposal.fail(unanswered(leader))
     else if (answer instanceof Error) this.#failed(proposal, answer)
     else {
       const { outcome, index, term } = answer
       try {
-        proposal.done({ outcome: this.#read(outcome), index, term })
+        const read: Outcome<Result> =
+          outcome.type === 'result'
+            ? { type: 'result', result: this.#node.options.codecs.result.decode(outcome.result) }
+            : outcome
+        proposal.done({ outcome: read, index, term })
       } catch (error) {
-        proposal.fail(new OutcomeUnknownError(`Node ${leader} was asked, and no proper answer came`, error))
+        proposal.fail(unanswered(leader, error))
       }
     }
   }
+}
 
-  #read(outcome: Outcome<Uint8Array>): Outcome<Result> {
-    if (outcome.type !== 'result') return outcome
-    return { type: 'result', result: this.#node.results.decode(outcome.result) }
-  }
+function unanswered(leader: NodeId, cause?: unknown): OutcomeUnknownError {
+  return new OutcomeUnknownError(`Node ${leader} was asked, and no proper answer came`, cause)
 }

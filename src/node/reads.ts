@@ -16,29 +16,24 @@ interface Asked {
 /** Contexts that the leader was asked about. */
 export class Reads {
   readonly #asked = new Map<string, Asked>()
-  readonly #nonce: number
+  /** Differs from one life of the node to the next: a late answer to an earlier one is nobody's. */
+  readonly #nonce = Math.random()
   #count = 0
-
-  /** @param nonce - differs from one life of the node to the next: a late answer to an earlier one is nobody's */
-  constructor(nonce: number) {
-    this.#nonce = nonce
-  }
 
   /** Asks with a new context. @returns the index, or null if nobody has said it: then it takes a new one */
   open(now: number, ask: Ask): Promise<LogIndex | null> {
     const context = new Uint8Array(Float64Array.of(this.#nonce, ++this.#count).buffer)
     return new Promise((resolve) => {
-      this.#asked.set(keyOf(context), { context, ask, resolve, since: now, last: now })
-      if (!ask(context)) this.dropped(context)
+      this.#asked.set(context.join(), { context, ask, resolve, since: now, last: now })
+      if (!ask(context)) this.settle(context, null)
     })
   }
 
-  confirmed(context: Uint8Array, index: LogIndex): void {
-    this.#settle(keyOf(context), index)
-  }
-
-  dropped(context: Uint8Array): void {
-    this.#settle(keyOf(context), null)
+  /** @param index - what the leader has said; null if the question was dropped */
+  settle(context: Uint8Array, index: LogIndex | null): void {
+    const key = context.join()
+    this.#asked.get(key)?.resolve(index)
+    this.#asked.delete(key)
   }
 
   /**
@@ -50,22 +45,12 @@ export class Reads {
     for (const one of this.#asked.values()) {
       if (now - one.last < patience) continue
       one.last = now
-      if (now - one.since >= most || !one.ask(one.context)) this.dropped(one.context)
+      if (now - one.since >= most || !one.ask(one.context)) this.settle(one.context, null)
     }
   }
 
   /** Whoever was asked may be nobody any more. */
   dropAll(): void {
-    for (const { context } of this.#asked.values()) this.dropped(context)
+    for (const { context } of this.#asked.values()) this.settle(context, null)
   }
-
-  #settle(key: string, index: LogIndex | null): void {
-    const asked = this.#asked.get(key)
-    this.#asked.delete(key)
-    asked?.resolve(index)
-  }
-}
-
-function keyOf(context: Uint8Array): string {
-  return context.join()
 }

@@ -28,19 +28,18 @@ export class Requests<Command, Result, Query, Answer> {
    */
   async onLeader<T>(call: Call, question: () => ControlQuestion, here: () => Promise<T | null>): Promise<T> {
     const engine = this.#engine
-    const { id, forward, transport } = engine.options
     const what = 'No leader has taken the request'
     // Who has given up already hears that nothing has happened, and nothing does.
     await call.before(Promise.resolve(), what)
     for (;;) {
       engine.enter()
       const { leader } = engine
-      if (leader === id) {
+      if (leader === engine.options.id) {
         const done = await here()
         if (done !== null) return done
       } else if (leader !== null) {
-        if (!forward || transport.request === undefined)
-          throw new RefusedError('not-leader', `Node ${id} does not lead`, leader)
+        if (!engine.options.forward || engine.options.transport.request === undefined)
+          throw new RefusedError('not-leader', `Node ${engine.options.id} does not lead`, leader)
         const done = await this.#ask<T>(call, leader, question())
         if (done !== null) return done
       }

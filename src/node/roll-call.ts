@@ -32,13 +32,12 @@ export class RollCall {
 
   /** On a leader: writes down who has acknowledged something and is not in the log yet. Called now and then. */
   write(): void {
-    const { raw, participants } = this.#node
-    const { role, term, applied, progress } = raw.status()
+    const { role, term, applied, progress } = this.#node.raw.status()
     if (role !== 'leader' || progress.length === 1) return
     if (this.#written !== null && this.#written.term === term && this.#written.index > applied) return
-    const missing = progress.filter(({ id, match }) => match > 0 && !participants.has(id))
+    const missing = progress.filter(({ id, match }) => match > 0 && !this.#node.participants.has(id))
     if (missing.length === 0) return
-    const { index } = raw.propose(sealPresent(missing.map(({ id }) => id)))
+    const { index } = this.#node.raw.propose(sealPresent(missing.map(({ id }) => id)))
     this.#written = index === undefined ? null : { index, term }
   }
 
@@ -48,13 +47,12 @@ export class RollCall {
    * may say so, and is not read yet.
    */
   knows(id: NodeId): boolean | null {
-    const { raw, storage, participants } = this.#node
-    const { applied, firstIndex, confState } = raw.status()
+    const { applied, firstIndex, confState } = this.#node.raw.status()
     if (applied + 1 < firstIndex) return null
-    if (participants.has(id)) return isMember(confState, id) || null
-    const end = storage.lastIndex() + 1
+    if (this.#node.participants.has(id)) return isMember(confState, id) || null
+    const end = this.#node.storage.lastIndex() + 1
     for (let from = applied + 1; from < end;) {
-      const entries = storage.entries(from, end, partBytes)
+      const entries = this.#node.storage.entries(from, end, partBytes)
       if (typeof entries === 'string' || entries.length === 0) return false
       if (entries.some((entry) => isPresent(entry, id))) return true
       from += entries.length

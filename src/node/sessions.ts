@@ -81,7 +81,8 @@ export class Sessions {
     const cursor = new Cursor(bytes)
     const open = new Map<SessionId, Session>()
     for (let left = cursor.number(); left > 0; left--) {
-      const [id, acknowledged] = [cursor.number(), cursor.number()]
+      const id = cursor.number()
+      const acknowledged = cursor.number()
       const answers = new Map<number, Uint8Array | null>()
       for (let more = cursor.number(); more > 0; more--)
         answers.set(cursor.number(), cursor.number() === 0 ? null : cursor.bytes().slice())

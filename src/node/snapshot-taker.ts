@@ -55,24 +55,23 @@ export class SnapshotTaker {
 
   /** Makes one of the state of now, unless there is one already. */
   async take(): Promise<{ readonly index: LogIndex; readonly term: Term } | null> {
-    const { options, raw, storage, snapshots, announcer } = this.#node
-    const { applied, confState, firstIndex } = raw.status()
-    const newest = storage.snapshot()
+    const { applied, confState, firstIndex } = this.#node.raw.status()
+    const newest = this.#node.storage.snapshot()
     if (newest !== 'temporarily-unavailable' && newest.index >= applied) return newest
     if (applied < firstIndex || this.#taking !== null) return null
-    const { keepEntries = 0, everyBytes = 0 } = options.snapshots ?? {}
+    const { keepEntries = 0, everyBytes = 0 } = this.#node.options.snapshots ?? {}
     // Of large ones fewer: as many as there are, on average, in a quarter of the bytes between two snapshots.
     const keep = Math.min(keepEntries, Math.floor((everyBytes * this.#entries) / (4 * this.#bytes + 1)))
     this.#isWanted = false
     this.#entries = 0
     this.#bytes = 0
-    const taking = snapshots.take(applied, confState, keep, (upTo) => this.#isAwaited(upTo))
+    const taking = this.#node.snapshots.take(applied, confState, keep, (upTo) => this.#isAwaited(upTo))
     this.#taking = taking
     try {
       const snapshot = await taking
       if (snapshot === null) return null
-      announcer.note('snapshotTaken', { index: snapshot.index, term: snapshot.term })
-      announcer.flush()
+      this.#node.announcer.note('snapshotTaken', { index: snapshot.index, term: snapshot.term })
+      this.#node.announcer.flush()
       return snapshot
     } catch (error) {
       // Nothing has happened, and the log may have room for long: the next one is made when it is due. All nodes make theirs at about
@@ -108,11 +107,13 @@ export class SnapshotTaker {
   }
 
   #isDue(): boolean {
-    const { options, snapshots } = this.#node
-    const policy = options.snapshots
+    const policy = this.#node.options.snapshots
     if (this.#isWanted) return true
     if (policy === null) return false
     const isMuch = this.#entries >= policy.everyEntries || this.#bytes >= policy.everyBytes
-    return isMuch && this.#bytes + this.#entries * entryOverhead >= policy.minRatio * snapshots.lastBytes
+    return (
+      isMuch &&
+      this.#bytes + this.#entries * entryOverhead >= policy.minRatio * this.#node.snapshots.lastBytes
+    )
   }
 }

@@ -106,7 +106,7 @@ export class Snapshots {
   async restore({ index, data }: Snapshot): Promise<void> {
     const store = isWhole(data) ? null : this.#store
     const chunks = store === null ? piecesOf(data) : store.read(data)
-    const { header, body } = await splitHeader(this.#counted(chunks))
+    const [header, body] = await splitHeader(this.#counted(chunks))
     const cursor = new Cursor(header)
     const sessions = cursor.bytes()
     const addresses: [NodeId, string][] = []
@@ -122,13 +122,12 @@ export class Snapshots {
       // What is wrong with the bytes is not the state machine's fault, through whose hands they go.
       throw isRaftError(cause) ? cause : new StateMachineError('restore', cause)
     }
-    const remembered = this.#remembered
-    remembered.sessions.replace(sessions)
-    remembered.addresses.clear()
-    for (const [id, address] of addresses) remembered.addresses.set(id, address)
-    remembered.lastChange.index = of === index ? lastChange : index
-    remembered.participants.clear()
-    for (const id of participants) remembered.participants.add(id)
+    this.#remembered.sessions.replace(sessions)
+    this.#remembered.addresses.clear()
+    for (const [id, address] of addresses) this.#remembered.addresses.set(id, address)
+    this.#remembered.lastChange.index = of === index ? lastChange : index
+    this.#remembered.participants.clear()
+    for (const id of participants) this.#remembered.participants.add(id)
     this.expected.delete(data)
     if (store !== null) await this.#keep(data)
   }
@@ -198,9 +197,8 @@ export function asAsync(storage: AsyncStorage | Storage): AsyncStorage {
 
 /** Takes the header off the front of a stream of pieces, wherever they are cut. */
 async function splitHeader(
-  stream: AsyncIterable<Uint8Array>,
-): Promise<{ readonly header: Uint8Array; readonly body: AsyncIterable<Uint8Array> }> {
-  const pieces = stream[Symbol.asyncIterator]()
+  pieces: AsyncGenerator<Uint8Array>,
+): Promise<[header: Uint8Array, body: AsyncIterable<Uint8Array>]> {
   const read = new Parts()
   for (;;) {
     const start = read.done()
@@ -208,10 +206,8 @@ async function splitHeader(
       if (!beginsAsOurs(start)) throw new OptionsError('snapshotStore', 'that of the snapshot', null)
       const end = endOfHeader(start)
       if (start.length >= end) {
-        const body = chain(start.length > end ? [start.subarray(end)] : [], {
-          [Symbol.asyncIterator]: () => pieces,
-        })
-        return { header: start.subarray(prefixLength, end), body }
+        const body = chain(start.length > end ? [start.subarray(end)] : [], pieces)
+        return [start.subarray(prefixLength, end), body]
       }
     }
     const next = await pieces.next()

@@ -9,7 +9,7 @@ export class Ticker {
   readonly #interval: number
   readonly #tick: () => void
   readonly #bound: () => number
-  #timer: ReturnType<typeof setInterval> | null = null
+  #timer: ReturnType<typeof setInterval> | undefined
   #last = 0
 
   /**
@@ -25,14 +25,12 @@ export class Ticker {
 
   start(): void {
     this.#last = this.#now()
-    this.#timer = setInterval(() => {
-      this.catchUp()
-    }, this.#interval)
+    this.#timer = setInterval(() => this.catchUp(), this.#interval)
   }
 
   stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer)
-    this.#timer = null
+    clearInterval(this.#timer)
+    this.#timer = undefined
   }
 
   /**
@@ -40,7 +38,7 @@ export class Ticker {
    * leader must know that its lease is over before it answers the read that is first in the queue (thesis §6.4.1).
    */
   catchUp(): void {
-    if (this.#timer === null) return
+    if (this.#timer === undefined) return
     const due = Math.floor((this.#now() - this.#last) / this.#interval)
     if (due <= 0) return
     this.#last += due * this.#interval

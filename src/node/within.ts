@@ -3,11 +3,8 @@ export function within(limit: number, promise: Promise<unknown>): Promise<boolea
   return new Promise((resolve, reject) => {
     // Beyond that a timer ends at once.
     const timer = setTimeout(resolve, Math.min(limit, 2 ** 31 - 1), false)
-    const end = (): void => {
-      clearTimeout(timer)
-    }
     promise
-      .finally(end)
+      .finally(() => clearTimeout(timer))
       .then(() => true)
       .then(resolve, reject)
   })

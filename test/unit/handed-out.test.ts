@@ -58,17 +58,16 @@ describe('membership changes', () => {
 describe('a snapshot', () => {
   test('is out until it, or a later one, is said to be written', () => {
     const handedOut = new HandedOut(bare().raft)
-    for (const index of [10, 20, 30]) handedOut.noteSnapshot(index)
-    expect([10, 15, 20, 30].map((index) => handedOut.hasSnapshot(index))).toEqual([true, false, true, true])
+    handedOut.snapshots.push(10, 20, 30)
     handedOut.snapshotWritten(20)
-    expect([10, 20, 30].map((index) => handedOut.hasSnapshot(index))).toEqual([false, false, true])
+    expect(handedOut.snapshots).toEqual([30])
   })
 
   test('stands for the membership changes up to it as soon as storage holds it, and for no later one', () => {
     const { raft, handedOut, storage } = changesOut()
     const snapshot = snapshotAt(4, 1)
     raft.log.restore(snapshot)
-    handedOut.noteSnapshot(4)
+    handedOut.snapshots.push(4)
     expect(() => handedOut.checkConfChangesApplied(4)).toThrow(/at index 3 was not applied/)
     storage.append({ hardState: null, entries: [], snapshot, mustSync: true })
     expect(() => handedOut.checkConfChangesApplied(4)).not.toThrow()

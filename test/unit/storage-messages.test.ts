@@ -6,20 +6,21 @@ import { entriesOf, snapshotAt } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
 
 /** Node 1 in term 7. */
-const { raft } = bare()
+const { raft } = bare({ log: entriesOf([1, 1], 2) })
+raft.log.commitTo(3)
 raft.term = 7
 
 const nothing = { hardState: null, entries: [], snapshot: null, mustSync: false } as const
 const hardState: HardState = { term: 7, vote: 2, commit: 3 }
 const lastEntry = { term: 7, index: 3 }
-const commit = { commit: 3, mustTell: false }
+const mustTellCommit = false
 const responses = (): readonly PeerMessage[] => [message('MsgVoteResp', { from: 1, to: 2 })]
 
 describe('a write (thesis §10.2.1)', () => {
   test('is none if there is nothing to write, and nothing waits for it', () => {
-    expect(storageAppend(raft, nothing, [], null, commit)).toBeNull()
+    expect(storageAppend(raft, nothing, [], null, mustTellCommit)).toBeNull()
     // What is not durable yet was asked for with an earlier write already.
-    expect(storageAppend(raft, nothing, [], lastEntry, commit)).toBeNull()
+    expect(storageAppend(raft, nothing, [], lastEntry, mustTellCommit)).toBeNull()
   })
 
   test.each([
@@ -27,7 +28,7 @@ describe('a write (thesis §10.2.1)', () => {
     ['entries', { ...nothing, entries: entriesOf([7], 3), mustSync: true }],
     ['a snapshot', { ...nothing, snapshot: snapshotAt(9, 7), mustSync: true }],
   ])('is one for %s', (_, write) => {
-    expect(storageAppend(raft, write, [], null, commit)).toMatchObject({
+    expect(storageAppend(raft, write, [], null, mustTellCommit)).toMatchObject({
       type: 'MsgStorageAppend',
       from: 1,
       to: 'AppendThread',
@@ -37,7 +38,7 @@ describe('a write (thesis §10.2.1)', () => {
 
   test('is one for what waits for an earlier write too', () => {
     const waiting = responses()
-    expect(storageAppend(raft, nothing, waiting, null, commit)).toMatchObject({
+    expect(storageAppend(raft, nothing, waiting, null, mustTellCommit)).toMatchObject({
       ...nothing,
       responses: waiting,
       mustSync: true,
@@ -52,7 +53,7 @@ describe('when a write is done', () => {
       { ...nothing, hardState, snapshot: snapshot ? snapshotAt(9, 7) : null },
       responses(),
       lastOne,
-      commit,
+      mustTellCommit,
     )?.responses
 
   test('others are told first, and then the node itself, by its last entry and the term', () => {
@@ -79,22 +80,22 @@ describe('when a write is done', () => {
   })
 
   test('the node is told of a commit index that it waits for, though there is nothing else to write', () => {
-    const write = storageAppend(raft, nothing, [], null, { commit: 3, mustTell: true })
+    const write = storageAppend(raft, nothing, [], null, true)
     expect(write).toMatchObject({ ...nothing, mustSync: true, responses: [{ commit: 3, lastEntry: null }] })
   })
 
   // Broken: a term that a heartbeat told of was handed out as what need not be durable.
   test('a term, a vote or entries must be durable, whether anybody waits or not; so must what somebody waits for', () => {
     const must = [
-      storageAppend(raft, { ...nothing, hardState, mustSync: true }, [], null, commit),
-      storageAppend(raft, { ...nothing, hardState }, responses(), null, commit),
-      storageAppend(raft, { ...nothing, hardState }, [], null, commit),
+      storageAppend(raft, { ...nothing, hardState, mustSync: true }, [], null, mustTellCommit),
+      storageAppend(raft, { ...nothing, hardState }, responses(), null, mustTellCommit),
+      storageAppend(raft, { ...nothing, hardState }, [], null, mustTellCommit),
     ]
     expect(must.map((write) => write?.mustSync)).toEqual([true, true, false])
   })
 
   test('a mere commit index need not be, whatever else is on its way: the entries were asked for with their own write', () => {
-    const write = storageAppend(raft, { ...nothing, hardState }, [], lastEntry, commit)
+    const write = storageAppend(raft, { ...nothing, hardState }, [], lastEntry, mustTellCommit)
     expect(write).toMatchObject({ mustSync: false, responses: [] })
   })
 })

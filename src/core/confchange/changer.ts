@@ -5,7 +5,7 @@
 
 import { ConfChangeError } from '../errors.ts'
 import type { ConfChange, ConfChangeSingle, ConfState, NodeId } from '../types.ts'
-import { canonicalConfState, isJoint, isMember } from '../conf-state.ts'
+import { canonicalConfState, emptyConfState, isJoint, isMember } from '../conf-state.ts'
 
 /** The next configuration, and whose progress starts from nothing in it. */
 export interface ConfigStep {
@@ -31,7 +31,8 @@ export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[
 export function simple(config: ConfState, changes: readonly ConfChangeSingle[]): ConfigStep {
   if (isJoint(config)) throw new ConfChangeError('simple-in-joint', changes)
   const step = amend(config, changes, config.autoLeave)
-  const [before, after] = [config.voters, step.config.voters]
+  const before = config.voters
+  const after = step.config.voters
   if (lacking(before, after) + lacking(after, before) > 1)
     throw new ConfChangeError('more-than-one-voter', changes)
   return step
@@ -53,7 +54,7 @@ export function enterJoint(
 export function leaveJoint(config: ConfState): ConfigStep {
   if (!isJoint(config)) throw new ConfChangeError('not-joint', null)
   const learners = [...config.learners, ...config.learnersNext]
-  const next = { voters: config.voters, votersOutgoing: [], learners, learnersNext: [], autoLeave: false }
+  const next = { ...emptyConfState, voters: config.voters, learners }
   return { config: canonicalConfState(next), fresh: new Set() }
 }
 
@@ -84,13 +85,7 @@ function amend(config: ConfState, changes: readonly ConfChangeSingle[], autoLeav
     else if (type === 'AddLearnerNode') (votersOutgoing.includes(id) ? learnersNext : learners).add(id)
   }
   if (voters.size === 0) throw new ConfChangeError('no-voters-left', changes)
-  const next = canonicalConfState({
-    voters: [...voters],
-    votersOutgoing,
-    learners: [...learners],
-    learnersNext: [...learnersNext],
-    autoLeave,
-  })
+  const next = canonicalConfState({ voters, votersOutgoing, learners, learnersNext, autoLeave })
   for (const id of fresh) if (!isMember(next, id)) fresh.delete(id)
   return { config: next, fresh }
 }

@@ -142,14 +142,12 @@ function isLack(answer: unknown): boolean {
   return answer === 'compacted' || answer === 'unavailable'
 }
 
-const noIndex = 'that is no index'
-
 function indexFlaw(index: unknown): string | null {
-  return isIndex(index) ? null : noIndex
+  return isIndex(index) ? null : 'that is no index'
 }
 
 function firstIndexFlaw(index: unknown): string | null {
-  return isWhole(index, 1) ? null : noIndex
+  return isWhole(index, 1) ? null : 'that is no index'
 }
 
 function storedConfStateFlaw(value: unknown): string | null {

@@ -47,7 +47,7 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
   if (preVote) becomePreCandidate(raft, reason)
   else becomeCandidate(raft)
   tell(raft, { type: 'electionStarted', reason, preVote })
-  const { id, log, outbox, options, priority } = raft
+  const { id, log, options } = raft
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
   const term = preVote ? raft.term + 1 : raft.term
@@ -56,7 +56,7 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
   const early = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
   const answer = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
   // One's own vote counts like any other: when it is durable, and not before.
-  outbox.sendAfterPersist({ type: answer, from: id, to: id, term, reject: false, committed: null })
+  raft.outbox.sendAfterPersist({ type: answer, from: id, to: id, term, reject: false, committed: null })
   for (const to of voterIds(raft.config)) {
     if (to === id) continue
     const request: MsgVote | MsgPreVote = {
@@ -67,11 +67,11 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
       lastLogIndex,
       lastLogTerm,
       transfer: reason === 'transfer',
-      priority,
+      priority: raft.priority,
       committed,
     }
-    if (early) outbox.send(request)
-    else outbox.sendAfterPersist(request)
+    if (early) raft.outbox.send(request)
+    else raft.outbox.sendAfterPersist(request)
   }
 }
 
@@ -118,21 +118,20 @@ export interface Voter {
 
 /** Why the vote is refused, or null if it is granted. */
 export function decideVote(m: MsgVote | MsgPreVote, voter: Voter): VoteRefusal | null {
-  const { ownTerm, vote, leader, ownLast, ownPriority } = voter
   // §5.2: one vote per term. To repeat it is safe, and needed if the answer was lost. A pre-vote is about a later term.
-  if (vote !== m.from && !(m.type === 'MsgPreVote' && m.term > ownTerm)) {
-    if (vote !== null) return 'already-voted'
+  if (voter.vote !== m.from && !(m.type === 'MsgPreVote' && m.term > voter.ownTerm)) {
+    if (voter.vote !== null) return 'already-voted'
     // There is a leader in this very term, so there is nothing to vote about.
-    if (leader !== null) return 'leader-known'
+    if (voter.leader !== null) return 'leader-known'
   }
   const last = { term: m.lastLogTerm, index: m.lastLogIndex }
   // §5.4.1: never help somebody to lead who may miss what is committed.
-  if (!isUpToDate(last, ownLast)) return 'stale-log'
+  if (!isUpToDate(last, voter.ownLast)) return 'stale-log'
   // thesis §3.10: the leader has chosen its successor. Differs from raft-rs, where the voters may then still refuse it.
   if (m.transfer) return null
   // Of two logs that are equal, the node of higher priority is to lead. Differs from raft-rs, which asks for the longer log
   // here: of two nodes, one with the later and one with the longer log, then neither might get the other's vote.
-  return isUpToDate(ownLast, last) && ownPriority > m.priority ? 'lower-priority' : null
+  return isUpToDate(voter.ownLast, last) && voter.ownPriority > m.priority ? 'lower-priority' : null
 }
 
 /** Is `candidate`'s log at least as up-to-date as `own`? (§5.4.1: the later last term wins, then the longer log.) */

@@ -32,8 +32,8 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
     term: raft.term,
     context,
   }
-  const { readOnly, referenceBehaviour } = raft.options
-  if (context === null || readOnly === 'safe' || referenceBehaviour) return raft.outbox.send(response)
+  if (context === null || raft.options.readOnly === 'safe' || raft.options.referenceBehaviour)
+    return raft.outbox.send(response)
   // To answer a round is to promise that nobody else gets this node's vote for a while, which the leader builds its lease
   // on (thesis §6.4.1). The promise is kept apart from `leader`, which any message of a later term makes forget; and it is
   // given when the term is durable, since that is all that a restart finds of it.

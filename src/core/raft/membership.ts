@@ -15,8 +15,6 @@ import type { Leader } from './role.ts'
 import { type Raft, tell } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 
-const nobody: ReadonlySet<number> = new Set()
-
 /** Makes a committed change. Throws ConfChangeError where it is impossible; then nothing has changed. */
 export function applyConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
   // A snapshot that was installed meanwhile knows of it already: to make the change again would undo later ones (etcd#11510).
@@ -42,7 +40,7 @@ export function skipConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
 /** The membership comes with a snapshot. */
 export function restoreConfig(raft: Raft, confState: ConfState, index: LogIndex): void {
   raft.configIndex = index
-  switchConfig(raft, canonicalConfState(confState), nobody)
+  switchConfig(raft, canonicalConfState(confState), new Set())
 }
 
 /** The snapshot is installed: its membership is what the application goes on from. */

@@ -13,19 +13,41 @@ import { acknowledgeSelf, broadcastAppend } from './replication.ts'
 import type { Leader } from './role.ts'
 import { type Raft, tell } from './state.ts'
 
-/** On a leader: appends and replicates what is proposed, all of it or nothing. Answers what became of it, or why nothing. */
+/** On a leader: appends and replicates what is proposed, all of it or nothing. Answers which changes were refused, or why nothing. */
 export function proposeOnLeader(
   raft: Raft,
   leader: Leader,
   proposed: readonly ProposedEntry[],
-): Draft | DropReason {
-  const draft = new Draft(raft, leader, proposed)
-  const dropped = whyDropped(raft, leader, draft.entries.length, draft.size)
+): readonly Refused[] | DropReason {
+  const { term, log, options } = raft
+  const first = log.lastIndex + 1
+  const refused: Refused[] = []
+  let { pendingConfIndex } = leader
+  const entryAt = (i: number): Entry => {
+    const content = proposed[i] as ProposedEntry
+    const index = first + i
+    if (content.type === 'EntryNormal') return { type: 'EntryNormal', term, index, data: content.data }
+    const why = options.disableConfChangeValidation
+      ? null
+      : whyRefused(raft, pendingConfIndex, content.change)
+    if (why !== null) {
+      // As etcd: the index is used up all the same, by an entry without a command.
+      refused.push({ index, why })
+      return { type: 'EntryNormal', term, index, data: options.referenceBehaviour ? refusedData : null }
+    }
+    pendingConfIndex = index
+    return { type: content.type, term, index, change: content.change } as Entry
+  }
+  // There is one at least, and mostly one: an array that is grown from nothing takes room for many more.
+  const entries = [entryAt(0)]
+  for (let i = 1; i < proposed.length; i++) entries.push(entryAt(i))
+  const size = payloadsSize(entries)
+  const dropped = whyDropped(raft, leader, entries.length, size)
   if (dropped !== null) return drop(raft, dropped)
-  leader.pendingConfIndex = draft.pendingConfIndex
-  for (const { index, why } of draft.refused) tell(raft, { type: 'confChangeRefused', index, why })
-  append(raft, leader, draft.entries, draft.size)
-  return draft
+  leader.pendingConfIndex = pendingConfIndex
+  for (const { index, why } of refused) tell(raft, { type: 'confChangeRefused', index, why })
+  append(raft, leader, entries, size)
+  return refused
 }
 
 /** The same for one command, of which there are most. Answers why nothing became of it, or null. */
@@ -84,46 +106,10 @@ function replicate(raft: Raft, leader: Leader, size: Bytes): void {
   broadcastAppend(raft, leader)
 }
 
+/** A membership change that is not possible now, in whose place stands an empty entry. */
 interface Refused {
   readonly index: LogIndex
   readonly why: ConfChangeRefusal
-}
-
-/** The entries that a proposal would become. Nothing has happened before they are appended. */
-export class Draft {
-  readonly entries: readonly Entry[]
-  /** Membership changes that are not possible now, each in whose place stands an empty entry. */
-  readonly refused: Refused[] = []
-  readonly size: Bytes
-  pendingConfIndex: LogIndex
-
-  constructor(raft: Raft, leader: Leader, proposed: readonly ProposedEntry[]) {
-    this.pendingConfIndex = leader.pendingConfIndex
-    const { lastIndex } = raft.log
-    // There is one at least, and mostly one: an array that is grown from nothing takes room for many more.
-    const entries = [this.#entry(raft, proposed[0] as ProposedEntry, lastIndex + 1)]
-    for (let i = 1; i < proposed.length; i++)
-      entries.push(this.#entry(raft, proposed[i] as ProposedEntry, lastIndex + 1 + i))
-    this.entries = entries
-    this.size = payloadsSize(entries)
-  }
-
-  #entry(raft: Raft, content: ProposedEntry, index: LogIndex): Entry {
-    const { term } = raft
-    if (content.type === 'EntryNormal') return { type: 'EntryNormal', term, index, data: content.data }
-    const why = raft.options.disableConfChangeValidation
-      ? null
-      : whyRefused(raft, this.pendingConfIndex, content.change)
-    if (why !== null) {
-      // As etcd: the index is used up all the same, by an entry without a command.
-      this.refused.push({ index, why })
-      return { type: 'EntryNormal', term, index, data: raft.options.referenceBehaviour ? refusedData : null }
-    }
-    this.pendingConfIndex = index
-    if (content.type === 'EntryConfChange')
-      return { type: 'EntryConfChange', term, index, change: content.change }
-    return { type: 'EntryConfChangeV2', term, index, change: content.change }
-  }
 }
 
 /** In the reference such an entry is two bytes larger than other empty ones, which shows where a limit on sizes cuts. */

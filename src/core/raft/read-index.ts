@@ -76,8 +76,8 @@ function hasLease(raft: Raft, leader: Leader): boolean {
 
 /** The last round that a majority of each half has answered; this node answers its own at once. */
 function confirmedRound(raft: Raft, leader: Leader): number {
-  const { reads, progress } = leader
-  return progress.majorityOf(({ id }) => (id === raft.id ? reads.round : reads.reached(id)))
+  const { reads } = leader
+  return leader.progress.majorityOf(({ id }) => (id === raft.id ? reads.round : reads.reached(id)))
 }
 
 function respond(raft: Raft, request: ReadRequest, index: LogIndex): void {

@@ -18,8 +18,7 @@ export function broadcastAppend(raft: Raft, leader: Leader): void {
     leader.appendsDue = true
     return
   }
-  for (const progress of leader.progress.all)
-    if (progress.id !== raft.id) maybeSendAppend(raft, progress, true)
+  for (const progress of leader.progress.all) if (progress.id !== raft.id) maybeSendAppend(raft, progress)
 }
 
 /**
@@ -44,16 +43,11 @@ export function flushAppends(raft: Raft, leader: Leader, announced: LogIndex): v
   }
 }
 
-/** Sends one follower the next entries, or none if there are none or its window is used up. */
-export function sendAppend(raft: Raft, progress: Progress): void {
-  maybeSendAppend(raft, progress, true)
-}
-
 /**
  * Sends one MsgApp, or a snapshot where its entries are compacted. Answers whether anything was sent.
  * @param sendIfEmpty - send a MsgApp without entries too: it tells of the commit index, and is a probe
  */
-export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty: boolean): boolean {
+export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = true): boolean {
   if (progress.paused) return false
   const { log } = raft
   const prevLogIndex = progress.next - 1
@@ -107,7 +101,8 @@ export function handleHeartbeatResponse(raft: Raft, progress: Progress): void {
   progress.recentActive = true
   progress.resume()
   // While probing even if nothing is missing, for only an answer to a MsgApp ends the probing.
-  if (progress.match < raft.log.lastIndex || progress.state.name === 'StateProbe') sendAppend(raft, progress)
+  if (progress.match < raft.log.lastIndex || progress.state.name === 'StateProbe')
+    maybeSendAppend(raft, progress)
 }
 
 /** The logs part before `m.rejected`: go back, a whole term at a time, and try again (§5.3). */
@@ -116,7 +111,7 @@ function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void
   const hint = m.hint.term > 0 ? raft.log.findConflictByTerm(m.hint.index, m.hint.term).index : m.hint.index
   if (!progress.maybeDecrement(m.rejected, hint)) return
   if (progress.state.name === 'StateReplicate') progress.becomeProbe()
-  sendAppend(raft, progress)
+  maybeSendAppend(raft, progress)
 }
 
 function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppRespAccept): boolean {
@@ -136,7 +131,7 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
   } else if (!isSelf && raft.options.coalesceAppends) {
     leader.appendsDue ||= progress.next < raft.log.next || progress.canBumpCommit(raft.log.committed)
   } else if (!isSelf && progress.canBumpCommit(raft.log.committed)) {
-    sendAppend(raft, progress)
+    maybeSendAppend(raft, progress)
   }
   // The window may have room again for several messages.
   if (!isSelf && !raft.options.coalesceAppends) sendWhilePossible(raft, progress)

@@ -7,7 +7,7 @@ import type { StoredConfState } from '../log/log-reader.ts'
 import { RaftLog } from '../log/raft-log.ts'
 import type { ResolvedRaftOptions } from '../options.ts'
 import { canonicalConfState } from '../conf-state.ts'
-import type { ConfChangeEntry, ConfState, HardState, LogIndex, Term } from '../types.ts'
+import type { ConfState, HardState, LogIndex, Term } from '../types.ts'
 import { Outbox } from './outbox.ts'
 import type { Raft } from './state.ts'
 import { drawElectionTimeout } from './transitions.ts'
@@ -119,16 +119,13 @@ function checkReach({ firstIndex, lastIndex }: RaftLog, call: string, index: Log
 /** What the state machine had applied is not handed out again, its membership changes neither: they are made up for here. */
 function configAtStart(log: RaftLog, confState: ConfState, index: LogIndex, applied: LogIndex): ConfState {
   let config = confState
-  for (const entry of log.confChanges(index + 1, applied + 1)) config = changed(config, entry)
-  return config
-}
-
-function changed(config: ConfState, entry: ConfChangeEntry): ConfState {
-  try {
-    return changeConfig(config, entry.change).config
-  } catch (error) {
-    // The application may have skipped a change that was impossible, then and now.
-    if (error instanceof ConfChangeError) return config
-    throw error
+  for (const entry of log.confChanges(index + 1, applied + 1)) {
+    try {
+      config = changeConfig(config, entry.change).config
+    } catch (error) {
+      // The application may have skipped a change that was impossible, then and now.
+      if (!(error instanceof ConfChangeError)) throw error
+    }
   }
+  return config
 }

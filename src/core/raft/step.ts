@@ -9,14 +9,13 @@ import { lastOf } from '../list-parts.ts'
 import type {
   MsgPreVote,
   MsgPreVoteResp,
-  MsgStorageAppendResp,
   MsgStorageApplyResp,
   MsgVote,
   MsgVoteResp,
   PeerMessage,
 } from '../messages.ts'
 import type { DropReason } from '../trace.ts'
-import type { EntryId, LogIndex, Snapshot, Term } from '../types.ts'
+import type { EntryId, Snapshot, Term } from '../types.ts'
 import { answerStaleLeader } from './append-entries.ts'
 import { stepCandidate } from './candidate.ts'
 import { learnCommitted } from './commit-by-vote.ts'
@@ -85,30 +84,16 @@ export function storageAppended(
   // In a later term the same entry may have been overwritten and written again, and that write may still be under way.
   if (lastEntry !== null && term === raft.term) raft.log.unstable.stableTo(lastEntry)
   // A snapshot is committed state: what it stands for holds in every term.
-  if (snapshot !== null) snapshotStored(raft, snapshot)
-}
-
-/** An asynchronous write is done: `snapshot` is installed, and storage knows up to `commit` what is committed. */
-export function storageWritten(
-  raft: Raft,
-  { term, lastEntry }: MsgStorageAppendResp,
-  snapshot: Snapshot | null,
-  commit: LogIndex,
-): void {
-  raft.log.durableTo(commit)
-  storageAppended(raft, term, lastEntry, snapshot)
+  if (snapshot === null) return
+  raft.log.unstable.stableSnapTo(snapshot.index)
+  installConfig(raft, snapshot.confState, snapshot.index)
+  appliedTo(raft, snapshot.index, 0, 0)
 }
 
 /** The state machine has done what it was given as MsgStorageApply. */
 export function storageApplied(raft: Raft, { entries }: Pick<MsgStorageApplyResp, 'entries'>): void {
   const last = lastOf(entries)
   if (last !== undefined) appliedTo(raft, last.index, entriesSize(entries), payloadsSize(entries))
-}
-
-function snapshotStored(raft: Raft, snapshot: Snapshot): void {
-  raft.log.unstable.stableSnapTo(snapshot.index)
-  installConfig(raft, snapshot.confState, snapshot.index)
-  appliedTo(raft, snapshot.index, 0, 0)
 }
 
 /**
@@ -158,15 +143,14 @@ function keepsFromVoting(raft: Raft, m: MsgVote | MsgPreVote): boolean {
 }
 
 function admitEarlier(raft: Raft, m: TermMessage): boolean {
-  const { checkQuorum, preVote, referenceBehaviour } = raft.options
   // The reference leaves it to the candidate to win by itself, unless one of these keeps it from that. But others may have
   // other options, or this node may be no voter any more.
-  const answers = checkQuorum || preVote || !referenceBehaviour
+  const answers = raft.options.checkQuorum || raft.options.preVote || !raft.options.referenceBehaviour
   if (answers && (m.type === 'MsgHeartbeat' || m.type === 'MsgApp')) {
     // We may be in a later term without the others': cut off, we raised it alone, and now the leader's messages are stale
     // to us while ours are ignored by the rest. That our term is later makes this leader step down and the next one win us.
     answerStaleLeader(raft, m.from)
-  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && !referenceBehaviour)) {
+  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && !raft.options.referenceBehaviour)) {
     refuseVote(raft, m, 'stale-term')
   } else {
     tell(raft, { type: 'messageIgnored', from: m.from, message: m.type, why: 'stale-term' })

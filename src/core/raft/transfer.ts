@@ -2,7 +2,7 @@
 
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
-import { sendAppend } from './replication.ts'
+import { maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
 import { type Raft, tell } from './state.ts'
 
@@ -22,7 +22,7 @@ export function startTransfer(raft: Raft, leader: Leader, target: NodeId): Trans
   if (raft.options.referenceBehaviour) raft.electionElapsed = 0
   tell(raft, { type: 'transferStarted', target })
   if (progress.match === raft.log.lastIndex) sendTimeoutNow(raft, leader, target)
-  else sendAppend(raft, progress)
+  else maybeSendAppend(raft, progress)
   return null
 }
 

@@ -1,6 +1,5 @@
 /** The leader's view of all members, and what it concludes from it: what is committed, and whether a quorum is alive. */
 
-import type { Session } from '../messages.ts'
 import { type JointConfig, jointIndex } from '../quorum/joint.ts'
 import type { ConfState, LogIndex, NodeId } from '../types.ts'
 import { none } from '../list-parts.ts'
@@ -46,7 +45,10 @@ export class ProgressMap {
     for (const id of this.#byId.keys()) if (!members.includes(id)) this.#byId.delete(id)
     for (const id of members) {
       if (fresh.has(id) || !this.#byId.has(id))
-        this.#byId.set(id, new Progress(id, next, this.#nextSession(), recentActive, this.#limits))
+        this.#byId.set(
+          id,
+          new Progress(id, next, this.#withSessions ? ++this.#sessions : null, recentActive, this.#limits),
+        )
     }
     this.#all = this.#list(members)
     this.#voters = { incoming: this.#list(config.voters), outgoing: this.#list(config.votersOutgoing) }
@@ -66,10 +68,6 @@ export class ProgressMap {
   /** The highest number that a majority of each half has reached, by what `reached` says of each voter. */
   majorityOf(reached: (voter: Progress) => number): number {
     return jointIndex(this.#voters, reached)
-  }
-
-  #nextSession(): Session {
-    return this.#withSessions ? ++this.#sessions : null
   }
 
   #list(ids: readonly NodeId[]): readonly Progress[] {

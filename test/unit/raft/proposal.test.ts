@@ -1,7 +1,7 @@
 import type { ConfChange, ConfChangeType } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import type { ProposedEntry } from '../../../src/core/messages.ts'
-import { appendNoOp, Draft, proposeOnLeader } from '../../../src/core/raft/proposal.ts'
+import { appendNoOp, proposeOnLeader } from '../../../src/core/raft/proposal.ts'
 import { bareLeader, sentBy, typesOf } from '../../support/bare.ts'
 import { bytes, confState, entriesOf, entry } from '../../support/entries.ts'
 
@@ -22,15 +22,12 @@ const joint = confState({ voters: [1, 2, 3], votersOutgoing: [1, 2] })
 describe('what a leader appends (§5.3)', () => {
   test('is given the next indexes and the present term, in order', () => {
     const { raft, leader, events } = bareLeader({ log: entriesOf([4, 4], 2) })
-    const draft = proposeOnLeader(raft, leader, [command('a'), command('b')])
-    if (!(draft instanceof Draft)) throw new Error('it was dropped')
+    const refused = proposeOnLeader(raft, leader, [command('a'), command('b')])
+    const entries = raft.log.entriesFrom(5, Infinity)
 
-    expect(draft.entries).toEqual([entry(5, 4, 'a'), entry(6, 4, 'b')])
-    expect(draft.refused).toEqual([])
-    expect(raft.log.entriesFrom(5, Infinity)).toEqual(draft.entries)
-    expect(events).toEqual([
-      { node: 1, term: 4, type: 'entriesAppended', entries: draft.entries, truncatedFrom: null },
-    ])
+    expect(entries).toEqual([entry(5, 4, 'a'), entry(6, 4, 'b')])
+    expect(refused).toEqual([])
+    expect(events).toEqual([{ node: 1, term: 4, type: 'entriesAppended', entries, truncatedFrom: null }])
   })
 
   test('is sent with the next Ready, for all that comes together until then', () => {
@@ -105,20 +102,21 @@ describe('a proposal is dropped', () => {
 
 describe('a membership change', () => {
   /** What a proposal becomes on a leader that is changed before, and why parts of it are refused. */
-  function draftOf(
+  function appended(
     proposed: readonly ProposedEntry[],
     { options = {}, config = confState(), pending = 1 } = {},
   ) {
     const { raft, leader, events } = bareLeader(options)
     raft.config = config
     leader.pendingConfIndex = pending
-    const draft = proposeOnLeader(raft, leader, proposed)
-    if (!(draft instanceof Draft)) throw new Error('it was dropped')
-    return { types: draft.entries.map(({ type }) => type), refused: draft.refused, draft, leader, events }
+    const refused = proposeOnLeader(raft, leader, proposed)
+    const entries = raft.log.entriesFrom(3, Infinity)
+    if (typeof refused === 'string' || typeof entries === 'string') throw new Error('it was dropped')
+    return { types: entries.map(({ type }) => type), refused, entries, leader, events }
   }
 
   test('is appended, and the next waits for it', () => {
-    const { types, refused, leader } = draftOf([v1('AddNode', 4)])
+    const { types, refused, leader } = appended([v1('AddNode', 4)])
     expect([types, refused, leader.pendingConfIndex]).toEqual([['EntryConfChange'], [], 3])
   })
 
@@ -131,9 +129,9 @@ describe('a membership change', () => {
     ['of nothing that would enter one again', [empty('explicit')], { config: joint }, 'impossible'],
     ['that leaves no voter', [v1('RemoveNode', 1)], { config: confState({ voters: [1] }) }, 'impossible'],
   ] as const)('is refused %s: its place is taken by an empty entry', (_, proposed, given, why) => {
-    const { refused, draft, leader, events } = draftOf(proposed, given)
+    const { refused, entries, leader, events } = appended(proposed, given)
     expect(refused).toEqual([{ index: 3, why }])
-    expect(draft.entries).toEqual([entry(3, 1, null)])
+    expect(entries).toEqual([entry(3, 1, null)])
     expect(leader.pendingConfIndex).toBe('pending' in given ? given.pending : 1)
     expect(typesOf(events)).toEqual(['confChangeRefused', 'entriesAppended'])
   })
@@ -142,11 +140,11 @@ describe('a membership change', () => {
     ['to leave a joint configuration', [empty()]],
     ['to leave it, as a leader proposes it', [v2(null)]],
   ])('is possible %s', (_, proposed) => {
-    expect(draftOf(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
+    expect(appended(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
   })
 
   test('is one of a proposal: a second one is refused, and commands around it are not', () => {
-    const { types, refused, leader } = draftOf([
+    const { types, refused, leader } = appended([
       command('a'),
       v1('AddNode', 4),
       v1('AddNode', 5),
@@ -159,17 +157,17 @@ describe('a membership change', () => {
 
   test('is not looked at if the application does so itself', () => {
     const options = { disableConfChangeValidation: true }
-    const { types, refused, leader } = draftOf([v1('AddNode', 4), empty()], { options, pending: 2 })
+    const { types, refused, leader } = appended([v1('AddNode', 4), empty()], { options, pending: 2 })
     expect([types, refused]).toEqual([['EntryConfChange', 'EntryConfChangeV2'], []])
     expect(leader.pendingConfIndex).toBe(4)
   })
 
   test('is as the reference has it: what turns out to be impossible is appended, and in place of a refused one stand no bytes', () => {
     const options = { referenceBehaviour: true }
-    const impossible = draftOf([v1('RemoveNode', 1)], { options, config: confState({ voters: [1] }) })
+    const impossible = appended([v1('RemoveNode', 1)], { options, config: confState({ voters: [1] }) })
     expect([impossible.types, impossible.refused]).toEqual([['EntryConfChange'], []])
-    const pending = draftOf([v1('AddNode', 4)], { options, pending: 2 })
-    expect(pending.draft.entries).toEqual([entry(3, 1, '')])
+    const pending = appended([v1('AddNode', 4)], { options, pending: 2 })
+    expect(pending.entries).toEqual([entry(3, 1, '')])
   })
 
   test('that nobody can look at fails, and leaves nothing behind', () => {
@@ -183,7 +181,7 @@ describe('a membership change', () => {
   test('of 40,000 membership changes in one message takes no longer than one by one', () => {
     const { raft, leader } = bareLeader()
     const changes = Array.from({ length: 40_000 }, (_, i) => v1('AddNode', i + 4))
-    const draft = proposeOnLeader(raft, leader, changes)
-    expect(typeof draft === 'string' ? draft : draft.refused.length).toBe(39_999)
+    const refused = proposeOnLeader(raft, leader, changes)
+    expect(refused).toHaveLength(39_999)
   })
 })
