@@ -105,9 +105,8 @@ export class Cluster {
     member.storage.append(ready)
     this.#send(ready.persistedMessages)
     const { committedEntries } = ready
-    const last = committedEntries.at(-1)
-    if (last !== undefined) {
-      member.applied = last.index
+    if (committedEntries.length > 0) {
+      member.applied = (committedEntries[committedEntries.length - 1] as Entry).index
       if (member === this.#leader) {
         for (let i = 0; i < committedEntries.length; i++) {
           const entry = committedEntries[i] as Entry

@@ -11,10 +11,11 @@ import type { Bytes, Entry, LogIndex } from './types.ts'
 export class EntryList {
   // Slots before that of #first and from that of #next on are empty.
   #slots: (Entry | undefined)[] = []
+  // Numbers from the beginning, here and wherever indexes are kept: a field that was `undefined` once is checked with each use.
   /** The index that slot 0 is for. */
-  #base: LogIndex
-  #first: LogIndex
-  #next: LogIndex
+  #base: LogIndex = 0
+  #first: LogIndex = 0
+  #next: LogIndex = 0
   readonly #mostKept: number
 
   /**

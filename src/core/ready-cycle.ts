@@ -37,9 +37,9 @@ export class ReadyCycle {
   /** The membership change that waits for a write of which the answer was asked for already (async). */
   #barrier: LogIndex | null = null
   // What the application was last told.
-  #term: Term
+  #term: Term = 0
   #vote: NodeId | null
-  #commit: LogIndex
+  #commit: LogIndex = 0
   #leader: NodeId | null
   #role: RoleName
 
@@ -81,7 +81,7 @@ export class ReadyCycle {
     const last = lastOf(committedEntries)
     const hasConfChange = last !== undefined && this.handedOut.noteConfChanges(committedEntries)
     // Does a membership change wait for a write of which the answer has not been asked for? (async)
-    const { barrier } = log
+    const barrier = this.#async ? log.barrier : null
     const mustTellCommit = barrier !== null && barrier !== this.#barrier
     this.#barrier = barrier
     // The commit index may be lost, the others tell it again; but not where a membership rests on it (see RaftLog.#upToBarrier).

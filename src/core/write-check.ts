@@ -16,7 +16,7 @@ export type StoredTerm = Term | Compacted | Unavailable
 export class WriteCheck {
   readonly #raft: Raft
   /** No entry beyond this one was ever written. */
-  #last: LogIndex
+  #last: LogIndex = 0
 
   constructor(raft: Raft) {
     this.#raft = raft

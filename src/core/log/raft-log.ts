@@ -25,10 +25,10 @@ export class RaftLog {
   readonly stored: CheckedReader
   readonly #maxApplyingSize: Bytes
   /** Where storage's log began when it was last looked at: that only goes forward. */
-  #storedFirst: LogIndex
-  #committed: LogIndex
-  #applying: LogIndex
-  #applied: LogIndex
+  #storedFirst: LogIndex = 0
+  #committed: LogIndex = 0
+  #applying: LogIndex = 0
+  #applied: LogIndex = 0
   #applyingSize: Bytes = 0
   #applyingPaused = false
   /** With asynchronous writes: what is durably known to be committed. */
@@ -223,7 +223,8 @@ export class RaftLog {
 
   /** Are there committed entries to hand out? */
   hasNextCommitted(allowUnstable: boolean): boolean {
-    if (this.#applyingPaused || this.unstable.snapshot !== null) return false
+    if (this.#applying === this.#committed || this.#applyingPaused || this.unstable.snapshot !== null)
+      return false
     return this.#applying < Math.min(this.#maxAppliable(allowUnstable), this.#barrier - 1)
   }
 

@@ -18,7 +18,7 @@ const mostKept = 1024
 /** Entries and a snapshot on their way to storage. */
 export class Unstable {
   readonly #entries: EntryList
-  #offsetInProgress: LogIndex
+  #offsetInProgress: LogIndex = 0
   #stableTerm: Term | null
   #snapshot: Snapshot | null = null
   #snapshotInProgress = false

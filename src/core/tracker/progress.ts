@@ -41,7 +41,7 @@ export class Progress {
   readonly #limits: InflightLimits
   #state: ProgressState = probe
   #match: LogIndex = 0
-  #next: LogIndex
+  #next: LogIndex = 0
   #sentCommit: LogIndex = 0
   #flowPaused = false
 
