@@ -82,6 +82,7 @@ test('kubernetes.yaml has a StatefulSet whose pods find each other, and a budget
   for (const { kind, spec } of all) if (kind === 'Service') expect(spec['selector']).toEqual(labels)
 
   const [container] = set.template.spec.containers
+  expect(container).toMatchObject({ imagePullPolicy: 'IfNotPresent' })
   const { readinessProbe, livenessProbe, volumeMounts, ports } = container!
   expect([readinessProbe.httpGet.path, livenessProbe.httpGet.path]).toEqual(['/ready', '/health'])
   const volumes = [...set.template.spec.volumes, ...set.volumeClaimTemplates.map(({ metadata }) => metadata)]

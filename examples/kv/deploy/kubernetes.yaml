@@ -65,6 +65,8 @@ spec:
       containers:
         - name: kv
           image: quorate-kv
+          # Without a tag it would be Always, and an image that was built here is in no registry.
+          imagePullPolicy: IfNotPresent
           command: [sh, -c]
           args:
             - |
