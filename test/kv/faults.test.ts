@@ -216,7 +216,7 @@ test('a leader that is asked to end hands over first, and answers who waits', as
   expect((await nodes.ask(other, 'GET', '/status')).json['term']).toBe((term as number) + 1)
 })
 
-test('a port that is in use, and a folder that is in use, are told in one line and exit code 1', async () => {
+test('a port that is in use, and a folder that is in use, are told in one line and exit code 2', async () => {
   const nodes = await Processes.start(1)
   const blocker = createServer()
   await new Promise<void>((resolve) => blocker.listen(0, '127.0.0.1', resolve))
@@ -229,9 +229,9 @@ test('a port that is in use, and a folder that is in use, are told in one line a
     start(port, port, nodes.data(1)),
   ])
   blocker.close()
-  expect([http.code, http.output]).toEqual([1, expect.stringContaining('EADDRINUSE')])
-  expect([raft.code, raft.output]).toEqual([1, expect.stringContaining('ERR_TRANSPORT_LISTEN')])
-  expect([folder.code, folder.output]).toEqual([1, expect.stringContaining('ERR_WAL_LOCKED')])
+  expect([http.code, http.output]).toEqual([2, expect.stringContaining('EADDRINUSE')])
+  expect([raft.code, raft.output]).toEqual([2, expect.stringContaining('ERR_TRANSPORT_LISTEN')])
+  expect([folder.code, folder.output]).toEqual([2, expect.stringContaining('ERR_WAL_LOCKED')])
   expect((await ask(nodes.http(1), 'GET', '/ready')).status).toBe(200)
 })
 

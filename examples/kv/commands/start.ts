@@ -34,7 +34,7 @@ export const start: Command = {
   help: [
     '--id 1                          this node; an id is never used again, not even after its disk was wiped',
     '--peers 1=HOST:PORT,2=...       where the nodes reach each other, this one included',
-    '--http HOST:PORT                where to answer clients',
+    '--http HOST:PORT                where to answer clients (127.0.0.1, port 8000 + id)',
     '--data DIR                      where its log and snapshots are',
     '--join                          wait to be added to a cluster that runs, in place of starting a new one',
     '--cluster NAME                  nodes of another cluster are turned down (kv)',
@@ -48,15 +48,16 @@ export const start: Command = {
     '--tls-ca, --tls-cert, --tls-key PEM files for mutual TLS between nodes; needed beyond this machine',
     '--insecure                      or go without it, on a network that nobody else is in',
     '--tethered                      end when the input ends: with the process that started it',
+    'Exit code 2 if it cannot start, 1 if it fails later.',
   ],
   async run(args, terminal) {
     const options = optionsFrom(args, terminal)
-    const at = address('--http', args.required('http'))
+    const at = address('--http', httpFrom(args, options.id))
     let service: Service
     try {
       service = await Service.start(options)
     } catch (error) {
-      return failed(terminal, options.id, error)
+      return failed(terminal, options.id, error, 2)
     }
     try {
       const http = await HttpServer.listen(service, at)
@@ -66,7 +67,7 @@ export const start: Command = {
       return await serve(service, http, terminal, args.has('tethered'))
     } catch (error) {
       await service.stop()
-      return failed(terminal, options.id, error)
+      return failed(terminal, options.id, error, 2)
     }
   },
 }
@@ -100,7 +101,7 @@ async function serve(
   } catch (error) {
     http.beginStop()
     await service.close().catch(() => {})
-    return failed(terminal, service.node.id, error)
+    return failed(terminal, service.node.id, error, 1)
   } finally {
     end.abort()
     // Or it would be waited for.
@@ -109,9 +110,9 @@ async function serve(
   }
 }
 
-function failed(terminal: Terminal, id: number, error: unknown): ExitCode {
+function failed(terminal: Terminal, id: number, error: unknown, code: ExitCode): ExitCode {
   terminal.error(`node ${id} cannot run: ${explain(error)}`)
-  return 1
+  return code
 }
 
 function explain(error: unknown): string {
@@ -138,7 +139,7 @@ function optionsFrom(args: Arguments, terminal: Terminal): ServiceOptions {
     cluster: args.text('cluster') ?? 'kv',
     listen: listen === undefined ? null : address('--listen', listen),
     dial: dial === undefined ? new Map() : addresses('--dial', dial),
-    http: formatAddress(address('--advertise-http', args.text('advertise-http') ?? args.required('http'))),
+    http: formatAddress(address('--advertise-http', args.text('advertise-http') ?? httpFrom(args, id))),
     directory: args.required('data'),
     join: args.has('join'),
     heartbeatMs,
@@ -151,6 +152,12 @@ function optionsFrom(args: Arguments, terminal: Terminal): ServiceOptions {
       if (line.level !== 'debug') terminal.error(formatLine(line))
     },
   }
+}
+
+/** Without the flag it is where `up` would put it, and other commands look. */
+function httpFrom(args: Arguments, id: number): string {
+  const port = 8000 + id
+  return port > 65_535 ? args.required('http') : (args.text('http') ?? `127.0.0.1:${port}`)
 }
 
 const formatLine = ({ level, node, message }: LogLine): string => `[node ${node}] ${level}: ${message}`

@@ -26,6 +26,7 @@ export const up: Command = {
     '--port 8000          node 1 answers clients at the port after it, and nodes at the port 1000 beyond that',
     '--data DIR           where the data is; else a new folder among the temporary ones',
     '--heartbeat-ms, --election-ms   as of start',
+    'Exit code 2 if a node cannot start, and the others are stopped then; 1 if one has failed later.',
   ],
   async run(args, terminal) {
     const count = args.number('nodes', 5, 1, 9)
@@ -43,11 +44,19 @@ export const up: Command = {
     terminal.out(`See them at work: npm run visualizer, then ${pageAddress}#live=${clientsAt}`)
     if (port !== 8000) terminal.out(`Other commands find them with --at 127.0.0.1:${port + 1}`)
     const onStop = (): void => {
-      for (const { child } of processes) child.kill('SIGTERM')
+      // A second signal would end a node without its handing over.
+      for (const { child } of processes) if (!child.killed) child.kill('SIGTERM')
     }
     if (terminal.stop.aborted) onStop()
     terminal.stop.addEventListener('abort', onStop)
-    const codes = await Promise.all(processes.map(({ ended }) => ended))
+    const codes = await Promise.all(
+      processes.map(async ({ ended }) => {
+        const code = await ended
+        if (code === 2) onStop()
+        return code
+      }),
+    )
+    if (codes.includes(2)) return 2
     return codes.some((code) => code !== 0) ? 1 : (0 satisfies ExitCode)
   },
 }
@@ -64,7 +73,7 @@ function run(
   const ended = new Promise<number | null>((resolve) => {
     child.on('error', (error) => {
       terminal.error(`node ${id} cannot be started: ${error.message}`)
-      resolve(1)
+      resolve(2)
     })
     child.on('exit', (code, signal) => {
       if (code !== 0) terminal.error(`node ${id} ended with ${signal ?? `exit code ${code}`}`)
