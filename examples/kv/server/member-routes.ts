@@ -3,9 +3,10 @@
 import type { ConfState, MembershipChange } from 'quorate'
 import { parseAddress } from '../arguments.ts'
 import { type Answer, json } from './answer.ts'
-import { badRequest } from './problem.ts'
+import { badRequest, Problem, problemOf } from './problem.ts'
 import { jsonOf, type Request, timeoutIn } from './request.ts'
 import { memberIds, type Service } from './service.ts'
+import { unreached } from './unreached.ts'
 
 /** One member, as `GET /members` tells of it. */
 interface Member {
@@ -22,6 +23,8 @@ interface Member {
 export interface Members {
   /** Behind a change: was there anything to do? */
   readonly changed?: boolean
+  /** Behind the addition of a learner, which is not waited for: that nobody answers at its address. */
+  readonly warning?: string
   /** For `ifIndex`: the index of the last change. */
   readonly index: number
   readonly leader: number | null
@@ -94,11 +97,27 @@ async function change(
   const before = membersOf(service)
   const left = Math.max(Math.round(end - performance.now()), 1)
   // If it is removed itself it may never hear of it.
-  const confState = await service.node.changeMembership(wanted, { ifIndex, timeoutMs: left })
+  const confState = await service.node
+    .changeMembership(wanted, { ifIndex, timeoutMs: left })
+    .catch(async (error: unknown) => {
+      throw await explained(service, wanted, problemOf(error))
+    })
   const now = membersOf(service, confState)
   const changed =
     'remove' in wanted ? before.members.some(({ id }) => id === wanted.remove) : now.index !== before.index
-  return json(200, { ...now, changed })
+  const warning = 'add' in wanted && wanted.as === 'learner' ? await unreached(service, wanted.add) : null
+  return json(200, { ...now, changed, warning: warning ?? undefined })
+}
+
+/** To wait longer, as the library advises, does not help a node that is not there. */
+async function explained(service: Service, wanted: MembershipChange, problem: Problem): Promise<Problem> {
+  const { status, code, message, details } = problem
+  const id = 'add' in wanted ? wanted.add : 'promote' in wanted ? wanted.promote : null
+  const hasWaited = details['reason'] === 'learner-behind' || status === 504
+  const why = id !== null && hasWaited ? await unreached(service, id) : null
+  if (why === null) return problem
+  const fix = `Start node ${id} there with --join and ask again, or add it again with the right address`
+  return new Problem(status, code, `${why}. ${message}`, fix, { details, cause: problem })
 }
 
 function changeIn(body: Record<string, unknown>): MembershipChange {
