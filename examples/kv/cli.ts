@@ -47,9 +47,8 @@ export async function runCli([name, ...rest]: readonly string[], terminal: Termi
   try {
     return await command.run(new Arguments(rest, command.flags, command.names), terminal)
   } catch (error) {
-    if (!(error instanceof CommandLineError)) throw error
-    terminal.error(error.message)
-    terminal.error(`See: npm run kv -- ${name} --help`)
+    terminal.error(error instanceof Error ? error.message : String(error))
+    if (error instanceof CommandLineError) terminal.error(`See: npm run kv -- ${name} --help`)
     return 2
   }
 }
@@ -66,7 +65,7 @@ function overviewText(): readonly string[] {
       .map(([name, { summary }]) => `  ${name.padEnd(width)}  ${summary}`),
     '',
     'COMMAND --help says more. Begin with: npm run kv -- up --nodes 5',
-    'Exit code: 0 if done, 1 if not found or refused, 2 if the command line is wrong or nobody answers.',
+    'Exit code: 0 if done, 1 if not found, refused, or what is shown does not hold, 2 if it cannot run.',
   ]
 }
 

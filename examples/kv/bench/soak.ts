@@ -2,14 +2,15 @@
 
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Address } from '../arguments.ts'
-import { ClusterClient, NodeClient } from '../client/client.ts'
+import { ClusterClient } from '../client/client.ts'
 import { LocalNodes, type LocalOptions } from '../local/local-nodes.ts'
-import { settled } from '../local/settled.ts'
+import { answers, started, statusOf, whyNot } from '../local/settled.ts'
 import { plainProgram } from '../local/program.ts'
-import type { NodeStatus } from '../server/status.ts'
 import { Load } from './load.ts'
 import { Latencies, putRequests } from './measure.ts'
+import { within } from './within.ts'
 
 /** What to do. */
 export interface SoakOptions extends LocalOptions {
@@ -58,19 +59,21 @@ const chunkBytes = 256 * 1024
 const samplesPerRun = 60
 
 export async function runSoak(options: SoakOptions): Promise<SoakReport> {
-  const { minutes, rate, connections, joinMegabytes, stop, tell, directory } = options
+  const { minutes, rate, connections, joinMegabytes, tell, directory } = options
   // To write a large state again and again would be what is measured.
   const more = joinMegabytes > 0 ? ['--snapshot-entries', '1000000'] : []
   const nodes = new LocalNodes(options, () => more, await plainProgram(directory))
   const addresses = nodes.ids.map((id) => nodes.address(id))
   const cluster = new ClusterClient(addresses, 60_000)
+  const stop = nodes.untilSurprise(options.stop)
+  let load: Load | null = null
   nodes.startAll()
   try {
-    await settled(cluster.nodes, stop)
-    if (joinMegabytes > 0) await fill(cluster, joinMegabytes, tell)
+    await started(nodes, stop)
+    if (joinMegabytes > 0) await fill(nodes, cluster, { ...options, stop })
     const all = new Latencies()
     let recent = new Latencies()
-    const load = new Load({
+    load = new Load({
       nodes: addresses,
       connections,
       requests: putRequests(addresses[0] as Address, 10_000, 100),
@@ -86,17 +89,18 @@ export async function runSoak(options: SoakOptions): Promise<SoakReport> {
     const seconds = Math.max((minutes * 60) / samplesPerRun, 1)
     while (performance.now() - begin < minutes * 60_000 && !stop.aborted) {
       recent = new Latencies()
-      await new Promise((resolve) => setTimeout(resolve, seconds * 1000))
+      // A sample that was cut short would look like a standstill.
+      if (!(await pause(seconds * 1000, true, { signal: stop }).catch(() => false))) break
       const sample = await sampleOf(nodes, recent, { begin, seconds, directory })
       samples.push(sample)
       before.push(recent)
       tell(lineOf(sample))
     }
+    if (samples.length === 0 && nodes.surprises.length === 0) throw new Error('Stopped')
     const joined =
       joinMegabytes > 0 && !stop.aborted
-        ? await joinLate(nodes, cluster, load, { before, seconds }, (next) => (recent = next))
+        ? await joinLate(nodes, cluster, stop, { before, seconds }, (next) => (recent = next))
         : null
-    load.stop()
     const took = (performance.now() - begin) / 1000
     const [p50 = 0, p99 = 0, max = 0] = all.quantiles(0.5, 0.99, 1)
     const memory = growthOf(samples)
@@ -115,21 +119,27 @@ export async function runSoak(options: SoakOptions): Promise<SoakReport> {
       surprises: nodes.surprises,
     }
   } finally {
+    load?.stop()
     cluster.close()
-    nodes.killAll()
+    await nodes.end()
   }
 }
 
 /** Puts so much that a snapshot is that large. */
-async function fill(cluster: ClusterClient, megabytes: number, tell: (line: string) => void): Promise<void> {
+async function fill(nodes: LocalNodes, cluster: ClusterClient, options: SoakOptions): Promise<void> {
+  const { joinMegabytes: megabytes, stop, tell } = options
   const body = new Uint8Array(chunkBytes).fill(0x79)
   const count = Math.ceil((megabytes * 2 ** 20) / chunkBytes)
-  for (let i = 0; i < count; i += 8)
-    await Promise.all(
+  for (let i = 0; i < count; i += 8) {
+    const puts = Promise.all(
       Array.from({ length: Math.min(8, count - i) }, (_, k) =>
         cluster.ask({ method: 'PUT', path: `/kv/large-${i + k}`, body }),
       ),
     )
+    const done = await within(puts, 60_000, stop)
+    if (done === null || done.some(({ status }) => status >= 400))
+      throw whyNot(nodes, stop, `The ${megabytes} MiB cannot be put`)
+  }
   tell(`${megabytes} MiB are put`)
 }
 
@@ -137,7 +147,7 @@ async function fill(cluster: ClusterClient, megabytes: number, tell: (line: stri
 async function joinLate(
   nodes: LocalNodes,
   cluster: ClusterClient,
-  load: Load,
+  stop: AbortSignal,
   { before, seconds: each }: { readonly before: readonly Latencies[]; readonly seconds: number },
   measureInto: (latencies: Latencies) => void,
 ): Promise<SoakReport['join']> {
@@ -146,17 +156,22 @@ async function joinLate(
   nodes.start(id, '--join')
   const { host, port } = nodes.peerAddress(id)
   // That a process starts costs this machine as much as the snapshot does, and is not what is asked.
-  while ((await statusOf(nodes.address(id))) === null) await new Promise((resolve) => setTimeout(resolve, 50))
+  await answers(nodes, id, stop)
   const begin = performance.now()
   measureInto(latencies)
   const body = JSON.stringify({ id, address: `${host}:${port}`, as: 'voter' })
-  const { status, body: said } = await cluster.ask(
-    { method: 'POST', path: '/members?timeout=60000', body },
+  const asked = cluster.ask({ method: 'POST', path: '/members?timeout=60000', body }, 65_000)
+  const answer = await within(
+    asked.catch(() => null),
     65_000,
+    stop,
   )
   const seconds = (performance.now() - begin) / 1000
-  load.stop()
-  if (status !== 200) throw new Error(`The joiner was not taken: ${said.toString()}`)
+  if (answer?.status !== 200) {
+    if (!stop.aborted)
+      nodes.surprises.push(`the joiner was not taken: ${answer?.body.toString() ?? 'no answer'}`)
+    return null
+  }
   const [p99 = 0] = latencies.quantiles(0.99)
   const normal = usualP99(before, Math.round(seconds / each))
   return { seconds: round(seconds), p99, timesNormal: round(p99 / normal) }
@@ -181,7 +196,7 @@ async function sampleOf(
   latencies: Latencies,
   { begin, seconds, directory }: { begin: number; seconds: number; directory: string },
 ): Promise<Sample> {
-  const statuses = await Promise.all(nodes.ids.map((id) => statusOf(nodes.address(id))))
+  const statuses = await Promise.all(nodes.ids.map((id) => statusOf(nodes, id)))
   const [p99 = 0] = latencies.quantiles(0.99)
   return {
     seconds: Math.round((performance.now() - begin) / 1000),
@@ -189,18 +204,6 @@ async function sampleOf(
     p99,
     memory: statuses.map((status) => mebibytes(status?.memoryBytes ?? 0)),
     log: nodes.ids.map((id) => mebibytes(sizeOf(join(directory, `node-${id}`, 'log')))),
-  }
-}
-
-async function statusOf(address: Address): Promise<NodeStatus | null> {
-  const client = new NodeClient(address)
-  try {
-    const { body } = await client.ask({ method: 'GET', path: '/status' }, 2000)
-    return JSON.parse(body.toString()) as NodeStatus
-  } catch {
-    return null
-  } finally {
-    client.close()
   }
 }
 
@@ -225,7 +228,11 @@ function growthOf(
       ),
     )
   const [memoryEarly, memoryLate] = [part(0.2, 0.4), part(0.8, 1)]
-  return { memoryEarly, memoryLate, memoryGrowthPercent: round((memoryLate / memoryEarly - 1) * 100) }
+  return {
+    memoryEarly,
+    memoryLate,
+    memoryGrowthPercent: memoryEarly === 0 ? 0 : round((memoryLate / memoryEarly - 1) * 100),
+  }
 }
 
 const median = (values: readonly number[]): number =>

@@ -58,8 +58,8 @@ export class Rig {
     }
   }
 
-  end(): void {
-    this.nodes.killAll()
+  async end(): Promise<void> {
+    await this.nodes.end()
     this.#proxy.stdin?.end()
     this.#proxy.kill()
   }

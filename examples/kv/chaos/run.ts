@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { NodeClient } from '../client/client.ts'
 import type { LocalOptions } from '../local/local-nodes.ts'
+import { started } from '../local/settled.ts'
 import type { NodeStatus } from '../server/status.ts'
 import { Nemesis } from './nemesis.ts'
 import { Rig } from './rig.ts'
@@ -46,12 +47,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const rig = await Rig.start(options)
   const nodes = rig.ids.map((id) => new NodeClient(rig.nodes.address(id)))
   try {
-    if (
-      !(await eventually(async () =>
-        (await statuses(nodes)).every((one) => one !== null && one.leader !== null),
-      ))
-    )
-      throw new Error(`The nodes did not find a leader: see the logs in ${options.directory}`)
+    await started(rig.nodes, options.stop)
     const random = seededRandom(options.seed)
     const workload = new Workload(
       rig.ids.map((id) => rig.nodes.address(id)),
@@ -62,13 +58,23 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
     const nemesis = await trouble(options, rig, workload, random)
     const seconds = (performance.now() - begin) / 1000
     options.tell('everything is healed; waiting until all nodes hold the same')
-    const allEqual = await eventually(() => areEqual(nodes))
+    const allEqual = await eventually(
+      () => areEqual(nodes),
+      () => rig.ids.some((id) => rig.nodes.process(id) === undefined),
+    )
     workload.close()
     return report(options, { seconds, allEqual, workload, nemesis, surprises: rig.nodes.surprises })
   } finally {
     for (const node of nodes) node.close()
-    rig.end()
+    await rig.end()
   }
+}
+
+/** Has it passed? A history in which nothing was done is linearizable too, and shows nothing. */
+export function isWell(
+  run: Pick<ChaosReport, 'acknowledged' | 'verdict' | 'allEqual' | 'surprises'>,
+): boolean {
+  return run.acknowledged > 0 && run.verdict === 'linearizable' && run.allEqual && run.surprises.length === 0
 }
 
 /** Clients at work while things go wrong. */
@@ -78,7 +84,8 @@ async function trouble(
   workload: Workload,
   random: () => number,
 ): Promise<Nemesis> {
-  const { stop, seconds, clients, tell } = options
+  const { seconds, clients, tell } = options
+  const stop = rig.nodes.untilSurprise(options.stop)
   const nodes = rig.ids.map((id) => new NodeClient(rig.nodes.address(id)))
   const nemesis = new Nemesis(rig, random, async () => {
     const leaders = (await statuses(nodes)).filter((status) => status?.role === 'leader')
@@ -114,8 +121,9 @@ function report(
   const { seconds, allEqual, workload, nemesis, surprises } = ended
   const operations = workload.recorder.operations()
   const { verdict, violations, unknownKeys, keys } = checkLinearizability(operations)
-  const isWell = verdict === 'linearizable' && allEqual && surprises.length === 0
-  const history = isWell ? null : join(directory, 'history.ndjson')
+  const history = isWell({ ...workload.counts, verdict, allEqual, surprises })
+    ? null
+    : join(directory, 'history.ndjson')
   if (history !== null) writeFileSync(history, formatHistory(operations))
   return {
     seconds: Math.round(seconds * 10) / 10,
@@ -152,8 +160,8 @@ async function areEqual(nodes: readonly NodeClient[]): Promise<boolean> {
   return new Set(all.map((one) => (one === null ? Math.random() : `${one.applied} ${one.digest}`))).size === 1
 }
 
-async function eventually(condition: () => Promise<boolean>): Promise<boolean> {
-  for (let left = 150; left > 0; left--) {
+async function eventually(condition: () => Promise<boolean>, isHopeless: () => boolean): Promise<boolean> {
+  for (let left = 150; left > 0 && !isHopeless(); left--) {
     if (await condition()) return true
     await new Promise((resolve) => setTimeout(resolve, 200))
   }

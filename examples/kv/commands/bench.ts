@@ -1,9 +1,7 @@
 /** `bench`: how fast is it, for how long, and how long does it stand still without its leader? */
 
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { type Address, type Arguments, CommandLineError } from '../arguments.ts'
+import { type Aim, formatAim, killsAims, soakAims } from '../bench/aims.ts'
 import { formatKills, runKills } from '../bench/kills.ts'
 import { formatReport, measure, putRequests } from '../bench/measure.ts'
 import { formatSoak, runSoak } from '../bench/soak.ts'
@@ -11,6 +9,7 @@ import { type LocalOptions, paceFlags, paceFrom } from '../local/local-nodes.ts'
 import { atFlag, nodesFrom, unanswered } from './ask.ts'
 import { lookAround } from './cluster.ts'
 import type { Command, ExitCode, Terminal } from './command.ts'
+import { inScratch } from './scratch.ts'
 
 export const bench: Command = {
   names: [],
@@ -46,12 +45,15 @@ export const bench: Command = {
     '--minutes 30         for so long; may be a fraction',
     '--rate 5000          puts a second',
     '--join-mb 0          put so many MiB first; in the end a fourth node joins under the load',
+    '--connections N      16 with --kills, 256 with --soak',
     '--port 8600          as of up: the ports after it must be free',
     '--heartbeat-ms, --election-ms   as of start',
+    'Both say of each aim whether it holds: exit code 1 if one does not, 2 if the nodes cannot start.',
   ],
   run(args, terminal) {
-    if (args.has('soak')) return soak(args, terminal)
-    if (args.text('kills') !== undefined) return kills(args, terminal)
+    if (args.has('soak')) return inScratch('bench', terminal, (directory) => soak(args, terminal, directory))
+    if (args.text('kills') !== undefined)
+      return inScratch('bench', terminal, (directory) => kills(args, terminal, directory))
     return load(args, terminal)
   },
 }
@@ -69,7 +71,7 @@ async function load(args: Arguments, terminal: Terminal): Promise<ExitCode> {
     const seen = await lookAround(nodesFrom(args), 2000)
     const up = seen.filter(({ status }) => status !== null)
     const leader = up.filter(({ status }) => status?.role === 'leader')
-    const nodes = (args.has('leader') ? leader : up).map(({ address }) => address)
+    const nodes = (args.has('leader') ? leader : up).flatMap(({ address }) => address ?? [])
     if (nodes.length === 0) {
       terminal.error('Nobody leads: try again in a moment')
       return 1
@@ -83,37 +85,48 @@ async function load(args: Arguments, terminal: Terminal): Promise<ExitCode> {
   }
 }
 
-async function kills(args: Arguments, terminal: Terminal): Promise<ExitCode> {
+async function kills(args: Arguments, terminal: Terminal, directory: string): Promise<ExitCode> {
+  const electionMs = args.number('election-ms', 150, 1, 600_000)
   const report = await runKills({
-    ...local(args, terminal),
+    ...local(args, terminal, directory),
     kills: args.number('kills', 200, 1, 100_000),
     connections: args.number('connections', 16, 1, 4096),
+    patienceMs: Math.max(30_000, 20 * electionMs),
   })
-  tell(args, terminal, report, formatKills(report))
-  return report.surprises.length === 0 ? 0 : 1
+  return judge(args, terminal, { ...report, aims: killsAims(report, electionMs) }, formatKills(report))
 }
 
-async function soak(args: Arguments, terminal: Terminal): Promise<ExitCode> {
+async function soak(args: Arguments, terminal: Terminal, directory: string): Promise<ExitCode> {
   const minutes = Number(args.text('minutes') ?? '30')
   if (!(minutes > 0 && minutes <= 100_000))
     throw new CommandLineError(`Expected --minutes to be a number > 0, got '${args.text('minutes')}'`)
+  const joinMegabytes = args.number('join-mb', 0, 0, 100_000)
   const report = await runSoak({
-    ...local(args, terminal),
+    ...local(args, terminal, directory),
     minutes,
     rate: args.number('rate', 5000, 1, 1_000_000),
     connections: args.number('connections', 256, 1, 4096),
-    joinMegabytes: args.number('join-mb', 0, 0, 100_000),
+    joinMegabytes,
   })
-  tell(args, terminal, report, formatSoak(report))
-  return report.surprises.length === 0 && report.stoodStill === 0 ? 0 : 1
+  return judge(args, terminal, { ...report, aims: soakAims(report, joinMegabytes) }, formatSoak(report))
+}
+
+function judge(
+  args: Arguments,
+  terminal: Terminal,
+  report: { readonly aims: readonly Aim[] },
+  lines: readonly string[],
+): ExitCode {
+  tell(args, terminal, report, [...lines, ...report.aims.map(formatAim)])
+  return report.aims.some(({ holds }) => holds === false) ? 1 : 0
 }
 
 /** A cluster of its own. */
 function local(
   args: Arguments,
   terminal: Terminal,
+  directory: string,
 ): LocalOptions & { stop: AbortSignal; tell: (line: string) => void } {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   const say = (line: string): void => {
     if (!args.has('json')) terminal.out(line)
   }

@@ -1,13 +1,11 @@
 /** `chaos`: a cluster of its own, to which everything happens that can, and the proof that nothing was lost or made up. */
 
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { CommandLineError } from '../arguments.ts'
-import { type ChaosReport, runChaos } from '../chaos/run.ts'
+import { type ChaosReport, isWell, runChaos } from '../chaos/run.ts'
 import { runProxy } from '../chaos/proxy.ts'
 import { paceFlags, paceFrom } from '../local/local-nodes.ts'
 import type { Command } from './command.ts'
+import { inScratch } from './scratch.ts'
 
 export const chaos: Command = {
   names: [],
@@ -29,34 +27,34 @@ export const chaos: Command = {
     '--seed N             for the choice of faults; when each strikes depends on the machine too',
     '--heartbeat-ms, --election-ms   as of start',
     '--json               the report as JSON',
-    'Exit code 1 if anything was not linearizable, nodes differ in the end, or a node ended by itself.',
+    'Exit code 1 if nothing was done, anything was not linearizable, nodes differ in the end, or a node ended by itself.',
   ],
   async run(args, terminal) {
     const minutes = Number(args.text('minutes') ?? '1')
     if (!(minutes > 0 && minutes <= 10_000))
       throw new CommandLineError(`Expected --minutes to be a number > 0, got '${args.text('minutes')}'`)
-    const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-'))
     const seed = args.number('seed', Date.now() % 1_000_000, 0, 2 ** 32 - 1)
     const tell = (line: string): void => {
       if (!args.has('json')) terminal.out(line)
     }
     const nodes = args.number('nodes', 5, 3, 9)
-    tell(`${nodes} nodes, seed ${seed}; logs and data are in ${directory}`)
-    const report = await runChaos({
-      nodes,
-      seed,
-      directory,
-      pace: paceFrom(args),
-      tell,
-      port: args.number('port', 8400, 1, 60_000),
-      seconds: minutes * 60,
-      clients: args.number('clients', 128, 1, 256),
-      stop: terminal.stop,
+    return inScratch('chaos', terminal, async (directory) => {
+      tell(`${nodes} nodes, seed ${seed}; logs and data are in ${directory}`)
+      const report = await runChaos({
+        nodes,
+        seed,
+        directory,
+        pace: paceFrom(args),
+        tell,
+        port: args.number('port', 8400, 1, 60_000),
+        seconds: minutes * 60,
+        clients: args.number('clients', 128, 1, 256),
+        stop: terminal.stop,
+      })
+      if (args.has('json')) terminal.out(JSON.stringify(report))
+      else for (const line of formatReport(report)) terminal.out(line)
+      return isWell(report) ? 0 : 1
     })
-    if (args.has('json')) terminal.out(JSON.stringify(report))
-    else for (const line of formatReport(report)) terminal.out(line)
-    const isWell = report.verdict === 'linearizable' && report.allEqual && report.surprises.length === 0
-    return isWell ? 0 : 1
   },
 }
 
@@ -88,6 +86,7 @@ function formatReport(report: ChaosReport): readonly string[] {
     ...faults,
     `${report.acknowledged} operations done, ${report.acknowledgedPerSecond} per second; ${report.refused} refused, ${report.unknown} without an answer`,
     judged,
+    ...(report.acknowledged === 0 ? ['NOT ONE OPERATION WAS DONE: this shows nothing'] : []),
     report.allEqual
       ? 'all nodes hold the same in the end'
       : 'THE NODES DIFFER in the end, or one does not answer',

@@ -14,7 +14,7 @@ export interface Terminal {
   readonly stop: AbortSignal
 }
 
-/** 0 for done, 1 for not found or refused, 2 for a wrong command line or nobody who answers. */
+/** 0 for done, 1 for not found, refused or what does not hold, 2 for a command that cannot run. */
 export type ExitCode = 0 | 1 | 2
 
 export interface Command {

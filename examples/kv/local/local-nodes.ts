@@ -3,6 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import type { Address, Arguments } from '../arguments.ts'
 
 /** Which node of how many, where. */
@@ -70,6 +71,9 @@ export class LocalNodes {
   readonly #more: (id: number) => readonly string[]
   readonly #program: readonly string[]
   readonly #running = new Map<number, ChildProcess>()
+  /** Of each process: it is gone, and its log is written. */
+  readonly #closed: Promise<void>[] = []
+  readonly #surprised = new AbortController()
 
   /**
    * @param more - further arguments of each node
@@ -84,6 +88,11 @@ export class LocalNodes {
     this.#more = more
     this.#program = program
     this.ids = Array.from({ length: options.nodes }, (_, i) => i + 1)
+  }
+
+  /** Aborted with `stop`, and as soon as a node has ended by itself. */
+  untilSurprise(stop: AbortSignal): AbortSignal {
+    return AbortSignal.any([stop, this.#surprised.signal])
   }
 
   /** Where clients reach it. */
@@ -114,11 +123,20 @@ export class LocalNodes {
     child.stdout?.pipe(log, { end: false })
     child.stderr?.pipe(log, { end: false })
     this.#running.set(id, child)
-    child.once('exit', (code) => {
+    this.#closed.push(new Promise((resolve) => log.once('close', resolve)))
+    let last = 'it has said nothing'
+    if (child.stderr !== null)
+      createInterface({ input: child.stderr }).on('line', (line) => {
+        // Behind a wrong command line comes the way to the help.
+        if (line !== '' && !line.startsWith('See: ')) last = line
+      })
+    // At 'exit' its last words may still be in the pipe.
+    child.once('close', (code, signal) => {
       log.end()
       if (this.#running.get(id) !== child) return
       this.#running.delete(id)
-      this.surprises.push(`node ${id} ended by itself with exit code ${code}: see node-${id}.log`)
+      this.surprises.push(`node ${id} ended by itself with ${signal ?? `exit code ${code}`}: ${last}`)
+      this.#surprised.abort()
     })
   }
 
@@ -138,6 +156,12 @@ export class LocalNodes {
 
   killAll(): void {
     for (const id of this.#running.keys()) this.kill(id)
+  }
+
+  /** Kills all, and waits until nobody writes into their folder any more. */
+  async end(): Promise<void> {
+    this.killAll()
+    await Promise.all(this.#closed)
   }
 }
 
