@@ -1,6 +1,6 @@
 /** What all commands share that ask a running cluster. */
 
-import { address, type Address, type Arguments } from '../arguments.ts'
+import { address, type Address, type Arguments, formatAddress } from '../arguments.ts'
 import {
   type Answered,
   type Asked,
@@ -86,4 +86,13 @@ export function jsonIn(body: Buffer): Record<string, unknown> {
   } catch {
     return {}
   }
+}
+
+/** The JSON of a success, known by a field that it has. Throws what the node has said instead, or that it is no node. */
+export function answerWith<T>({ status, body, from }: Answered, field: keyof T & string): T {
+  const fields = jsonIn(body)
+  if (status === 200 && field in fields) return fields as T
+  const said = [fields['error'], fields['fix']].filter((part) => typeof part === 'string').join('. ')
+  const what = said || `The answer (status ${status}) is not that of a node of this service`
+  throw new Error(`${formatAddress(from)}: ${what}`)
 }

@@ -8,26 +8,27 @@ import {
   formatAddress,
   nodeId,
 } from '../arguments.ts'
-import { ClusterClient, NodeClient } from '../client/client.ts'
+import { type Answered, ClusterClient, NodeClient } from '../client/client.ts'
 import type { Members } from '../server/member-routes.ts'
 import type { NodeStatus } from '../server/status.ts'
-import { ask, atHelp, clusterFlags, clusterHelp, nodesFrom, unanswered } from './ask.ts'
+import { answerWith, ask, atHelp, clusterFlags, clusterHelp, nodesFrom, unanswered } from './ask.ts'
 import type { Command, ExitCode, Terminal } from './command.ts'
 import { table } from './table.ts'
 
 /** One node, asked: `status` is `null` if it does not answer. */
 export interface Seen {
   readonly id: number | null
-  readonly address: Address
+  /** `null` for a member that has never said where clients reach it. */
+  readonly address: Address | null
   readonly status: NodeStatus | null
 }
 
-/** Asks everybody who is known, and those whom they know. Throws UnreachableError if nobody answers. */
+/** Asks everybody who is known, and those whom they know. Throws UnreachableError if nobody answers, an Error if no member does. */
 export async function lookAround(known: readonly Address[], timeoutMs: number): Promise<readonly Seen[]> {
   const client = new ClusterClient(known, timeoutMs)
   let members: Members
   try {
-    members = JSON.parse((await client.ask({ method: 'GET', path: '/members' })).body.toString()) as Members
+    members = answerWith<Members>(await client.ask({ method: 'GET', path: '/members' }), 'members')
   } finally {
     client.close()
   }
@@ -40,7 +41,9 @@ export async function lookAround(known: readonly Address[], timeoutMs: number): 
       return { id: status?.id ?? ids.get(text) ?? null, address: at, status }
     }),
   )
-  const nodes = new Map<number, Seen>()
+  const nodes = new Map<number, Seen>(
+    members.members.map(({ id }) => [id, { id, address: null, status: null }]),
+  )
   for (const one of seen) {
     // Nobody knows of a node that does not answer and was only guessed.
     if (one.id === null) continue
@@ -50,11 +53,14 @@ export async function lookAround(known: readonly Address[], timeoutMs: number): 
   return [...nodes.values()].sort((a, b) => (a.id ?? 0) - (b.id ?? 0))
 }
 
+/** What a node says of itself; `null` if none answers there. */
 async function statusAt(at: Address, timeoutMs: number): Promise<NodeStatus | null> {
   const node = new NodeClient(at)
   try {
-    const { status, body } = await node.ask({ method: 'GET', path: '/status' }, Math.min(timeoutMs, 1000))
-    return status === 200 ? (JSON.parse(body.toString()) as NodeStatus) : null
+    return answerWith<NodeStatus>(
+      await node.ask({ method: 'GET', path: '/status' }, Math.min(timeoutMs, 1000)),
+      'role',
+    )
   } catch {
     return null
   } finally {
@@ -66,7 +72,12 @@ export const status: Command = {
   names: [],
   flags: { ...clusterFlags, json: { type: 'boolean' } },
   summary: 'show every node: its role, term, log and keys',
-  help: ['--json               as JSON', atHelp, '--timeout 2          seconds to wait'],
+  help: [
+    '--json               as JSON',
+    atHelp,
+    '--timeout 2          seconds to wait',
+    'Exit code 1 if nobody leads.',
+  ],
   async run(args, terminal) {
     let seen: readonly Seen[]
     try {
@@ -74,33 +85,46 @@ export const status: Command = {
     } catch (error) {
       return unanswered(terminal, error)
     }
+    const code = leaderOf(seen) === undefined ? 1 : 0
     if (args.has('json')) {
       terminal.out(
         JSON.stringify(
-          seen.map(({ id, address: at, status: state }) => ({ id, http: formatAddress(at), status: state })),
+          seen.map(({ id, address: at, status: state }) => ({
+            id,
+            http: at === null ? null : formatAddress(at),
+            status: state,
+          })),
         ),
       )
-      return 0
+      return code
     }
     terminal.out(overview(seen))
     terminal.out('')
     for (const line of statusTable(seen)) terminal.out(line)
-    return 0
+    return code
   },
 }
 
 /** One line: is the cluster well? */
 export function overview(seen: readonly Seen[]): string {
   const up = seen.filter(({ status: state }) => state !== null)
-  const strays = up.filter((one) => leadsAlone(one) && up.some((other) => leadsElse(other, one)))
-  // Of several that think they lead, the one of the latest term is right.
-  const leader = up
-    .filter((one) => one.status?.role === 'leader' && !strays.includes(one))
-    .sort((a, b) => (b.status?.term ?? 0) - (a.status?.term ?? 0))[0]
-  const astray = strays.map(({ id }) => `; node ${id} is a group of its own, started without --join`)
+  const leader = leaderOf(seen)
+  const astray = straysOf(seen).map(({ id }) => `; node ${id} is a group of its own, started without --join`)
   const nodes = `${up.length} of ${seen.length} nodes answer${astray.join('')}`
   if (leader === undefined) return `${nodes}; nobody leads: writes have to wait for an election`
   return `${nodes}; node ${leader.id} leads in term ${leader.status?.term}`
+}
+
+/** Who leads the cluster: of several that think so, the one of the latest term is right. */
+export function leaderOf(seen: readonly Seen[]): Seen | undefined {
+  const strays = straysOf(seen)
+  return seen
+    .filter((one) => one.status?.role === 'leader' && !strays.includes(one))
+    .sort((a, b) => (b.status?.term ?? 0) - (a.status?.term ?? 0))[0]
+}
+
+function straysOf(seen: readonly Seen[]): readonly Seen[] {
+  return seen.filter((one) => leadsAlone(one) && seen.some((other) => leadsElse(other, one)))
 }
 
 /** Is it the only voter that it knows, and leads? */
@@ -117,7 +141,7 @@ export function statusTable(seen: readonly Seen[]): readonly string[] {
   return table(
     ['node', 'http', 'role', 'term', 'commit', 'applied', 'log', 'keys', 'memory', 'process'],
     seen.map(({ id, address: at, status: state }) => {
-      const head = [`${id}`, formatAddress(at)]
+      const head = [`${id}`, at === null ? 'not known yet' : formatAddress(at)]
       if (state === null) return [...head, 'no answer', '', '', '', '', '', '', '']
       const { role, term, commit, applied, firstIndex, lastIndex, keys, memoryBytes } = state
       const name = state.learners.includes(state.id) ? 'learner' : role
@@ -143,10 +167,11 @@ export const members: Command = {
   ],
   run(args, terminal) {
     const [action = 'list', id, at] = args.positionals
-    const show = ({ body }: { body: Buffer }): void => {
-      const now = JSON.parse(body.toString()) as Members
+    const show = (answer: Answered): void => {
+      const now = answerWith<Members>(answer, 'members')
       showMembers(now, terminal)
       if (now.changed === false) terminal.out('Nothing has changed: it was so before.')
+      if (now.warning !== undefined) terminal.error(now.warning)
     }
     if (action === 'list') return ask(args, terminal, { method: 'GET', path: '/members' }, show)
     const known = { add: true, remove: true, promote: true }
@@ -200,7 +225,7 @@ export const transfer: Command = {
     const [id] = args.positionals
     const body = JSON.stringify(id === undefined ? {} : { to: nodeId('the id of the node', id) })
     return ask(args, terminal, { method: 'POST', path: '/transfer', body }, (answer) => {
-      const { leader } = JSON.parse(answer.body.toString()) as { leader: number }
+      const { leader } = answerWith<{ leader: number }>(answer, 'leader')
       terminal.out(`node ${leader} leads`)
     })
   },
@@ -220,11 +245,11 @@ export const snapshot: Command = {
     }
     let worst: ExitCode = 0
     for (const { id, address: at, status: state } of seen) {
-      const node = new NodeClient(at)
+      const node = at === null || state === null ? null : new NodeClient(at)
       try {
-        if (state === null) throw new Error('no answer')
-        const { body } = await node.ask({ method: 'POST', path: '/snapshot' }, 60_000)
-        const { index } = JSON.parse(body.toString()) as { index: number | null }
+        if (node === null) throw new Error('no answer')
+        const answer = await node.ask({ method: 'POST', path: '/snapshot' }, 60_000)
+        const { index } = answerWith<{ index: number | null }>(answer, 'index')
         terminal.out(
           `node ${id}: ${index === null ? 'one is being made already' : `snapshot at index ${index}`}`,
         )
@@ -232,7 +257,7 @@ export const snapshot: Command = {
         terminal.error(`node ${id}: ${(error as Error).message}`)
         worst = 1
       } finally {
-        node.close()
+        node?.close()
       }
     }
     return worst

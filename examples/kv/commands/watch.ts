@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { formatAddress } from '../arguments.ts'
-import { lookAround, type Seen } from './cluster.ts'
+import { leaderOf, lookAround, type Seen } from './cluster.ts'
 import { atFlag, atHelp, nodesFrom, unanswered } from './ask.ts'
 import type { Command } from './command.ts'
 import { Moments } from '../watch/history.ts'
@@ -19,7 +19,7 @@ export const watch: Command = {
   names: [],
   flags: { ...atFlag, seconds: { type: 'string' } },
   summary: 'a live dashboard of the cluster; a line each second where there is no terminal',
-  help: ['--seconds N          end after so many', atHelp],
+  help: ['--seconds N          end after so many', atHelp, 'Exit code 1 if nobody leads in the end.'],
   async run(args, terminal) {
     const { stop } = terminal
     const isScreen = terminal.screen !== null
@@ -36,7 +36,7 @@ export const watch: Command = {
     try {
       for (let second = 0; second < seconds && !stop.aborted; second++) {
         // Once somebody has answered, all whom it knows are asked, whoever of them is up.
-        for (const { address } of seen) known.set(formatAddress(address), address)
+        for (const { address } of seen) if (address !== null) known.set(formatAddress(address), address)
         seen = await lookAround([...known.values()], 700).catch(() =>
           seen.map((one) => ({ ...one, status: null })),
         )
@@ -54,7 +54,7 @@ export const watch: Command = {
     } finally {
       if (isScreen) terminal.out(leave)
     }
-    return 0
+    return leaderOf(seen) === undefined ? 1 : 0
   },
 }
 
