@@ -27,7 +27,7 @@ function seen(id: number, meter: Meter | null, commit = 10, sent = 100): Seen {
     bytes: 40,
     uptimeSeconds: 1,
     memoryBytes: 2 ** 26,
-    peers: [{ sentMessages: sent, droppedMessages: sent / 10 }],
+    peers: [{ id: 3 - id, sentMessages: sent, droppedMessages: sent / 10, receivedMessages: sent }],
     counts: structuredClone(meter.counts),
   }
   return { id, address, status: status as unknown as NonNullable<Seen['status']> }
@@ -47,7 +47,6 @@ test('rates and latencies come from two looks, and a node that has started again
   expect(moment!.p50).toBeLessThan(2.6)
   expect(moment!.p99).toBeGreaterThanOrEqual(50)
   expect(moment!.p99).toBeLessThan(63)
-  expect(moment!.rpcSuccess).toBeCloseTo(100 / 110)
 })
 
 test('a quantile is never below the true one, and at most a quarter above it', () => {
@@ -74,7 +73,7 @@ test('the dashboard says how the cluster is, and fits into the window', () => {
   expect(health(all)).toBe('DEGRADED · 1 leader · 1 follower · 0 candidates · 1 unreachable')
   expect(health([seen(1, meter), seen(2, null), seen(3, null)])).toMatch(/^NO MAJORITY/)
   expect(health([seen(2, meter), seen(3, meter)])).toMatch(/^NO LEADER/)
-  expect(health([seen(1, meter)])).toMatch(/^HEALTHY/)
+  expect(health([1, 2, 3].map((id) => seen(id, meter)))).toMatch(/^HEALTHY/)
   const moments = new Moments()
   for (let second = 0; second < 70; second++) moments.add(all, second * 1000)
   expect(moments.list.length).toBe(60)
@@ -96,4 +95,40 @@ test('without a terminal watch prints a line each second', async () => {
     expect.stringMatching(/operations\/s/),
   ])
   expect(output).not.toContain('\u001B')
+})
+
+/** A node that says something else than usual. */
+function saying(id: number, fields: object = {}): Seen {
+  const one = seen(id, new Meter())
+  return { ...one, status: { ...one.status!, ...fields } }
+}
+
+test('only voters make a majority, and all members follow one leader in a healthy cluster', () => {
+  const withLearners = [1, 4, 5].map((id) => saying(id, { learners: [4, 5] }))
+  expect(health([...withLearners, seen(2, null), seen(3, null)])).toMatch(/^NO MAJORITY/)
+  expect(health([saying(1, { voters: [1], learners: [2] }), seen(2, null)])).toMatch(/^DEGRADED/)
+  for (const third of [
+    { role: 'pre-candidate', leader: null },
+    { role: 'leader', leader: 3, term: 2 },
+  ])
+    expect(health([saying(1), saying(2), saying(3, third)])).toMatch(/^DEGRADED/)
+  expect(health([saying(1), saying(2), saying(3), saying(4, { leader: null })])).toMatch(/^HEALTHY/)
+})
+
+test('what is sent into a silent cut is no success, and 80 columns show a minute of it', () => {
+  const moments = new Moments()
+  for (let second = 0; second <= 60; second++) {
+    const link = { sentMessages: 9 * second, droppedMessages: second }
+    const deaf = saying(1, { peers: [{ ...link, id: 2, receivedMessages: 0 }] })
+    moments.add(
+      [deaf, saying(2, { peers: [{ ...link, id: 1, receivedMessages: 9 * second }] })],
+      second * 1000,
+    )
+  }
+  expect(dashboard([], moments.list, 80).at(-1)).toBe(`RPC success ${'█'.repeat(60)}  45.0 %`)
+})
+
+test('a process id is shown whole, or not at all', () => {
+  for (let columns = 70; columns < 85; columns++)
+    expect(dashboard([saying(1, { pid: 14_895 })], [], columns)[4]).toMatch(/(MiB|14895)$/)
 })

@@ -12,7 +12,7 @@ export interface Moment {
   readonly p99: number | null
   readonly elections: number
   readonly committedPerSecond: number
-  /** The share of messages between nodes that could be sent; `null` without any. */
+  /** The share of messages between nodes that arrived; `null` without any. */
   readonly rpcSuccess: number | null
 }
 
@@ -20,11 +20,13 @@ export interface Moment {
 const kept = 60
 
 interface Totals {
+  readonly id: number
   readonly operations: number
   readonly buckets: readonly number[]
   readonly elections: number
   readonly sent: number
-  readonly dropped: number
+  /** By peer: messages that were meant for it, sent or not, and those that came from it. */
+  readonly links: ReadonlyMap<number, { readonly meant: number; readonly received: number }>
 }
 
 /** Moments, the newest last. */
@@ -52,38 +54,65 @@ export class Moments {
     })
     const sum = (of: (totals: Totals) => number): number => changes.reduce((total, one) => total + of(one), 0)
     const buckets = (changes[0]?.buckets ?? []).map((_, i) => sum((one) => one.buckets[i] ?? 0))
-    const [sent, dropped] = [sum((one) => one.sent), sum((one) => one.dropped)]
     this.list.push({
       operationsPerSecond: sum((one) => one.operations) / seconds,
       p50: quantile(buckets, 0.5),
       p99: quantile(buckets, 0.99),
       elections: sum((one) => one.elections),
       committedPerSecond: Math.max(commit - before.commit, 0) / seconds,
-      rpcSuccess: sent + dropped === 0 ? null : sent / (sent + dropped),
+      rpcSuccess: arrivedShare(changes),
     })
     if (this.list.length > kept) this.list.shift()
   }
 }
 
-function totalsOf({ counts, peers }: NodeStatus): Totals {
+/**
+ * Only the receiver knows what has arrived: into a silent cut all is sent. Link by link, for answers and what was late count as received
+ * too, and must not make up for a loss elsewhere. A node that does not answer has received nothing.
+ */
+function arrivedShare(changes: readonly Totals[]): number | null {
+  let all = 0
+  let arrived = 0
+  for (const { id: from, links } of changes)
+    for (const [to, { meant }] of links) {
+      all += meant
+      arrived += Math.min(meant, changes.find(({ id }) => id === to)?.links.get(from)?.received ?? 0)
+    }
+  return all === 0 ? null : arrived / all
+}
+
+function totalsOf({ id, counts, peers }: NodeStatus): Totals {
   const kinds = Object.values(counts.operations)
   return {
+    id,
     operations: kinds.reduce((sum, { ok, failed }) => sum + ok + failed, 0),
     buckets: (kinds[0]?.buckets ?? []).map((_, i) =>
       kinds.reduce((sum, { buckets }) => sum + (buckets[i] ?? 0), 0),
     ),
     elections: counts.elections,
     sent: peers.reduce((sum, { sentMessages }) => sum + sentMessages, 0),
-    dropped: peers.reduce((sum, { droppedMessages }) => sum + droppedMessages, 0),
+    links: new Map(
+      peers.map((peer) => [
+        peer.id,
+        { meant: peer.sentMessages + peer.droppedMessages, received: peer.receivedMessages },
+      ]),
+    ),
   }
 }
 
 function difference(now: Totals, then: Totals): Totals {
   return {
+    id: now.id,
     operations: now.operations - then.operations,
     buckets: now.buckets.map((count, i) => count - (then.buckets[i] ?? 0)),
     elections: now.elections - then.elections,
     sent: now.sent - then.sent,
-    dropped: Math.max(now.dropped - then.dropped, 0),
+    links: new Map(
+      [...now.links].map(([id, link]) => {
+        const since = (count: keyof typeof link): number =>
+          Math.max(link[count] - (then.links.get(id)?.[count] ?? 0), 0)
+        return [id, { meant: since('meant'), received: since('received') }]
+      }),
+    ),
   }
 }

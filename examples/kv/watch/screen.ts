@@ -1,6 +1,6 @@
 /** The dashboard as text: an overview, a row for each node, and the last minute in bars. */
 
-import { overview, type Seen, statusTable } from '../commands/cluster.ts'
+import { leaderOf, overview, type Seen, statusTable } from '../commands/cluster.ts'
 import type { Moment } from './history.ts'
 
 const levels = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'] as const
@@ -21,23 +21,32 @@ export function health(seen: readonly Seen[]): string {
   const count = (role: string): number => seen.filter(({ status }) => status?.role === role).length
   const unreachable = seen.filter(({ status }) => status === null).length
   const candidates = count('candidate') + count('pre-candidate')
-  const up = seen.length - unreachable
-  const state =
-    up <= seen.length / 2
-      ? 'NO MAJORITY'
-      : count('leader') === 0
-        ? 'NO LEADER'
-        : unreachable > 0
-          ? 'DEGRADED'
-          : 'HEALTHY'
   return [
-    state,
-    `${count('leader')} leader`,
+    stateOf(seen),
+    plural(count('leader'), 'leader'),
     plural(count('follower'), 'follower'),
     plural(candidates, 'candidate'),
     `${unreachable} unreachable`,
   ].join(' · ')
 }
+
+/** Healthy is a cluster in which everybody answers, and follows the one leader. */
+function stateOf(seen: readonly Seen[]): string {
+  const up = seen.flatMap(({ status }) => status ?? [])
+  const leader = leaderOf(seen)?.status ?? null
+  const voters = (leader ?? up.toSorted((a, b) => b.applied - a.applied)[0])?.voters ?? []
+  if (up.filter(({ id }) => voters.includes(id)).length <= voters.length / 2) return 'NO MAJORITY'
+  if (leader === null) return 'NO LEADER'
+  const following = up.filter((one) => one.role === 'follower' && one.leader === leader.id)
+  // One that waits to be added, or was removed, has nobody to follow.
+  const members = new Set([...voters, ...leader.learners])
+  const outside = up.filter((one) => one.role === 'follower' && !members.has(one.id))
+  return new Set([leader, ...following, ...outside]).size === seen.length ? 'HEALTHY' : 'DEGRADED'
+}
+
+/** Columns before and behind the bars: with a space each and a minute of bars they make 80. */
+const nameWidth = 11
+const nowWidth = 7
 
 const plural = (count: number, word: string): string => `${count} ${word}${count === 1 ? '' : 's'}`
 
@@ -47,37 +56,39 @@ export function dashboard(
   moments: readonly Moment[],
   columns: number,
 ): readonly string[] {
-  const width = Math.max(Math.min(60, columns - 38), 10)
+  const width = Math.max(Math.min(60, columns - nameWidth - nowWidth - 2), 10)
   const last = moments.slice(-width)
   const row = (name: string, values: readonly (number | null)[], now: string): string =>
-    `${name.padEnd(20)} ${bars(values).padStart(width)} ${now.padStart(12)}`
+    `${name.padEnd(nameWidth)} ${bars(values).padStart(width)} ${now.padStart(nowWidth)}`
   const now = last.at(-1)
   const number = (value: number | null | undefined, unit = ''): string =>
     value === null || value === undefined
       ? '-'
       : `${value >= 100 ? Math.round(value) : Math.round(value * 10) / 10}${unit}`
+  const time = (ms: number | null = null): string =>
+    ms !== null && ms >= 1000 ? number(ms / 1000, ' s') : number(ms, ' ms')
   const share = now?.rpcSuccess ?? null
   return [
     `quorate kv  ${health(seen)}`,
     overview(seen),
     '',
-    ...statusTable(seen),
+    ...statusTable(seen).map((line) => wholeCells(line, columns)),
     '',
-    `the last ${last.length} s${' '.repeat(Math.max(width + 12 - `${last.length}`.length, 1))}now`,
+    `${`the last ${last.length} s`.padEnd(nameWidth + width + 1)} ${'now'.padStart(nowWidth)}`,
     row(
-      'operations/s',
+      'ops/s',
       last.map((moment) => moment.operationsPerSecond),
       number(now?.operationsPerSecond),
     ),
     row(
       'latency p50',
       last.map((moment) => moment.p50),
-      number(now?.p50, ' ms'),
+      time(now?.p50),
     ),
     row(
       'latency p99',
       last.map((moment) => moment.p99),
-      number(now?.p99, ' ms'),
+      time(now?.p99),
     ),
     row(
       'elections',
@@ -85,16 +96,21 @@ export function dashboard(
       number(now?.elections),
     ),
     row(
-      'entries committed/s',
+      'committed/s',
       last.map((moment) => moment.committedPerSecond),
       number(now?.committedPerSecond),
     ),
     row(
-      'messages sent',
+      'RPC success',
       last.map((moment) => moment.rpcSuccess),
       share === null ? '-' : `${(share * 100).toFixed(1)} %`,
     ),
   ].map((line) => line.slice(0, columns))
+}
+
+/** Without the cells that do not fit: a part of a process id is the id of another process. */
+function wholeCells(line: string, columns: number): string {
+  return line.length <= columns ? line : line.slice(0, Math.max(line.lastIndexOf('  ', columns), 0)).trimEnd()
 }
 
 /** The same in a line, for logs. */
