@@ -151,7 +151,7 @@ export class WalStorage implements Storage, AsyncStorage {
       index,
     )
     this.#memory.compact(index)
-    this.#writer.note({ operations: [{ type: 'compact', upTo: { index, term } }], body: null })
+    this.#writer.noteCompaction({ index, term })
   }
 
   /**

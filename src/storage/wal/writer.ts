@@ -2,7 +2,7 @@
 
 import { describeCause, isRaftError, UsageError } from '../../core/errors.ts'
 import type { Compacted, Unavailable } from '../../core/log/log-reader.ts'
-import type { LogIndex, Term } from '../../core/types.ts'
+import type { EntryId, LogIndex, Term } from '../../core/types.ts'
 import type { Outline } from '../check-fit.ts'
 import { Aside, putBackAside, takeFromAside } from './aside.ts'
 import {
@@ -51,6 +51,8 @@ export class Writer {
   #closing: Promise<void> | null = null
   /** The snapshot whose bytes are in a file. */
   #filed: SnapshotMark | null
+  /** Up to where the log was last compacted for who reads, written or not. */
+  #compacted: EntryId
   /** What fits is judged by what was asked for, durable or not. */
   readonly outline: Outline
 
@@ -64,6 +66,7 @@ export class Writer {
     const queue = new WriteQueue(state)
     this.#queue = queue
     this.#filed = filedIn(state)
+    this.#compacted = state.compacted
     this.outline = {
       get snapshot() {
         return queue.filling.state.snapshot
@@ -163,9 +166,10 @@ export class Writer {
     }
   }
 
-  /** Notes what has been done already, to be written with what comes next. */
-  note(change: Pick<Change<unknown>, 'operations' | 'body'>): void {
-    this.#queue.filling.add(change)
+  /** Notes a compaction that has been done already, to be written with what comes next. */
+  noteCompaction(upTo: EntryId): void {
+    this.#compacted = upTo
+    this.#queue.filling.add({ operations: [{ type: 'compact', upTo }], body: null })
     if (this.#queue.isIdle) this.#queue.filling.settle()
   }
 
@@ -316,6 +320,8 @@ export class Writer {
     const reason = isFull(error) ? error : this.#fail(error)
     group.rewind()
     this.#queue.reset(group)
+    // A compaction rests on a durable snapshot, not on what is given up, and it is what makes room.
+    if (this.#compacted.index > group.state.compacted.index) this.noteCompaction(this.#compacted)
     for (const { reject } of waiting) reject(reason)
   }
 

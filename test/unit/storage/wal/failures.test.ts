@@ -192,6 +192,31 @@ describe('a full disk', () => {
     await storage.write(batchOf({ entries: [entryOf(last + 1, 2, 500)] }))
     expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
   })
+
+  test.each(['under way', 'waiting for its turn'])(
+    'does not forget a compaction that was made while the write that it refuses was %s',
+    async (when) => {
+      const disk = new WalDisk()
+      const storage = filled(disk)
+      for (let index = 6; index <= 40; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 500)] }))
+      storage.createSnapshot(40, confState({ voters: [1] }), new Uint8Array(1))
+      full(disk)
+      const last = fillUp(storage)
+      const files = disk.files().size
+      const vote = (term: number) => storage.write(batchOf({ hardState: { term, vote: 2, commit: 40 } }))
+      const before = when === 'under way' ? null : vote(2)
+      const refused = storage.write(batchOf({ entries: [entryOf(last + 1, 1, 500)] }))
+      storage.compact(40)
+      await expect(refused).rejects.toMatchObject({ code: 'ERR_WAL_FULL' })
+      await before
+      await vote(3)
+      const again = openOn(disk.afterPowerCut())
+      expect(again.firstIndex()).toBe(41)
+      expect(contentsOf(again)).toBe(contentsOf(storage))
+      await storage.close()
+      expect(disk.files().size).toBeLessThan(files)
+    },
+  )
 })
 
 describe('opening', () => {
