@@ -154,6 +154,13 @@ const strace = spawnSync('strace', ['-V']).status === 0
 /** What opening a log writes: a manifest twice, zeros, a header and a record. */
 const writesOfOpening = 5
 
+/** How often opening a new log calls fsync. */
+function syncsOfOpening(): number {
+  const command = [process.execPath, program, temporaryDirectory(), 'sync', 'plain', '0']
+  const { stderr } = spawnSync('strace', ['-qq', '-e', 'trace=fsync', ...command], { encoding: 'utf8' })
+  return stderr.split('\n').filter((line) => line.startsWith('fsync(')).length
+}
+
 /** Runs the process with a fault in its system calls. */
 function runWithFault(directory: string, calls: string, fault: string, count = 40): Said {
   const [name] = fault.split(':')
@@ -184,6 +191,22 @@ describe(
         expect(openPlain(directory).lastIndex()).toBeGreaterThanOrEqual(said.last)
       },
     )
+
+    // Records are written with O_DSYNC: fsync is called where a segment is begun. It fails once, as it does on Linux.
+    test.runIf(strace)('each fsync on the way to a new segment ends the log, and all before is there', () => {
+      const opening = syncsOfOpening()
+      const steps = ['zeros', 'first record', 'name of the segment', 'manifest', 'name of the manifest']
+      const lasts = steps.map((step, at) => {
+        const directory = temporaryDirectory()
+        const said = runWithFault(directory, 'sync', `fsync:error=EIO:when=${opening + at + 1}`, 60)
+        expect(said.lines.slice(-2), step).toEqual(['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'])
+        expect(openPlain(directory).lastIndex(), step).toBeGreaterThanOrEqual(said.last)
+        return said.last
+      })
+      // It is always the same entry that is not said to be durable: the first of that segment.
+      expect(new Set(lasts).size).toBe(1)
+      expect(lasts[0]).toBeGreaterThan(0)
+    })
 
     test.runIf(strace).each([12, 30])('a write without room (the %ith)', (when) => {
       const directory = temporaryDirectory()
