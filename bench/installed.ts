@@ -29,7 +29,8 @@ export async function installed(
       folder,
       probe: ['npm', '--version'],
       needs: 'npm on the PATH',
-      command: ['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error'],
+      fetch: ['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error'],
+      command: null,
     },
     progress,
   )

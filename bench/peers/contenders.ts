@@ -53,6 +53,7 @@ const etcd: Implementation = {
       folder,
       probe: ['go', 'version'],
       needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
+      fetch: ['go', 'mod', 'download'],
       command: ['go', 'build', '-mod=readonly', '-o', program, '.'],
     } as const
     await compile(recipe, progress)
@@ -74,6 +75,7 @@ const raftRs: Implementation = {
       folder,
       probe: ['cargo', '--version'],
       needs: 'Rust with cargo on the PATH (https://rustup.rs; 1.95 was used)',
+      fetch: ['cargo', 'fetch', '--locked', '--color=never'],
       command: ['cargo', 'build', '--release', '--locked', '--color=never', '--target-dir', folder],
     } as const
     await compile(recipe, progress)

@@ -1,10 +1,10 @@
 /**
  * `npm run interop`: nodes on quorate in one cluster with nodes on other implementations of Raft.
- * Exits with 0 if all went well, 1 if a step failed, 2 if nothing could be run.
+ * Exits with 0 if all went well, 1 if a build or a step failed, 2 if nothing could be run.
  */
 
 import { helpText, readOptions, type Request } from './options.ts'
-import { NotRun } from '../support/compile.ts'
+import { BuildError, NotRun } from '../support/compile.ts'
 import { build, type Implementation, type Language, nameOf } from './toolchains.ts'
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
@@ -36,6 +36,10 @@ async function half(
     print(`building the node on ${nameOf(language)}; the first time its packages are fetched and compiled`)
     implementation = await build(language, (line) => print(`  ${line.trim()}`))
   } catch (error) {
+    if (error instanceof BuildError) {
+      print(`FAILED  with ${nameOf(language)}: ${error.message}\n`)
+      return 'failed'
+    }
     if (!(error instanceof NotRun)) throw error
     print(`not run  with ${nameOf(language)}: ${error.message}\n`)
     return 'not run'

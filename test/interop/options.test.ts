@@ -72,13 +72,21 @@ describe('without a toolchain', () => {
     expect(status).toBe(2)
   })
 
-  it('one that cannot build is reported with what it said', () => {
+  it('one that cannot fetch its packages is reported with what it said', () => {
     const cargo = '#!/bin/sh\n[ "$1" = --version ] || { echo "no such crate: raft" >&2; exit 101; }\n'
     writeFileSync(join(path, 'cargo'), cargo, { mode: 0o755 })
     const { status, stdout, stderr } = run('--with', 'rust')
-    expect(stdout).toMatch(/^not run {2}with raft-rs: it cannot be built; .*\nno such crate: raft$/m)
+    expect(stdout).toMatch(/^not run {2}with raft-rs: cargo fetch .* failed: .*\nno such crate: raft$/m)
     expect(stderr).toBe('error: nothing was run: see above what raft-rs needs\n')
     expect(status).toBe(2)
+  })
+
+  it('but our own source that does not compile is a failure, and the exit code is 1', () => {
+    const cargo = '#!/bin/sh\n[ "$1" != build ] || { echo "mismatched types" >&2; exit 101; }\n'
+    writeFileSync(join(path, 'cargo'), cargo, { mode: 0o755 })
+    const { status, stdout } = run()
+    expect(stdout).toMatch(/^FAILED {2}with raft-rs: .* does not compile\nmismatched types$/m)
+    expect(status).toBe(1)
   })
 
   it('a wrong option is said before anything is looked for', () => {

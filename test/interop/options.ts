@@ -42,7 +42,7 @@ export const helpText: readonly string[] = [
   '  --verbose        every message that a node on quorate sends or receives, and what the other processes say',
   '  --help           this text',
   '',
-  'Exit code: 0 if all went well, 1 if a step failed, 2 if nothing could be run: a wrong option, or neither Go nor Rust.',
+  'Exit code: 0 if all went well, 1 if a build or a step failed, 2 if nothing could be run: a wrong option, or neither Go nor Rust.',
   'If only one of them is missing, the other half is run, and the missing half is reported as not run.',
 ]
 

@@ -18,7 +18,7 @@ export interface Implementation {
   readonly otherArgs: readonly string[]
 }
 
-interface Toolchain extends Pick<Recipe, 'probe' | 'needs'> {
+interface Toolchain extends Pick<Recipe, 'probe' | 'needs' | 'fetch'> {
   readonly name: string
   readonly dialect: Dialect
   readonly otherArgs: readonly string[]
@@ -38,6 +38,7 @@ const toolchains: Readonly<Record<Language, Toolchain>> = {
     dialect: 'etcd',
     probe: ['go', 'version'],
     needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
+    fetch: ['go', 'mod', 'download'],
     // Its writes can be asynchronous, which is another order of events inside.
     otherArgs: ['--async'],
     build: (folder) => ['go', 'build', '-mod=readonly', '-o', join(folder, `node${exe}`), '.'],
@@ -48,6 +49,7 @@ const toolchains: Readonly<Record<Language, Toolchain>> = {
     dialect: 'raft-rs',
     probe: ['cargo', '--version'],
     needs: 'Rust with cargo on the PATH (https://rustup.rs; 1.95 was used)',
+    fetch: ['cargo', 'fetch', '--locked', '--color=never'],
     otherArgs: [],
     build: (folder) => ['cargo', 'build', '--locked', '--color=never', '--target-dir', folder],
     program: join('debug', `interop-node${exe}`),
@@ -61,12 +63,13 @@ export function nameOf(language: Language): string {
 
 /**
  * Builds the node of another implementation; what the tools say goes to `progress`, line by line.
- * @throws NotRun if the tools are not there, or cannot build it
+ * @throws NotRun if the tools are not there, or the packages are not to be had
+ * @throws BuildError if our source does not compile
  */
 export async function build(language: Language, progress: (line: string) => void): Promise<Implementation> {
-  const { name, dialect, probe, needs, otherArgs, build: command, program } = toolchains[language]
+  const { name, dialect, probe, needs, fetch, otherArgs, build: command, program } = toolchains[language]
   const folder = join(cache, language)
   const source = join(here, language)
-  await compile({ source, folder, probe, needs, command: command(folder) }, progress)
+  await compile({ source, folder, probe, needs, fetch, command: command(folder) }, progress)
   return { name, dialect, program: join(folder, program), otherArgs }
 }
