@@ -27,6 +27,7 @@ const sources = [
   'tsconfig.json',
   'tsconfig.src.json',
   'tsup.config.ts',
+  'bin',
   'src',
 ]
 

@@ -52,6 +52,20 @@ describe('the packed tarball, in an empty project', () => {
   }
 
   // The build writes declarations without looking whether they, or anything else, are right.
+  test('brings quorate-wal, which tells what is in a log', () => {
+    const program = `import { WalStorage } from 'quorate/wal'
+      const log = await WalStorage.open({ directory: 'log', cluster: 'packed', node: 1, segmentSize: 8192 })
+      await log.close()`
+    run(process.execPath, [write('log.mjs', program)], project.folder)
+    const installed = join(project.folder, 'node_modules/quorate')
+    const { bin } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as {
+      bin: { 'quorate-wal': string }
+    }
+    expect(
+      run(process.execPath, [join(installed, bin['quorate-wal']), 'inspect', 'log'], project.folder),
+    ).toMatch(/packed.*\.wal/s)
+  })
+
   test('the sources compile', () => {
     const compiler = join(repository, 'node_modules/ts7/bin/tsc')
     expect(run(process.execPath, [compiler, '-p', 'tsconfig.src.json'], repository)).toBe('')
@@ -59,7 +73,13 @@ describe('the packed tarball, in an empty project', () => {
 
   test('holds the build, the types and what a user reads, and nothing else', () => {
     const others = project.files.filter((path) => !/^dist\/[\w-]+\.(js|js\.map|d\.ts)$/.test(path))
-    expect(others.toSorted()).toEqual(['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
+    expect(others.toSorted()).toEqual([
+      'CHANGELOG.md',
+      'LICENSE',
+      'README.md',
+      'bin/quorate-wal.js',
+      'package.json',
+    ])
     expect(project.files).toContain('dist/index.js')
     expect(project.files).toContain('dist/index.d.ts')
   })
