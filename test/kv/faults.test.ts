@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { ask, eventually, Processes, run } from './processes.ts'
+import { allEqual, ask, eventually, Processes, run } from './processes.ts'
 
 test('what is put on one node is read on another, and a read in between sees the newest everywhere', async () => {
   const nodes = await Processes.start(3)
@@ -234,11 +234,3 @@ test('a port that is in use, and a folder that is in use, are told in one line a
   expect([folder.code, folder.output]).toEqual([1, expect.stringContaining('ERR_WAL_LOCKED')])
   expect((await ask(nodes.http(1), 'GET', '/ready')).status).toBe(200)
 })
-
-/** In the end all of them have applied the same. */
-async function allEqual(nodes: Processes, ids: readonly number[]): Promise<void> {
-  await eventually(async () => {
-    const all = await Promise.all(ids.map((id) => nodes.ask(id, 'GET', '/status?digest=1')))
-    return new Set(all.map(({ json }) => `${String(json['applied'])} ${String(json['digest'])}`)).size === 1
-  })
-}

@@ -53,8 +53,10 @@ export class Process {
   readonly ended: Promise<number | null>
   output = ''
 
-  constructor(file: string, args: readonly string[]) {
-    this.child = spawn(process.execPath, [file, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  /** @param within - a command that is to run it */
+  constructor(file: string, args: readonly string[], within: readonly string[] = []) {
+    const [program, ...rest] = [...within, process.execPath]
+    this.child = spawn(program, [...rest, file, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
     this.child.stdout!.on('data', (chunk: Buffer) => (this.output += chunk.toString()))
     this.child.stderr!.on('data', (chunk: Buffer) => (this.output += chunk.toString()))
     this.ended = new Promise((resolve) => this.child.on('close', resolve))
@@ -74,13 +76,25 @@ export async function run(...args: string[]): Promise<{ code: number | null; out
   return { code, output: command.output }
 }
 
-/** Nodes on loopback. */
+/** Where a node runs. */
+export interface Host {
+  /** Its address for clients. */
+  readonly http: string
+  /** Its address for nodes. */
+  readonly raft: string
+  /** The command that runs a program there. */
+  readonly within: readonly string[]
+}
+
+/** Nodes on loopback, unless they are given hosts. */
 export class Processes {
   readonly #file: string
   readonly #folder: string
   readonly #ports: readonly number[]
   readonly #first: number
   readonly #running = new Map<number, Process>()
+  /** To be set before any of them is started. */
+  host: (id: number) => Host = () => ({ http: '127.0.0.1', raft: '127.0.0.1', within: [] })
 
   private constructor(file: string, folder: string, ports: readonly number[], first: number) {
     this.#file = file
@@ -113,7 +127,7 @@ export class Processes {
   }
 
   raft(id: number): string {
-    return `127.0.0.1:${this.#ports[2 * id - 1]}`
+    return `${this.host(id).raft}:${this.#ports[2 * id - 1]}`
   }
 
   data(id: number): string {
@@ -122,7 +136,9 @@ export class Processes {
 
   /** Where all of them answer, for --at. */
   get at(): string {
-    return Array.from({ length: this.#first }, (_, i) => `127.0.0.1:${this.http(i + 1)}`).join(',')
+    return Array.from({ length: this.#first }, (_, i) => `${this.host(i + 1).http}:${this.http(i + 1)}`).join(
+      ',',
+    )
   }
 
   process(id: number): Process {
@@ -133,7 +149,7 @@ export class Processes {
     const ids = Array.from({ length: this.#first }, (_, i) => i + 1)
     if (id > this.#first) ids.push(id)
     const peers = ids.map((peer) => `${peer}=${this.raft(peer)}`).join(',')
-    const known = ['--id', `${id}`, '--peers', peers, '--http', `127.0.0.1:${this.http(id)}`]
+    const known = ['--id', `${id}`, '--peers', peers, '--http', `${this.host(id).http}:${this.http(id)}`]
     // Segments are written full of zeros first: small ones are there at once.
     const pace = [
       '--data',
@@ -145,7 +161,7 @@ export class Processes {
       '--election-ms',
       '500',
     ]
-    const started = new Process(this.#file, ['start', ...known, ...pace, ...more])
+    const started = new Process(this.#file, ['start', ...known, ...pace, ...more], this.host(id).within)
     this.#running.set(id, started)
     return started
   }
@@ -171,20 +187,21 @@ export class Processes {
     body?: string | Uint8Array,
     headers: Record<string, string> = {},
   ): Promise<Reply> {
-    return ask(this.http(id), method, path, body, headers)
+    return ask({ host: this.host(id).http, port: this.http(id) }, method, path, body, headers)
   }
 }
 
-/** One request on a connection of its own. Rejects if there is no answer. */
+/** One request on a connection of its own. Rejects if there is no answer. @param to - a number is a port on loopback */
 export function ask(
-  port: number,
+  to: number | { readonly host: string; readonly port: number },
   method: string,
   path: string,
   body?: string | Uint8Array,
   headers: Record<string, string> = {},
 ): Promise<Reply> {
   return new Promise((resolve, reject) => {
-    const asked = request({ host: '127.0.0.1', port, method, path, headers, agent: false, timeout: 20_000 })
+    const address = typeof to === 'number' ? { host: '127.0.0.1', port: to } : to
+    const asked = request({ ...address, method, path, headers, agent: false, timeout: 20_000 })
     asked.on('error', reject)
     asked.on('timeout', () => asked.destroy(new Error('no answer')))
     asked.on('response', (response) => {
@@ -220,4 +237,12 @@ export async function eventually(
     if (performance.now() > end) throw new Error(`It did not come true within ${ms} ms\n${explain()}`)
     await new Promise((resolve) => setTimeout(resolve, 30))
   }
+}
+
+/** In the end all of them have applied the same. */
+export async function allEqual(nodes: Processes, ids: readonly number[]): Promise<void> {
+  await eventually(async () => {
+    const all = await Promise.all(ids.map((id) => nodes.ask(id, 'GET', '/status?digest=1')))
+    return new Set(all.map(({ json }) => `${String(json['applied'])} ${String(json['digest'])}`)).size === 1
+  })
 }
