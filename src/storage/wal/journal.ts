@@ -148,13 +148,17 @@ export class Journal {
     return this.#blank === null && !open.isFollowed && open.offset > open.size / 2
   }
 
-  /** Makes the next segment before it is needed. That this fails is told when it is needed. */
+  /**
+   * Makes the next segment before it is needed. That there is no room for it, or no descriptor, is told when it is needed; a disk that
+   * fails is told now.
+   */
   *prepareBlank(): Steps {
     this.#openSegment().isFollowed = true
     try {
       this.#blank = yield* this.#makeBlank('next.tmp', this.#place.segmentSize)
-    } catch {
-      this.#blank = null
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (!isFull(error) && code !== 'EMFILE' && code !== 'ENFILE') throw error
     }
   }
 

@@ -239,6 +239,7 @@ export class Writer {
   async #write(group: WriteGroup): Promise<void> {
     const { system, journal } = this.#parts
     if (this.#preparing !== null && journal.needsSegment(group)) await this.#preparing
+    if (this.#failure !== null) throw this.#failure
     const beside = [this.#removing, this.#preparing].filter((work) => work !== null)
     try {
       await startSteps(system, this.#commit(group))
@@ -260,9 +261,13 @@ export class Writer {
     this.#leftovers.push(...this.#obsolete(state))
     if (this.#leftovers.length > 0) this.#removing ??= this.#removeLeftovers()
     if (this.#preparing !== null || !journal.wantsBlank) return
-    this.#preparing = startSteps(system, journal.prepareBlank()).finally(() => {
-      this.#preparing = null
-    })
+    this.#preparing = startSteps(system, journal.prepareBlank())
+      .catch((error: unknown) => {
+        this.#fail(error)
+      })
+      .finally(() => {
+        this.#preparing = null
+      })
   }
 
   #settleLazy(): void {

@@ -125,3 +125,27 @@ test('the next segment is filled with a sync after each quarter of a mebibyte: a
   expect(disk.files().size).toBeGreaterThan(1)
   expect(most).toBe(mebibyte / 4)
 })
+
+test.each([
+  ['a sync that fails ends the log', 'sync', 'EIO', 'ERR_WAL_FAILED'],
+  ['a lack of descriptors does not end the log', 'open', 'EMFILE', 'written'],
+])('while the next segment is being made, %s', async (_, op, code, outcome) => {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 3 * mebibyte })
+  await storage.write(batchOf({ entries: [entryOf(1, 1, 1.6 * mebibyte)] }))
+  let faults = 0
+  disk.fault = (call) => {
+    if (call.op === op && faults++ === 0) throw systemError(code)
+    return undefined
+  }
+  await expect.poll(() => faults > 0 && !disk.files().has('next.tmp')).toBe(true)
+
+  const next = storage.write(batchOf({ entries: [entryOf(2, 1, 1.6 * mebibyte)] }))
+
+  expect(
+    await next.then(
+      () => 'written',
+      (error: unknown) => (error as { code: string }).code,
+    ),
+  ).toBe(outcome)
+})
