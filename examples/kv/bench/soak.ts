@@ -4,7 +4,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Address } from '../arguments.ts'
-import { ClusterClient } from '../client/client.ts'
+import { ClusterClient, type NodeClient } from '../client/client.ts'
 import { LocalNodes, type LocalOptions } from '../local/local-nodes.ts'
 import { answers, started, statusOf, whyNot } from '../local/settled.ts'
 import { plainProgram } from '../local/program.ts'
@@ -140,7 +140,20 @@ async function fill(nodes: LocalNodes, cluster: ClusterClient, options: SoakOpti
     if (done === null || done.some(({ status }) => status >= 400))
       throw whyNot(nodes, stop, `The ${megabytes} MiB cannot be put`)
   }
-  tell(`${megabytes} MiB are put`)
+  // Else the last snapshot lacks up to a fifth of it, which a joiner would get from the log.
+  const taken = await within(Promise.all(cluster.nodes.map(takeSnapshot)), 120_000, stop)
+  if (taken === null || taken.includes(false)) throw whyNot(nodes, stop, 'No snapshot can be made')
+  tell(`${megabytes} MiB are put, and in a snapshot`)
+}
+
+/** Of now: behind the one that may be in the making. @returns whether there is one */
+async function takeSnapshot(node: NodeClient): Promise<boolean> {
+  for (;;) {
+    const { status, body } = await node.ask({ method: 'POST', path: '/snapshot' }, 120_000)
+    if (status !== 200) return false
+    if ((JSON.parse(body.toString()) as { index: number | null }).index !== null) return true
+    await pause(200)
+  }
 }
 
 /** A fourth node joins under the same load. */

@@ -114,6 +114,9 @@ export class Service {
         // A read by lease is as safe as the clocks are even; clients ask for it, or they do not.
         leases: true,
         snapshots: { everyEntries: options.snapshotEntries },
+        // Who catches up gets some 4,000 small entries at a time: to encode all that fit into the usual 4 MiB keeps clients waiting for
+        // 50 ms. Large ones have a message each, and still fill those.
+        raft: { maxSizePerMsg: 8 * 1024, maxInflightMsgs: 64 },
         // A value, the value that it is expected to replace, and the key.
         maxCommandBytes: 2 * maxValueBytes + maxKeyBytes + 64,
         log: options.log,
