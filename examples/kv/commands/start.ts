@@ -1,6 +1,7 @@
 /** `start`: one node of the service, until it is asked to end. */
 
 import { readFileSync } from 'node:fs'
+import { setFlagsFromString } from 'node:v8'
 import { type LogLine, RaftError } from 'quorate'
 import type { TcpTlsOptions } from 'quorate/tcp'
 import { address, addresses, type Arguments, CommandLineError, formatAddress, nodeId } from '../arguments.ts'
@@ -53,6 +54,8 @@ export const start: Command = {
   async run(args, terminal) {
     const options = optionsFrom(args, terminal)
     const at = address('--http', httpFrom(args, options.id))
+    // Left to itself V8 goes through a small heap as a whole for every 2 MB that the log has grown, and writes wait some 40 ms each time.
+    setFlagsFromString('--heap-growing-percent=200')
     let service: Service
     try {
       service = await Service.start(options)
