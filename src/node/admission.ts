@@ -76,14 +76,18 @@ export class Admission {
     const { id, now } = this.#node.options
     while (this.#isWaiting()) {
       const isKnown = await this.#isKnownTo(peer)
-      if (isKnown === true && this.#isWaiting()) return this.#node.fail(new WipedNodeError(id, peer))
+      if (!this.#isWaiting()) return
+      if (isKnown === true) return this.#node.fail(new WipedNodeError(id, peer))
       if (isKnown === false) {
         this.#strangers++
         this.#since = now()
         return
       }
       // It may not be up yet: a new group is started node by node.
-      this.#node.log('info', `node ${id} has an empty log; others have to know it is new: ${this.#needed}`)
+      this.#node.log(
+        'info',
+        `node ${id} has an empty log, and waits for ${this.#needed} of the others to say that it is new`,
+      )
       await new Promise((resolve) => setTimeout(resolve, this.#electionMs / 4))
     }
   }

@@ -114,9 +114,7 @@ export class Service {
         // A read by lease is as safe as the clocks are even; clients ask for it, or they do not.
         leases: true,
         snapshots: { everyEntries: options.snapshotEntries },
-        // Who catches up gets some 4,000 small entries at a time: to encode all that fit into the usual 4 MiB keeps clients waiting for
-        // 50 ms. Large ones have a message each, and still fill those.
-        raft: { maxSizePerMsg: 8 * 1024, maxInflightMsgs: 64 },
+        raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: windowFor(options.electionMs) },
         // A value, the value that it is expected to replace, and the key.
         maxCommandBytes: 2 * maxValueBytes + maxKeyBytes + 64,
         log: options.log,
@@ -159,6 +157,14 @@ export class Service {
     await this.snapshots.close()
     await this.storage.close()
   }
+}
+
+/**
+ * Bytes that may be on their way to a follower. To encode the usual 4 MiB of small entries for one that catches up keeps clients waiting
+ * for 50 ms; yet long ways need that much, and they are where timeouts are long. A round trip of a tenth of one allows 40 MB a second.
+ */
+function windowFor(electionMs: number): number {
+  return 4096 * Math.min(Math.max(electionMs, 128), 1024)
 }
 
 /** All of them, in order. */

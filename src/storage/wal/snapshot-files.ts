@@ -279,7 +279,9 @@ export class SnapshotFiles implements SnapshotStore {
   }
 
   #corrupt(name: string, what: string): WalError {
-    return new WalError('ERR_WAL_CORRUPT', what, { file: `${this.#directory}/${name}` })
+    const fix =
+      'Bring the file back, if its disk is only away; else remove the member and add a new one under a new id'
+    return new WalError('ERR_WAL_CORRUPT', what, { file: `${this.#directory}/${name}` }, undefined, fix)
   }
 
   async #release(name: string): Promise<void> {

@@ -49,8 +49,14 @@ export class WalError extends RaftError {
   /** The entries that are lost with it, as far as it is known; `to` is `null` if nothing tells where that ends. */
   readonly indexes: { readonly from: LogIndex; readonly to: LogIndex | null } | null
 
-  constructor(code: WalErrorCode, what: string, place: WalErrorPlace = {}, cause?: unknown) {
-    super(code, `${what}${describePlace(place)}`, fixes[code], place.file, cause)
+  constructor(
+    code: WalErrorCode,
+    what: string,
+    place: WalErrorPlace = {},
+    cause?: unknown,
+    fix: string = fixes[code],
+  ) {
+    super(code, `${what}${describePlace(place)}`, fix, place.file, cause)
     this.file = place.file ?? null
     this.offset = place.offset ?? null
     this.indexes = place.indexes ?? null

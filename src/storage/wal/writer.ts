@@ -239,7 +239,6 @@ export class Writer {
   async #write(group: WriteGroup): Promise<void> {
     const { system, journal } = this.#parts
     if (this.#preparing !== null && journal.needsSegment(group)) await this.#preparing
-    if (this.#failure !== null) throw this.#failure
     const beside = [this.#removing, this.#preparing].filter((work) => work !== null)
     try {
       await startSteps(system, this.#commit(group))
@@ -282,6 +281,8 @@ export class Writer {
   *#commit(group: WriteGroup): Steps {
     const { directory, identity, journal } = this.#parts
     const { body } = group
+    // What goes on beside the log may have failed while it was waited for.
+    if (this.#failure !== null) throw this.#failure
     // Nothing to write, and all before it is durable: a follower's answers to heartbeats ask for that twenty times a second.
     if (group.bytes.length === recordHeaderSize) return
     if (body?.isAside === true) yield* takeFromAside(directory, body.mark)
