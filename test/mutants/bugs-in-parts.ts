@@ -48,8 +48,8 @@ export const bugsInParts: readonly SuiteMutant[] = [
     id: 'W42b',
     what: 'a log whose sync has failed goes on',
     file: `${wal}writer.ts`,
-    find: '    if (this.#failure !== null) throw this.#failure\n',
-    replace: '',
+    find: '  checkOpen(): void {\n    if (this.#failure !== null) throw this.#failure\n',
+    replace: '  checkOpen(): void {\n',
     suites: crashes,
   },
   {
