@@ -29,9 +29,7 @@ export function aimsOf(results: readonly PeerResult[]): readonly Aim[] {
         .filter((outstanding) => outstanding >= 64)
         .map((outstanding) => times(of(peer, outstanding), 1, 1, outstanding)),
     ),
-    ...outstandings.map((outstanding) =>
-      growth(of('quorate', outstanding), of('quorate', outstanding, 5), outstanding),
-    ),
+    ...outstandings.map((outstanding) => growth(of('quorate', outstanding, 5), outstanding)),
     ...outstandings.map((outstanding) => allocation(of('quorate', outstanding), outstanding)),
   ].filter((aim) => aim !== null)
 }
@@ -66,9 +64,9 @@ function times(peer: Maybe, ownRatio: number | undefined, least: number, outstan
 }
 
 /** Five nodes have five thirds of the work of three. */
-function growth(three: Maybe, five: Maybe, outstanding: number): Aim | null {
-  if (three === undefined || five === undefined) return null
-  const factor = three.entriesPerCpuSecond / five.entriesPerCpuSecond
+function growth(five: Maybe, outstanding: number): Aim | null {
+  const factor = five?.costOfThree ?? null
+  if (factor === null) return null
   return {
     what: `5 nodes instead of 3, ${outstanding} outstanding`,
     aim: 'less than 1.67 times the cost of an entry',

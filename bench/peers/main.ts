@@ -14,7 +14,7 @@ import { type Contender, type Implementation, implementations } from './contende
 import { helpText, readOptions, type Run } from './options.ts'
 import { type PeerResult, resultsOf } from './result.ts'
 import { peerRow, peersHeader } from './tables.ts'
-import { effort, type PeerLoad, quickEffort, takeTurns } from './turns.ts'
+import { effort, type PeerLoad, quickEffort, takeTurns, type Turns } from './turns.ts'
 
 /** Groups of three and of five take their turns together, since they are compared with each other too. */
 const rounds: readonly (readonly PeerLoad[])[] = [1, 16, 64, 256, 1024].map((outstanding) =>
@@ -86,9 +86,11 @@ async function prepare(one: Implementation): Promise<readonly Contender[]> {
 
 async function measure(contenders: readonly Contender[], { isQuick, isJson }: Run): Promise<0 | 1> {
   const all: PeerResult[] = []
+  let ofThree: readonly Turns[] = []
   await takeTurns(contenders, rounds, isQuick ? quickEffort : effort, (load, turns) => {
     const isFirst = all.length === 0
-    const results = resultsOf(load, turns)
+    const results = resultsOf(load, turns, ofThree)
+    ofThree = load.nodes === 3 ? turns : []
     all.push(...results)
     if (isJson) for (const result of results) console.log(lineOf(result))
     else {

@@ -24,19 +24,26 @@ export interface PeerResult {
   readonly ratio: number
   /** The same by the clock. */
   readonly wallRatio: number
+  /** Of a larger group: how many times an entry costs what it does with three nodes, turn by turn as well. Else `null`. */
+  readonly costOfThree: number | null
   /** Allocated over all nodes, payload aside. */
   readonly bytesPerEntry: number
   /** Of the machine, within the last minute. */
   readonly load: number
 }
 
-/** @param all - everybody's turns at a load; the first is who the others are compared with */
+/**
+ * @param all - everybody's turns at a load; the first is who the others are compared with
+ * @param ofThree - their turns with three nodes in the same round, if this is a larger group
+ */
 export function resultsOf(
   { nodes, outstanding, payloadBytes }: PeerLoad,
   all: readonly Turns[],
+  ofThree: readonly Turns[] = [],
 ): PeerResult[] {
   const own = all[0]?.ran ?? []
-  return all.map(({ name, version, runtime, ran, bytesPerEntry }): PeerResult => {
+  return all.map(({ name, version, runtime, ran, bytesPerEntry }, at): PeerResult => {
+    const three = ofThree[at]?.ran
     const cpuRates = ran.map(cpuRate)
     return {
       bench: 'peers',
@@ -51,6 +58,7 @@ export function resultsOf(
       spreadPercent: Math.round(spread(cpuRates) * 100),
       ratio: rounded(ratioOf(own, ran, cpuRate)),
       wallRatio: rounded(ratioOf(own, ran, wallRate)),
+      costOfThree: three === undefined ? null : rounded(ratioOf(three, ran, cpuRate)),
       bytesPerEntry,
       load: rounded(loadavg()[0] ?? 0),
     }

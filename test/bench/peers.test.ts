@@ -84,6 +84,12 @@ describe('what is said of it', () => {
     expect(second?.spreadPercent).toBe(50)
   })
 
+  it('so is that of five nodes to three: a machine that slows down between two turns does not decide it', () => {
+    const three = turns('quorate', ran(100, 10, 10), ran(100, 10, 10), ran(100, 20, 20))
+    const five = turns('quorate', ran(100, 15, 15), ran(100, 30, 30), ran(100, 30, 30))
+    expect(resultsOf({ ...load, nodes: 5 }, [five], [three])[0]?.costOfThree).toBe(1.5)
+  })
+
   it('the median of an even number is between the two in the middle; the spread is half the range', () => {
     expect(median([4, 1, 3, 2])).toBe(2.5)
     expect(spread([9, 10, 12])).toBeCloseTo(0.15)
@@ -97,7 +103,7 @@ describe('what is said of it', () => {
       line('quorate, not coalesced', 3, 400_000, 2.5),
       line('etcd-io/raft', 3, 200_000, 5),
       line('raft-rs', 3, 1_010_000, 0.99),
-      line('quorate', 5, 500_000, 1),
+      { ...line('quorate', 5, 500_000, 1), costOfThree: 2 },
     ])
     expect(aims.map(({ what, holds }) => [what, holds])).toEqual([
       ['quorate, 3 nodes, 64 outstanding', true],
