@@ -24,7 +24,7 @@ import { isFull } from './wal-error.ts'
 /** Where and how to write. */
 export interface JournalPlace {
   readonly directory: string
-  /** Of a segment, unless one record needs more. */
+  /** What segments grow to, unless one record needs more. */
   readonly segmentSize: number
   /** Of the segment that is begun when the log is opened: it need not be large, and opening does not take long. */
   readonly firstSegmentSize: number
@@ -130,7 +130,7 @@ export class Journal {
       writeState(bytes, entry.before)
       bytes.raw(entry.bytes.written.subarray(recordHeaderSize))
       const old = this.#openSegment()
-      yield* this.#beginSegment(bytes, entry.before, this.#segments, this.#place.segmentSize)
+      yield* this.#beginSegment(bytes, entry.before, this.#segments, this.#nextSize())
       yield { op: 'close', file: old.file }
       return
     }
@@ -155,7 +155,7 @@ export class Journal {
   *prepareBlank(): Steps {
     this.#openSegment().isFollowed = true
     try {
-      this.#blank = yield* this.#makeBlank('next.tmp', this.#place.segmentSize)
+      this.#blank = yield* this.#makeBlank('next.tmp', this.#nextSize())
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       if (!isFull(error) && code !== 'EMFILE' && code !== 'ENFILE') throw error
@@ -181,6 +181,11 @@ export class Journal {
     this.#open = null
     if (blank !== null) yield* abandon(blank.file, blank.path)
     if (open !== null) yield { op: 'close', file: open.file }
+  }
+
+  /** By steps: the small first segment would be used up long before one of full size is filled, and writes would wait for that. */
+  #nextSize(): number {
+    return Math.min(this.#place.segmentSize, 4 * this.#openSegment().size)
   }
 
   #openSegment(): OpenSegment {

@@ -16,7 +16,8 @@ export interface WalOptions {
   /** The node whose log it is. A directory of another one is refused. */
   readonly node: NodeId
   /**
-   * The size of a file of the log, in bytes: 4 KiB to 1 GiB. What is compacted is given back file by file.
+   * The size of a file of the log, in bytes: 4 KiB to 1 GiB. What is compacted is given back file by file. After opening files
+   * begin with 1 MiB and grow fourfold up to this, so that the first writes do not wait for a large one to be made.
    * @defaultValue 64 MiB
    */
   readonly segmentSize?: Bytes | undefined

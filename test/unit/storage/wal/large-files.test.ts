@@ -149,3 +149,28 @@ test.each([
     ),
   ).toBe(outcome)
 })
+
+test('a large write right after opening does not wait for a segment of full size to be filled', async () => {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 64 * mebibyte })
+  let written = 0
+  disk.record = (call) => {
+    if (call.op === 'write') written += call.bytes.length
+  }
+
+  await storage.write(batchOf({ entries: [entryOf(1, 1, mebibyte)] }))
+
+  expect(written).toBeLessThan(6 * mebibyte)
+})
+
+test('segments grow fourfold until they have their full size', async () => {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 5 * mebibyte })
+
+  for (let index = 1; index <= 9; index++)
+    await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte)] }))
+
+  const segments = [...disk.files()].filter(([name]) => name.endsWith('.wal'))
+  // The first one, of 1 MiB, has held no entry and is gone.
+  expect(segments.map(([, bytes]) => bytes.length / mebibyte)).toEqual([4, 5, 5])
+})
