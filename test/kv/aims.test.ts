@@ -23,6 +23,7 @@ test.each([
   [{ memoryGrowthPercent: 50, minutes: 1 }, 0, /^not judged: memory.*$/],
   [{ memoryGrowthPercent: 50, join: { timesNormal: 2.9 } }, 500, /^not judged: memory.*$/],
   [{ join: { timesNormal: 3 } }, 500, /does not hold: p99/],
+  [{ join: { timesNormal: 0.2 } }, 500, /not judged: p99.*disturbed/],
   [{ largestLog: 256 }, 0, /^does not hold: the log/],
 ])('a soak with %j', (fields, megabytes, told) => {
   const aims = soakAims({ ...good, ...fields } as unknown as SoakReport, megabytes)

@@ -20,10 +20,6 @@ const everyBytes = 64
 export function soakAims(report: SoakReport, joinMegabytes: number): readonly Aim[] {
   const { failed, stoodStill, surprises, largestLog, join } = report
   const limit = logLimit(joinMegabytes)
-  const joiner = {
-    what: 'p99 with a joiner is below 3 times normal',
-    holds: join === null ? null : join.timesNormal < 3,
-  }
   return [
     { what: 'no put fails', holds: failed === 0 },
     { what: 'nodes and writes go on all the time', holds: stoodStill === 0 && surprises.length === 0 },
@@ -32,8 +28,17 @@ export function soakAims(report: SoakReport, joinMegabytes: number): readonly Ai
       what: `the log stays within the ${limit} MiB that the snapshot policy allows`,
       holds: largestLog <= limit,
     },
-    ...(joinMegabytes > 0 ? [joiner] : []),
+    ...(joinMegabytes > 0 ? [joinerAim(join)] : []),
   ]
+}
+
+function joinerAim(join: SoakReport['join']): Aim {
+  const what = 'p99 with a joiner is below 3 times normal'
+  if (join === null) return { what, holds: null }
+  // No joiner makes writes that much faster: beside such a "normal" anything would pass.
+  if (join.timesNormal < 0.5)
+    return { what: `${what} (something disturbed the time before it came: run it again)`, holds: null }
+  return { what, holds: join.timesNormal < 3 }
 }
 
 function memoryAim({ minutes, memoryGrowthPercent }: SoakReport, joinMegabytes: number): Aim {
