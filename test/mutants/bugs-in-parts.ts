@@ -48,8 +48,9 @@ export const bugsInParts: readonly SuiteMutant[] = [
     id: 'W42b',
     what: 'a log whose sync has failed goes on',
     file: `${wal}writer.ts`,
-    find: '  checkOpen(): void {\n    if (this.#failure !== null) throw this.#failure\n',
-    replace: '  checkOpen(): void {\n',
+    find: 'reject(this.#failure)\n    return this.#failure\n',
+    replace:
+      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
     suites: crashes,
   },
   {

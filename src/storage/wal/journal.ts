@@ -204,8 +204,8 @@ export class Journal {
   *#beginSegment(bytes: ByteWriter, before: LogState, kept: readonly KnownSegment[], wanted: number): Steps {
     const { directory } = this.#place
     const needed = segmentHeaderSize + recordSize(bytes.length - recordHeaderSize)
-    const size = Math.max(wanted, (needed + reserveOf(wanted) + 4095) & ~4095)
-    const blank = yield* this.#takeBlank(size)
+    const least = (needed + reserveOf(wanted) + 4095) & ~4095
+    const blank = yield* this.#takeBlank(least, Math.max(wanted, least))
     const name = { sequence: (this.#segments.at(-1)?.sequence ?? 0) + 1, firstIndex: before.last + 1 }
     const firstNumber = this.#number + 1
     const header = encodeSegmentHeader({
@@ -254,11 +254,12 @@ export class Journal {
     return file
   }
 
-  *#takeBlank(size: number): Steps<BlankFile> {
+  /** The one that was made beforehand, if it has `least` bytes; else a new one of `size`. */
+  *#takeBlank(least: number, size: number): Steps<BlankFile> {
     const blank = this.#blank
     this.#blank = null
     if (blank === null) return yield* this.#makeBlank('segment.tmp', size)
-    if (blank.size >= size) return blank
+    if (blank.size >= least) return blank
     yield* abandon(blank.file, blank.path)
     return yield* this.#makeBlank('segment.tmp', size)
   }

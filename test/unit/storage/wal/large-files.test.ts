@@ -5,6 +5,13 @@ import { systemError, WalDisk } from '../../../support/wal-disk.ts'
 
 const mebibyte = 2 ** 20
 
+/** In MiB. */
+function segmentSizesOn(disk: WalDisk): number[] {
+  return [...disk.files()]
+    .filter(([name]) => name.endsWith('.wal'))
+    .map(([, bytes]) => bytes.length / mebibyte)
+}
+
 /** A log of several large segments, on a disk whose calls are told of, and wait where `holds` says so. */
 async function logOfLargeSegments(holds: (op: string) => boolean) {
   const disk = new WalDisk()
@@ -170,7 +177,38 @@ test('segments grow fourfold until they have their full size', async () => {
   for (let index = 1; index <= 9; index++)
     await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte)] }))
 
-  const segments = [...disk.files()].filter(([name]) => name.endsWith('.wal'))
   // The first one, of 1 MiB, has held no entry and is gone.
-  expect(segments.map(([, bytes]) => bytes.length / mebibyte)).toEqual([4, 5, 5])
+  expect(segmentSizesOn(disk)).toEqual([4, 5, 5])
+})
+
+test('a next segment that a synchronous call has overtaken is used all the same, though a larger one is due by then', async () => {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 16 * mebibyte })
+  await storage.write(batchOf({ entries: [entryOf(1, 1, 0.75 * mebibyte)] }))
+  storage.append(batchOf({ entries: [entryOf(2, 1, 3 * mebibyte)] }))
+
+  await storage.write(batchOf({ entries: [entryOf(3, 1, mebibyte)] }))
+
+  expect(segmentSizesOn(disk)).toEqual([1, 4, 4])
+})
+
+test('a write that waits for room is not tried again if the disk fails meanwhile', async () => {
+  const { disk, storage, held } = await logOfLargeSegments((op) => op === 'truncate')
+  storage.compact(8)
+  await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
+  await expect.poll(() => held.length).toBe(1)
+  let attempts = 0
+  disk.fault = (call) => {
+    if (call.op === 'truncate') throw systemError('EIO')
+    if (call.op === 'open' && call.path.endsWith('segment.tmp') && ++attempts === 1)
+      throw systemError('ENOSPC')
+    return undefined
+  }
+  const written = storage.write(batchOf({ entries: [entryOf(11, 1, 4 * mebibyte)] }))
+  await expect.poll(() => attempts).toBe(1)
+
+  held[0]?.()
+
+  await expect(written).rejects.toMatchObject({ code: 'ERR_WAL_FAILED' })
+  expect(attempts).toBe(1)
 })
