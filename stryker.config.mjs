@@ -1,8 +1,8 @@
-// Mutation testing of src/core: `npm run mutation`, which runs it folder by folder (scripts/mutation.mjs).
+// Mutation testing of src/core: `npm run mutation`, which runs it folder by folder (tools/mutation.mjs).
 export default {
   // Not Stryker's own runner for vitest, which starts a worker and loads every test file for each mutation.
   testRunner: 'in-process',
-  plugins: ['./scripts/mutation/in-process-runner.mjs'],
+  plugins: ['./tools/mutation/in-process-runner.mjs'],
   coverageAnalysis: 'perTest',
   // Words are for people: that a message reads otherwise is not a bug.
   mutator: { excludedMutations: ['StringLiteral'] },

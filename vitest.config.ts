@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
-import { compiledSources } from './test/runner/compiled-sources.ts'
-import { LongestFirst } from './test/runner/longest-first.ts'
+import { compiledSources } from './test/support/vitest/compiled-sources.ts'
+import { LongestFirst } from './test/support/vitest/longest-first.ts'
 
 export default defineConfig({
   // Tests import the package by its name: `paths` of tsconfig.json.

@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config'
 export default defineConfig({
   resolve: { tsconfigPaths: true },
   test: {
-    include: ['test/browser/visualizer/*.spec.ts'],
+    include: ['examples/visualizer/test/browser/*.spec.ts'],
     environment: 'node',
     // One browser at a time.
     fileParallelism: false,

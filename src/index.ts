@@ -7,7 +7,7 @@
 
 export { RawNode } from './core/raw-node.ts'
 export { MemStorage } from './storage/mem-storage.ts'
-export type { FirstMembers } from './storage/check-argument.ts'
+export type { InitialMembership } from './storage/check-argument.ts'
 
 export type { InvariantCheck, RaftOptions, ReadOnlyOption } from './core/options.ts'
 export { type Random, seededRandom } from './core/random.ts'
@@ -52,12 +52,12 @@ export {
   type ReadOptions,
   type StopOptions,
 } from './node/raft-node.ts'
-export type { Codecs, FirstVoters, LogLine, RaftNodeOptions, SnapshotPolicy } from './node/options.ts'
+export type { Codecs, BootstrapOptions, LogRecord, RaftNodeOptions, SnapshotPolicy } from './node/options.ts'
 export type { CallOptions } from './node/call.ts'
-export type { SessionId, SessionMark } from './node/envelope.ts'
+export type { SessionId, RequestId } from './node/envelope.ts'
 export type { MembershipChange } from './node/membership.ts'
 export type { EventStream, NodeEvent, NodeEvents } from './node/events.ts'
-export type { Now } from './node/ticker.ts'
+export type { Clock } from './node/ticker.ts'
 export {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -65,7 +65,7 @@ export {
   type RefusalReason,
   StateMachineError,
   WipedNodeError,
-  UnfinishedWriteError,
+  ShutdownTimeoutError,
 } from './node/errors.ts'
 export { bytesCodec, jsonCodec } from './node/codecs.ts'
 export type { ApplyContext, Codec, SnapshotBytes, StateMachine } from './node/state-machine.ts'
@@ -85,7 +85,7 @@ export {
 } from './core/errors.ts'
 
 export type {
-  Bytes,
+  ByteCount,
   ConfChange,
   ConfChangeEntry,
   ConfChangeProposal,
@@ -135,7 +135,7 @@ export type {
   MsgVoteResp,
   PeerMessage,
   ProposedEntry,
-  Session,
+  ReplicationSessionId,
   StorageResponse,
   StorageThread,
 } from './core/messages.ts'

@@ -18,7 +18,7 @@ const reasons = {
 export function eventText(event: ClusterEvent): string {
   const { node, term } = event
   switch (event.type) {
-    case 'stateChange':
+    case 'roleChanged':
       return `node ${node}, term ${term}: ${event.from}, now ${event.to}`
     case 'electionStarted':
       return event.preVote

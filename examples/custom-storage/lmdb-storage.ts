@@ -5,7 +5,7 @@
 
 import { createRequire } from 'node:module'
 import {
-  type Bytes,
+  type ByteCount,
   type ConfState,
   type Entry,
   type HardState,
@@ -106,7 +106,7 @@ export class LmdbStorage implements Storage {
     return this.#read().term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | 'compacted' | 'unavailable' {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
     return this.#read().entries(lo, hi, maxSize)
   }
 

@@ -17,7 +17,7 @@ export interface Moment {
 
 /** The node has another role (§5.1). */
 interface StateChange extends Moment {
-  readonly type: 'stateChange'
+  readonly type: 'roleChanged'
   readonly from: RoleName
   readonly to: RoleName
 }
@@ -105,7 +105,7 @@ export type ClusterEvent =
 
 /** The kinds of {@link ClusterEvent} that `--json` prints: all but `messageLost`, which only a network in memory can tell. */
 export const eventKinds = [
-  'stateChange',
+  'roleChanged',
   'messageSent',
   'messageReceived',
   'voteGranted',

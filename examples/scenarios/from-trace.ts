@@ -17,7 +17,7 @@ export function traceTeller(feed: EventFeed, now: () => number): Trace {
 function eventsOf(trace: TraceEvent, tick: number): readonly ClusterEvent[] {
   const { type, node, term } = trace
   const moment = { tick, node, term }
-  if (type === 'roleChanged') return [{ type: 'stateChange', ...moment, from: trace.from, to: trace.to }]
+  if (type === 'roleChanged') return [{ type: 'roleChanged', ...moment, from: trace.from, to: trace.to }]
   if (type === 'electionStarted')
     return [{ type: 'electionStarted', ...moment, reason: trace.reason, preVote: trace.preVote }]
   if (type === 'leaderElected') return [{ type: 'leaderElected', ...moment }]

@@ -5,7 +5,7 @@ import { unwritable } from './codec-error.ts'
 
 /**
  * Whose protobuf is spoken. They agree but for a few fields of votes and, which is worse, for a number: what etcd calls
- * `UpdateNode` is `AddLearnerNode` in raft-rs. docs/WIRE-FORMAT.md has the table.
+ * `UpdateNode` is `AddLearnerNode` in raft-rs. docs/reference/wire-format.md has the table.
  */
 export type Dialect = 'etcd' | 'raft-rs'
 

@@ -1,6 +1,6 @@
 /**
  * Messages, entries and states as bytes, in the protobuf of etcd's raftpb: a node on etcd-io/raft or raft-rs can be a peer.
- * What it consists of, byte by byte, and where the implementations differ, is in docs/WIRE-FORMAT.md.
+ * What it consists of, byte by byte, and where the implementations differ, is in docs/reference/wire-format.md.
  *
  * @module quorate/codec
  */

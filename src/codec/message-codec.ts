@@ -2,7 +2,7 @@
 
 import { isRaftError, OptionsError } from '../core/errors.ts'
 import type { PeerMessage } from '../core/messages.ts'
-import type { Bytes } from '../core/types.ts'
+import type { ByteCount } from '../core/types.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { type CodecError, unwritable } from './codec-error.ts'
 import { changeTypes, type Dialect } from './dialect.ts'
@@ -46,7 +46,7 @@ export class MessageCodec {
    * The bytes that `message` takes.
    * @throws CodecError if it is no message between nodes
    */
-  size(message: PeerMessage): Bytes {
+  size(message: PeerMessage): ByteCount {
     return this.#guard(message, () => wireSize(toWire(message, this.#wire.dialect), this.#wire))
   }
 
@@ -55,7 +55,7 @@ export class MessageCodec {
    * @returns the bytes it took
    * @throws CodecError if it is no message between nodes, or holds what has no place on the wire; nothing is written then
    */
-  write(writer: ByteWriter, message: PeerMessage): Bytes {
+  write(writer: ByteWriter, message: PeerMessage): ByteCount {
     return this.#guard(message, () => {
       const wire = toWire(message, this.#wire.dialect)
       return writer.append(wireSize(wire, this.#wire), wire, this.#put)
@@ -131,7 +131,7 @@ export function decodeMessage(bytes: Uint8Array): PeerMessage {
  * @returns the bytes it took
  * @throws CodecError if it is no message between nodes, or holds what has no place on the wire; nothing is written then
  */
-export function writeMessage(writer: ByteWriter, message: PeerMessage): Bytes {
+export function writeMessage(writer: ByteWriter, message: PeerMessage): ByteCount {
   return plain.write(writer, message)
 }
 
@@ -139,6 +139,6 @@ export function writeMessage(writer: ByteWriter, message: PeerMessage): Bytes {
  * The bytes that a message takes on the wire.
  * @throws CodecError if it is no message between nodes
  */
-export function messageSize(message: PeerMessage): Bytes {
+export function messageSize(message: PeerMessage): ByteCount {
   return plain.size(message)
 }

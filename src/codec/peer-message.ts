@@ -88,7 +88,7 @@ export function toWire(m: PeerMessage, dialect: Dialect): WireMessage {
       break
     case 'MsgReadIndex':
       wire.proposals = contextEntry(m.context)
-      wire.byRound = m.byRound === true
+      wire.requireQuorum = m.requireQuorum === true
       break
     case 'MsgReadIndexResp':
       wire.index = m.index
@@ -178,7 +178,7 @@ export function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
         from,
         to,
         context: readContext(type, wire.entries),
-        ...(wire.byRound && { byRound: true }),
+        ...(wire.requireQuorum && { requireQuorum: true }),
       }
     case 'MsgReadIndexResp':
       return { type, from, to, term, index: wire.index ?? 0, context: readContext(type, wire.entries) }

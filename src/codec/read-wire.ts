@@ -84,8 +84,8 @@ function readLater(reader: ByteReader, tag: number, m: WireMessage, { dialect, c
       return
     case tags.cluster:
       return checkCluster(reader, cluster)
-    case tags.byRound:
-      m.byRound = reader.bool()
+    case tags.requireQuorum:
+      m.requireQuorum = reader.bool()
       return
     default:
       if (dialect === 'etcd') readForEtcd(reader, tag, m)

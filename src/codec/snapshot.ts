@@ -1,14 +1,14 @@
 /** raftpb.Snapshot and its metadata. */
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'
-import type { Bytes, LogIndex, Snapshot, Term } from '../core/types.ts'
+import type { ByteCount, LogIndex, Snapshot, Term } from '../core/types.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { putBytes, putVarint } from './put.ts'
 import { confStateSize, type ConfStateParts, noConfState, putConfState, readConfState } from './state.ts'
 
 /** The bytes of a snapshot on the wire. */
-export function snapshotSize(snapshot: Snapshot): Bytes {
+export function snapshotSize(snapshot: Snapshot): ByteCount {
   const { length } = snapshot.data
   return (length === 0 ? 0 : bytesSize(length)) + bytesSize(metadataSize(snapshot))
 }
@@ -86,7 +86,7 @@ export function decodeSnapshot(bytes: Uint8Array): Snapshot {
   return snapshot
 }
 
-function metadataSize({ confState, index, term }: Snapshot): Bytes {
+function metadataSize({ confState, index, term }: Snapshot): ByteCount {
   return bytesSize(confStateSize(confState)) + 2 + varintSize(index) + varintSize(term)
 }
 

@@ -1,13 +1,13 @@
 /** raftpb.HardState and raftpb.ConfState: what a node keeps beside its log. */
 
 import { varintSize } from '../core/entry-size.ts'
-import type { Bytes, ConfState, HardState, NodeId } from '../core/types.ts'
+import type { ByteCount, ConfState, HardState, NodeId } from '../core/types.ts'
 import { ByteReader, wireType } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { putVarint } from './put.ts'
 
 /** The bytes of a hard state on the wire. */
-function hardStateSize(state: HardState): Bytes {
+function hardStateSize(state: HardState): ByteCount {
   return 3 + varintSize(state.term) + varintSize(state.vote ?? 0) + varintSize(state.commit)
 }
 
@@ -59,7 +59,7 @@ export function decodeHardState(bytes: Uint8Array): HardState {
 }
 
 /** The bytes of a membership on the wire. */
-export function confStateSize(state: ConfState): Bytes {
+export function confStateSize(state: ConfState): ByteCount {
   let size = 2
   for (const list of lists) for (const id of state[list]) size += 1 + varintSize(id)
   return size

@@ -1,9 +1,9 @@
 /**
  * raftpb.Message as it is: one record with a field for everything that any message has. `null` is a field that is not there.
- * Field numbers above 1000 are quorate's own; docs/WIRE-FORMAT.md says what each is for.
+ * Field numbers above 1000 are quorate's own; docs/reference/wire-format.md says what each is for.
  */
 
-import type { ProposedEntry, Session } from '../core/messages.ts'
+import type { ProposedEntry, ReplicationSessionId } from '../core/messages.ts'
 import type { Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
 
 /**
@@ -45,13 +45,13 @@ export class WireMessage {
   /** Field 16 of eraftpb, and 1002 else. */
   priority = 0
   /** Field 1001. */
-  session: Session = null
+  session: ReplicationSessionId = null
   /** Field 1003. */
   committedIndex: LogIndex | null = null
   /** Field 1004. */
   committedTerm: Term | null = null
   /** Field 1006. */
-  byRound = false
+  requireQuorum = false
 
   constructor(type: number, from: NodeId, to: NodeId) {
     this.type = type
@@ -77,5 +77,5 @@ export const tags = {
   /** 1005, bytes. */
   cluster: 8042,
   /** 1006, a varint. */
-  byRound: 8048,
+  requireQuorum: 8048,
 } as const

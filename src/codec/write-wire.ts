@@ -1,7 +1,7 @@
 /** raftpb.Message to bytes: first measured, then put down, field by field in the order of their numbers. */
 
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
-import type { Bytes } from '../core/types.ts'
+import type { ByteCount } from '../core/types.ts'
 import type { Dialect } from './dialect.ts'
 import { putEntry, putProposal } from './entry.ts'
 import { intSize, putBytes, putInt, putVarint } from './put.ts'
@@ -16,7 +16,7 @@ export interface Wire {
 }
 
 /** How many bytes `putWire` takes. */
-export function wireSize(m: WireMessage, { dialect, cluster }: Wire): Bytes {
+export function wireSize(m: WireMessage, { dialect, cluster }: Wire): ByteCount {
   let size = 3 + varintSize(m.type) + varintSize(m.to) + varintSize(m.from)
   if (m.term !== null) size += 1 + varintSize(m.term)
   if (m.logTerm !== null) size += 1 + varintSize(m.logTerm)
@@ -31,7 +31,7 @@ export function wireSize(m: WireMessage, { dialect, cluster }: Wire): Bytes {
   if (m.commitTerm !== null) size += 1 + varintSize(m.commitTerm)
   if (m.priority !== 0) size += 2 + intSize(m.priority)
   if (m.session !== null) size += 2 + varintSize(m.session)
-  if (m.byRound) size += 3
+  if (m.requireQuorum) size += 3
   if (dialect === 'etcd') size += committedSize(m)
   return cluster === null ? size : size + 1 + bytesSize(cluster.length)
 }
@@ -74,14 +74,14 @@ function putOwnFields(bytes: Uint8Array, at: number, m: WireMessage, { dialect, 
   if (m.committedIndex !== null) to = putField(bytes, to, tags.committedIndex, m.committedIndex)
   if (m.committedTerm !== null) to = putField(bytes, to, tags.committedTerm, m.committedTerm)
   if (cluster !== null) to = putBytes(bytes, putVarint(bytes, to, tags.cluster), cluster)
-  return m.byRound ? putField(bytes, to, tags.byRound, 1) : to
+  return m.requireQuorum ? putField(bytes, to, tags.requireQuorum, 1) : to
 }
 
 function putField(bytes: Uint8Array, at: number, tag: number, value: number): number {
   return putVarint(bytes, putVarint(bytes, at, tag), value)
 }
 
-function committedSize(m: WireMessage): Bytes {
+function committedSize(m: WireMessage): ByteCount {
   let size = 0
   if (m.committedIndex !== null) size += 2 + varintSize(m.committedIndex)
   if (m.committedTerm !== null) size += 2 + varintSize(m.committedTerm)

@@ -36,7 +36,7 @@ export class AnswerCheck {
    */
   checkAppended({ term, lastEntry, snapshot, commit }: MsgStorageAppendResp): Snapshot | null {
     const { log } = this.#raft
-    if (this.#raft.options.referenceBehaviour) return snapshot
+    if (this.#raft.options.etcdCompat) return snapshot
     const counts =
       lastEntry !== null && term === this.#raft.term && log.unstable.term(lastEntry.index) === lastEntry.term
     if (counts && !this.#storage.holdsEntry(lastEntry, null))
@@ -65,7 +65,7 @@ export class AnswerCheck {
    * write would put a membership change in force that a power cut takes back (ADR 0004).
    */
   writtenCommit(said: LogIndex): LogIndex {
-    if (this.#raft.options.referenceBehaviour) return said
+    if (this.#raft.options.etcdCompat) return said
     if (said > this.#writtenCommit) {
       const stored = this.#storage.storedHardState()?.commit ?? 0
       this.#writtenCommit = Math.max(this.#writtenCommit, Math.min(said, stored))
@@ -76,7 +76,7 @@ export class AnswerCheck {
   /** What this node says to itself once it is durable: is it? */
   checkOwnAnswer(m: MsgAppResp | MsgVoteResp): void {
     const { term } = this.#raft
-    if (m.term !== term || m.reject || this.#raft.options.referenceBehaviour) return
+    if (m.term !== term || m.reject || this.#raft.options.etcdCompat) return
     if (m.type === 'MsgAppResp') {
       const held = this.#raft.log.term(m.match)
       if (typeof held === 'number' && !this.#storage.holdsEntry({ index: m.match, term: held }, null))

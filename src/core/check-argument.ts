@@ -1,6 +1,13 @@
 /** Checks of what is passed to RawNode: a wrong argument is the caller's mistake, and changes nothing. */
 
-import { argumentError, checkFlaw, describeValue, isRaftError, UsageError, wrongArgument } from './errors.ts'
+import {
+  argumentError,
+  assertValid,
+  describeValue,
+  isRaftError,
+  UsageError,
+  wrongArgument,
+} from './errors.ts'
 export { argumentError }
 import type { ProposedEntry } from './messages.ts'
 import type { SnapshotOutcome } from './raft/snapshot.ts'
@@ -124,7 +131,7 @@ export function copyConfChange(given: unknown): ConfChange {
   return readArgument(given, () => {
     const filled = withDefaults(given)
     const fix = 'See the type ConfChangeProposal for its parts'
-    checkFlaw(confChangeFlaw(filled), 'a proper membership change', fix, given)
+    assertValid(confChangeFlaw(filled), 'a proper membership change', fix, given)
     const change = filled as ConfChange
     for (const { nodeId } of change.version === 1 ? [change] : change.changes) checkId('nodeId', nodeId)
     return frozenCopy(change)
@@ -164,7 +171,7 @@ export function readConfChangeEntry(given: unknown, log: RaftLog): ConfChangeEnt
     const flaw =
       contentFlaw(entry) ?? ((entry.type as string) === 'EntryNormal' ? 'it is an EntryNormal' : null)
     const fix = 'Pass the committed entry'
-    checkFlaw(flaw, 'the entry of a membership change', fix, given)
+    assertValid(flaw, 'the entry of a membership change', fix, given)
     const { index, term, type } = entry
     if (!isWhole(index, 1) || index > log.committed)
       throw argumentError(

@@ -22,7 +22,7 @@ import { lastOf } from './list-parts.ts'
 import type { EntryId, Term } from './types.ts'
 import {
   contentFlaw,
-  entriesFlaw,
+  validateEntries,
   isBytes,
   isCount,
   isNodeId,
@@ -87,7 +87,7 @@ function checkParts(raft: Raft, value: unknown): void {
       return checkProposal(m)
     case 'MsgReadIndex':
       checkEnds(raft, m)
-      if (m.byRound !== undefined) checkFlag(m, 'byRound')
+      if (m.requireQuorum !== undefined) checkFlag(m, 'requireQuorum')
       return checkContext(m)
     case 'MsgVote':
     case 'MsgPreVote':
@@ -100,7 +100,7 @@ function checkParts(raft: Raft, value: unknown): void {
       return checkFlag(m, 'reject')
     case 'MsgSnap':
       checkEnds(raft, m)
-      if (!raft.options.referenceBehaviour) checkIsOther(raft, m)
+      if (!raft.options.etcdCompat) checkIsOther(raft, m)
       checkSnapshot(raft, m)
       return m.session === null ? undefined : checkOnlyLeader(raft, m)
     case 'MsgTimeoutNow':
@@ -158,7 +158,7 @@ function checkEnds(raft: Raft, m: Omit<Envelope, 'term'>): void {
 /** Nobody asks anything in term 0: it is the one before the first election. */
 function checkRequest(raft: Raft, m: Envelope): void {
   checkEnds(raft, m)
-  checkTerm(m, raft.options.referenceBehaviour ? 0 : 1)
+  checkTerm(m, raft.options.etcdCompat ? 0 : 1)
   // Only who leadership is to go to may be named to itself, as the target of a transfer.
   if (m.type !== 'MsgTransferLeader') checkIsOther(raft, m)
 }
@@ -173,7 +173,7 @@ function checkResponse(raft: Raft, m: Envelope): void {
   checkEnds(raft, m)
   checkTerm(m, 0)
   const from = m.from as number
-  if (from === raft.id && !raft.options.referenceBehaviour) return checkOwnResponse(raft, m)
+  if (from === raft.id && !raft.options.etcdCompat) return checkOwnResponse(raft, m)
   const known =
     raft.role.name === 'leader' ? raft.role.progress.get(from) !== undefined : isMember(raft.config, from)
   if (!known)
@@ -205,7 +205,7 @@ function checkOwnResponse(raft: Raft, m: Envelope & { readonly reject?: unknown 
 /** §5.2: a term has one leader at most. Who hears of a second one is the last who can tell that a vote was given twice. */
 function checkOnlyLeader(raft: Raft, m: MsgApp | MsgHeartbeat | MsgSnap): void {
   const leader = leaderOf(raft)
-  if (leader === null || leader === m.from || m.term !== raft.term || raft.options.referenceBehaviour) return
+  if (leader === null || leader === m.from || m.term !== raft.term || raft.options.etcdCompat) return
   throw new MessageError(
     'ERR_INVALID_MESSAGE',
     `Expected a ${m.type} of term ${m.term} from its leader, node ${leader}, got one from node ${m.from}`,
@@ -253,7 +253,7 @@ function checkAppend(m: MsgApp): void {
   checkCount(m, 'prevLogTerm', m.prevLogTerm)
   checkCount(m, 'commit', m.commit)
   if (m.prevLogTerm > m.term) throw beyondItsTerm(m, 'prevLogTerm')
-  checkProper(m, 'entries', entriesFlaw(m.entries, m.prevLogTerm, m.prevLogIndex + 1))
+  checkProper(m, 'entries', validateEntries(m.entries, m.prevLogTerm, m.prevLogIndex + 1))
   const term = lastOf(m.entries)?.term ?? 0
   if (term > m.term) throw beyondItsTerm(m, 'entries', term)
 }
@@ -311,7 +311,7 @@ function checkSnapshot(raft: Raft, m: MsgSnap): void {
   const { index, term, confState } = m.snapshot
   if (m.term > 0 && term > m.term) throw beyondItsTerm(m, 'snapshot', term)
   // Restored, the next change of the membership would be all of it, and this node might elect itself.
-  if (index > 0 && confState.voters.length === 0 && !raft.options.referenceBehaviour)
+  if (index > 0 && confState.voters.length === 0 && !raft.options.etcdCompat)
     throw improper(m, 'snapshot', 'one that names a voter', confState)
 }
 
@@ -326,7 +326,7 @@ function checkStorageResponse(raft: Raft, m: StorageResponse): void {
       m.from,
     )
   if (m.type === 'MsgStorageApplyResp') {
-    checkProper(m, 'entries', entriesFlaw(m.entries))
+    checkProper(m, 'entries', validateEntries(m.entries))
     if ((lastOf(m.entries)?.index ?? 0) > raft.log.applying)
       throw improper(m, 'entries', `what was handed out, up to ${raft.log.applying}`)
     return

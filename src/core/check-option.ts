@@ -17,7 +17,7 @@ type Filled<Given, Defaults> = {
  * others to check. It is filled in itself: V8 gives every frozen copy a hidden class of its own, and code that sees many is slow.
  * @throws OptionsError if one has another name, or cannot be read
  */
-export function fillIn<
+export function withDefaults<
   Given extends object,
   Defaults extends { readonly [Name in keyof Required<Given>]: unknown },
 >(given: Given, defaults: () => Defaults): Filled<Given, Defaults> {
@@ -58,17 +58,17 @@ function readOptions(given: object, defaults: Readonly<Record<string, unknown>>)
 }
 
 /** Is it a whole number, of at least `least`? */
-export function checkWhole(name: string, value: unknown, least: number, fix?: string): void {
+export function assertInteger(name: string, value: unknown, least: number, fix?: string): void {
   if (!isWhole(value, least)) throw new OptionsError(name, wholeFrom(least), value, fix)
 }
 
 /** Is it the id of a node that is to run? There is no other than the one it has. */
 export function checkOwnId(id: unknown): void {
-  checkWhole('id', id, 1, 'Give each its own id')
+  assertInteger('id', id, 1, 'Give each its own id')
 }
 
 /** Is it a number above 0, a fraction or Infinity too? */
-export function checkAbove0(name: string, value: unknown): void {
+export function assertPositive(name: string, value: unknown): void {
   if (!(typeof value === 'number' && value > 0)) throw new OptionsError(name, 'a number > 0', value)
 }
 

@@ -2,18 +2,18 @@
 
 import { readArgument } from './check-argument.ts'
 import { entrySize as sizeOf, payloadSize as payloadOf } from './entry-size.ts'
-import { checkFlaw } from './errors.ts'
+import { assertValid } from './errors.ts'
 import type { ProposedEntry } from './messages.ts'
-import type { Bytes, Entry } from './types.ts'
-import { contentFlaw, entriesFlaw } from './validity.ts'
+import type { ByteCount, Entry } from './types.ts'
+import { contentFlaw, validateEntries } from './validity.ts'
 
 /**
  * The bytes of an entry on the wire, a tag and a varint for each field that is set: what counts against `maxSize` and
  * `maxSizePerMsg`.
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if it is no entry
  */
-export function entrySize(entry: Entry): Bytes {
-  return measure(entry, () => entriesFlaw([entry]), sizeOf)
+export function entrySize(entry: Entry): ByteCount {
+  return measure(entry, () => validateEntries([entry]), sizeOf)
 }
 
 /**
@@ -21,13 +21,13 @@ export function entrySize(entry: Entry): Bytes {
  * counts against `maxUncommittedSize` and `maxInflightBytes`.
  * @throws UsageError (`ERR_INVALID_ARGUMENT`) if it is no entry
  */
-export function payloadSize(entry: ProposedEntry): Bytes {
+export function payloadSize(entry: ProposedEntry): ByteCount {
   return measure(entry, () => contentFlaw(entry), payloadOf)
 }
 
-function measure<One>(entry: One, flaw: () => string | null, size: (entry: One) => Bytes): Bytes {
+function measure<One>(entry: One, flaw: () => string | null, size: (entry: One) => ByteCount): ByteCount {
   return readArgument(entry, () => {
-    checkFlaw(flaw(), 'an entry', 'Pass one of the log', entry)
+    assertValid(flaw(), 'an entry', 'Pass one of the log', entry)
     return size(entry)
   })
 }

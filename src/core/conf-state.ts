@@ -43,7 +43,7 @@ function sortedIds(ids: Iterable<NodeId>): readonly NodeId[] {
   return Object.freeze([...new Set(ids)].sort((a, b) => a - b))
 }
 
-/** The same configuration in canonical form: sorted lists, frozen. It must have no flaw (see `confStateFlaw`). */
+/** The same configuration in canonical form: sorted lists, frozen. It must have no flaw (see `validateConfState`). */
 export function canonicalConfState(
   config: Record<Exclude<keyof ConfState, 'autoLeave'>, Iterable<NodeId>> & Pick<ConfState, 'autoLeave'>,
 ): ConfState {

@@ -5,7 +5,7 @@
 
 import { countWithin } from './entry-size.ts'
 import { partOf } from './list-parts.ts'
-import type { Bytes, Entry, LogIndex } from './types.ts'
+import type { ByteCount, Entry, LogIndex } from './types.ts'
 
 /** The entries from one index on. */
 export class EntryList {
@@ -45,7 +45,7 @@ export class EntryList {
   }
 
   /** A copy of entries `[lo, hi)`, all of which must be here, up to `maxSize` bytes but at least one. */
-  slice(lo: LogIndex, hi: LogIndex, maxSize: Bytes): Entry[] {
+  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
     const slots = this.#slots as Entry[]
     const from = lo - this.#base
     // First how many, then the copy: who asks for little of much must not pay for all of it.

@@ -35,10 +35,10 @@ export type RaftErrorCode =
   | 'ERR_TRANSPORT_CONNECTION'
   | 'ERR_TRANSPORT_MESSAGE'
   | 'ERR_TRANSPORT_HANDLER'
-  | 'ERR_TRANSPORT_NO_ANSWER'
+  | 'ERR_TRANSPORT_REQUEST_FAILED'
   | 'ERR_TRANSPORT_STOPPED'
   | 'ERR_WAL_CORRUPT'
-  | 'ERR_WAL_FOREIGN'
+  | 'ERR_WAL_ID_MISMATCH'
   | 'ERR_WAL_VERSION'
   | 'ERR_WAL_LOCKED'
   | 'ERR_WAL_FULL'
@@ -185,7 +185,7 @@ export function wrongArgument(name: string, expected: string, fix: string, value
 }
 
 /** Refuses an argument that has a flaw. */
-export function checkFlaw(flaw: string | null, what: string, fix: string, value: unknown): void {
+export function assertValid(flaw: string | null, what: string, fix: string, value: unknown): void {
   if (flaw !== null) throw argumentError(`Expected ${what}, but ${flaw}`, fix, value)
 }
 

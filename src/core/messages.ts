@@ -20,7 +20,7 @@ import type {
  * The follower returns it, so that an answer from before a removal and re-addition in the same term is told apart.
  * `null` comes from a peer that does not know sessions, and is accepted.
  */
-export type Session = number | null
+export type ReplicationSessionId = number | null
 
 /**
  * What a leader wants returned with the answer to a heartbeat: its count of read rounds, `null` where no read waits
@@ -48,7 +48,7 @@ export interface MsgApp {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: Session
+  readonly session: ReplicationSessionId
   readonly prevLogIndex: LogIndex
   readonly prevLogTerm: Term
   readonly entries: readonly Entry[]
@@ -62,7 +62,7 @@ export interface MsgAppRespAccept {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: Session
+  readonly session: ReplicationSessionId
   readonly reject: false
   readonly match: LogIndex
 }
@@ -73,7 +73,7 @@ export interface MsgAppRespReject {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: Session
+  readonly session: ReplicationSessionId
   readonly reject: true
   /** The `prevLogIndex` of the request that is turned down. */
   readonly rejected: LogIndex
@@ -163,7 +163,7 @@ export interface MsgSnap {
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  readonly session: Session
+  readonly session: ReplicationSessionId
   readonly snapshot: Snapshot
 }
 
@@ -190,7 +190,7 @@ export interface MsgReadIndex {
   readonly to: NodeId
   readonly context: Uint8Array
   /** A leader's lease does not do for it: a majority has to be asked. */
-  readonly byRound?: boolean
+  readonly requireQuorum?: boolean
 }
 
 /** The leader's answer: the read may be served once `index` is applied (thesis §6.4). */

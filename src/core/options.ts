@@ -3,12 +3,12 @@
  * Nothing behind `resolveOptions` sees an option that is missing or out of range.
  */
 
-import { checkMethods, checkOwnId, checkWhole, fillIn } from './check-option.ts'
+import { checkMethods, checkOwnId, assertInteger, withDefaults } from './check-option.ts'
 import { InvariantError, OptionsError } from './errors.ts'
 import type { LogReader } from './log/log-reader.ts'
 import { type Random, seededRandom } from './random.ts'
 import type { Trace } from './trace.ts'
-import type { Bytes, LogIndex, NodeId } from './types.ts'
+import type { ByteCount, LogIndex, NodeId } from './types.ts'
 import { isObject } from './validity.ts'
 
 /** How linearizable reads are confirmed (thesis §6.4). */
@@ -65,18 +65,18 @@ export interface RaftOptions {
    * Largest total size of the entries of one MsgApp, in bytes. An entry that is larger travels alone; 0 sends one at a time.
    * @defaultValue 1 MiB
    */
-  readonly maxSizePerMsg?: Bytes | undefined
+  readonly maxSizePerMsg?: ByteCount | undefined
   /**
    * Largest total size of committed entries that are handed out and not yet applied, in bytes. >= 1; one entry always passes.
    * @defaultValue 16 MiB
    */
-  readonly maxCommittedSizePerReady?: Bytes | undefined
+  readonly maxCommittedSizePerReady?: ByteCount | undefined
   /**
    * A leader drops a proposal that would bring the payloads of what it has proposed and not applied beyond this, in bytes. >= 1.
    * While there are none, one always passes, however large; and always one without payload.
    * @defaultValue Infinity
    */
-  readonly maxUncommittedSize?: Bytes | undefined
+  readonly maxUncommittedSize?: ByteCount | undefined
   /**
    * MsgApps that may be on their way to one follower before one is acknowledged. >= 1.
    * @defaultValue 256
@@ -86,7 +86,7 @@ export interface RaftOptions {
    * Payload bytes that may be on their way to one follower; one message may go beyond. At least `maxSizePerMsg`.
    * @defaultValue Infinity
    */
-  readonly maxInflightBytes?: Bytes | undefined
+  readonly maxInflightBytes?: ByteCount | undefined
   /**
    * Hand out writes and applies as messages to two queues instead of through `advance` (thesis §10.2.1).
    * @defaultValue false
@@ -129,11 +129,11 @@ export interface RaftOptions {
    */
   readonly priority?: number | undefined
   /**
-   * Do as etcd-io/raft does in the few places where quorate knowingly does better than it (docs/adr/0009): for runs that are
+   * Do as etcd-io/raft does in the few places where quorate knowingly does better than it (docs/internals/adr/0009): for runs that are
    * compared with it, message by message. Not for production.
    * @defaultValue false
    */
-  readonly referenceBehaviour?: boolean | undefined
+  readonly etcdCompat?: boolean | undefined
   /**
    * Draws election timeouts: numbers in `[0, 1)`. Nodes of a cluster must draw differently, or they stand for election
    * all at once, for ever. What lies outside counts as the nearest number inside, and what is no number as 0.
@@ -187,7 +187,7 @@ const defaults = () => ({
   stepDownOnRemoval: true,
   coalesceAppends: true,
   priority: 0,
-  referenceBehaviour: false,
+  etcdCompat: false,
   random: null,
   trace: null,
   invariants: null,
@@ -220,7 +220,7 @@ export const storageMethods = [
 
 /** Fills in defaults and checks each option, then the options against each other. Throws {@link OptionsError}. */
 export function resolveOptions(given: RaftOptions): ResolvedRaftOptions {
-  const options = fillIn(given, defaults)
+  const options = withDefaults(given, defaults)
   checkEach(options)
   checkTogether(options)
   const { id, trace, random } = options
@@ -246,15 +246,15 @@ function unthrowing<A extends unknown[], R>(name: string, call: (...args: A) => 
 function checkEach(o: Readonly<Record<keyof RaftOptions, unknown>>): void {
   checkOwnId(o.id)
   for (const [name, least] of Object.entries(leastCounts))
-    checkWhole(name, o[name as keyof RaftOptions], least)
+    assertInteger(name, o[name as keyof RaftOptions], least)
   for (const [name, least] of Object.entries(leastSizes)) {
     const size = o[name as keyof RaftOptions]
-    if (size !== Infinity) checkWhole(name, size, least)
+    if (size !== Infinity) assertInteger(name, size, least)
   }
   if (!isObject(o.storage))
     throw new OptionsError('storage', 'a storage', o.storage, 'Pass a WalStorage or a MemStorage')
   checkMethods('storage', o.storage, storageMethods)
-  if (o.applied !== null) checkWhole('applied', o.applied, 0)
+  if (o.applied !== null) assertInteger('applied', o.applied, 0)
   if ((o.electionTick as number) > maxTicks)
     throw new OptionsError('electionTick', `at most ${maxTicks}`, o.electionTick)
   if (o.readOnly !== 'safe' && o.readOnly !== 'lease-based')

@@ -27,7 +27,7 @@ export interface Forwarded {
   readonly refused?: undefined
 }
 
-/** It is nowhere, and may be tried again; only with `log-full` in vain. */
+/** It is nowhere, and may be tried again; only with `index-overflow` in vain. */
 export interface Dropped {
   readonly dropped: DropReason
   readonly index?: undefined

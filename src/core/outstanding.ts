@@ -7,7 +7,7 @@ import { payloadsSize } from './entry-size.ts'
 import { lastOf, none } from './list-parts.ts'
 import type { PeerMessage } from './messages.ts'
 import type { Ready } from './ready.ts'
-import type { Bytes, EntryId, LogIndex, Term } from './types.ts'
+import type { ByteCount, EntryId, LogIndex, Term } from './types.ts'
 import type { StoredTerm } from './write-check.ts'
 
 /** One Ready at a time, without asynchronous writes. */
@@ -26,7 +26,7 @@ export class Outstanding {
   overwritten: StoredTerm | null = null
   /** The last entry that is handed out to be applied, 0 for none; and what a leader counts less then. */
   applied: LogIndex = 0
-  payload: Bytes = 0
+  payload: ByteCount = 0
 
   /** This one is out now. */
   give(ready: Ready, isLeader: boolean): void {

@@ -85,7 +85,7 @@ export class ReadyCycle {
     const mustTellCommit = barrier !== null && barrier !== this.#barrier
     this.#barrier = barrier
     // The commit index may be lost, the others tell it again; but not where a membership rests on it (see RaftLog.#upToBarrier).
-    const restsOnCommit = !options.referenceBehaviour && (this.#async ? mustTellCommit : hasConfChange)
+    const restsOnCommit = !options.etcdCompat && (this.#async ? mustTellCommit : hasConfChange)
     const mustSync =
       unstable.hasNextEntries ||
       this.#raft.term !== this.#term ||

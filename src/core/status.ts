@@ -3,7 +3,7 @@
 import type { Raft } from './raft/state.ts'
 import { leaderOf } from './raft/state.ts'
 import type { Progress } from './tracker/progress.ts'
-import type { Bytes, ConfState, LogIndex, NodeId, RoleName, Term } from './types.ts'
+import type { ByteCount, ConfState, LogIndex, NodeId, RoleName, Term } from './types.ts'
 
 /** How a leader sees one member. */
 export interface ProgressStatus {
@@ -21,8 +21,8 @@ export interface ProgressStatus {
   /** The index of a snapshot on its way; `null` outside of StateSnapshot. */
   readonly pendingSnapshot: LogIndex | null
   /** MsgApps on their way, their payload bytes, and whether that is the limit. */
-  readonly inflight: { readonly count: number; readonly bytes: Bytes; readonly full: boolean }
-  /** The number of this tracking of the member in the present term; `null` with `referenceBehaviour`. */
+  readonly inflight: { readonly count: number; readonly bytes: ByteCount; readonly full: boolean }
+  /** The number of this tracking of the member in the present term; `null` with `etcdCompat`. */
   readonly session: number | null
 }
 
@@ -55,7 +55,7 @@ export interface Status {
   /** On a leader, whom leadership is being handed to. */
   readonly transferee: NodeId | null
   /** On a leader, the payload bytes that are proposed and not applied. */
-  readonly uncommittedSize: Bytes
+  readonly uncommittedSize: ByteCount
 }
 
 /** The status of now. */
@@ -72,8 +72,8 @@ export function statusOf(raft: Raft): Status {
     applied: log.applied,
     firstIndex: log.firstIndex,
     lastIndex: log.lastIndex,
-    confState: raft.options.referenceBehaviour ? raft.config : raft.appliedConfig,
-    confIndex: raft.options.referenceBehaviour ? raft.configIndex : raft.appliedConfigIndex,
+    confState: raft.options.etcdCompat ? raft.config : raft.appliedConfig,
+    confIndex: raft.options.etcdCompat ? raft.configIndex : raft.appliedConfigIndex,
     electionElapsed: raft.electionElapsed,
     randomizedElectionTimeout: raft.randomizedElectionTimeout,
     votes: 'votes' in role ? [...role.votes].map(([id, granted]) => ({ id, granted })) : [],

@@ -23,7 +23,7 @@ export function storageAppend(
   const isEmpty = hardState === null && entries.length === 0 && snapshot === null && answers.length === 0
   if (isEmpty && !mustTellCommit) return null
   // A mere commit index need not be synced, unless somebody waits: to ask would make it so. The reference does.
-  const isLazy = !mustSync && answers.length === 0 && !options.referenceBehaviour
+  const isLazy = !mustSync && answers.length === 0 && !options.etcdCompat
   const responses: (PeerMessage | MsgStorageAppendResp)[] = [...answers]
   // The last entry is asked for not only with the write that carries it: the answer to that one does not count any more if the term has
   // changed meanwhile.

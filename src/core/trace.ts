@@ -19,9 +19,9 @@ export type ElectionRefusal =
   | 'promised'
   /** A committed membership change has to be applied first. */
   | 'unapplied-conf-change'
-  | 'terms-used-up'
+  | 'term-overflow'
   /** The indexes are used up: a leader could append nothing. */
-  | 'log-full'
+  | 'index-overflow'
 
 /** Why a proposal or a read was dropped. Nothing of it is in any log: it may be tried again. */
 export type DropReason =
@@ -36,12 +36,12 @@ export type DropReason =
   /** This leader is not a member any more. */
   | 'removed'
   /** The indexes are used up, and trying again is of no use. */
-  | 'log-full'
+  | 'index-overflow'
   /** Leadership was lost while a read waited for its confirmation. */
-  | 'lost-leadership'
+  | 'leadership-lost'
 
 /** Why a membership change was refused: the log got an entry without a command in its place. */
-export type ConfChangeRefusal = 'pending-change' | 'still-joint' | 'not-joint' | 'impossible'
+export type ConfChangeRefusal = 'conf-change-in-progress' | 'still-joint' | 'not-joint' | 'impossible'
 
 /** One thing that happened. `node` and `term` are those of the node that tells it, at that moment. */
 export type TraceEvent = { readonly node: NodeId; readonly term: Term } &

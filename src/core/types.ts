@@ -1,6 +1,6 @@
 /**
  * The nouns of Raft: terms, indexes, ids, entries, and the three kinds of state a node keeps.
- * Plain data, no behaviour. Numbers are safe integers in memory and u64 on the wire (docs/adr/0001).
+ * Plain data, no behaviour. Numbers are safe integers in memory and u64 on the wire (docs/internals/adr/0001).
  */
 
 declare const flavour: unique symbol
@@ -17,7 +17,7 @@ export type LogIndex = Flavour<'LogIndex'>
 export type NodeId = Flavour<'NodeId'>
 
 /** A whole number of bytes; `Infinity` where a limit is switched off. */
-export type Bytes = Flavour<'Bytes'>
+export type ByteCount = Flavour<'Bytes'>
 
 /** What identifies an entry for good: two entries with equal index and term are the same entry (§5.3). */
 export interface EntryId {
@@ -131,7 +131,7 @@ export interface HardState {
   readonly vote: NodeId | null
   /**
    * Known to be committed. After a crash it may be older than it was, if it was written alone, but not older than it was when
-   * entries were last written: membership changes rely on it (docs/adr/0004).
+   * entries were last written: membership changes rely on it (docs/internals/adr/0004).
    */
   readonly commit: LogIndex
 }

@@ -37,7 +37,7 @@ export function isNodeId(value: unknown): value is NodeId {
 }
 
 /** What is wrong with a configuration, in words; `null` if it is a proper one. */
-export function confStateFlaw(value: unknown): string | null {
+export function validateConfState(value: unknown): string | null {
   if (!isObject(value)) return 'the configuration is no object'
   const config = value as ConfState
   for (const list of ['voters', 'votersOutgoing', 'learners', 'learnersNext'] as const) {
@@ -74,7 +74,7 @@ export function snapshotFlaw(value: unknown): string | null {
   if (!isCount(snapshot.term) || (snapshot.index > 0 && snapshot.term === 0))
     return 'the term is no safe integer >= 1'
   if (!isBytes(snapshot.data)) return 'the data is no Uint8Array'
-  return confStateFlaw(snapshot.confState)
+  return validateConfState(snapshot.confState)
 }
 
 /** What is wrong with a hard state, in words; `null` if it is a proper one. */
@@ -91,7 +91,7 @@ export function hardStateFlaw(value: unknown): string | null {
  * @param least - the term of the entry before them
  * @param first - the index that they begin at, where it is known
  */
-export function entriesFlaw(entries: unknown, least: Term = 1, first?: LogIndex): string | null {
+export function validateEntries(entries: unknown, least: Term = 1, first?: LogIndex): string | null {
   if (!Array.isArray(entries)) return 'entries is no array'
   // To look beyond the end of an array, if only once, makes each later look slow.
   if (entries.length === 0) return null

@@ -37,7 +37,7 @@ export interface FeedSource {
 }
 
 /** Where a reader that was here before has stopped. */
-export interface FeedPlace {
+export interface FeedCursor {
   /** What `hello` has said. */
   readonly life: string
   /** Of the last event, state or summary that it got: a `sequence`, or a `to`. */
@@ -49,7 +49,7 @@ export interface FeedRequest {
   /** Only events of these types; `null` for all. What it does not know of is no error. */
   readonly types?: readonly string[] | null | undefined
   /** Go on after this. What is not kept any more is summed up. `null` for from now on. */
-  readonly after?: FeedPlace | null | undefined
+  readonly after?: FeedCursor | null | undefined
 }
 
 /** What a line says, but for what every line begins with. */
@@ -119,7 +119,7 @@ export class EventFeed {
   }
 
   /** Where a reader begins. A place that cannot be, of another life or in the future, is none. */
-  #startOf(after: FeedPlace | null): { readonly next: number | null; readonly owesState: boolean } {
+  #startOf(after: FeedCursor | null): { readonly next: number | null; readonly owesState: boolean } {
     const newest = this.#window.newest?.sequence
     const present = newest === undefined ? null : newest + 1
     if (after === null || after.life !== this.#options.life) return { next: present, owesState: true }
@@ -235,7 +235,7 @@ function checkRequest(types: unknown, after: unknown): void {
   if (types !== null && !(Array.isArray(types) && types.every((type) => typeof type === 'string')))
     throw badRequest('`types` to be names of events', 'Pass an array of strings, or nothing', types)
   if (after === null) return
-  const { life, sequence } = after as Partial<Record<keyof FeedPlace, unknown>>
+  const { life, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
   if (typeof life !== 'string' || !Number.isSafeInteger(sequence) || (sequence as number) < 0)
     throw badRequest(
       '`after` to be a life and a sequence number >= 0',

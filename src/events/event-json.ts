@@ -1,5 +1,5 @@
 /**
- * The events of a node as JSON, for whoever watches it from outside: docs/EVENTS.md. Versioned, and of a bounded size: of bytes the
+ * The events of a node as JSON, for whoever watches it from outside: docs/reference/events.md. Versioned, and of a bounded size: of bytes the
  * beginning is shown, of entries the first ones.
  */
 

@@ -1,6 +1,6 @@
 /** The options of a feed of events: what each bounds, and what is usual. */
 
-import { checkWhole, fillIn } from '../core/check-option.ts'
+import { assertInteger, withDefaults } from '../core/check-option.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 
 /** What is read of a log: every storage has it. */
@@ -80,10 +80,10 @@ const defaults = () => ({
 
 /** Fills in defaults and checks each option. Throws OptionsError. */
 export function resolveFeedOptions(given: FeedOptions): ResolvedFeedOptions {
-  const { life, ...options } = fillIn(given, defaults)
+  const { life, ...options } = withDefaults(given, defaults)
   for (const name of ['keepEvents', 'keepChars', 'maxBytes', 'maxEntries', 'lingerMs'] as const)
-    checkWhole(name, options[name], 0)
-  checkWhole('maxWaitingChars', options.maxWaitingChars, 1)
+    assertInteger(name, options[name], 0)
+  assertInteger('maxWaitingChars', options.maxWaitingChars, 1)
   return { ...options, life: life ?? randomName() }
 }
 

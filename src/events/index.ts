@@ -5,7 +5,7 @@
  * @module quorate/events
  */
 
-export { EventFeed, type FeedPlace, type FeedRequest, type FeedSource } from './event-feed.ts'
+export { EventFeed, type FeedCursor, type FeedRequest, type FeedSource } from './event-feed.ts'
 export type { FeedLogReader, FeedOptions } from './feed-options.ts'
 export type { FeedSink } from './feed-reader.ts'
 export type {

@@ -19,7 +19,7 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   state: true,
   summary: true,
   termChanged: true,
-  stateChange: true,
+  roleChanged: true,
   electionStarted: true,
   voteGranted: true,
   leaderElected: true,

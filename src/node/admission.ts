@@ -8,7 +8,7 @@ import type { NodeId } from '../core/types.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { Transport } from '../transport/transport.ts'
 import { WipedNodeError } from './errors.ts'
-import type { Now } from './ticker.ts'
+import type { Clock } from './ticker.ts'
 import { decodeAnswer, encodeQuestion } from './questions.ts'
 
 /** What it needs of its node. */
@@ -16,8 +16,8 @@ export interface Candidate {
   readonly options: {
     readonly id: NodeId
     readonly transport: Transport
-    readonly now: Now
-    readonly electionMs: number
+    readonly now: Clock
+    readonly electionTimeoutMs: number
   }
   readonly storage: AsyncStorage
   readonly raw: RawNode
@@ -39,7 +39,7 @@ export class Admission {
   #since = 0
   #isOpen: boolean
   /** An election timeout, or as long as timers can count to. */
-  readonly #electionMs: number
+  readonly #electionTimeoutMs: number
 
   constructor(node: Candidate) {
     this.#node = node
@@ -48,7 +48,7 @@ export class Admission {
     this.#isOpen = isAlone || !isUntouched(node.storage) || node.options.transport.request === undefined
     this.#voters = voters
     this.#needed = Math.max(1, Math.floor(voters.length / 2))
-    this.#electionMs = Math.min(node.options.electionMs, 10_000)
+    this.#electionTimeoutMs = Math.min(node.options.electionTimeoutMs, 10_000)
   }
 
   /** Asks the other first members, if there are any. Who waits to be added asks those that it hears from: {@link Admission.heard}. */
@@ -60,7 +60,7 @@ export class Admission {
   get isOpen(): boolean {
     if (this.#isOpen) return true
     const haveAllAnswered = this.#voters.length > 0 && this.#strangers === this.#asked.size
-    const isOver = this.#node.options.now() - this.#since >= this.#electionMs
+    const isOver = this.#node.options.now() - this.#since >= this.#electionTimeoutMs
     this.#isOpen = this.#strangers >= this.#needed && (haveAllAnswered || isOver)
     return this.#isOpen
   }
@@ -88,13 +88,13 @@ export class Admission {
         'info',
         `node ${id} has an empty log, and waits for ${this.#needed} of the others to say that it is new`,
       )
-      await new Promise((resolve) => setTimeout(resolve, this.#electionMs / 4))
+      await new Promise((resolve) => setTimeout(resolve, this.#electionTimeoutMs / 4))
     }
   }
 
   /** `null` if no answer came, or the peer cannot tell yet. */
   async #isKnownTo(peer: NodeId): Promise<boolean | null> {
-    const patience = AbortSignal.timeout(4 * this.#electionMs)
+    const patience = AbortSignal.timeout(4 * this.#electionTimeoutMs)
     let answer: Uint8Array | undefined
     try {
       answer = await this.#node.options.transport.request?.(

@@ -9,7 +9,7 @@ export function announceTrace(announcer: Announcer, event: TraceEvent): void {
   const { term } = event
   if (event.type === 'termChanged') announcer.note('termChanged', event)
   else if (event.type === 'roleChanged')
-    announcer.note('stateChange', { from: event.from, to: event.to, term })
+    announcer.note('roleChanged', { from: event.from, to: event.to, term })
   else if (event.type === 'electionStarted')
     announcer.note('electionStarted', { term, preVote: event.preVote })
   else if (event.type === 'voteGranted')

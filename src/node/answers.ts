@@ -55,7 +55,7 @@ async function answer<C, R, Q, A>(
   const call = engine.calls.begin({ timeoutMs })
   switch (question.type) {
     case 'changeMembership':
-      return changes.changeHere(question.change, question.ifIndex, call)
+      return changes.changeHere(question.change, question.expectedConfIndex, call)
     case 'transfer':
       return changes.transferHere(question.target, call)
     default:

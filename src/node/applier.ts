@@ -1,7 +1,7 @@
 /** Applies what is committed to the state machine, once each, and says what came of it (§5.3, thesis §6.3). */
 
 import type { ConfState, EntryNormal, LogIndex } from '../core/types.ts'
-import { unseal, type SessionMark } from './envelope.ts'
+import { unseal, type RequestId } from './envelope.ts'
 import { StateMachineError } from './errors.ts'
 import type { Codecs, ResolvedNodeOptions } from './options.ts'
 import type { Participants } from './roll-call.ts'
@@ -12,7 +12,7 @@ import type { StateMachine } from './state-machine.ts'
 export type Outcome<Result> =
   | { readonly type: 'result'; readonly result: Result }
   /** A command of a session that is not open, or whose answer is not kept any more. */
-  | { readonly type: 'no-session' }
+  | { readonly type: 'session-expired' }
   | { readonly type: 'membership'; readonly confState: ConfState }
   /** A membership change that was not possible from the membership of then. */
   | { readonly type: 'impossible'; readonly why: string }
@@ -70,7 +70,7 @@ export class Applier<Command, Result, Query, Answer> {
     return this.#machine.query(query)
   }
 
-  #runOnce(mark: SessionMark, command: Uint8Array, at: { index: LogIndex; term: number }): Outcome<Result> {
+  #runOnce(mark: RequestId, command: Uint8Array, at: { index: LogIndex; term: number }): Outcome<Result> {
     const answer = this.#sessions.recall(mark)
     if (answer === 'new') {
       const result = this.#run(command, at)
@@ -82,7 +82,7 @@ export class Applier<Command, Result, Query, Answer> {
     } catch {
       // As where it cannot be written. The state is right, and a node that stopped would stop again after each restart.
     }
-    return { type: 'no-session' }
+    return { type: 'session-expired' }
   }
 
   /** `null` if the codec cannot: the command is applied, on every node, and only its answer cannot be told again. */

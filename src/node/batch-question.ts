@@ -75,7 +75,7 @@ export function putDone<Result>(
     putError(parts, new Error(`its result cannot be written: ${describeCause(error)}`))
     return
   }
-  const kind = outcome.type === 'no-session' ? noSession : withoutResult
+  const kind = outcome.type === 'session-expired' ? noSession : withoutResult
   parts
     .number(result === null ? kind : withResult)
     .number(index)
@@ -109,7 +109,7 @@ function readAnswer(cursor: Cursor, asked: NodeId): AnsweredProposal {
   const index = cursor.number()
   const term = cursor.number()
   if (kind === withResult) return { outcome: { type: 'result', result: cursor.bytes() }, index, term }
-  return { outcome: { type: kind === withoutResult ? 'nothing' : 'no-session' }, index, term }
+  return { outcome: { type: kind === withoutResult ? 'nothing' : 'session-expired' }, index, term }
 }
 
 /** What {@link putError} has written, behind its kind. */

@@ -1,6 +1,6 @@
 /** Reading and writing the driver's own bytes: whole numbers and pieces of known length. */
 
-import { checkWhole } from '../core/check-option.ts'
+import { assertInteger } from '../core/check-option.ts'
 
 const encoder = new TextEncoder()
 // What is no UTF-8 is an error, not a question mark.
@@ -55,7 +55,7 @@ export class Parts {
    * @throws OptionsError if it is none: what a caller says of a session is checked here, before it can get into a log
    */
   number(value: number): this {
-    checkWhole('session', value, 0)
+    assertInteger('session', value, 0)
     this.#reserve(8)
     let rest = value
     for (; rest >= 128; rest = Math.floor(rest / 128)) this.#bytes[this.#length++] = (rest % 128) | 128

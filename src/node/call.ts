@@ -1,11 +1,11 @@
 /** One request of a caller: until when it is waited for, and what the caller hears when it is given up. */
 
-import { checkAbove0 } from '../core/check-option.ts'
+import { assertPositive } from '../core/check-option.ts'
 import { renewed } from '../core/renewed.ts'
 import type { NodeId } from '../core/types.ts'
 import type { Transport } from '../transport/transport.ts'
 import { OutcomeUnknownError, RefusedError } from './errors.ts'
-import type { Now } from './ticker.ts'
+import type { Clock } from './ticker.ts'
 
 /** How long to wait. */
 export interface CallOptions {
@@ -33,7 +33,7 @@ const reuses = 7
 
 /** The requests of a node that wait. Their time is looked at with every tick, which is exact enough and costs no timer for each. */
 export class Calls {
-  readonly #now: Now
+  readonly #now: Clock
   readonly #usual: number
   /** What ends the listening to the signal of each, if it has one: a signal that is listened to lives on. */
   #pending = new Map<Pending, (() => void) | null>()
@@ -43,7 +43,7 @@ export class Calls {
   /** Of questions that nobody gave up, each with the number of those that it has served. */
   readonly #spare: [AbortController, number][] = []
 
-  constructor(now: Now, usual: number) {
+  constructor(now: Clock, usual: number) {
     this.#now = now
     this.#usual = usual
   }
@@ -55,7 +55,7 @@ export class Calls {
   /** @throws RefusedError if its signal is aborted already */
   begin({ signal, timeoutMs }: CallOptions): Call {
     const limit = timeoutMs ?? this.#usual
-    checkAbove0('timeoutMs', limit)
+    assertPositive('timeoutMs', limit)
     const call = new Call(this, this.#now() + limit, signal ?? null, limit)
     if (signal?.aborted === true) throw call.refusal(signal.reason ?? undefined, 'Nothing was done')
     return call

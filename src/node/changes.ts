@@ -36,13 +36,13 @@ export class Changes<Command, Result, Query, Answer> {
   }
 
   /** Makes the change, whoever leads, and goes on with it if leadership changes between two of its steps. */
-  async change(change: MembershipChange, ifIndex: LogIndex | null, call: Call): Promise<ConfState> {
+  async change(change: MembershipChange, expectedConfIndex: LogIndex | null, call: Call): Promise<ConfState> {
     checkChange(change)
     let begun: IncompleteChangeError | null = null
     let isMadeHere = true as boolean
     for (;;) {
       // Whoever has changed something else meanwhile is not overruled.
-      const expected: LogIndex | null = begun?.confIndex ?? ifIndex
+      const expected: LogIndex | null = begun?.confIndex ?? expectedConfIndex
       try {
         // A leader that stops has answered, and is not asked again while its connections end.
         if (begun !== null) await this.#requests.pause(call, 'No leader has taken the request')
@@ -50,7 +50,7 @@ export class Changes<Command, Result, Query, Answer> {
           call,
           () => {
             isMadeHere = false
-            return { type: 'changeMembership', change, ifIndex: expected, timeoutMs: call.share }
+            return { type: 'changeMembership', change, expectedConfIndex: expected, timeoutMs: call.share }
           },
           () => {
             isMadeHere = true
@@ -69,16 +69,16 @@ export class Changes<Command, Result, Query, Answer> {
 
   /**
    * On the leader: makes the change, all steps of it.
-   * @param ifIndex - only if the membership is still the one of this index: status().confIndex
+   * @param expectedConfIndex - only if the membership is still the one of this index: status().confIndex
    * @returns the membership then; null if this node does not lead (any more), and nothing has happened
    */
   async changeHere(
     change: MembershipChange,
-    ifIndex: LogIndex | null,
+    expectedConfIndex: LogIndex | null,
     call: Call,
   ): Promise<ConfState | null> {
     const { raw } = this.#engine
-    if (this.#isChanging) throw this.#refusal('change-pending', 'Another change is under way')
+    if (this.#isChanging) throw this.#refusal('conf-change-in-progress', 'Another change is under way')
     this.#isChanging = true
     try {
       // Who has just been elected may not have applied yet what was decided before (§8).
@@ -86,7 +86,7 @@ export class Changes<Command, Result, Query, Answer> {
       if (index === null) return null
       await this.#requests.applied(index, call)
       if (!(await this.#settled(call))) return null
-      if (ifIndex !== null) this.#checkUnchanged(ifIndex)
+      if (expectedConfIndex !== null) this.#checkUnchanged(expectedConfIndex)
       return (await this.#takeAll(stepsOf(change, raw.status().confState, this.#engine.addresses), call))
         ? raw.status().confState
         : null
@@ -98,7 +98,7 @@ export class Changes<Command, Result, Query, Answer> {
   /** On the leader: hands leadership over. Null if this node does not lead. */
   async transferHere(target: NodeId | null, call: Call): Promise<NodeId | null> {
     const { raw, options } = this.#engine
-    const patience = options.now() + options.electionMs
+    const patience = options.now() + options.electionTimeoutMs
     const successor = (): NodeId | null => target ?? bestSuccessor(raw.status())
     // Who has just been elected has heard from nobody yet.
     await this.#until(
@@ -108,12 +108,12 @@ export class Changes<Command, Result, Query, Answer> {
     )
     const chosen = successor()
     if (raw.status().role !== 'leader') return null
-    if (chosen === null) throw this.#refusal('bad-target', 'No other voter has been heard from')
+    if (chosen === null) throw this.#refusal('invalid-transferee', 'No other voter has been heard from')
     if (chosen === options.id) return chosen
     const { refused } = raw.transferLeadership(chosen)
     if (refused === 'no-leader') return null
     if (refused !== undefined && refused !== 'in-progress')
-      throw this.#refusal('bad-target', `Node ${chosen} cannot take over: ${refused}`)
+      throw this.#refusal('invalid-transferee', `Node ${chosen} cannot take over: ${refused}`)
     this.#engine.wake()
     // The core gives up by itself after an election timeout. A leader that has just been asked for its vote leads no more,
     // and has no transferee; the engine says so one Ready later.
@@ -165,7 +165,7 @@ export class Changes<Command, Result, Query, Answer> {
     const { index, term, refused } = this.#engine.raw.proposeConfChange(step.proposal)
     if (refused !== undefined)
       throw this.#refusal(
-        refused === 'pending-change' ? 'change-pending' : 'impossible-change',
+        refused === 'conf-change-in-progress' ? 'conf-change-in-progress' : 'invalid-conf-change',
         `The change was refused: ${refused}`,
       )
     if (index === undefined) return null
@@ -178,7 +178,7 @@ export class Changes<Command, Result, Query, Answer> {
     )
     if (outcome === 'lost') return null
     if (outcome?.type === 'membership') return { confState: outcome.confState, confIndex: index }
-    if (outcome?.type === 'impossible') throw this.#refusal('impossible-change', outcome.why)
+    if (outcome?.type === 'impossible') throw this.#refusal('invalid-conf-change', outcome.why)
     throw new OutcomeUnknownError(`The change at index ${index} was overtaken`)
   }
 
@@ -229,9 +229,9 @@ export class Changes<Command, Result, Query, Answer> {
       if (role !== 'leader') return true // and then the proposal is not taken
       const match = progress.find(({ id }) => id === learner)?.match
       // Who is no member never will: nor need other changes wait for that.
-      if (match === undefined) throw this.#refusal('impossible-change', `Node ${learner} is no member`)
+      if (match === undefined) throw this.#refusal('invalid-conf-change', `Node ${learner} is no member`)
       if (match < goal) return false
-      const wasShort = options.now() - since < options.electionMs
+      const wasShort = options.now() - since < options.electionTimeoutMs
       goal = lastIndex
       since = options.now()
       return wasShort
@@ -249,7 +249,7 @@ export class Changes<Command, Result, Query, Answer> {
   async #quorumIsThere(step: Step, call: Call): Promise<void> {
     const { options } = this.#engine
     // Since its last look at its quorum, or since its election, a leader may not have heard of everybody yet.
-    const patience = options.now() + 2 * options.electionMs
+    const patience = options.now() + 2 * options.electionTimeoutMs
     const isThere = (): boolean => {
       const missing = this.#missingOf(step)
       if (missing.length === 0) return true

@@ -1,14 +1,14 @@
 /** Looks after the writes under way: a leader whose disk stands still must not go on leading. */
 
 import type { RawNode } from '../core/raw-node.ts'
-import type { LogLine } from './options.ts'
+import type { LogRecord } from './options.ts'
 import { bestSuccessor } from './successor.ts'
 
 /** What is needed of the node. */
 interface DiskOwner {
   readonly raw: RawNode
-  readonly options: { readonly maxWriteMs: number }
-  log(level: LogLine['level'], message: string): void
+  readonly options: { readonly diskStallTimeoutMs: number }
+  log(level: LogRecord['level'], message: string): void
 }
 
 /**
@@ -19,14 +19,14 @@ interface DiskOwner {
  */
 export function isDiskStuck(node: DiskOwner, age: number): boolean {
   const { raw, options } = node
-  const { maxWriteMs } = options
-  if (age < maxWriteMs) return false
+  const { diskStallTimeoutMs } = options
+  if (age < diskStallTimeoutMs) return false
   const status = raw.status()
   if (status.role !== 'leader') return false
-  if (age >= 2 * maxWriteMs) return true
+  if (age >= 2 * diskStallTimeoutMs) return true
   const target = bestSuccessor(status)
   if (target !== null && status.transferee === null) {
-    node.log('warn', `a write takes over ${maxWriteMs} ms: node ${target} is to lead`)
+    node.log('warn', `a write takes over ${diskStallTimeoutMs} ms: node ${target} is to lead`)
     raw.transferLeadership(target)
   }
   return false

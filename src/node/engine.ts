@@ -15,11 +15,11 @@ import { attempt } from './attempt.ts'
 import { bootstrap } from './bootstrap.ts'
 import { Calls } from './call.ts'
 import { coreOptions } from './core-options.ts'
-import { RefusedError, UnfinishedWriteError } from './errors.ts'
+import { RefusedError, ShutdownTimeoutError } from './errors.ts'
 import { Announcer } from './events.ts'
 import { isDiskStuck } from './disk-watch.ts'
 import { Members } from './members.ts'
-import type { LogLine, ResolvedNodeOptions } from './options.ts'
+import type { LogRecord, ResolvedNodeOptions } from './options.ts'
 import type { Proposal } from './proposal.ts'
 import { Outgoing } from './outgoing.ts'
 import { ProposalQueue } from './proposal-queue.ts'
@@ -65,7 +65,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   /** Resolves when the node has stopped because it was asked to; rejects when something made it stop. */
   readonly stopped: Promise<void>
   /** What peers ask beside the protocol. Set by whoever can answer it. */
-  answer: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = () =>
+  handleRequest: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = () =>
     Promise.reject(new Error('not yet'))
   readonly #loop: ReadyLoop
   readonly #outgoing: Outgoing
@@ -145,7 +145,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     return { ...this.raw.status(), confIndex: this.lastChange.index }
   }
 
-  log(level: LogLine['level'], message: string, error?: unknown): void {
+  log(level: LogRecord['level'], message: string, error?: unknown): void {
     // What goes on and on is said once.
     if (message === this.#said) return
     this.#said = message
@@ -206,14 +206,14 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
       // Whoever waits for its end need not know how the network has ended.
       this.#end.resolve()
     }
-    if (!isWritten) throw new UnfinishedWriteError(this.options.id, writePatience)
+    if (!isWritten) throw new ShutdownTimeoutError(this.options.id, writePatience)
   }
 
   /** When somebody else has stopped it, or a failure. */
   async #ended(writePatience: number): Promise<void> {
     await this.stopped.catch(() => {})
     if (!(await within(writePatience, Promise.all([this.#down, this.#endWrites()]))))
-      throw new UnfinishedWriteError(this.options.id, writePatience)
+      throw new ShutdownTimeoutError(this.options.id, writePatience)
   }
 
   /** It may have failed while it was waited for something. */
@@ -361,7 +361,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
       const now = options.now()
       this.#outgoing.release()
       this.calls.expire()
-      this.reads.askAgain(now, options.electionMs, options.timeoutMs)
+      this.reads.askAgain(now, options.electionTimeoutMs, options.timeoutMs)
       if (++this.#ticks % retryTicks === 0) this.leaderChange.give()
       if (this.#ticks % options.heartbeatTick === 0) this.rollCall.write()
       if (this.#admission.isOpen) {

@@ -1,6 +1,6 @@
 /** What stands in the log: a command, or what has to do with client sessions, told apart by the first byte (thesis §6.3). */
 
-import { checkWhole } from '../core/check-option.ts'
+import { assertInteger } from '../core/check-option.ts'
 import type { NodeId } from '../core/types.ts'
 import { allocate, Cursor, Parts } from './bytes.ts'
 
@@ -8,7 +8,7 @@ import { allocate, Cursor, Parts } from './bytes.ts'
 export type SessionId = number
 
 /** Where a command of a session stands. */
-export interface SessionMark {
+export interface RequestId {
   readonly session: SessionId
   /** The command's number within its session, counted from 1. */
   readonly sequence: number
@@ -18,7 +18,7 @@ export interface SessionMark {
 
 /** What an entry's data says. */
 export type Envelope =
-  | { readonly type: 'command'; readonly mark: SessionMark | null; readonly command: Uint8Array }
+  | { readonly type: 'command'; readonly mark: RequestId | null; readonly command: Uint8Array }
   | { readonly type: 'openSession' }
   | { readonly type: 'closeSession'; readonly session: SessionId }
   /** Of the driver itself: these members have taken part. */
@@ -31,7 +31,7 @@ const close = 3
 const present = 4
 
 /** A command, with the mark of its session if it belongs to one. */
-export function sealCommand(command: Uint8Array, mark: SessionMark | null): Uint8Array {
+export function sealCommand(command: Uint8Array, mark: RequestId | null): Uint8Array {
   if (mark === null) {
     const bytes = allocate(command.length + 1)
     bytes.set(command, 1)
@@ -39,7 +39,7 @@ export function sealCommand(command: Uint8Array, mark: SessionMark | null): Uint
   }
   const { session, sequence, acknowledged } = mark
   // Else it would never be applied, and its client not know.
-  checkWhole('sequence', sequence, acknowledged + 1)
+  assertInteger('sequence', sequence, acknowledged + 1)
   return new Parts().number(marked).number(session).number(sequence).number(acknowledged).raw(command).done()
 }
 

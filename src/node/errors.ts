@@ -20,17 +20,17 @@ export type RefusalReason =
   /** Leadership changed before the request got into a log that lasts. */
   | 'leadership-lost'
   /** Another change of the membership is not finished. */
-  | 'change-pending'
+  | 'conf-change-in-progress'
   /** The membership is not the one that the change was meant for. */
   | 'membership-changed'
   /** A learner did not catch up in time. */
   | 'learner-behind'
   /** The change is not possible from the present membership. */
-  | 'impossible-change'
+  | 'invalid-conf-change'
   /** Too few voters of the membership to come have been heard from lately: it could decide nothing. */
   | 'quorum-at-risk'
   /** The node to hand leadership to is no voter, or leads already. */
-  | 'bad-target'
+  | 'invalid-transferee'
   /** The time for it is over, or its signal was aborted, before it was handed over. */
   | 'given-up'
   /** The node is stopping or has stopped. */
@@ -41,9 +41,9 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'no-leader': 'Try again later; a majority has to be up',
   'not-leader': 'Ask the leader, or switch `forward` on',
   'membership-changed': 'Look at status().confState',
-  'impossible-change': 'Look at status().confState',
+  'invalid-conf-change': 'Look at status().confState',
   'quorum-at-risk': 'Bring the missing voters back first',
-  'bad-target': 'Choose another voter',
+  'invalid-transferee': 'Choose another voter',
   'given-up': 'Try again, with a longer `timeoutMs`',
   stopped: 'Ask another node',
 }
@@ -77,10 +77,10 @@ export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
   /** Nobody knows. */
   readonly applied = 'unknown'
-  /** `no-session` if to repeat it is of no use: its session is not open, or has that answer already. */
-  readonly reason: 'no-session' | null
+  /** `session-expired` if to repeat it is of no use: its session is not open, or has that answer already. */
+  readonly reason: 'session-expired' | null
 
-  constructor(what: string, cause?: unknown, reason: 'no-session' | null = null) {
+  constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null) {
     super(
       'ERR_OUTCOME_UNKNOWN',
       what,
@@ -102,7 +102,7 @@ export class IncompleteChangeError extends RaftError {
   readonly reason: RefusalReason
   /** The membership that it has come to. */
   readonly confState: ConfState
-  /** The index of that membership, for `ifIndex` of the next change. */
+  /** The index of that membership, for `expectedConfIndex` of the next change. */
   readonly confIndex: LogIndex
   /** Some of it. */
   readonly applied = 'partly'
@@ -121,8 +121,8 @@ export class IncompleteChangeError extends RaftError {
 }
 
 /** The node has stopped, and a write that it had begun is not done (`ERR_WRITE_UNFINISHED`): the disk does not answer. */
-export class UnfinishedWriteError extends RaftError {
-  static override readonly name = 'UnfinishedWriteError'
+export class ShutdownTimeoutError extends RaftError {
+  static override readonly name = 'ShutdownTimeoutError'
 
   constructor(id: NodeId, waited: number) {
     super(

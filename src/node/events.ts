@@ -11,7 +11,7 @@ export interface NodeEvents {
   /** A later term has begun for this node (§5.1). */
   termChanged: { readonly from: Term; readonly term: Term }
   /** The role has changed. */
-  stateChange: { readonly from: RoleName; readonly to: RoleName; readonly term: Term }
+  roleChanged: { readonly from: RoleName; readonly to: RoleName; readonly term: Term }
   /** This node stands for election, or asks around first. */
   electionStarted: { readonly term: Term; readonly preVote: boolean }
   /** This node has given its vote. */

@@ -9,7 +9,7 @@ import type { Transport } from '../transport/transport.ts'
 import type { Outcome } from './applier.ts'
 import type { Announcer } from './events.ts'
 import { addressesIn } from './membership.ts'
-import type { LogLine } from './options.ts'
+import type { LogRecord } from './options.ts'
 import type { Participants } from './roll-call.ts'
 import type { Addresses, LastChange } from './snapshots.ts'
 
@@ -21,7 +21,7 @@ export interface MembersOwner {
   readonly lastChange: LastChange
   readonly participants: Participants
   readonly announcer: Announcer
-  log(level: LogLine['level'], message: string, error?: unknown): void
+  log(level: LogRecord['level'], message: string, error?: unknown): void
 }
 
 export class Members {

@@ -2,9 +2,9 @@
 
 import { decodeText, encodeText } from './bytes.ts'
 import { emptyConfState, isMember } from '../core/conf-state.ts'
-import { checkFlaw } from '../core/errors.ts'
+import { assertValid } from '../core/errors.ts'
 import type { ConfChangeV2, ConfChangeSingle, ConfState, NodeId } from '../core/types.ts'
-import { confStateFlaw, isNodeId } from '../core/validity.ts'
+import { validateConfState, isNodeId } from '../core/validity.ts'
 import { RefusedError } from './errors.ts'
 
 /** What is to change. */
@@ -62,8 +62,8 @@ export function checkChange(change: MembershipChange): void {
     readonly replace?: Extract<MembershipChange, { replace: object }>['replace']
   }
   const { voters, learners = [] } = replace ?? { voters: [add ?? promote ?? (remove as NodeId)] }
-  checkFlaw(
-    confStateFlaw({ ...emptyConfState, voters, learners }),
+  assertValid(
+    validateConfState({ ...emptyConfState, voters, learners }),
     'a change of the membership',
     'Pass { add }, { promote }, { remove } or { replace }',
     change,
@@ -78,7 +78,7 @@ function stepsToAdd(
   const addresses = address === undefined ? {} : { [add]: address }
   if (now.voters.includes(add)) {
     // Who repeats an old request does not mean to take a vote away.
-    if (as !== 'voter') throw new RefusedError('impossible-change', `Node ${add} is a voter`)
+    if (as !== 'voter') throw new RefusedError('invalid-conf-change', `Node ${add} is a voter`)
     const isSame = address === undefined || known.get(add) === address
     return isSame ? [] : [step([{ type: 'UpdateNode', nodeId: add }], addresses)]
   }

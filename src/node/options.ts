@@ -1,20 +1,26 @@
 /** The options of a running node: what each means, its unit, range and default. Checked once, at the start. */
 
-import { checkAbove0, checkMethods, checkOwnId, checkWhole, fillIn } from '../core/check-option.ts'
+import {
+  assertPositive,
+  checkMethods,
+  checkOwnId,
+  assertInteger,
+  withDefaults,
+} from '../core/check-option.ts'
 import { OptionsError } from '../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../core/options.ts'
 import { emptyConfState } from '../core/conf-state.ts'
 import type { NodeId } from '../core/types.ts'
-import { confStateFlaw } from '../core/validity.ts'
+import { validateConfState } from '../core/validity.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import type { Transport } from '../transport/transport.ts'
 import { jsonCodec } from './codecs.ts'
 import type { Codec, StateMachine } from './state-machine.ts'
-import type { Now } from './ticker.ts'
+import type { Clock } from './ticker.ts'
 
 /** The first members of a group. */
-export interface FirstVoters {
+export interface BootstrapOptions {
   /** The ids of all of them, the same on each. */
   readonly voters: readonly NodeId[]
   /** Where they can be reached, for transports that ask for addresses. */
@@ -50,11 +56,11 @@ export interface SnapshotPolicy {
    * fewer: no more than a quarter of `everyBytes`, by their size on average.
    * @defaultValue 1_000
    */
-  readonly keepEntries?: number | undefined
+  readonly trailingEntries?: number | undefined
 }
 
 /** One line of a log. */
-export interface LogLine {
+export interface LogRecord {
   readonly level: 'debug' | 'info' | 'warn' | 'error'
   readonly message: string
   readonly node: NodeId
@@ -78,7 +84,7 @@ export interface RaftNodeOptions<Command, Result, Query, Answer> {
    * The first start of a new group: the same on each of its first members. Where the storage holds something already it is left
    * aside. Without it an empty node waits until a leader adds it to a group that runs.
    */
-  readonly bootstrap?: FirstVoters | undefined
+  readonly bootstrap?: BootstrapOptions | undefined
   /**
    * How commands and results become bytes. The same on every node.
    * @defaultValue JSON
@@ -88,16 +94,16 @@ export interface RaftNodeOptions<Command, Result, Query, Answer> {
    * Milliseconds between heartbeats. A whole number >= 1.
    * @defaultValue 50
    */
-  readonly heartbeatMs?: number | undefined
+  readonly heartbeatIntervalMs?: number | undefined
   /**
    * Milliseconds without a leader after which a node stands for election: each time a number from this to twice this is drawn
-   * (§5.2, thesis §9.3). A whole number, at least three times `heartbeatMs`, and well beyond what a message and a write take.
+   * (§5.2, thesis §9.3). A whole number, at least three times `heartbeatIntervalMs`, and well beyond what a message and a write take.
    * @defaultValue 150
    */
-  readonly electionMs?: number | undefined
+  readonly electionTimeoutMs?: number | undefined
   /**
    * Allow reads by the leader's lease, without asking anybody: right as long as clocks run equally fast (thesis §6.4.1). The same on
-   * every node, with the same `electionMs`.
+   * every node, with the same `electionTimeoutMs`.
    * @defaultValue false
    */
   readonly leases?: boolean | undefined
@@ -128,11 +134,11 @@ export interface RaftNodeOptions<Command, Result, Query, Answer> {
   readonly maxPendingBytes?: number | undefined
   /**
    * Milliseconds that one write may take before a leader hands leadership to somebody with a quicker disk. > 0; `Infinity` for never.
-   * @defaultValue ten times `electionMs`
+   * @defaultValue ten times `electionTimeoutMs`
    */
-  readonly maxWriteMs?: number | undefined
+  readonly diskStallTimeoutMs?: number | undefined
   /** Is handed lines about what an operator may want to know. */
-  readonly log?: ((line: LogLine) => void) | undefined
+  readonly log?: ((line: LogRecord) => void) | undefined
   /** The options of the protocol itself, for who knows what they do. */
   readonly raft?:
     | Pick<
@@ -149,7 +155,7 @@ export interface RaftNodeOptions<Command, Result, Query, Answer> {
       >
     | undefined
   /** Milliseconds of a clock that never goes back, for tests. */
-  readonly now?: Now | undefined
+  readonly now?: Clock | undefined
 }
 
 /** The same with every default filled in. */
@@ -159,11 +165,11 @@ export interface ResolvedNodeOptions<Command, Result, Query, Answer> {
   readonly storage: AsyncStorage | Storage
   readonly transport: Transport
   readonly snapshotStore: SnapshotStore | null
-  readonly bootstrap: FirstVoters | null
+  readonly bootstrap: BootstrapOptions | null
   readonly codecs: Codecs<Command, Result>
   readonly tickMs: number
   readonly heartbeatTick: number
-  readonly electionMs: number
+  readonly electionTimeoutMs: number
   readonly electionTick: number
   readonly leases: boolean
   readonly snapshots: Required<{ [K in keyof SnapshotPolicy]: number }> | null
@@ -171,12 +177,12 @@ export interface ResolvedNodeOptions<Command, Result, Query, Answer> {
   readonly timeoutMs: number
   readonly maxCommandBytes: number
   readonly maxPendingBytes: number
-  readonly maxWriteMs: number
+  readonly diskStallTimeoutMs: number
   /** Of the transport; 1 GiB if it names no limit. */
   readonly maxMessageBytes: number
-  readonly log: (line: LogLine) => void
+  readonly log: (line: LogRecord) => void
   readonly raft: NonNullable<RaftNodeOptions<Command, Result, Query, Answer>['raft']>
-  readonly now: Now
+  readonly now: Clock
 }
 
 const MIB = 1024 * 1024
@@ -193,15 +199,15 @@ const defaults = () => ({
   snapshotStore: null,
   bootstrap: null,
   codecs: {},
-  heartbeatMs: 50,
-  electionMs: 150,
+  heartbeatIntervalMs: 50,
+  electionTimeoutMs: 150,
   leases: false,
   snapshots: {},
   forward: true,
   timeoutMs: 5000,
   maxCommandBytes: MIB,
   maxPendingBytes: 64 * MIB,
-  maxWriteMs: null,
+  diskStallTimeoutMs: null,
   log: () => {},
   raft: {},
   now: () => performance.now(),
@@ -211,19 +217,28 @@ const defaults = () => ({
 export function resolveNodeOptions<C, R, Q, A>(
   given: RaftNodeOptions<C, R, Q, A>,
 ): ResolvedNodeOptions<C, R, Q, A> {
-  const filled = fillIn(given, defaults)
-  const { heartbeatMs, electionMs, ...options } = filled
-  const { id, bootstrap, codecs, snapshots, maxCommandBytes, maxWriteMs } = options
+  const filled = withDefaults(given, defaults)
+  const { heartbeatIntervalMs, electionTimeoutMs, ...options } = filled
+  const { id, bootstrap, codecs, snapshots, maxCommandBytes, diskStallTimeoutMs } = options
   checkOwnId(id)
   checkMethods('stateMachine', options.stateMachine, ['apply', 'snapshot', 'restore'])
   checkMethods('storage', options.storage, [...storageMethods, 'compact'])
   checkMethods('transport', options.transport, ['start', 'send', 'stop'])
-  for (const name of ['heartbeatMs', 'electionMs', 'maxCommandBytes', 'maxPendingBytes'] as const)
-    checkWhole(name, filled[name], 1)
-  if (electionMs < 3 * heartbeatMs)
-    throw new OptionsError('electionMs', `at least three times heartbeatMs, ${3 * heartbeatMs}`, electionMs)
+  for (const name of [
+    'heartbeatIntervalMs',
+    'electionTimeoutMs',
+    'maxCommandBytes',
+    'maxPendingBytes',
+  ] as const)
+    assertInteger(name, filled[name], 1)
+  if (electionTimeoutMs < 3 * heartbeatIntervalMs)
+    throw new OptionsError(
+      'electionTimeoutMs',
+      `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
+      electionTimeoutMs,
+    )
   if (bootstrap !== null) checkVoters(bootstrap.voters, id)
-  checkAbove0('timeoutMs', options.timeoutMs)
+  assertPositive('timeoutMs', options.timeoutMs)
   const { maxMessageBytes = 2 ** 30, snapshotStore = options.snapshotStore } = options.transport
   // Else a follower took in what only tells where the bytes are, on another machine.
   if (snapshotStore !== options.snapshotStore)
@@ -235,38 +250,38 @@ export function resolveNodeOptions<C, R, Q, A>(
       `less than maxMessageBytes, ${maxMessageBytes}`,
       maxCommandBytes,
     )
-  if (maxWriteMs !== null) checkAbove0('maxWriteMs', maxWriteMs)
-  const tickMs = heartbeatMs / ticksPerHeartbeat
+  if (diskStallTimeoutMs !== null) assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
+  const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
   return {
     ...options,
     codecs: { command: codecs.command ?? jsonCodec(), result: codecs.result ?? jsonCodec() },
     tickMs,
     heartbeatTick: ticksPerHeartbeat,
-    electionMs,
-    electionTick: Math.round(electionMs / tickMs),
+    electionTimeoutMs,
+    electionTick: Math.round(electionTimeoutMs / tickMs),
     snapshots: snapshots === false ? null : resolvePolicy(snapshots),
-    maxWriteMs: maxWriteMs ?? 10 * electionMs,
+    diskStallTimeoutMs: diskStallTimeoutMs ?? 10 * electionTimeoutMs,
     maxMessageBytes,
   }
 }
 
 function resolvePolicy(given: SnapshotPolicy) {
-  const policy = fillIn(given, () => ({
+  const policy = withDefaults(given, () => ({
     everyEntries: 10_000,
     everyBytes: 64 * MIB,
     minRatio: 0.25,
-    keepEntries: 1000,
+    trailingEntries: 1000,
   }))
-  const { everyEntries, everyBytes, minRatio, keepEntries } = policy
-  checkWhole('snapshots.everyEntries', everyEntries, 1)
-  checkWhole('snapshots.everyBytes', everyBytes, 1)
-  checkWhole('snapshots.keepEntries', keepEntries, 0)
+  const { everyEntries, everyBytes, minRatio, trailingEntries } = policy
+  assertInteger('snapshots.everyEntries', everyEntries, 1)
+  assertInteger('snapshots.everyBytes', everyBytes, 1)
+  assertInteger('snapshots.trailingEntries', trailingEntries, 0)
   if (!(minRatio >= 0 && minRatio < Infinity))
     throw new OptionsError('snapshots.minRatio', 'a number >= 0', minRatio)
   return policy
 }
 
 function checkVoters(voters: readonly NodeId[], id: NodeId): void {
-  if (confStateFlaw({ ...emptyConfState, voters }) !== null || !voters.includes(id))
+  if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
     throw new OptionsError('bootstrap.voters', `node ids, each once, and ${id} among them`, voters)
 }

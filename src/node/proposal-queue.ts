@@ -88,7 +88,7 @@ export class ProposalQueue<Result> {
   }
 
   #dropped(proposal: One<Result>, why: DropReason | undefined): void {
-    if (why !== 'overloaded' && why !== 'log-full') return this.#untakenBy(proposal)
+    if (why !== 'overloaded' && why !== 'index-overflow') return this.#untakenBy(proposal)
     proposal.fail(new RefusedError('overloaded', `The log takes no more: ${why}`, this.#node.leader))
   }
 

@@ -14,7 +14,7 @@ export type Question =
   | {
       readonly type: 'changeMembership'
       readonly change: MembershipChange
-      readonly ifIndex: LogIndex | null
+      readonly expectedConfIndex: LogIndex | null
       readonly timeoutMs: number
     }
   | { readonly type: 'transfer'; readonly target: NodeId | null; readonly timeoutMs: number }

@@ -1,6 +1,6 @@
 /** RaftNode: a node that runs by itself, with promises in front and the synchronous core inside. */
 
-import { checkWhole } from '../core/check-option.ts'
+import { assertInteger } from '../core/check-option.ts'
 import { wrongArgument } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../core/types.ts'
@@ -9,7 +9,7 @@ import type { Outcome } from './applier.ts'
 import type { Call, CallOptions } from './call.ts'
 import { Changes } from './changes.ts'
 import { Engine } from './engine.ts'
-import { type SessionId, type SessionMark, sealClose, sealCommand, sealOpen } from './envelope.ts'
+import { type SessionId, type RequestId, sealClose, sealCommand, sealOpen } from './envelope.ts'
 import { OutcomeUnknownError } from './errors.ts'
 import { type EventStream, eventStream, type NodeEvent, type NodeEvents } from './events.ts'
 import type { MembershipChange } from './membership.ts'
@@ -38,7 +38,7 @@ export type Consistency =
 /** How a command is proposed. */
 export interface ProposeOptions extends CallOptions {
   /** Its place in a session: with it the command is applied once, however often it is proposed. */
-  readonly mark?: SessionMark | undefined
+  readonly mark?: RequestId | undefined
 }
 
 /** How a query is read. */
@@ -50,7 +50,7 @@ export interface ReadOptions extends CallOptions {
 /** How the membership is changed. */
 export interface ChangeOptions extends CallOptions {
   /** Only if the membership is still that of this index: `status().confIndex`. */
-  readonly ifIndex?: LogIndex | null | undefined
+  readonly expectedConfIndex?: LogIndex | null | undefined
 }
 
 /** How a node is stopped. */
@@ -92,7 +92,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     this.#engine = engine
     this.#requests = new Requests(engine)
     this.#changes = new Changes(engine, this.#requests)
-    engine.answer = (peer, question) => answerQuestion(peer, question, engine, this.#changes)
+    engine.handleRequest = (peer, question) => answerQuestion(peer, question, engine, this.#changes)
   }
 
   /**
@@ -144,7 +144,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     const { outcome, index, term } = await this.#propose(sealCommand(bytes, mark), options)
     if (outcome.type === 'result') return { result: outcome.result, index, term }
     const what = `Session ${mark?.session} is not open, or has that answer`
-    throw new OutcomeUnknownError(what, undefined, 'no-session')
+    throw new OutcomeUnknownError(what, undefined, 'session-expired')
   }
 
   /** Opens a session, in which commands are applied once, however often they are proposed (thesis §6.3). */
@@ -201,16 +201,16 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
    */
   async changeMembership(
     change: MembershipChange,
-    { ifIndex = null, ...options }: ChangeOptions = {},
+    { expectedConfIndex = null, ...options }: ChangeOptions = {},
   ): Promise<ConfState> {
-    return this.#changes.change(change, ifIndex, this.#engine.calls.begin(options))
+    return this.#changes.change(change, expectedConfIndex, this.#engine.calls.begin(options))
   }
 
   /** Hands leadership to `target`, or to the voter that is furthest. @returns who leads then */
   async transferLeadership(target?: NodeId, options: CallOptions = {}): Promise<NodeId> {
     const call = this.#engine.calls.begin(options)
     const chosen = target ?? null
-    if (chosen !== null) checkWhole('target', chosen, 1)
+    if (chosen !== null) assertInteger('target', chosen, 1)
     return this.#requests.onLeader(
       call,
       () => ({ type: 'transfer', target: chosen, timeoutMs: call.share }),
@@ -276,7 +276,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
   /**
    * Stops the node. Nothing new is taken, and who waits already has a second; what waits then is refused, or its outcome is
    * unknown. What is being written is finished.
-   * @throws UnfinishedWriteError if that takes too long: the node has stopped all the same, and is heard no more
+   * @throws ShutdownTimeoutError if that takes too long: the node has stopped all the same, and is heard no more
    */
   async stop({
     transfer = true,

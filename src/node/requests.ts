@@ -48,11 +48,11 @@ export class Requests<Command, Result, Query, Answer> {
   }
 
   /** The index that a read has to see which begins now (thesis §6.4). */
-  readIndex(call: Call, byRound: boolean): Promise<LogIndex> {
+  readIndex(call: Call, requireQuorum: boolean): Promise<LogIndex> {
     this.#engine.enter()
     const reader: Reader = { tell: null }
     const index = new Promise<LogIndex>((tell) => (reader.tell = tell))
-    this.#gather([reader], byRound)
+    this.#gather([reader], requireQuorum)
     return call.before(index, 'No leader has confirmed the read').finally(() => (reader.tell = null))
   }
 
@@ -76,30 +76,30 @@ export class Requests<Command, Result, Query, Answer> {
    * All reads that come in before the next pass of the loop share one question to the leader, and are asked for again together: thousands
    * that each did so would keep a node too busy to elect one.
    */
-  #gather(readers: readonly Reader[], byRound: boolean): void {
-    const kind = byRound ? 1 : 0
+  #gather(readers: readonly Reader[], requireQuorum: boolean): void {
+    const kind = requireQuorum ? 1 : 0
     const waiting = this.#waiting[kind]
     const isFirst = waiting.length === 0
     for (const reader of readers) if (reader.tell !== null) waiting.push(reader)
     if (!isFirst || waiting.length === 0) return
     this.#engine.beforeNextPass(() => (this.#waiting[kind] = []))
-    void this.#askFor(waiting, byRound)
+    void this.#askFor(waiting, requireQuorum)
   }
 
-  async #askFor(readers: readonly Reader[], byRound: boolean): Promise<void> {
-    const index = await this.askIndex(byRound)
+  async #askFor(readers: readonly Reader[], requireQuorum: boolean): Promise<void> {
+    const index = await this.askIndex(requireQuorum)
     if (index === null) {
       await this.#engine.leaderChange.next()
-      this.#gather(readers, byRound)
+      this.#gather(readers, requireQuorum)
     } else for (const { tell } of readers) tell?.(index)
   }
 
   /** The index that a read has to see, asked once, with the next pass: null if nobody has said it. */
-  askIndex(byRound: boolean): Promise<LogIndex | null> {
+  askIndex(requireQuorum: boolean): Promise<LogIndex | null> {
     return new Promise((resolve) => {
       this.#engine.beforeNextPass(() => {
         const { reads, raw, options } = this.#engine
-        const ask = (context: Uint8Array) => raw.readIndex(context, byRound).dropped === undefined
+        const ask = (context: Uint8Array) => raw.readIndex(context, requireQuorum).dropped === undefined
         resolve(reads.open(options.now(), ask))
       })
     })

@@ -4,7 +4,7 @@
  */
 
 import { Cursor, Parts } from './bytes.ts'
-import type { SessionId, SessionMark } from './envelope.ts'
+import type { SessionId, RequestId } from './envelope.ts'
 
 /** How many sessions are kept. With one more, that which was used longest ago is forgotten: on every node the same. */
 const maxSessions = 10_000
@@ -39,7 +39,7 @@ export class Sessions {
    * Looks a command up, and forgets what its client has the answers of. Answers `new` if it has not been applied yet, else its answer; `null`
    * if the client has that, or it cannot be told again, or there is no such session (any more).
    */
-  recall({ session: id, sequence, acknowledged }: SessionMark): Uint8Array | 'new' | null {
+  recall({ session: id, sequence, acknowledged }: RequestId): Uint8Array | 'new' | null {
     const session = this.#open.get(id)
     if (session === undefined) return null
     this.#open.delete(id)
@@ -55,7 +55,7 @@ export class Sessions {
   }
 
   /** Keeps the answer to a command that `recall` has called new; `null` for one that cannot be written. */
-  remember({ session, sequence }: SessionMark, answer: Uint8Array | null): void {
+  remember({ session, sequence }: RequestId, answer: Uint8Array | null): void {
     const own = this.#open.get(session) as Session
     own.answers.set(sequence, answer && new Uint8Array(answer))
     if (own.answers.size <= maxAnswers) return

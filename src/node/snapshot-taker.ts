@@ -5,7 +5,7 @@ import type { RawNode } from '../core/raw-node.ts'
 import type { LogIndex, Term } from '../core/types.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { Announcer } from './events.ts'
-import type { LogLine, ResolvedNodeOptions } from './options.ts'
+import type { LogRecord, ResolvedNodeOptions } from './options.ts'
 import type { Snapshots } from './snapshots.ts'
 
 /** Bytes of an entry in the log beside its command, roughly. */
@@ -21,7 +21,7 @@ export interface TakerOwner {
   readonly storage: AsyncStorage
   readonly snapshots: Snapshots
   readonly announcer: Announcer
-  log(level: LogLine['level'], message: string, error?: unknown): void
+  log(level: LogRecord['level'], message: string, error?: unknown): void
   fail(error: unknown): void
 }
 
@@ -59,9 +59,9 @@ export class SnapshotTaker {
     const newest = this.#node.storage.snapshot()
     if (newest !== 'temporarily-unavailable' && newest.index >= applied) return newest
     if (applied < firstIndex || this.#taking !== null) return null
-    const { keepEntries = 0, everyBytes = 0 } = this.#node.options.snapshots ?? {}
+    const { trailingEntries = 0, everyBytes = 0 } = this.#node.options.snapshots ?? {}
     // Of large ones fewer: as many as there are, on average, in a quarter of the bytes between two snapshots.
-    const keep = Math.min(keepEntries, Math.floor((everyBytes * this.#entries) / (4 * this.#bytes + 1)))
+    const keep = Math.min(trailingEntries, Math.floor((everyBytes * this.#entries) / (4 * this.#bytes + 1)))
     this.#isWanted = false
     this.#entries = 0
     this.#bytes = 0

@@ -1,11 +1,11 @@
 /** The node's clock: ticks by the monotonic time, however late the timer is. */
 
 /** Milliseconds of a clock that never goes back. */
-export type Now = () => number
+export type Clock = () => number
 
 /** Calls `tick` as often as the time says. */
 export class Ticker {
-  readonly #now: Now
+  readonly #now: Clock
   readonly #interval: number
   readonly #tick: () => void
   readonly #bound: () => number
@@ -16,7 +16,7 @@ export class Ticker {
    * @param interval - milliseconds of a tick
    * @param bound - how many ticks may be made up at once, of those that were missed
    */
-  constructor(now: Now, interval: number, tick: () => void, bound: () => number) {
+  constructor(now: Clock, interval: number, tick: () => void, bound: () => number) {
     this.#now = now
     this.#interval = interval
     this.#tick = tick

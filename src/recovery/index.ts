@@ -4,4 +4,4 @@
  * @module quorate/recovery
  */
 
-export { describeSurvivor, recoverCluster, type SurvivorLog } from './recover.ts'
+export { inspectLog, recoverCluster, type LogSummary } from './recover.ts'

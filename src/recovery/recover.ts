@@ -11,7 +11,7 @@ import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { asAsync } from '../node/snapshots.ts'
 
 /** How far a survivor's log reaches: the one with the later term, then the longer log, is to be recovered from (§5.4.1). */
-export interface SurvivorLog {
+export interface LogSummary {
   readonly lastTerm: number
   readonly lastIndex: LogIndex
   /** The membership with all changes that its log holds, committed or not. */
@@ -19,7 +19,7 @@ export interface SurvivorLog {
 }
 
 /** What a stopped node holds, to choose among survivors. */
-export function describeSurvivor(storage: AsyncStorage | Storage): SurvivorLog {
+export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   const lastIndex = storage.lastIndex()
   return { lastIndex, lastTerm: lastTermOf(storage), confState: membershipAtEnd(storage) }
 }
@@ -65,7 +65,7 @@ export async function recoverCluster(
     throw new UsageError(
       'ERR_INVALID_ARGUMENT',
       'The storage knows of no members, so there is nothing to recover in it',
-      'Choose a survivor whose log reaches further, by describeSurvivor',
+      'Choose a survivor whose log reaches further, by inspectLog',
       before,
     )
   const term = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage)) + 1

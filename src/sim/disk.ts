@@ -4,7 +4,7 @@
  */
 
 import type { Compacted, LogReader, StoredConfState, Unavailable } from '../core/log/log-reader.ts'
-import type { Bytes, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
 import type { Dice } from './dice.ts'
 import type { Faults } from './faults.ts'
 import { type DiskRecord, Image } from './image.ts'
@@ -147,7 +147,7 @@ export class Disk implements LogReader {
     return this.#memory.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     if (this.#faults.hits('readError', this.#dice, this.#owner)) throw new DiskError('EIO: read')
     return this.#memory.entries(lo, hi, maxSize)
   }

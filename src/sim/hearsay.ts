@@ -1,6 +1,6 @@
 /**
  * A membership changes, and who led the change falls silent while only some of the others know. Whoever is left is a majority
- * of the newest membership, and one at least who knows of it: they must find a leader by themselves (docs/adr/0004).
+ * of the newest membership, and one at least who knows of it: they must find a leader by themselves (docs/internals/adr/0004).
  */
 
 import { isVoter } from '../core/conf-state.ts'

@@ -3,7 +3,7 @@
 import { countWithin } from '../core/entry-size.ts'
 import { emptyConfState } from '../core/conf-state.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../core/log/log-reader.ts'
-import type { Bytes, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../core/types.ts'
+import type { ByteCount, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../core/types.ts'
 
 /** One record of the log. It is on disk as a whole or not at all. */
 export type DiskRecord =
@@ -68,7 +68,7 @@ export class Image {
     return index < this.firstIndex - 1 || this.term(index) === term
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     if (lo < this.firstIndex) return 'compacted'
     if (hi > this.lastIndex + 1) return 'unavailable'
     const from = lo - this.firstIndex

@@ -6,7 +6,7 @@
  */
 
 export { type Failure, type Outcome, simulate } from './run.ts'
-export { drawSetup, type RaftSetup, type RecoverySetup, type Setup } from './setup.ts'
+export { randomConfig, type RaftSetup, type RecoverySetup, type Setup } from './setup.ts'
 export { type Milestone, milestones, type Sight } from './milestones.ts'
 export { type FaultKind, faultKinds, type FaultRates } from './faults.ts'
 export { shrink, type ShrinkOptions, type Shrunk } from './shrink.ts'
@@ -14,7 +14,7 @@ export type { SimulationOptions } from './simulation.ts'
 export type { TraceLine, TraceSink } from './recorder.ts'
 export type { Operation as SimulatedOperation } from './clients.ts'
 export type { CommandKind } from './machine.ts'
-export { quietSetup } from './quiet-setup.ts'
+export { faultFreeConfig } from './quiet-setup.ts'
 export { type Recording, Session } from './session/session.ts'
 export type { Action, DiskTrick, Scripted, Target } from './session/action.ts'
 export type { Condition, Fact, LogFacts, Reply } from './session/fact.ts'

@@ -1,7 +1,7 @@
 /** Is what the clients saw linearizable (I13)? */
 
-import { checkLinearizability } from '../history/check.ts'
-import type { Operation as HistoryOperation, OperationBase } from '../history/operation.ts'
+import { checkLinearizability } from '../testing/linearizability/check.ts'
+import type { Operation as HistoryOperation, OperationBase } from '../testing/linearizability/operation.ts'
 import type { Operation } from './clients.ts'
 import { isList } from './machine.ts'
 

@@ -77,13 +77,13 @@ export const milestones = [
   'removed node stopped for good',
   'answer of an earlier membership not believed',
   'impossible membership change skipped',
-  'membership change refused: pending-change',
+  'membership change refused: conf-change-in-progress',
   'membership change refused: still-joint',
 
   // Reads and clients (§8, thesis §6.4).
   'read waits for its index',
   'read dropped: no-leader',
-  'read dropped: lost-leadership',
+  'read dropped: leadership-lost',
   'request waits for a process that stands still',
   'command tried again',
   'command repeated and not done again',
@@ -135,5 +135,5 @@ export type Sight =
   | `transfer refused: ${TransferRefusal}`
   | 'transfer aborted: removed'
   | 'snapshot ignored: not-a-member'
-  | 'election held back: terms-used-up'
-  | 'election held back: log-full'
+  | 'election held back: term-overflow'
+  | 'election held back: index-overflow'

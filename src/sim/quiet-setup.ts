@@ -1,15 +1,15 @@
 /** A setup in which nothing goes wrong by itself: for a cluster that somebody watches. */
 
-import { drawSetup, type Setup } from './setup.ts'
+import { randomConfig, type Setup } from './setup.ts'
 import { noFaults } from './faults.ts'
 
 /**
  * Five voters, no clients, no faults; a network that is slow beside the nodes and quick beside the timeouts, so that a
  * picture of it can be followed by eye.
  */
-export function quietSetup(seed: number): Setup {
+export function faultFreeConfig(seed: number): Setup {
   return {
-    ...drawSetup(seed),
+    ...randomConfig(seed),
     voters: 5,
     learners: 0,
     faultyMs: 60_000,

@@ -81,7 +81,7 @@ export interface Setup {
  * Draws a setup. Feature flags are part of the swarm.
  * @throws OptionsError if the seed is no whole number: it would be the run of another
  */
-export function drawSetup(seed: number): Setup {
+export function randomConfig(seed: number): Setup {
   if (!Number.isSafeInteger(seed)) throw new OptionsError('seed', 'a whole number', seed)
   const dice = new Dice(seed).fork('setup')
   const faults = drawFaults(dice.fork('faults'))

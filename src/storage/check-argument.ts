@@ -3,10 +3,16 @@
 import { emptyConfState } from '../core/conf-state.ts'
 import { wrongArgument } from '../core/errors.ts'
 import type { ConfState, NodeId } from '../core/types.ts'
-import { confStateFlaw, entriesFlaw, hardStateFlaw, isObject, snapshotFlaw } from '../core/validity.ts'
+import {
+  validateConfState,
+  validateEntries,
+  hardStateFlaw,
+  isObject,
+  snapshotFlaw,
+} from '../core/validity.ts'
 
 /** The first members of a group. */
-export interface FirstMembers {
+export interface InitialMembership {
   readonly voters: readonly NodeId[]
   readonly learners?: readonly NodeId[] | undefined
 }
@@ -26,7 +32,7 @@ export function checkMaxSize(maxSize: unknown): void {
 /** What is wrong with the first members of a group, in words; null if they are proper ones. */
 export function membersFlaw(value: unknown): string | null {
   if (!isObject(value)) return 'they are no object'
-  const { voters, learners = [], ...others } = value as FirstMembers
+  const { voters, learners = [], ...others } = value as InitialMembership
   const [unknown] = Object.keys(others)
   if (unknown !== undefined) return `there is no \`${unknown}\``
   return membershipFlaw({ ...emptyConfState, voters, learners })
@@ -34,7 +40,7 @@ export function membersFlaw(value: unknown): string | null {
 
 /** The same for a membership that is stored. Entries are committed by voters: there are some as of any of them. */
 export function membershipFlaw(confState: ConfState): string | null {
-  return confStateFlaw(confState) ?? (confState.voters.length === 0 ? 'there is no voter' : null)
+  return validateConfState(confState) ?? (confState.voters.length === 0 ? 'there is no voter' : null)
 }
 
 /** What a getter or a proxy has thrown at. */
@@ -52,5 +58,5 @@ export function flawOf(look: () => string | null): string | null {
 /** What is wrong with the parts of a batch, in words; null if nothing is. That they fit to what is stored is looked at later. */
 export function batchFlaw(hardState: unknown, entries: unknown, snapshot: unknown): string | null {
   const wrong = hardState === null ? null : hardStateFlaw(hardState)
-  return wrong ?? (snapshot === null ? null : snapshotFlaw(snapshot)) ?? entriesFlaw(entries)
+  return wrong ?? (snapshot === null ? null : snapshotFlaw(snapshot)) ?? validateEntries(entries)
 }

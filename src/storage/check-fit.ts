@@ -1,6 +1,6 @@
 /** Does what is to be written fit to what is stored? Asked before anything changes, by every storage in the same words. */
 
-import { checkFlaw, UsageError, wrongArgument } from '../core/errors.ts'
+import { assertValid, UsageError, wrongArgument } from '../core/errors.ts'
 import type { Compacted, Unavailable } from '../core/log/log-reader.ts'
 import { none } from '../core/list-parts.ts'
 import type { ConfState, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../core/types.ts'
@@ -43,7 +43,7 @@ export function withFittingBatch<Log extends Outline, Result>(
   } catch {
     flaw = unreadable
   }
-  checkFlaw(flaw, 'a proper batch to write', 'Append every Ready as it is', value)
+  assertValid(flaw, 'a proper batch to write', 'Append every Ready as it is', value)
   if (snapshot !== null) checkNewer(log, snapshot.index)
   if (entries.length > 0) {
     checkContiguous(entries, snapshot?.index ?? log.lastIndex)
@@ -64,14 +64,14 @@ export function checkOwnSnapshot(
   // Not against the stored commit index: with asynchronous writes an entry may be applied before that is written.
   const term = storedTerm(outline, index, 'Pass the applied index')
   const flaw = flawOf(() => membershipFlaw(confState) ?? (isBytes(data) ? null : 'the data is no Uint8Array'))
-  checkFlaw(flaw, 'a proper snapshot', 'Pass what applyConfChange or skipConfChange answered', confState)
+  assertValid(flaw, 'a proper snapshot', 'Pass what applyConfChange or skipConfChange answered', confState)
   return term
 }
 
 /** May this membership be stored? */
 export function checkConfState(outline: Outline, confState: ConfState, index: LogIndex): void {
   const flaw = isCount(index) ? flawOf(() => membershipFlaw(confState)) : 'the index is no safe integer'
-  checkFlaw(flaw, 'a proper membership', 'Pass what applyConfChange or skipConfChange answered', confState)
+  assertValid(flaw, 'a proper membership', 'Pass what applyConfChange or skipConfChange answered', confState)
   if (index > outline.lastIndex) throw notStored(outline, index, 'Pass the index of a stored entry')
 }
 

@@ -3,11 +3,20 @@
  */
 
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
-import { checkFlaw } from '../core/errors.ts'
+import { assertValid } from '../core/errors.ts'
 import { EntryList } from '../core/entry-list.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../core/log/log-reader.ts'
-import type { Bytes, ConfState, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../core/types.ts'
-import { checkIndex, checkMaxSize, type FirstMembers, flawOf, membersFlaw } from './check-argument.ts'
+import type {
+  ByteCount,
+  ConfState,
+  Entry,
+  EntryId,
+  HardState,
+  LogIndex,
+  Snapshot,
+  Term,
+} from '../core/types.ts'
+import { checkIndex, checkMaxSize, type InitialMembership, flawOf, membersFlaw } from './check-argument.ts'
 import {
   checkCompact,
   checkConfState,
@@ -48,10 +57,10 @@ export class MemStorage implements Storage {
    * The storage of a first member of a new group. It begins with a snapshot of the membership at index 1, so that whoever
    * joins later, with an empty storage, is sent that and never believes to be alone.
    */
-  static bootstrap(members: FirstMembers): MemStorage {
+  static bootstrap(members: InitialMembership): MemStorage {
     const storage = new MemStorage()
     const flaw = flawOf(() => membersFlaw(members))
-    checkFlaw(flaw, 'proper first members', 'List each node once, with an id >= 1', members)
+    assertValid(flaw, 'proper first members', 'List each node once, with an id >= 1', members)
     const { voters, learners = [] } = members
     const confState = { ...emptyConfState, voters, learners }
     storage.append({
@@ -86,7 +95,7 @@ export class MemStorage implements Storage {
     return this.#held.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     checkIndex('lo', lo)
     checkIndex('hi', hi)
     checkMaxSize(maxSize)

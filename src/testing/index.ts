@@ -16,11 +16,11 @@ export type { Eventually } from './steps.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'
 
-export { checkLinearizability, type CheckOptions, type Verdict } from '../history/check.ts'
-export type { Violation } from '../history/witness.ts'
-export { type Call, HistoryRecorder, type OpenOperation } from '../history/recorder.ts'
-export { formatHistory, parseHistory } from '../history/history-file.ts'
-export { HistoryError, type Place } from '../history/history-error.ts'
+export { checkLinearizability, type CheckOptions, type Verdict } from './linearizability/check.ts'
+export type { Violation } from './linearizability/witness.ts'
+export { type Call, HistoryRecorder, type OpenOperation } from './linearizability/recorder.ts'
+export { formatHistory, parseHistory } from './linearizability/history-file.ts'
+export { HistoryError, type Place } from './linearizability/history-error.ts'
 export type {
   AppendOperation,
   CasOperation,
@@ -31,4 +31,4 @@ export type {
   ReadOperation,
   Value,
   WriteOperation,
-} from '../history/operation.ts'
+} from './linearizability/operation.ts'

@@ -244,7 +244,7 @@ export class MemTransport implements Transport {
 
   /** @internal */
   answerTo(peer: NodeId, question: Uint8Array): Promise<Uint8Array> | undefined {
-    return this.#handler?.answer?.(peer, question)
+    return this.#handler?.handleRequest?.(peer, question)
   }
 
   #report({ type, to }: PeerMessage, isSent: boolean): void {
@@ -273,7 +273,7 @@ function soon(call: () => void): void {
 }
 
 function usage(what: string): UsageError {
-  return new UsageError('ERR_TRANSPORT_NO_ANSWER', what, 'Start it, or ask another node')
+  return new UsageError('ERR_TRANSPORT_REQUEST_FAILED', what, 'Start it, or ask another node')
 }
 
 function asError(value: unknown): Error {

@@ -16,7 +16,7 @@ export interface TransportHandler {
    * A peer asks something that is no part of the protocol, such as to propose a command for it: answer it. What is thrown is
    * not told to the peer, which only hears that there is no answer.
    */
-  answer?(peer: NodeId, question: Uint8Array): Promise<Uint8Array>
+  handleRequest?(peer: NodeId, request: Uint8Array): Promise<Uint8Array>
 }
 
 /**
@@ -43,7 +43,7 @@ export interface Transport {
    * @param signal - ends the waiting. Who passes one has a time of its own in mind, which may be minutes: no other limit counts then.
    * Once the promise is settled it means nothing any more: it may come again, with another question
    */
-  request?(to: NodeId, question: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
+  request?(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
   /** Where `id` can be reached from now on, as it came with the change of the membership that added it. */
   setPeer?(id: NodeId, address: string): void
   /** `id` is no member any more. What is sent to it may still arrive, but nobody need stay connected to it. */

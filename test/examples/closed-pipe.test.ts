@@ -6,7 +6,7 @@ import { join } from 'node:path'
 
 import { expect, test } from 'vitest'
 
-import { bundle } from '../mutants/plant.ts'
+import { bundle } from '../../tools/mutants/plant.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 
 test('a reader that stops early is no error', async () => {

@@ -105,10 +105,10 @@ describe('events', () => {
     const feed = new EventFeed()
     const heard: unknown[] = []
     feed.on('leaderElected', (event) => heard.push(event))
-    feed.on('stateChange', ({ from, to }) => heard.push(`${from} ${to}`))
+    feed.on('roleChanged', ({ from, to }) => heard.push(`${from} ${to}`))
     const moment = { tick: 1, node: 2, term: 3 }
     feed.publish({ type: 'leaderElected', ...moment })
-    feed.publish({ type: 'stateChange', ...moment, from: 'follower', to: 'candidate' })
+    feed.publish({ type: 'roleChanged', ...moment, from: 'follower', to: 'candidate' })
     feed.publish({ type: 'electionStarted', ...moment, reason: 'timeout', preVote: false })
     expect(heard).toEqual([{ type: 'leaderElected', ...moment }, 'follower candidate'])
   })

@@ -7,7 +7,7 @@ import { expect, test } from 'vitest'
 
 import { runExample } from './child.ts'
 
-const path = 'examples/quick-start/index.ts'
+const path = 'examples/raw-node/index.ts'
 const source = readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')
 
 test('three nodes agree on the value and on who leads', async () => {

@@ -11,7 +11,7 @@ import { waitUntil } from '../../examples/scenarios/patience.ts'
 import { runScenario, type Scenario } from '../../examples/scenarios/scenario.ts'
 import { scenarios } from '../../examples/scenarios/scenarios/catalogue.ts'
 import { storyOutput } from '../../examples/scenarios/story.ts'
-import { bundle } from '../mutants/plant.ts'
+import { bundle } from '../../tools/mutants/plant.ts'
 import { runExample } from './child.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
@@ -97,7 +97,7 @@ test('basic is what is shown if nothing is asked for', () => {
 test('the JSON stream has every kind of event, and no other', () => {
   const lines = stream('drop-leader')
   const kinds = [
-    'stateChange',
+    'roleChanged',
     'messageSent',
     'messageReceived',
     'voteGranted',

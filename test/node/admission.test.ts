@@ -51,7 +51,7 @@ test('who waits for others to be let in says so, once', async () => {
 })
 
 test('it is known from a snapshot, and from what is in the log and not yet applied', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, trailingEntries: 0 } })
   await rollCall()
   for (let i = 0; i < 30; i++) await cluster.node(1).propose({ add: 1, to: 'x' })
   const [wiped, witness] = await cluster.followers()
@@ -63,7 +63,7 @@ test('it is known from a snapshot, and from what is in the log and not yet appli
 })
 
 test('who is still reading a snapshot does not let a wiped node in whom that snapshot knows', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, trailingEntries: 0 } })
   await cluster.stop()
   cluster.nodes.clear()
   for (const id of all) cluster.storages.set(id, new MemStorage())
@@ -116,7 +116,7 @@ test('a first member that comes late is let in, and one that is alone with a thi
 })
 
 test('times that are no whole milliseconds are as good as any', async () => {
-  cluster = await DriverCluster.start(3, { heartbeatMs: 33, electionMs: 110 })
+  cluster = await DriverCluster.start(3, { heartbeatIntervalMs: 33, electionTimeoutMs: 110 })
   expect(await cluster.node(1).propose({ add: 1, to: 'x' })).toMatchObject({ result: 1 })
 })
 

@@ -14,7 +14,7 @@ afterEach(() => cluster.stop())
 
 test('of two who hand leadership over at once, nobody waits for what cannot come any more', async () => {
   // Who takes over has an election timeout for it: 100 ms are too few on a busy machine.
-  cluster = await DriverCluster.start(3, { electionMs: 500 })
+  cluster = await DriverCluster.start(3, { electionTimeoutMs: 500 })
   const leader = await cluster.leader()
   const [one, other] = await cluster.followers()
   const begin = performance.now()
@@ -28,7 +28,7 @@ test('of two who hand leadership over at once, nobody waits for what cannot come
 
 test('to hand leadership over has not failed while the other one is being elected', async () => {
   // The more often the waiting looks, the more often it does between the vote and the Ready that tells of it.
-  cluster = await DriverCluster.start(3, { electionMs: 500, heartbeatMs: 2 })
+  cluster = await DriverCluster.start(3, { electionTimeoutMs: 500, heartbeatIntervalMs: 2 })
   for (let i = 0; i < 50; i++) {
     const leader = await cluster.leader()
     const [follower] = await cluster.followers()
@@ -47,7 +47,7 @@ test('what a later version asks is not taken for a wish to hand leadership over'
     receive() {},
     unreachable() {},
     snapshotSent() {},
-    answer: () => Promise.reject(new Error()),
+    handleRequest: () => Promise.reject(new Error()),
   })
   const question = encodeQuestion({ type: 'somethingNew', timeoutMs: 100 } as never)
   const answer = await asking.request(leader.id, question, new AbortController().signal)
@@ -79,7 +79,9 @@ test('of a change whose answer is lost on the way nobody knows what has become',
   cluster = await DriverCluster.start(3)
   const [follower] = await cluster.followers()
   await cluster.remove(follower!.id)
-  const lost = new TransportError('ERR_TRANSPORT_NO_ANSWER', 'No answer', 'Look', { mayHaveArrived: true })
+  const lost = new TransportError('ERR_TRANSPORT_REQUEST_FAILED', 'No answer', 'Look', {
+    mayHaveArrived: true,
+  })
   const transport = Object.assign(new MemTransport(cluster.network), { request: () => Promise.reject(lost) })
   const node = await cluster.add(follower!.id, { transport })
   await node.waitForLeader()
@@ -123,7 +125,7 @@ test('who has given up before it asks has changed nothing, on any node', async (
 test('of who repeats an old request to add a learner no vote is taken away', async () => {
   cluster = await DriverCluster.start(3)
   const refused = cluster.node(1).changeMembership({ add: 2, as: 'learner' })
-  await expect(refused).rejects.toMatchObject({ reason: 'impossible-change', applied: 'no' })
+  await expect(refused).rejects.toMatchObject({ reason: 'invalid-conf-change', applied: 'no' })
   expect(cluster.node(1).status().confState.voters).toEqual([1, 2, 3])
 })
 
@@ -171,7 +173,12 @@ test('who is no member, such as one that was removed, changes nothing and writes
   const { confState, lastIndex } = leader.status()
   const stranger = new MemTransport(cluster.network)
   await stranger.start(9, { receive: () => {}, unreachable: () => {}, snapshotSent: () => {} })
-  const change = { type: 'changeMembership', change: { remove: 1 }, ifIndex: null, timeoutMs: 500 } as const
+  const change = {
+    type: 'changeMembership',
+    change: { remove: 1 },
+    expectedConfIndex: null,
+    timeoutMs: 500,
+  } as const
   const refused = await stranger.request(leader.id, encodeQuestion(change))
   expect(() => decodeAnswer(refused, leader.id)).toThrow(expect.objectContaining({ reason: 'not-leader' }))
   const asked = encodeProposals([{ data: sealOpen() }])

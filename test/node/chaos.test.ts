@@ -59,10 +59,10 @@ class World {
       storage,
       transport: new MemTransport(this.network),
       bootstrap: { voters: this.ids },
-      heartbeatMs: 10,
-      electionMs: 50,
+      heartbeatIntervalMs: 10,
+      electionTimeoutMs: 50,
       leases: true,
-      snapshots: { everyEntries: 40, keepEntries: 5 },
+      snapshots: { everyEntries: 40, trailingEntries: 5 },
       timeoutMs: 150,
       raft: { invariants },
     })

@@ -8,7 +8,7 @@ import {
   StateMachineError,
   StorageError,
   type TransportHandler,
-  UnfinishedWriteError,
+  ShutdownTimeoutError,
 } from 'quorate'
 import { MemTransport } from 'quorate/testing'
 import { afterEach, expect, test } from 'vitest'
@@ -106,7 +106,7 @@ test.each(['lastIndex', 'firstIndex', 'term'] as const)(
 
 test('followers whose disks are slow stay loyal, also where they promise a lease with each heartbeat (thesis §6.4.1)', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { leases: true, maxWriteMs: Infinity })
+  cluster = await startOn(disks, { leases: true, diskStallTimeoutMs: Infinity })
   const leader = await cluster.leader()
   await leader.propose({ add: 1, to: 'x' })
   // On their disks there is something of the term: it is durable.
@@ -146,7 +146,7 @@ test('a follower that is far behind gets what it lacks in portions, between whic
 
 test('after a failure, who stops the node waits until nothing of it is under way', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { maxWriteMs: Infinity })
+  cluster = await startOn(disks, { diskStallTimeoutMs: Infinity })
   const leader = await cluster.leader()
   let letGo = (): void => {}
   disks.get(leader.id)!.hold = new Promise((resolve) => (letGo = resolve))
@@ -167,7 +167,7 @@ test('after a failure, who stops the node waits until nothing of it is under way
 
 test('a leader whose disk stands still hands over instead of keeping everybody loyal', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { maxWriteMs: 100 })
+  cluster = await startOn(disks, { diskStallTimeoutMs: 100 })
   const leader = await cluster.leader()
   let letGo = (): void => {}
   disks.get(leader.id)!.hold = new Promise((resolve) => (letGo = resolve))
@@ -180,7 +180,7 @@ test('a leader whose disk stands still hands over instead of keeping everybody l
 
 test('a node whose write hangs stops all the same, and says that the write is not done', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { maxWriteMs: Infinity })
+  cluster = await startOn(disks, { diskStallTimeoutMs: Infinity })
   const leader = await cluster.leader()
   let letGo = (): void => {}
   disks.get(leader.id)!.hold = new Promise((resolve) => (letGo = resolve))
@@ -188,7 +188,7 @@ test('a node whose write hangs stops all the same, and says that the write is no
   // So that it is being written.
   await expect.poll(() => disks.get(leader.id)!.begun).toContain('"to":"x"')
   const stopping = leader.stop({ transfer: false, timeoutMs: 1, writeTimeoutMs: 50 })
-  await expect(stopping).rejects.toThrow(UnfinishedWriteError)
+  await expect(stopping).rejects.toThrow(ShutdownTimeoutError)
   await expect(stopping).rejects.toMatchObject({ code: 'ERR_WRITE_UNFINISHED' })
   await leader.stopped
   expect(await proposed).toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
@@ -205,7 +205,7 @@ test('a node whose write hangs stops all the same, and says that the write is no
 
 test('what a node answers to a write is durable on a majority: nothing is acknowledged before', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { maxWriteMs: Infinity })
+  cluster = await startOn(disks, { diskStallTimeoutMs: Infinity })
   const leader = await cluster.leader()
   const letGo: (() => void)[] = []
   for (const disk of disks.values()) disk.hold = new Promise((resolve) => letGo.push(resolve))
@@ -243,7 +243,7 @@ test('nor do those that fail later', async () => {
 test('a leader whose disk stands still, and who hears of no other, knows when its lease is over (thesis §6.4.1)', async () => {
   // Given a leader that hears its followers, and nothing of later terms
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { maxWriteMs: 100, leases: true })
+  cluster = await startOn(disks, { diskStallTimeoutMs: 100, leases: true })
   const [{ id } = { id: 0 }] = await cluster.followers()
   await cluster.remove(id)
   class Deaf extends MemTransport {
@@ -255,7 +255,7 @@ test('a leader whose disk stands still, and who hears of no other, knows when it
         },
         unreachable: (peer) => handler.unreachable(peer),
         snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
-        answer: (peer, question) => handler.answer!(peer, question),
+        handleRequest: (peer, question) => handler.handleRequest!(peer, question),
       })
     }
   }
@@ -342,7 +342,7 @@ async function startOn(
 
 test('a command that a follower passes on is waited for as long as its caller says, and not as long as is usual', async () => {
   const disks = new Map([1, 2, 3].map((id) => [id, new SlowStorage()]))
-  cluster = await startOn(disks, { timeoutMs: 500, maxWriteMs: Infinity })
+  cluster = await startOn(disks, { timeoutMs: 500, diskStallTimeoutMs: Infinity })
   const [asked] = await cluster.followers()
   // No majority writes for a while.
   let letGo = (): void => {}
@@ -369,7 +369,7 @@ test('a result that cannot be written down is not told to who has asked from afa
   for (const id of [1, 2, 3]) await cluster.remove(id)
   for (const id of [1, 2, 3]) await cluster.add(id)
   const again = (await cluster.leader()).propose({ add: 1, to: 'x' }, marked)
-  await expect(again).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'no-session' })
+  await expect(again).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'session-expired' })
   expect(await cluster.node(1).read('x')).toBe(3)
 })
 

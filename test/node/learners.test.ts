@@ -9,7 +9,7 @@ afterEach(() => cluster.stop())
 
 test('a new voter catches up as a learner first, and is promoted then (thesis §4.2.1)', async () => {
   // With one leader from beginning to end, also where many tests run beside this one.
-  cluster = await DriverCluster.start(3, { heartbeatMs: 50, electionMs: 500 })
+  cluster = await DriverCluster.start(3, { heartbeatIntervalMs: 50, electionTimeoutMs: 500 })
   const asked = Array.from({ length: 300 }, () => cluster.node(1).propose({ add: 1, to: 'x' }))
   await cluster.add(4)
   const seen: string[] = []
@@ -26,7 +26,7 @@ test('a new voter catches up as a learner first, and is promoted then (thesis §
 })
 
 test('a learner that keeps pace is promoted, however much is on its way to it all the time (thesis §4.2.1)', async () => {
-  cluster = await DriverCluster.start(1, { electionMs: 500 })
+  cluster = await DriverCluster.start(1, { electionTimeoutMs: 500 })
   const leader = cluster.node(1)
   class Far extends MemTransport {
     override send(messages: Parameters<MemTransport['send']>[0]): void {

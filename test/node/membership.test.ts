@@ -68,8 +68,8 @@ test('a change that was decided on another membership is refused', async () => {
   const [follower] = await cluster.followers()
   await cluster.add(4)
   const { confIndex } = follower!.status()
-  await follower!.changeMembership({ add: 4 }, { ifIndex: confIndex })
-  const late = follower!.changeMembership({ remove: 4 }, { ifIndex: confIndex })
+  await follower!.changeMembership({ add: 4 }, { expectedConfIndex: confIndex })
+  const late = follower!.changeMembership({ remove: 4 }, { expectedConfIndex: confIndex })
   await expect(late).rejects.toMatchObject({ reason: 'membership-changed' })
 })
 
@@ -82,7 +82,7 @@ test('two changes at once: one is made, the other refused', async () => {
     leader.changeMembership({ add: 5 }),
   ])
   expect(first.status).toBe('fulfilled')
-  expect(second).toMatchObject({ status: 'rejected', reason: { reason: 'change-pending' } })
+  expect(second).toMatchObject({ status: 'rejected', reason: { reason: 'conf-change-in-progress' } })
 })
 
 /** Adds a node that is not there as a voter, and gives up when it has become a learner. */
@@ -104,7 +104,7 @@ test('who is no member is not waited for, and does not keep others from changing
   cluster = await DriverCluster.start(3)
   const leader = await cluster.leader()
   const promoted = leader.changeMembership({ promote: 9 }, { timeoutMs: Infinity })
-  await expect(promoted).rejects.toMatchObject({ reason: 'impossible-change', applied: 'no' })
+  await expect(promoted).rejects.toMatchObject({ reason: 'invalid-conf-change', applied: 'no' })
   expect(await leader.changeMembership({ add: 9, as: 'learner' })).toMatchObject({ learners: [9] })
 })
 
@@ -188,7 +188,7 @@ test('who is to vote catches up first, also if the first step of a replacement w
 })
 
 test('a membership is not called changed because somebody has begun with a snapshot since', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, trailingEntries: 0 } })
   const [restarted, other] = await cluster.followers()
   for (let i = 0; i < 30; i++) await other!.propose({ add: 1, to: 'x' })
   await cluster.remove(restarted!.id)
@@ -196,8 +196,8 @@ test('a membership is not called changed because somebody has begun with a snaps
   expect(next.status().firstIndex).toBeGreaterThan(10)
   await cluster.lead(next.id)
   const { confIndex } = other!.status()
-  await other!.changeMembership({ add: 4, as: 'learner' }, { ifIndex: confIndex })
-  await expect(next.changeMembership({ remove: 4 }, { ifIndex: confIndex })).rejects.toMatchObject({
+  await other!.changeMembership({ add: 4, as: 'learner' }, { expectedConfIndex: confIndex })
+  await expect(next.changeMembership({ remove: 4 }, { expectedConfIndex: confIndex })).rejects.toMatchObject({
     reason: 'membership-changed',
   })
 })
@@ -296,7 +296,7 @@ test('a change that leaves no majority of those who are there is refused', async
 })
 
 test('leadership goes to whom it is handed, and stopping hands it over first if asked to (thesis §3.10)', async () => {
-  cluster = await DriverCluster.start(3, { electionMs: 500 })
+  cluster = await DriverCluster.start(3, { electionTimeoutMs: 500 })
   const [first, second] = await cluster.followers()
   expect(await first!.transferLeadership(second!.id)).toBe(second!.id)
   const leader = await cluster.leader()
@@ -312,7 +312,7 @@ test('leadership goes to whom it is handed, and stopping hands it over first if 
 test('leadership is not handed to who cannot have it', async () => {
   cluster = await DriverCluster.start(3)
   const leader = await cluster.leader()
-  await expect(leader.transferLeadership(9)).rejects.toMatchObject({ reason: 'bad-target' })
+  await expect(leader.transferLeadership(9)).rejects.toMatchObject({ reason: 'invalid-transferee' })
   const [follower] = await cluster.followers()
   cluster.network.isolate(follower!.id)
   await expect(leader.transferLeadership(follower!.id, { timeoutMs: 2000 })).rejects.toMatchObject({

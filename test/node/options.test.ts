@@ -5,10 +5,10 @@ import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, test } from 'vitest'
 
 test.each([
-  ['heartbeatMs', { heartbeatMs: 0.5 }],
-  ['heartbeatMs', { heartbeatMs: 0 }],
-  ['electionMs', { electionMs: Infinity }],
-  ['electionMs', { heartbeatMs: 50, electionMs: 149 }],
+  ['heartbeatIntervalMs', { heartbeatIntervalMs: 0.5 }],
+  ['heartbeatIntervalMs', { heartbeatIntervalMs: 0 }],
+  ['electionTimeoutMs', { electionTimeoutMs: Infinity }],
+  ['electionTimeoutMs', { heartbeatIntervalMs: 50, electionTimeoutMs: 149 }],
   ['snapshots.everyEntries', { snapshots: { everyEntries: 0 } }],
   ['snapshots.minRatio', { snapshots: { minRatio: -1 } }],
   ['bootstrap.voters', { bootstrap: { voters: [2, 3] } }],

@@ -32,7 +32,7 @@ test('a follower that has yet to get what a read has to see answers it only then
         },
         unreachable: (peer) => handler.unreachable(peer),
         snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
-        answer: (peer, question) => handler.answer!(peer, question),
+        handleRequest: (peer, question) => handler.handleRequest!(peer, question),
       })
     }
   }
@@ -119,9 +119,9 @@ test('a lease answers without a round of messages, and a linearizable read asks 
     return heartbeats.length
   }
   const byLease = await rounds('lease')
-  const byRound = await rounds('linearizable')
-  expect(byRound).toBeGreaterThanOrEqual(20 * 2)
-  expect(byLease).toBeLessThan(byRound / 2)
+  const requireQuorum = await rounds('linearizable')
+  expect(requireQuorum).toBeGreaterThanOrEqual(20 * 2)
+  expect(byLease).toBeLessThan(requireQuorum / 2)
   // Who misspells it gets no weaker read.
   expect(await rounds('linearisable' as Consistency)).toBeGreaterThanOrEqual(20 * 2)
 })

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { bytesCodec, MemStorage, type NodeId, RaftNode } from 'quorate'
 import { TcpTransport } from 'quorate/tcp'
-import { SnapshotFiles, WalStorage } from 'quorate/wal'
+import { FileSnapshotStore, WalStorage } from 'quorate/wal'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { type RegisterCommand, RegisterMachine } from '../support/register-machine.ts'
 import { freePorts } from '../support/tcp-network.ts'
@@ -33,7 +33,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true })
 })
 
-function transportOf(id: NodeId, snapshots?: SnapshotFiles, maxMessageBytes?: number): TcpTransport {
+function transportOf(id: NodeId, snapshots?: FileSnapshotStore, maxMessageBytes?: number): TcpTransport {
   const at = (port: number) => ({ host: '127.0.0.1', port })
   return new TcpTransport({
     cluster: 'test',
@@ -51,7 +51,7 @@ async function start(id: NodeId, machine = new RegisterMachine()): Promise<Servi
   // Small files: each is written full of zeros before it is used.
   const log = { directory: join(directory, 'log'), segmentSize: 8 * 2 ** 20 }
   const storage = await WalStorage.open({ ...log, cluster: 'test', node: id })
-  const snapshots = await SnapshotFiles.open({ directory: join(directory, 'snapshots') })
+  const snapshots = await FileSnapshotStore.open({ directory: join(directory, 'snapshots') })
   const transport = transportOf(id, snapshots)
   const node = await RaftNode.start<RegisterCommand, number, string, number>({
     id,
@@ -60,10 +60,10 @@ async function start(id: NodeId, machine = new RegisterMachine()): Promise<Servi
     transport,
     snapshotStore: snapshots,
     bootstrap: id <= 3 ? { voters: [1, 2, 3] } : undefined,
-    snapshots: { everyEntries: 100, keepEntries: 10 },
+    snapshots: { everyEntries: 100, trailingEntries: 10 },
     // As README says of busy machines, such as one that runs many tests.
-    heartbeatMs: 100,
-    electionMs: 500,
+    heartbeatIntervalMs: 100,
+    electionTimeoutMs: 500,
     timeoutMs: 20_000,
   })
   const service = {
@@ -117,8 +117,8 @@ test('a command looks the same to each state machine, whichever way it has come'
         storage: new MemStorage(),
         transport: transportOf(i + 1),
         bootstrap: { voters: [1, 2, 3] },
-        electionMs: 500,
-        heartbeatMs: 100,
+        electionTimeoutMs: 500,
+        heartbeatIntervalMs: 100,
       }),
     ),
   )
@@ -168,7 +168,7 @@ test('who was removed and has stopped is forgotten, and not dialled for ever', a
   const leader = await nodeOf(1).waitForLeader()
   const [gone, stays] = [(leader % 3) + 1, ((leader + 1) % 3) + 1]
   const { confIndex } = nodeOf(leader).status()
-  await nodeOf(leader).changeMembership({ remove: gone }, { ifIndex: confIndex })
+  await nodeOf(leader).changeMembership({ remove: gone }, { expectedConfIndex: confIndex })
   await nodeOf(stays).barrier()
   await services.get(gone)?.close()
   const peersOf = (id: NodeId) =>
@@ -193,8 +193,8 @@ test('results that come back from the leader together may be longer than a messa
         storage: new MemStorage(),
         transport: transportOf(id),
         bootstrap: { voters: [1, 2, 3] },
-        electionMs: 500,
-        heartbeatMs: 100,
+        electionTimeoutMs: 500,
+        heartbeatIntervalMs: 100,
         timeoutMs: 20_000,
       }),
     ),
@@ -211,7 +211,7 @@ test('results that come back from the leader together may be longer than a messa
 })
 
 test('a node and its network have the same store for snapshots, or it does not begin', async () => {
-  const snapshotStore = await SnapshotFiles.open({ directory: join(folder, 'snapshots') })
+  const snapshotStore = await FileSnapshotStore.open({ directory: join(folder, 'snapshots') })
   const started = RaftNode.start({
     id: 1,
     stateMachine: new RegisterMachine(),
@@ -232,8 +232,8 @@ test('where the network carries short messages only, what is written together tr
         transport: transportOf(id, undefined, 64 * 1024),
         bootstrap: { voters: [1, 2, 3] },
         maxCommandBytes: 16 * 1024,
-        electionMs: 500,
-        heartbeatMs: 100,
+        electionTimeoutMs: 500,
+        heartbeatIntervalMs: 100,
         timeoutMs: 20_000,
       }),
     ),

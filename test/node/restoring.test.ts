@@ -80,7 +80,7 @@ class StrictStore implements SnapshotStore {
 
 // Broken: its votes and acknowledgements waited until the state machine was done, and so did everybody else.
 test('votes, and acknowledges entries, so that the group has a leader meanwhile', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, trailingEntries: 0 } })
   await cluster.remove(3)
   const before = await cluster.leader()
   for (let i = 0; i < 50; i++) await before.propose({ add: 1, to: 'x' })
@@ -157,7 +157,7 @@ test('keeps the snapshots that come meanwhile', async () => {
 
 test('is waited for by who stops the node, also if a later write has failed', async () => {
   const storage = new FailingStorage()
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, keepEntries: 0 } }, (id) =>
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 10, trailingEntries: 0 } }, (id) =>
     id === 3 ? storage : new MemStorage(),
   )
   await cluster.remove(3)

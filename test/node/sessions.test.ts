@@ -20,7 +20,7 @@ test('a command of a session is applied once, however often and wherever it is p
 })
 
 test('it is recognised by the next leader, and after a restart from a snapshot', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 2, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 2, trailingEntries: 0 } })
   const session = await cluster.node(1).openSession()
   await cluster.node(1).propose({ add: 7, to: 'x' }, { mark: mark(session, 1) })
   for (let i = 0; i < 5; i++) await cluster.node(1).propose({ add: 1, to: 'y' })
@@ -41,7 +41,7 @@ test('an answer that the client has acknowledged is forgotten, and its command n
   await node.propose({ add: 1, to: 'x' }, { mark: mark(session, 1) })
   await node.propose({ add: 1, to: 'x' }, { mark: mark(session, 2, 1) })
   const late = node.propose({ add: 1, to: 'x' }, { mark: mark(session, 1) })
-  await expect(late).rejects.toMatchObject({ reason: 'no-session' })
+  await expect(late).rejects.toMatchObject({ reason: 'session-expired' })
   expect(await node.read('x')).toBe(2)
 })
 
@@ -53,7 +53,7 @@ test('of a client that acknowledges nothing the last thousand answers are kept',
     node.propose({ add: 1, to: 'x' }, { mark: mark(session, sequence) }).catch((error: unknown) => error)
   await Promise.all(Array.from({ length: 1010 }, (_, i) => propose(i + 1)))
   expect(await propose(11)).toMatchObject({ result: 11 })
-  expect(await propose(10)).toMatchObject({ reason: 'no-session' })
+  expect(await propose(10)).toMatchObject({ reason: 'session-expired' })
   expect(await node.read('x')).toBe(1010)
 })
 
@@ -71,7 +71,7 @@ test('an answer that the codec cannot read again is not told again, and stops no
   const session = await node.openSession()
   const propose = () => node.propose({ add: 7, to: 'x' }, { mark: mark(session, 1) })
   expect(await propose()).toMatchObject({ result: 7 })
-  await expect(propose()).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'no-session' })
+  await expect(propose()).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'session-expired' })
   expect(await node.read('x')).toBe(7)
 })
 
@@ -82,7 +82,7 @@ test('of a session that was closed, or never opened, nobody can tell what was do
   await follower!.closeSession(session)
   for (const id of [session, 999]) {
     const proposed = follower!.propose({ add: 1, to: 'x' }, { mark: mark(id, 1) })
-    await expect(proposed).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'no-session' })
+    await expect(proposed).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN', reason: 'session-expired' })
   }
   expect(await follower!.read('x')).toBe(0)
 })

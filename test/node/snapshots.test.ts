@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { MemStorage, type MsgSnap, type PeerMessage, type Snapshot, StateMachineError } from 'quorate'
 import { MemTransport } from 'quorate/testing'
-import { SnapshotFiles } from 'quorate/wal'
+import { FileSnapshotStore } from 'quorate/wal'
 import { afterEach, expect, test } from 'vitest'
 import { DriverCluster } from '../support/driver-cluster.ts'
 import { type RegisterCommand, RegisterMachine } from '../support/register-machine.ts'
@@ -24,7 +24,7 @@ let cluster: DriverCluster
 afterEach(() => cluster.stop())
 
 test('a node makes snapshots by itself, and its log stays short', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 50, keepEntries: 10 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 50, trailingEntries: 10 } })
   for (let i = 0; i < 300; i++) await cluster.node(1).propose({ add: 1, to: 'x' })
   for (const id of [1, 2, 3]) {
     const { firstIndex, lastIndex } = cluster.node(id).status()
@@ -34,7 +34,7 @@ test('a node makes snapshots by itself, and its log stays short', async () => {
 })
 
 test('also after so many bytes', async () => {
-  cluster = await DriverCluster.start(1, { snapshots: { everyBytes: 500, keepEntries: 0 } })
+  cluster = await DriverCluster.start(1, { snapshots: { everyBytes: 500, trailingEntries: 0 } })
   for (let i = 0; i < 60; i++) await cluster.node(1).propose({ add: 1, to: 'x' })
   expect(cluster.node(1).status().firstIndex).toBeGreaterThan(20)
 })
@@ -54,7 +54,7 @@ test('a group can get a store for them later, and then not do without it', async
     await cluster.node(1).propose({ add: 1, to: 'x' })
     await cluster.node(1).snapshot()
     await cluster.remove(1)
-    const snapshotStore = await SnapshotFiles.open({ directory })
+    const snapshotStore = await FileSnapshotStore.open({ directory })
     const node = await cluster.add(1, { snapshotStore })
     expect(await node.read('x')).toBe(1)
     // One that can be sent from the store is made at once.
@@ -74,9 +74,9 @@ test.each([
 ])('while only %s has a store, snapshots reach the others all the same', async (_, owner) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-store-'))
   try {
-    const snapshotStore = await SnapshotFiles.open({ directory })
+    const snapshotStore = await FileSnapshotStore.open({ directory })
     const storeOf = (id: number) => (id === owner ? { snapshotStore } : {})
-    cluster = await DriverCluster.start(1, { snapshots: { everyEntries: 10, keepEntries: 0 } })
+    cluster = await DriverCluster.start(1, { snapshots: { everyEntries: 10, trailingEntries: 0 } })
     await cluster.remove(1)
     const leader = await cluster.add(1, storeOf(1))
     for (let i = 0; i < 30; i++) await leader.propose({ add: 1, to: 'x' })
@@ -96,7 +96,7 @@ test.each([
 
 test('but not for little: a large state is written again only when the log has grown in proportion to it', async () => {
   cluster = await DriverCluster.start(1, {
-    snapshots: { everyEntries: 10, keepEntries: 0, minRatio: 0.5 },
+    snapshots: { everyEntries: 10, trailingEntries: 0, minRatio: 0.5 },
     stateMachine: large(20_000),
   })
   let taken = 0
@@ -128,7 +128,7 @@ test('never by itself if that is switched off, but when it is asked to', async (
 })
 
 test('who is too far behind for the log gets a snapshot, and its state is right (§7)', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 20, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 20, trailingEntries: 0 } })
   const [late] = await cluster.followers()
   cluster.network.isolate(late!.id)
   const leader = await cluster.leader([1, 2, 3].filter((id) => id !== late!.id))
@@ -141,7 +141,7 @@ test('who is too far behind for the log gets a snapshot, and its state is right 
 })
 
 test('a restart begins with the newest snapshot and applies what follows it', async () => {
-  cluster = await DriverCluster.start(1, { snapshots: { everyEntries: 40, keepEntries: 5 } })
+  cluster = await DriverCluster.start(1, { snapshots: { everyEntries: 40, trailingEntries: 5 } })
   for (let i = 0; i < 100; i++) await cluster.node(1).propose({ add: 1, to: 'x' })
   const { applied } = cluster.node(1).status()
   await cluster.remove(1)
@@ -211,7 +211,7 @@ test.each(['throws', 'gives what are no bytes'])(
 )
 
 test('a snapshot that is overtaken by one of the leader while it is written is given up, and the node goes on', async () => {
-  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 20, keepEntries: 0 } })
+  cluster = await DriverCluster.start(3, { snapshots: { everyEntries: 20, trailingEntries: 0 } })
   const [late] = await cluster.followers()
   const { id } = late!
   await cluster.remove(id)
@@ -261,7 +261,7 @@ test('what is written while a snapshot is on a slow line stays in the log, or an
   }
   cluster = await DriverCluster.start(1)
   await cluster.remove(1)
-  const snapshots = { everyEntries: 20, keepEntries: 0, minRatio: 0 }
+  const snapshots = { everyEntries: 20, trailingEntries: 0, minRatio: 0 }
   const leader = await cluster.add(1, { snapshots, transport: new SlowLine(cluster.network) })
   for (let i = 0; i < 50; i++) await leader.propose({ add: 1, to: 'x' })
   const load = setInterval(() => void leader.propose({ add: 1, to: 'x' }).catch(() => {}), 5)
@@ -333,8 +333,11 @@ test('a snapshot in the making when its node stops is given up, and not written 
 
 test('a snapshot for which there is no room is told of and made later: its node goes on', async () => {
   const disk = new WalDisk()
-  const snapshotStore = await SnapshotFiles.open({ directory: '/snapshots', fileSystem: disk })
-  cluster = await DriverCluster.start(1, { snapshots: { everyEntries: 20, keepEntries: 0 }, snapshotStore })
+  const snapshotStore = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk })
+  cluster = await DriverCluster.start(1, {
+    snapshots: { everyEntries: 20, trailingEntries: 0 },
+    snapshotStore,
+  })
   const node = cluster.node(1)
   disk.fault = (call) => {
     if (call.op === 'write') throw systemError('ENOSPC')
@@ -356,7 +359,7 @@ test('a node that starts while its log is away leaves the snapshots alone', asyn
   const directory = mkdtempSync(join(tmpdir(), 'quorate-store-'))
   try {
     const started = async (storage: MemStorage) => {
-      const snapshotStore = await SnapshotFiles.open({ directory })
+      const snapshotStore = await FileSnapshotStore.open({ directory })
       const node = await cluster.add(1, { storage, snapshotStore })
       return async () => {
         await cluster.remove(1)
@@ -387,7 +390,7 @@ test('a node that starts while its log is away leaves the snapshots alone', asyn
 
 test('a snapshot whose bytes are damaged is not called a mistake of the state machine', async () => {
   const disk = new WalDisk()
-  const open = () => SnapshotFiles.open({ directory: '/snapshots', fileSystem: disk })
+  const open = () => FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk })
   const store = await open()
   cluster = await DriverCluster.start(1, { snapshotStore: store })
   await cluster.remove(1)

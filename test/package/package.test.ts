@@ -11,7 +11,7 @@ function blocks(page: string): string[] {
   return [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code = '']) => code)
 }
 
-const quickStart = readFileSync(join(repository, 'examples/quick-start/index.ts'), 'utf8')
+const quickStart = readFileSync(join(repository, 'examples/raw-node/index.ts'), 'utf8')
 const expectedOutput =
   /^node 1 reads "hello", and node (\d) leads\nnode 2 reads "hello", and node \1 leads\nnode 3 reads "hello", and node \1 leads\n$/
 
@@ -123,7 +123,7 @@ describe('the packed tarball, in an empty project', () => {
   })
 
   test("the guide's code compiles, one piece after the other", () => {
-    const pieces = blocks('docs/GUIDE.md')
+    const pieces = blocks('docs/guide/raw-node.md')
     expect(pieces.length).toBeGreaterThan(6)
     // In the guide the reader has a state machine.
     write('guide.ts', `declare const machine: Machine\n${pieces.join('\n')}`)

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { repository, run } from './install.ts'
 
 const readme = readFileSync(join(repository, 'README.md'), 'utf8')
-const quickStart = join(repository, 'examples/quick-start/index.ts')
+const quickStart = join(repository, 'examples/raw-node/index.ts')
 
 /** The contents of the code blocks of one language. */
 function blocks(language: string): string[] {

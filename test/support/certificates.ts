@@ -1,4 +1,4 @@
-/** Certificates for tests, made by `openssl` as docs/TRANSPORT.md says. */
+/** Certificates for tests, made by `openssl` as docs/reference/transport.md says. */
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-import { type LogLine, MemStorage, RaftNode, type RaftNodeOptions, type NodeId } from 'quorate'
+import { type LogRecord, MemStorage, RaftNode, type RaftNodeOptions, type NodeId } from 'quorate'
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
 import { type RegisterCommand, RegisterMachine } from './register-machine.ts'
 
@@ -15,7 +15,7 @@ export class DriverCluster {
   readonly storages = new Map<NodeId, Options['storage']>()
   readonly machines = new Map<NodeId, RegisterMachine>()
   readonly nodes = new Map<NodeId, RegisterNode>()
-  readonly lines: LogLine[] = []
+  readonly lines: LogRecord[] = []
   readonly #voters: readonly NodeId[]
   readonly #options: Partial<Options>
 
@@ -48,8 +48,8 @@ export class DriverCluster {
       stateMachine: machine,
       transport: new MemTransport(this.network, options.snapshotStore ?? this.#options.snapshotStore),
       bootstrap: this.#voters.includes(id) ? { voters: this.#voters } : undefined,
-      heartbeatMs: 20,
-      electionMs: 100,
+      heartbeatIntervalMs: 20,
+      electionTimeoutMs: 100,
       log: (line) => this.lines.push(line),
       raft: { invariants },
       ...this.#options,

@@ -9,7 +9,7 @@ export class Recorder implements TransportHandler {
   readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
   /** What it does when it is told something. */
   react: (message: PeerMessage) => void = () => {}
-  answer: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = (_, question) =>
+  handleRequest: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = (_, question) =>
     Promise.resolve(question)
 
   receive(message: PeerMessage): void {

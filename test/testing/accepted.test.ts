@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { checkLinearizability } from 'quorate/testing'
 import { expect, test } from 'vitest'
 
-import { checkKey } from '../../src/history/check-key.ts'
+import { checkKey } from '../../src/testing/linearizability/check-key.ts'
 import { generate } from './generate.ts'
 
 const chance = fc.double({ min: 0, max: 0.4, noNaN: true })

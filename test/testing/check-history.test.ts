@@ -7,13 +7,13 @@ import { formatHistory, type Operation, type Verdict } from 'quorate/testing'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
 import { runExample } from '../examples/child.ts'
-import { bundle } from '../mutants/plant.ts'
+import { bundle } from '../../tools/mutants/plant.ts'
 import { generate } from './generate.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'))
 const main = join(folder, 'check-history.mjs')
 
-beforeAll(() => bundle(null, main, 'examples/check-history/main.ts'))
+beforeAll(() => bundle(null, main, 'tools/check-history/main.ts'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
 /** Checks a file with this text. */
@@ -23,10 +23,10 @@ function check(name: string, text: string, ...options: readonly string[]) {
   return runExample(main, path, ...options)
 }
 
-const stale = readFileSync('examples/check-history/stale-read.ndjson', 'utf8')
+const stale = readFileSync('tools/check-history/stale-read.ndjson', 'utf8')
 
 test.concurrent('a linearizable file ends with 0', async () => {
-  expect(await runExample(main, 'examples/check-history/linearizable.ndjson')).toEqual({
+  expect(await runExample(main, 'tools/check-history/linearizable.ndjson')).toEqual({
     code: 0,
     out: 'linearizable: 7 operations on 2 keys, 2 placements tried\n',
     error: '',
@@ -34,9 +34,9 @@ test.concurrent('a linearizable file ends with 0', async () => {
 })
 
 test.concurrent('a violation ends with 1, and says what its README says', async () => {
-  const { code, out, error } = await runExample(main, 'examples/check-history/stale-read.ndjson')
+  const { code, out, error } = await runExample(main, 'tools/check-history/stale-read.ndjson')
   expect({ code, error }).toEqual({ code: 1, error: '' })
-  expect(readFileSync('examples/check-history/README.md', 'utf8')).toContain(`\`\`\`text\n${out}\`\`\`\n`)
+  expect(readFileSync('tools/check-history/README.md', 'utf8')).toContain(`\`\`\`text\n${out}\`\`\`\n`)
 })
 
 test.concurrent('--json gives the verdict to programs', async () => {
@@ -83,7 +83,7 @@ test.concurrent.for([
   ['a file that is not there', ['not/there.ndjson'], /no such file.*not.there\.ndjson/],
   [
     'a budget that is no number',
-    ['examples/check-history/linearizable.ndjson', '--budget', '1e3'],
+    ['tools/check-history/linearizable.ndjson', '--budget', '1e3'],
     /whole number >= 0, got "1e3"/,
   ],
 ] as const)('%s ends with 2', async ([, args, message]) => {

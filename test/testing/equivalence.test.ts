@@ -5,9 +5,9 @@ import { seededRandom, type Random } from 'quorate'
 import type { Operation, Value } from 'quorate/testing'
 import { expect, test } from 'vitest'
 
-import { checkKey } from '../../src/history/check-key.ts'
-import { withoutAnswer } from '../../src/history/shrink.ts'
-import { explainViolation } from '../../src/history/witness.ts'
+import { checkKey } from '../../src/testing/linearizability/check-key.ts'
+import { withoutAnswer } from '../../src/testing/linearizability/shrink.ts'
+import { explainViolation } from '../../src/testing/linearizability/witness.ts'
 import { bruteForce } from './brute-force.ts'
 import { generateLoose, type Loose, pick } from './generate.ts'
 

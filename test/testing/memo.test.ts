@@ -4,10 +4,10 @@ import fc from 'fast-check'
 import type { Operation } from 'quorate/testing'
 import { expect, test } from 'vitest'
 
-import { makeLine } from '../../src/history/line.ts'
-import { TupleSet } from '../../src/history/memo.ts'
-import { compileRegister } from '../../src/history/register.ts'
-import { search } from '../../src/history/search.ts'
+import { makeLine } from '../../src/testing/linearizability/line.ts'
+import { TupleSet } from '../../src/testing/linearizability/memo.ts'
+import { compileRegister } from '../../src/testing/linearizability/register.ts'
+import { search } from '../../src/testing/linearizability/search.ts'
 
 test('a tuple set answers as a set of their texts does, while it grows', () => {
   const tuples = fc.array(fc.tuple(fc.nat(9), fc.integer({ min: -3, max: 3 }), fc.integer()), {

@@ -116,7 +116,7 @@ function change(session: Session, leader: DemoNode, type: ConfChangeType, nodeId
   const { index, refused, dropped } = propose(session, leader, type, nodeId)
   if (index !== undefined && refused === undefined) return index
   const why =
-    refused === 'pending-change'
+    refused === 'conf-change-in-progress'
       ? 'the last change is not over yet'
       : (refused ?? dropped ?? 'it does not lead')
   throw new InputError(`node ${leader.id} does not change the members: ${why}`)

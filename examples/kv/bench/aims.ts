@@ -59,9 +59,9 @@ function logLimit(joinMegabytes: number): number {
   return (Math.ceil(entries / segment) + 2) * segment
 }
 
-/** @param electionMs - the shortest election timeout; the longest is twice that */
-export function killsAims({ kills, p95, surprises }: KillsReport, electionMs: number): readonly Aim[] {
-  const longest = 2 * electionMs
+/** @param electionTimeoutMs - the shortest election timeout; the longest is twice that */
+export function killsAims({ kills, p95, surprises }: KillsReport, electionTimeoutMs: number): readonly Aim[] {
+  const longest = 2 * electionTimeoutMs
   const limit = 2 * longest + 200
   return [
     { what: 'the cluster comes back after each kill', holds: surprises.length === 0 },

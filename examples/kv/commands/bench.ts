@@ -86,14 +86,14 @@ async function load(args: Arguments, terminal: Terminal): Promise<ExitCode> {
 }
 
 async function kills(args: Arguments, terminal: Terminal, directory: string): Promise<ExitCode> {
-  const electionMs = args.number('election-ms', 150, 1, 600_000)
+  const electionTimeoutMs = args.number('election-ms', 150, 1, 600_000)
   const report = await runKills({
     ...local(args, terminal, directory),
     kills: args.number('kills', 200, 1, 100_000),
     connections: args.number('connections', 16, 1, 4096),
-    patienceMs: Math.max(30_000, 20 * electionMs),
+    patienceMs: Math.max(30_000, 20 * electionTimeoutMs),
   })
-  return judge(args, terminal, { ...report, aims: killsAims(report, electionMs) }, formatKills(report))
+  return judge(args, terminal, { ...report, aims: killsAims(report, electionTimeoutMs) }, formatKills(report))
 }
 
 async function soak(args: Arguments, terminal: Terminal, directory: string): Promise<ExitCode> {

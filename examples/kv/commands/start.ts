@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { setFlagsFromString } from 'node:v8'
-import { type LogLine, RaftError } from 'quorate'
+import { type LogRecord, RaftError } from 'quorate'
 import type { TcpTlsOptions } from 'quorate/tcp'
 import { address, addresses, type Arguments, CommandLineError, formatAddress, nodeId } from '../arguments.ts'
 import { HttpServer } from '../server/http.ts'
@@ -132,9 +132,9 @@ function optionsFrom(args: Arguments, terminal: Terminal): ServiceOptions {
   if (!peers.has(id)) throw new CommandLineError(`Expected --peers to say where node ${id} itself listens`)
   const listen = args.text('listen')
   const dial = args.text('dial')
-  const heartbeatMs = args.number('heartbeat-ms', 50, 1, 60_000)
-  const electionMs = args.number('election-ms', 150, 1, 600_000)
-  if (electionMs < 3 * heartbeatMs)
+  const heartbeatIntervalMs = args.number('heartbeat-ms', 50, 1, 60_000)
+  const electionTimeoutMs = args.number('election-ms', 150, 1, 600_000)
+  if (electionTimeoutMs < 3 * heartbeatIntervalMs)
     throw new CommandLineError('Expected --election-ms to be at least three times --heartbeat-ms')
   return {
     id,
@@ -145,8 +145,8 @@ function optionsFrom(args: Arguments, terminal: Terminal): ServiceOptions {
     http: formatAddress(address('--advertise-http', args.text('advertise-http') ?? httpFrom(args, id))),
     directory: args.required('data'),
     join: args.has('join'),
-    heartbeatMs,
-    electionMs,
+    heartbeatIntervalMs,
+    electionTimeoutMs,
     segmentBytes: args.number('segment-mb', 64, 1, 1024) * 1024 * 1024,
     snapshotEntries: args.number('snapshot-entries', 10_000, 1, 1_000_000_000),
     tls: tlsFrom(args),
@@ -163,7 +163,7 @@ function httpFrom(args: Arguments, id: number): string {
   return port > 65_535 ? args.required('http') : (args.text('http') ?? `127.0.0.1:${port}`)
 }
 
-const formatLine = ({ level, node, message }: LogLine): string => `[node ${node}] ${level}: ${message}`
+const formatLine = ({ level, node, message }: LogRecord): string => `[node ${node}] ${level}: ${message}`
 
 function tlsFrom(args: Arguments): TcpTlsOptions | null {
   const [ca, cert, key] = (['tls-ca', 'tls-cert', 'tls-key'] as const).map((name) => args.text(name))

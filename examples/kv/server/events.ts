@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
-import type { EventFeed, FeedPlace } from 'quorate/events'
+import type { EventFeed, FeedCursor } from 'quorate/events'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { writeAnswer } from './answer.ts'
 import { isWelcome } from './origin.ts'
@@ -20,7 +20,7 @@ export function isForEvents({ url = '', headers }: IncomingMessage): boolean {
 
 interface Asked {
   readonly types: readonly string[] | null
-  readonly after: FeedPlace | null
+  readonly after: FeedCursor | null
 }
 
 /** Serves `/events` until it is closed. */

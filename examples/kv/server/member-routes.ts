@@ -25,7 +25,7 @@ export interface Members {
   readonly changed?: boolean
   /** Behind the addition of a learner, which is not waited for: that nobody answers at its address. */
   readonly warning?: string
-  /** For `ifIndex`: the index of the last change. */
+  /** For `expectedConfIndex`: the index of the last change. */
   readonly index: number
   readonly leader: number | null
   /** Is a change of several members under way? */
@@ -57,19 +57,20 @@ export function membersOf({ node, machine }: Service, confState?: ConfState): Me
 }
 
 export async function postMember(service: Service, request: Request): Promise<Answer> {
-  const body = await jsonOf(request, ['id', 'address', 'as', 'promote', 'ifIndex'])
-  const ifIndex = body['ifIndex'] === undefined ? null : idIn(body['ifIndex'], '`ifIndex`')
-  return change(service, changeIn(body), ifIndex, timeoutIn(request.query))
+  const body = await jsonOf(request, ['id', 'address', 'as', 'promote', 'expectedConfIndex'])
+  const expectedConfIndex =
+    body['expectedConfIndex'] === undefined ? null : idIn(body['expectedConfIndex'], '`expectedConfIndex`')
+  return change(service, changeIn(body), expectedConfIndex, timeoutIn(request.query))
 }
 
 export async function deleteMember(service: Service, { path, query }: Request): Promise<Answer> {
   const text = path.slice('/members/'.length)
   const remove = idIn(numberIn(text), 'the id in the path')
-  const ifIndex = query.get('ifIndex')
+  const expectedConfIndex = query.get('expectedConfIndex')
   return change(
     service,
     { remove },
-    ifIndex === null ? null : idIn(numberIn(ifIndex), '`ifIndex`'),
+    expectedConfIndex === null ? null : idIn(numberIn(expectedConfIndex), '`expectedConfIndex`'),
     timeoutIn(query),
   )
 }
@@ -88,7 +89,7 @@ export async function postSnapshot({ node }: Service): Promise<Answer> {
 async function change(
   service: Service,
   wanted: MembershipChange,
-  ifIndex: number | null,
+  expectedConfIndex: number | null,
   timeoutMs = changeMs,
 ): Promise<Answer> {
   const end = performance.now() + timeoutMs
@@ -98,7 +99,7 @@ async function change(
   const left = Math.max(Math.round(end - performance.now()), 1)
   // If it is removed itself it may never hear of it.
   const confState = await service.node
-    .changeMembership(wanted, { ifIndex, timeoutMs: left })
+    .changeMembership(wanted, { expectedConfIndex, timeoutMs: left })
     .catch(async (error: unknown) => {
       throw await explained(service, wanted, problemOf(error))
     })
@@ -145,6 +146,6 @@ function idIn(value: unknown, name: string): number {
   throw badRequest(
     'ERR_MEMBER',
     `Expected ${name} to be a whole number >= 1, got ${shown}`,
-    name === '`ifIndex`' ? 'Send the `index` that GET /members has told' : 'Send the id of a node',
+    name === '`expectedConfIndex`' ? 'Send the `index` that GET /members has told' : 'Send the id of a node',
   )
 }

@@ -55,12 +55,12 @@ export function fromElsewhere(): Problem {
 
 /** Refusals that somebody has to decide about; all others pass by themselves. */
 const lasting: Partial<Record<RefusalReason, number>> = {
-  'change-pending': 409,
+  'conf-change-in-progress': 409,
   'membership-changed': 412,
   'learner-behind': 409,
-  'impossible-change': 409,
+  'invalid-conf-change': 409,
   'quorum-at-risk': 409,
-  'bad-target': 409,
+  'invalid-transferee': 409,
 }
 
 /** What became of a request to the node. */

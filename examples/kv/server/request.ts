@@ -93,7 +93,7 @@ export function consistencyIn(query: Query): Consistency {
 /** Of what changes something: with a condition that is misspelt, or in the wrong place, it would be done without. */
 export function checkQuery({ path, query }: Pick<Request, 'path' | 'query'>): void {
   if (query === noQuery) return
-  const parameters = path.startsWith('/members/') ? ['timeout', 'ifIndex'] : ['timeout']
+  const parameters = path.startsWith('/members/') ? ['timeout', 'expectedConfIndex'] : ['timeout']
   const unknown = [...query.keys()].find((name) => !parameters.includes(name))
   if (unknown === undefined) return
   const what = `There is no parameter '${unknown.slice(0, 40)}'`

@@ -1,9 +1,9 @@
 /** One node of the service: its log, its snapshots, its network and the node over them. */
 
 import { join } from 'node:path'
-import { type ConfState, type LogLine, RaftNode } from 'quorate'
+import { type ConfState, type LogRecord, RaftNode } from 'quorate'
 import type { TcpTlsOptions } from 'quorate/tcp'
-import { SnapshotFiles, WalStorage } from 'quorate/wal'
+import { FileSnapshotStore, WalStorage } from 'quorate/wal'
 import { type Address, formatAddress } from '../arguments.ts'
 import {
   type Command,
@@ -34,14 +34,14 @@ export interface ServiceOptions {
   readonly directory: string
   /** Does it wait to be added, in place of starting a new cluster? */
   readonly join: boolean
-  readonly heartbeatMs: number
-  readonly electionMs: number
+  readonly heartbeatIntervalMs: number
+  readonly electionTimeoutMs: number
   readonly snapshotEntries: number
   /** Of a file of the log. */
   readonly segmentBytes: number
   readonly tls: TcpTlsOptions | null
   readonly insecure: boolean
-  readonly log: (line: LogLine) => void
+  readonly log: (line: LogRecord) => void
 }
 
 /** A node that runs. */
@@ -53,7 +53,7 @@ export class Service {
   readonly meter = new Meter()
   readonly startedAt = performance.now()
   readonly storage: WalStorage
-  readonly snapshots: SnapshotFiles
+  readonly snapshots: FileSnapshotStore
   readonly #lookout: Lookout
   #isMember = false
 
@@ -64,7 +64,7 @@ export class Service {
       machine: KvMachine
       transport: KvTransport
       storage: WalStorage
-      snapshots: SnapshotFiles
+      snapshots: FileSnapshotStore
     },
   ) {
     this.options = options
@@ -96,9 +96,9 @@ export class Service {
       node: id,
       segmentSize,
     })
-    let snapshots: SnapshotFiles | null = null
+    let snapshots: FileSnapshotStore | null = null
     try {
-      snapshots = await SnapshotFiles.open({ directory: join(directory, 'snapshots') })
+      snapshots = await FileSnapshotStore.open({ directory: join(directory, 'snapshots') })
       const machine = new KvMachine()
       const transport = new KvTransport(options, snapshots)
       const node = await RaftNode.start<Command, Result, Query, Entry | null>({
@@ -109,12 +109,12 @@ export class Service {
         transport,
         snapshotStore: snapshots,
         bootstrap: options.join ? undefined : firstVoters(options.peers),
-        heartbeatMs: options.heartbeatMs,
-        electionMs: options.electionMs,
+        heartbeatIntervalMs: options.heartbeatIntervalMs,
+        electionTimeoutMs: options.electionTimeoutMs,
         // A read by lease is as safe as the clocks are even; clients ask for it, or they do not.
         leases: true,
         snapshots: { everyEntries: options.snapshotEntries },
-        raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: windowFor(options.electionMs) },
+        raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: windowFor(options.electionTimeoutMs) },
         // A value, the value that it is expected to replace, and the key.
         maxCommandBytes: 2 * maxValueBytes + maxKeyBytes + 64,
         log: options.log,
@@ -163,8 +163,8 @@ export class Service {
  * Bytes that may be on their way to a follower. To encode the usual 4 MiB of small entries for one that catches up keeps clients waiting
  * for 50 ms; yet long ways need that much, and they are where timeouts are long. A round trip of a tenth of one allows 40 MB a second.
  */
-function windowFor(electionMs: number): number {
-  return 4096 * Math.min(Math.max(electionMs, 128), 1024)
+function windowFor(electionTimeoutMs: number): number {
+  return 4096 * Math.min(Math.max(electionTimeoutMs, 128), 1024)
 }
 
 /** All of them, in order. */

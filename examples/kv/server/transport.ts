@@ -1,7 +1,7 @@
 /** How a node reaches the others: over TCP. */
 
 import { type PeerAddress, TcpTransport } from 'quorate/tcp'
-import type { SnapshotFiles } from 'quorate/wal'
+import type { FileSnapshotStore } from 'quorate/wal'
 import type { Address } from '../arguments.ts'
 import type { ServiceOptions } from './service.ts'
 
@@ -11,7 +11,7 @@ export class KvTransport extends TcpTransport {
 
   constructor(
     { id, cluster, peers, dial, listen, tls, insecure, log }: ServiceOptions,
-    snapshots: SnapshotFiles,
+    snapshots: FileSnapshotStore,
   ) {
     const own = peers.get(id) as Address
     super({

@@ -1,6 +1,6 @@
 /** Lessons about who leads. */
 
-import { quietSetup } from 'quorate/sim'
+import { faultFreeConfig } from 'quorate/sim'
 import { leaderOf, termOf } from '../trace/view.ts'
 import { acted, left, type Lesson, scenario, step, submit, traced } from './lesson.ts'
 
@@ -123,7 +123,7 @@ export const preVote: Lesson = {
   intro:
     'A node that is cut off would raise its term again and again, and depose a healthy leader when it comes back. With PreVote it first asks whether it could win at all.',
   section: 'thesis §9.6',
-  recording: scenario(12, { voters: 3, raft: { ...quietSetup(12).raft, preVote: true } }, [
+  recording: scenario(12, { voters: 3, raft: { ...faultFreeConfig(12).raft, preVote: true } }, [
     [2, { kind: 'partition', groups: [[1]] }],
     [5, { kind: 'heal' }],
   ]),

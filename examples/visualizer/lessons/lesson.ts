@@ -1,6 +1,6 @@
 /** A lesson is a scenario: a run, and the moments of it at which something is said. The tests run them too. */
 
-import { type Action, quietSetup, type Recording, Session, type Setup } from 'quorate/sim'
+import { type Action, faultFreeConfig, type Recording, Session, type Setup } from 'quorate/sim'
 import { keyOf, valueOf } from '../session/words.ts'
 import type { Fact } from '../trace/fact.ts'
 import { Trace } from '../trace/trace.ts'
@@ -39,7 +39,7 @@ type Line = readonly [seconds: number, action: Action]
 
 export function scenario(seed: number, setup: Partial<Setup>, lines: readonly Line[]): Recording {
   return {
-    setup: { ...quietSetup(seed), ...setup },
+    setup: { ...faultFreeConfig(seed), ...setup },
     without: [],
     script: lines.map(([seconds, action]) => ({ at: Math.round(seconds * 1_000_000), action })),
     judged: false,

@@ -1,6 +1,6 @@
 /** Lessons about what is in the logs. */
 
-import { quietSetup } from 'quorate/sim'
+import { faultFreeConfig } from 'quorate/sim'
 import { slotAt } from '../trace/log.ts'
 import { leaderOf, type NodeView } from '../trace/view.ts'
 import { acted, left, type Lesson, scenario, step, submit, traced } from './lesson.ts'
@@ -55,7 +55,7 @@ export const replication: Lesson = {
 }
 
 /** Nobody stands for election unless it is told to, and entries go one by one. */
-const staged = { ...quietSetup(8).raft, electionTick: 100, checkQuorum: false, maxSizePerMsg: 0 }
+const staged = { ...faultFreeConfig(8).raft, electionTick: 100, checkQuorum: false, maxSizePerMsg: 0 }
 
 /** Does it hold the entry that the story is about: at index 3, of term 1? */
 function holdsOld({ log, durable }: NodeView): boolean {

@@ -67,8 +67,8 @@ const others: Property = {
   name: 'Everything else',
   short: 'Others',
   says: 'Durability of what is promised, monotonic terms and commits, linearizable answers, quorums that overlap.',
-  section: 'docs/TESTING.md',
-  source: `${home}/docs/TESTING.md`,
+  section: 'docs/internals/testing.md',
+  source: `${home}/docs/internals/testing.md`,
 }
 
 const all = [...properties, others]

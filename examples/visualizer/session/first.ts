@@ -1,10 +1,10 @@
 /** What the page shows before anybody has asked for anything: an election, under way. */
 
-import { quietSetup, type Recording, Session } from 'quorate/sim'
+import { faultFreeConfig, type Recording, Session } from 'quorate/sim'
 
 /** A quiet cluster that will elect somebody. */
 export function firstRecording(seed: number): Recording {
-  return { setup: quietSetup(seed), without: [], script: [], judged: false }
+  return { setup: faultFreeConfig(seed), without: [], script: [], judged: false }
 }
 
 /** A moment at which votes are asked for, so that there is something to see at once. */

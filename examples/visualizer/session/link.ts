@@ -3,7 +3,7 @@
  * `#1.` and the version come first, so that a page that is too old can say so.
  */
 
-import { drawSetup, flawOfRecording, quietSetup, type Recording, type Setup } from 'quorate/sim'
+import { randomConfig, flawOfRecording, faultFreeConfig, type Recording, type Setup } from 'quorate/sim'
 
 /** Bytes into bytes: raw deflate, or its reverse. A page and Node have different ones. */
 export type Transform = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>
@@ -29,7 +29,7 @@ type Json = Readonly<Record<string, unknown>>
 /** What goes into a link, before it is compressed. */
 export function packed({ recording, at }: Linked): Uint8Array {
   const { setup, without, script, judged } = recording
-  const [quiet, drawn] = [diff(quietSetup(setup.seed), setup), diff(drawSetup(setup.seed), setup)]
+  const [quiet, drawn] = [diff(faultFreeConfig(setup.seed), setup), diff(randomConfig(setup.seed), setup)]
   const isQuiet = JSON.stringify(quiet).length <= JSON.stringify(drawn).length
   const text = {
     s: setup.seed,
@@ -74,7 +74,7 @@ function unpacked(value: unknown): Linked {
   if (typeof value !== 'object' || value === null) throw new LinkError('This link holds no run')
   const { s: seed, b, d, w = [], a = [], j, t = null } = value as Json
   if (!Number.isSafeInteger(seed) || (b !== 'q' && b !== 'd')) throw new LinkError('This link holds no seed')
-  const base: Setup = b === 'q' ? quietSetup(seed as number) : drawSetup(seed as number)
+  const base: Setup = b === 'q' ? faultFreeConfig(seed as number) : randomConfig(seed as number)
   const setup = typeof d === 'object' && d !== null ? merge(base as unknown as Json, d as Json) : base
   const script = Array.isArray(a)
     ? a.map((line: unknown) =>

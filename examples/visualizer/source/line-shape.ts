@@ -40,7 +40,7 @@ const shapes: Readonly<Record<FeedLine['type'], Shape>> = {
   },
   summary: { from: 0, to: 0 },
   termChanged: { from: 0, term: 0 },
-  stateChange: { from: '', to: '', term: 0 },
+  roleChanged: { from: '', to: '', term: 0 },
   electionStarted: { preVote: true },
   voteGranted: { to: 0, term: 0, preVote: true },
   leaderElected: { leader: 0, term: 0 },

@@ -1,4 +1,4 @@
-/** One node of a live cluster: lines of its feed (docs/EVENTS.md) into facts. */
+/** One node of a live cluster: lines of its feed (docs/reference/events.md) into facts. */
 
 import type { Entry, PeerMessage, Status } from 'quorate'
 import type { FeedLine, FeedState } from 'quorate/events'
@@ -89,7 +89,7 @@ export class LiveNode {
   #event(event: NodeLine): void {
     switch (event.type) {
       case 'termChanged':
-      case 'stateChange':
+      case 'roleChanged':
       case 'electionStarted':
       case 'voteGranted':
       case 'leaderElected':
@@ -116,14 +116,14 @@ export class LiveNode {
   }
 
   #election(
-    event: LineOf<'termChanged' | 'stateChange' | 'electionStarted' | 'voteGranted' | 'leaderElected'>,
+    event: LineOf<'termChanged' | 'roleChanged' | 'electionStarted' | 'voteGranted' | 'leaderElected'>,
   ): void {
     const { id: node } = this
     switch (event.type) {
       case 'termChanged':
         this.#tellStatus({ term: event.term, vote: null })
         return this.#trace({ type: 'termChanged', from: event.from })
-      case 'stateChange':
+      case 'roleChanged':
         this.#tellStatus({
           role: event.to,
           term: event.term,

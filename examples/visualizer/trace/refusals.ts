@@ -15,9 +15,9 @@ const words: Readonly<Record<string, string>> = {
   transferring: 'leadership is being handed over',
   overloaded: 'too much waits to be committed',
   removed: 'it is no member any more',
-  'lost-leadership': 'it does not lead any more',
+  'leadership-lost': 'it does not lead any more',
   // of a membership change
-  'pending-change': 'another change is not applied yet',
+  'conf-change-in-progress': 'another change is not applied yet',
   'still-joint': 'the joint membership has to be left first (§6)',
   'not-joint': 'there is no joint membership to leave',
   impossible: 'that would be no valid membership',

@@ -4,10 +4,10 @@
  */
 
 import { describeCause, describeValue, StorageError } from '../errors.ts'
-import type { Bytes, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../types.ts'
+import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../types.ts'
 import {
-  confStateFlaw,
-  entriesFlaw,
+  validateConfState,
+  validateEntries,
   hardStateFlaw,
   isCount,
   isIndex,
@@ -95,7 +95,7 @@ export class CheckedReader implements LogReader {
     return term
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     return this.#ask(
       `entries(${lo}, ${hi})`,
       () => this.#storage.entries(lo, hi, maxSize),
@@ -152,11 +152,11 @@ function firstIndexFlaw(index: unknown): string | null {
 
 function storedConfStateFlaw(value: unknown): string | null {
   const stored = value as Partial<StoredConfState> | null | undefined
-  return isCount(stored?.index) ? confStateFlaw(stored.confState) : 'it has no index'
+  return isCount(stored?.index) ? validateConfState(stored.confState) : 'it has no index'
 }
 
 function storedEntriesFlaw(entries: unknown, lo: LogIndex, hi: LogIndex): string | null {
-  const flaw = entriesFlaw(entries, 1, lo)
+  const flaw = validateEntries(entries, 1, lo)
   if (flaw !== null) return flaw
   const { length } = entries as readonly Entry[]
   return length === 0 || length > hi - lo ? `there are ${length} of ${hi - lo} entries` : null

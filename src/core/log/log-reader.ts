@@ -3,7 +3,7 @@
  * Ready loop. Ordinary lacks are answers, not exceptions; anything thrown is a broken disk and stops the node.
  */
 
-import type { Bytes, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../types.ts'
+import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../types.ts'
 
 /** The entry was there and has been replaced by a snapshot. */
 export type Compacted = 'compacted'
@@ -40,7 +40,7 @@ export interface LogReader {
    * The array is the caller's; the entries in it are shared.
    * `'compacted'` if `lo < firstIndex()`, `'unavailable'` if `hi > lastIndex() + 1`.
    */
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable
   /**
    * The newest snapshot, of an index >= `firstIndex() - 1`; `'temporarily-unavailable'` while one is being made,
    * and it will be asked for again.

@@ -8,7 +8,7 @@
 
 import { InvariantError } from '../errors.ts'
 import { invariant } from '../invariant.ts'
-import type { Bytes, ConfChangeEntry, Entry, EntryId, LogIndex, Snapshot, Term } from '../types.ts'
+import type { ByteCount, ConfChangeEntry, Entry, EntryId, LogIndex, Snapshot, Term } from '../types.ts'
 import { CheckedReader, flawed } from './checked-reader.ts'
 import { countWithin } from '../entry-size.ts'
 import { none } from '../list-parts.ts'
@@ -23,13 +23,13 @@ export class RaftLog {
   readonly unstable: Unstable
   /** Storage itself, whatever the unstable tail says. */
   readonly stored: CheckedReader
-  readonly #maxApplyingSize: Bytes
+  readonly #maxApplyingSize: ByteCount
   /** Where storage's log began when it was last looked at: that only goes forward. */
   #storedFirst: LogIndex = 0
   #committed: LogIndex = 0
   #applying: LogIndex = 0
   #applied: LogIndex = 0
-  #applyingSize: Bytes = 0
+  #applyingSize: ByteCount = 0
   #applyingPaused = false
   /** With asynchronous writes: what is durably known to be committed. */
   #durableCommit: LogIndex = 0
@@ -40,7 +40,7 @@ export class RaftLog {
    * @param storage - what is durable
    * @param maxApplyingSize - limit on the entries handed out and not yet applied, in bytes
    */
-  constructor(storage: LogReader, maxApplyingSize: Bytes) {
+  constructor(storage: LogReader, maxApplyingSize: ByteCount) {
     this.stored = new CheckedReader(storage)
     this.#maxApplyingSize = maxApplyingSize
     const first = this.stored.firstIndex()
@@ -117,12 +117,12 @@ export class RaftLog {
   }
 
   /** Entries from `lo` to the end, up to `maxSize` bytes, at least one unless there is none. */
-  entriesFrom(lo: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted {
+  entriesFrom(lo: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted {
     return lo < this.next ? this.slice(lo, this.next, maxSize) : none
   }
 
   /** Entries `[lo, hi)`, up to `maxSize` bytes but at least one. */
-  slice(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted {
+  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted {
     if (lo < this.#knownFirst()) return 'compacted'
     if (lo > hi || hi > this.next) throw new InvariantError(`[${lo}, ${hi}) lies in the log`)
     if (lo === hi) return none
@@ -258,7 +258,7 @@ export class RaftLog {
   }
 
   /** Entries up to `index`, of `size` bytes, have been handed out to be applied. */
-  acceptApplying(index: LogIndex, size: Bytes, allowUnstable: boolean): void {
+  acceptApplying(index: LogIndex, size: ByteCount, allowUnstable: boolean): void {
     invariant(index >= this.#applying && index <= this.#committed, 'applying <= committed (§5.3)')
     this.#applying = index
     this.unstable.acceptApplying(index)
@@ -269,7 +269,7 @@ export class RaftLog {
   }
 
   /** Entries up to `index`, of `size` bytes, have been applied. */
-  appliedTo(index: LogIndex, size: Bytes): void {
+  appliedTo(index: LogIndex, size: ByteCount): void {
     if (index < this.#applied || index > this.#committed)
       throw new InvariantError(`applied ${this.#applied} <= ${index} <= committed ${this.#committed}`)
     this.#applied = index
@@ -295,7 +295,7 @@ export class RaftLog {
   }
 
   /** Entries that the state machine has yet to see: storage must not have compacted them. */
-  #unapplied(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] {
+  #unapplied(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] {
     const entries = this.unstable.written(lo, hi, maxSize) ?? this.slice(lo, hi, maxSize)
     if (entries === 'compacted') throw flawed(`entries(${lo}, ${hi})`, 'they are not applied yet', entries)
     return entries

@@ -7,7 +7,7 @@
  */
 
 import { invariant } from '../invariant.ts'
-import type { Bytes, Entry, EntryId, LogIndex, Snapshot, Term } from '../types.ts'
+import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../types.ts'
 import { EntryList } from '../entry-list.ts'
 import { countWithin } from '../entry-size.ts'
 import { lastOf, none } from '../list-parts.ts'
@@ -76,7 +76,7 @@ export class Unstable {
   }
 
   /** Entries `[lo, hi)`, if they are what was written last, and all of it: mostly that is committed next, and storage need not be asked. */
-  written(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | null {
+  written(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | null {
     const written = this.#written
     // Its array has been in other hands: it may be shorter than it was.
     if (hi > this.offset || written[0]?.index !== lo || written.length !== hi - lo) return null
@@ -111,7 +111,7 @@ export class Unstable {
   }
 
   /** Entries `[lo, hi)`, all of which must lie here, up to `maxSize` bytes but at least one. The array is the caller's. */
-  slice(lo: LogIndex, hi: LogIndex, maxSize: Bytes): Entry[] {
+  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
     return this.#entries.slice(lo, hi, maxSize)
   }
 

@@ -3,7 +3,7 @@
 import type { MsgApp } from '../messages.ts'
 import type { Entry, LogIndex, NodeId } from '../types.ts'
 import { commitTo } from './commit.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** What is to be known of a MsgApp or a MsgSnap to answer it. */
 type Request = Pick<MsgApp, 'from' | 'session'>
@@ -36,7 +36,7 @@ function appendMissing(raft: Raft, entries: readonly Entry[]): void {
   const missing = conflict === first ? entries : from(entries, conflict - first)
   log.append(missing)
   if (raft.options.trace === null) return
-  tell(raft, { type: 'entriesAppended', entries: missing, truncatedFrom: conflict < next ? conflict : null })
+  trace(raft, { type: 'entriesAppended', entries: missing, truncatedFrom: conflict < next ? conflict : null })
 }
 
 /** The rest of a list that comes from a transport, whose arrays may have methods of their own. */
@@ -73,11 +73,11 @@ function reject(raft: Raft, m: MsgApp): void {
     rejected,
     hint,
   })
-  tell(raft, { type: 'appendRejected', leader: to, prevLogIndex: rejected })
+  trace(raft, { type: 'appendRejected', leader: to, prevLogIndex: rejected })
 }
 
 /** Tells a leader of an earlier term that its time is over: the answer's term makes it step down. */
 export function answerStaleLeader(raft: Raft, leader: NodeId): void {
   // Of no session: by now it may lead this term too, and would take it for word of a log that is empty.
-  acknowledge(raft, { from: leader, session: raft.options.referenceBehaviour ? null : 0 }, 0)
+  acknowledge(raft, { from: leader, session: raft.options.etcdCompat ? null : 0 }, 0)
 }

@@ -3,7 +3,7 @@
 import { UsageError } from '../errors.ts'
 import type { ConfChangeEntry, NodeId } from '../types.ts'
 import { applyConfChange } from './membership.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 import { commitTo } from './commit.ts'
 
@@ -34,7 +34,7 @@ export function bootstrap(raft: Raft, peers: readonly BootstrapPeer[]): void {
     change: { version: 1, type: 'AddNode', nodeId: id, context: context ?? null },
   }))
   raft.log.append(entries)
-  tell(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
+  trace(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
   commitTo(raft, entries.length)
   // In force at once, or nobody could ever stand for election: these entries have to be handed out first, and applied.
   for (const entry of entries) applyConfChange(raft, entry)

@@ -5,7 +5,7 @@ import type { DropReason } from '../trace.ts'
 import { campaign, countVote } from './election.ts'
 import { appendNoOp } from './proposal.ts'
 import type { Candidate, PreCandidate, RoleMessage } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { becomeFollower, becomeLeader } from './transitions.ts'
 
 /** Answers why a proposal or a read was dropped, or null. */
@@ -19,7 +19,7 @@ export function stepCandidate(raft: Raft, self: Candidate | PreCandidate, m: Rol
       if (self.name === 'pre-candidate') concludePreVote(raft, self, m)
       return null
     case 'MsgProp':
-      tell(raft, { type: 'proposalDropped', why: 'no-leader' })
+      trace(raft, { type: 'proposalDropped', why: 'no-leader' })
       return 'no-leader'
     case 'MsgReadIndex':
       return 'no-leader'
@@ -39,17 +39,17 @@ function concludeElection(raft: Raft, self: Candidate, m: MsgVoteResp): void {
   const result = countVote(raft, self, m)
   // One's own vote is counted when it is durable, and the term with it. Elected by the others before that, a crash could
   // make this node forget the term, and lead it a second time with another log.
-  const isDurable = self.votes.has(raft.id) || raft.options.referenceBehaviour
+  const isDurable = self.votes.has(raft.id) || raft.options.etcdCompat
   if (result === 'won' && isDurable) {
     const leader = becomeLeader(raft)
-    tell(raft, { type: 'leaderElected' })
+    trace(raft, { type: 'leaderElected' })
     appendNoOp(raft, leader)
   } else if (result === 'lost') lose(raft, false)
 }
 
 function concludePreVote(raft: Raft, self: PreCandidate, m: MsgPreVoteResp): void {
   // A grant of an earlier question: that was about this term, and the present one is about the next.
-  if (!m.reject && m.term !== raft.term + 1 && !raft.options.referenceBehaviour) return
+  if (!m.reject && m.term !== raft.term + 1 && !raft.options.etcdCompat) return
   const result = countVote(raft, self, m)
   if (result === 'won') campaign(raft, self.reason, false)
   else if (result === 'lost') lose(raft, true)
@@ -57,6 +57,6 @@ function concludePreVote(raft: Raft, self: PreCandidate, m: MsgPreVoteResp): voi
 
 /** A majority has refused: back to following, in the same term. What it was asked about later is nobody's term yet. */
 function lose(raft: Raft, preVote: boolean): void {
-  tell(raft, { type: 'electionLost', preVote })
+  trace(raft, { type: 'electionLost', preVote })
   becomeFollower(raft, raft.term, null)
 }

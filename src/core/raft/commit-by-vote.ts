@@ -7,13 +7,13 @@
 
 import type { EntryId } from '../types.ts'
 import { commitTo } from './commit.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** The last entry that this node knows to be committed, for a message about a vote. */
 export function committedEntry({ log, options }: Raft): EntryId | null {
   const term = log.term(log.committed)
-  if (options.referenceBehaviour || typeof term === 'string') return null
+  if (options.etcdCompat || typeof term === 'string') return null
   return { index: log.committed, term }
 }
 
@@ -23,11 +23,11 @@ export function committedEntry({ log, options }: Raft): EntryId | null {
  */
 export function learnCommitted(raft: Raft, committed: EntryId | null): void {
   const { log, role } = raft
-  if (committed === null || role.name === 'leader' || raft.options.referenceBehaviour) return
+  if (committed === null || role.name === 'leader' || raft.options.etcdCompat) return
   if (committed.index <= log.committed || !log.matches(committed.index, committed.term)) return
   commitTo(raft, committed.index)
   // An election by a membership that is over is not gone on with: first the change is applied.
   if (role.name === 'follower' || !log.hasUnappliedConfChange()) return
-  tell(raft, { type: 'electionHeldBack', why: 'unapplied-conf-change' })
+  trace(raft, { type: 'electionHeldBack', why: 'unapplied-conf-change' })
   becomeFollower(raft, raft.term, null)
 }

@@ -2,13 +2,13 @@
 
 import type { LogIndex } from '../types.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** Moves the commit index up to `index`; it never goes back. Answers whether it moved. */
 export function commitTo(raft: Raft, index: LogIndex): boolean {
   const from = raft.log.committed
   const moved = raft.log.commitTo(index)
-  if (moved && raft.options.trace !== null) tell(raft, { type: 'committed', from, to: index })
+  if (moved && raft.options.trace !== null) trace(raft, { type: 'committed', from, to: index })
   return moved
 }
 

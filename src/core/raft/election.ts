@@ -9,7 +9,7 @@ import { committedEntry } from './commit-by-vote.ts'
 import type { ElectionReason, ElectionRefusal, VoteRefusal } from '../trace.ts'
 import type { EntryId, NodeId, Term } from '../types.ts'
 import type { Candidate, PreCandidate } from './role.ts'
-import { leaderOf, type Raft, tell } from './state.ts'
+import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'
 
 /**
@@ -19,7 +19,7 @@ import { becomeCandidate, becomePreCandidate } from './transitions.ts'
 export function hup(raft: Raft, reason: ElectionReason): ElectionRefusal | 'already-leader' | null {
   if (raft.role.name === 'leader') return 'already-leader'
   const why = whyHeldBack(raft, reason)
-  if (why !== null) tell(raft, { type: 'electionHeldBack', why })
+  if (why !== null) trace(raft, { type: 'electionHeldBack', why })
   else campaign(raft, reason, raft.options.preVote && reason !== 'transfer')
   return why
 }
@@ -30,8 +30,8 @@ function whyHeldBack(raft: Raft, reason: ElectionReason): ElectionRefusal | null
   // Changes take effect when they are applied. Who has yet to apply a committed one might be elected by the majority of a
   // configuration that is none any more, beside a leader of the new one (etcd#11284, etcd-io/raft#456).
   if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'
-  if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'terms-used-up'
-  return hasRoomFor(raft.log, 1) ? null : 'log-full'
+  if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'term-overflow'
+  return hasRoomFor(raft.log, 1) ? null : 'index-overflow'
 }
 
 /** May this node become leader? Only a voter, and none that waits for a snapshot to be installed. */
@@ -46,7 +46,7 @@ export function isPromotable(raft: Raft): boolean {
 export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): void {
   if (preVote) becomePreCandidate(raft, reason)
   else becomeCandidate(raft)
-  tell(raft, { type: 'electionStarted', reason, preVote })
+  trace(raft, { type: 'electionStarted', reason, preVote })
   const { id, log, options } = raft
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
@@ -89,7 +89,7 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   if (refusal !== null) return refuseVote(raft, m, refusal)
   // A grant carries the term that was asked about, or a pre-candidate would take it for stale.
   respond(raft, m, m.term, false)
-  tell(raft, { type: 'voteGranted', candidate: m.from, preVote, voteTerm: m.term })
+  trace(raft, { type: 'voteGranted', candidate: m.from, preVote, voteTerm: m.term })
   if (preVote) return // thesis §9.6: it binds nobody, and holds nobody's own election up
   raft.electionElapsed = 0
   raft.vote = m.from
@@ -102,7 +102,7 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
 export function refuseVote(raft: Raft, m: MsgVote | MsgPreVote, why: VoteRefusal): void {
   respond(raft, m, raft.term, true)
   const preVote = m.type === 'MsgPreVote'
-  tell(raft, { type: 'voteRefused', candidate: m.from, preVote, voteTerm: m.term, why })
+  trace(raft, { type: 'voteRefused', candidate: m.from, preVote, voteTerm: m.term, why })
 }
 
 /** What a vote is decided by, beside the request. */
@@ -149,7 +149,7 @@ export function countVote(
   // The first answer of a node stands: a repeated or reordered one cannot take it back.
   if (!self.votes.has(m.from)) {
     self.votes.set(m.from, granted)
-    tell(raft, { type: 'voteCounted', voter: m.from, granted, preVote: self.name === 'pre-candidate' })
+    trace(raft, { type: 'voteCounted', voter: m.from, granted, preVote: self.name === 'pre-candidate' })
   }
   return jointVote({ incoming: raft.config.voters, outgoing: raft.config.votersOutgoing }, self.votes)
 }

@@ -8,7 +8,7 @@ import { handleHeartbeat, noteLeader } from './heartbeat.ts'
 import { handleSnapshot } from './install-snapshot.ts'
 import { handleReadIndexResponse } from './read-index.ts'
 import type { Follower, RoleMessage } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** Answers why a proposal or a read was dropped, or null. */
 export function stepFollower(raft: Raft, self: Follower, m: RoleMessage): DropReason | null {
@@ -34,7 +34,7 @@ export function stepFollower(raft: Raft, self: Follower, m: RoleMessage): DropRe
         from: m.from,
         to: self.leader,
         context: m.context,
-        ...(m.byRound === true && { byRound: true }),
+        ...(m.requireQuorum === true && { requireQuorum: true }),
       })
       return null
     case 'MsgTransferLeader':
@@ -61,6 +61,6 @@ function forwardProposal(raft: Raft, self: Follower, m: MsgProp): DropReason | n
     self.leader === null ? 'no-leader' : raft.options.disableProposalForwarding ? 'forwarding-disabled' : null
   if (dropped === null)
     raft.outbox.send({ type: 'MsgProp', from: m.from, to: self.leader as number, entries: m.entries })
-  else tell(raft, { type: 'proposalDropped', why: dropped })
+  else trace(raft, { type: 'proposalDropped', why: dropped })
   return dropped
 }

@@ -5,7 +5,7 @@ import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
 import { commitTo } from './commit.ts'
 import type { Follower, Leader } from './role.ts'
-import { leaderOf, type Raft, tell } from './state.ts'
+import { leaderOf, type Raft, trace } from './state.ts'
 
 /** Sends everybody a heartbeat. With lease reads each is a round of its own. */
 export function broadcastHeartbeat(raft: Raft, leader: Leader): void {
@@ -32,7 +32,7 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
     term: raft.term,
     context,
   }
-  if (context === null || raft.options.readOnly === 'safe' || raft.options.referenceBehaviour)
+  if (context === null || raft.options.readOnly === 'safe' || raft.options.etcdCompat)
     return raft.outbox.send(response)
   // To answer a round is to promise that nobody else gets this node's vote for a while, which the leader builds its lease
   // on (thesis §6.4.1). The promise is kept apart from `leader`, which any message of a later term makes forget; and it is
@@ -51,7 +51,7 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
  */
 export function leaderNamedBy(raft: Raft, m: PeerMessage): NodeId | null {
   if (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') return m.from
-  return m.type === 'MsgSnap' && (m.session !== null || raft.options.referenceBehaviour) ? m.from : null
+  return m.type === 'MsgSnap' && (m.session !== null || raft.options.etcdCompat) ? m.from : null
 }
 
 /** The leader of this term was heard from (§5.2): it is followed, and the election timeout starts over. */
@@ -60,7 +60,7 @@ export function noteLeader(raft: Raft, self: Follower, m: PeerMessage): void {
   const leader = leaderNamedBy(raft, m) ?? self.leader
   if (self.leader === leader) return
   self.leader = leader
-  tell(raft, { type: 'leaderChanged', leader: leaderOf(raft) })
+  trace(raft, { type: 'leaderChanged', leader: leaderOf(raft) })
 }
 
 function sendHeartbeat(raft: Raft, progress: Progress, context: number | null): void {

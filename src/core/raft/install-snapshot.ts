@@ -6,7 +6,7 @@ import type { Snapshot } from '../types.ts'
 import { acknowledge } from './append-entries.ts'
 import { commitTo } from './commit.ts'
 import { restoreConfig } from './membership.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** Takes in a snapshot of the leader of this term, and acknowledges what this node has then, once it is durable. */
@@ -27,14 +27,14 @@ function restore(raft: Raft, { snapshot, session }: MsgSnap): boolean {
   }
   // One that an application sends may be of a term that this node has not heard of; with an older one it would lead a log
   // that nobody takes from it.
-  if (term > raft.term && !raft.options.referenceBehaviour) becomeFollower(raft, term, null)
+  if (term > raft.term && !raft.options.etcdCompat) becomeFollower(raft, term, null)
   raft.log.restore(snapshot)
   restoreConfig(raft, confState, index)
-  tell(raft, { type: 'snapshotRestored', index })
+  trace(raft, { type: 'snapshotRestored', index })
   return true
 }
 
 function ignored(raft: Raft, snapshot: Snapshot, why: 'stale' | 'not-a-member' | 'matches'): false {
-  tell(raft, { type: 'snapshotIgnored', index: snapshot.index, why })
+  trace(raft, { type: 'snapshotIgnored', index: snapshot.index, why })
   return false
 }

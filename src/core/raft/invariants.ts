@@ -6,7 +6,7 @@
 import { InvariantError } from '../errors.ts'
 import { invariant } from '../invariant.ts'
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from '../types.ts'
-import { confStateFlaw } from '../validity.ts'
+import { validateConfState } from '../validity.ts'
 import type { Leader } from './role.ts'
 import type { Raft } from './state.ts'
 
@@ -66,6 +66,6 @@ function checkChange(now: Observed, before: Observed): void {
     invariant(!led || now.lastIndex >= before.lastIndex, 'a leader deletes no entries (§5.3)')
   }
   // Only a new one: configurations are frozen, and the first is from storage, whose answer was looked at.
-  const flaw = now.config === before.config ? null : confStateFlaw(now.config)
+  const flaw = now.config === before.config ? null : validateConfState(now.config)
   if (flaw !== null) throw new InvariantError(`the configuration is a proper one, but ${flaw}`)
 }

@@ -7,13 +7,13 @@
 
 import { appendNoOp } from './proposal.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** This leader has applied its removal, or its demotion to a learner. */
 export function beginToLeave(raft: Raft, leader: Leader): void {
   // The reference goes at once.
-  if (raft.options.referenceBehaviour) return leave(raft)
+  if (raft.options.etcdCompat) return leave(raft)
   if (leader.leavesAt !== null) return
   leader.leavesAt = raft.log.lastIndex + 1
   appendNoOp(raft, leader)
@@ -25,6 +25,6 @@ export function maybeLeave(raft: Raft, { leavesAt }: Leader): void {
 }
 
 function leave(raft: Raft): void {
-  tell(raft, { type: 'steppedDown', why: 'removed' })
+  trace(raft, { type: 'steppedDown', why: 'removed' })
   becomeFollower(raft, raft.term, null)
 }

@@ -5,14 +5,14 @@
 
 import { changeConfig } from '../confchange/changer.ts'
 import { canonicalConfState, isVoter } from '../conf-state.ts'
-import type { Bytes, ConfChangeEntry, ConfState, LogIndex } from '../types.ts'
+import type { ByteCount, ConfChangeEntry, ConfState, LogIndex } from '../types.ts'
 import { maybeCommit } from './commit.ts'
 import { beginToLeave } from './leaving.ts'
 import { proposeOnLeader } from './proposal.ts'
 import { confirmReads, releaseParkedReads } from './read-index.ts'
 import { broadcastAppend, maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 
 /** Makes a committed change. Throws ConfChangeError where it is impossible; then nothing has changed. */
@@ -51,7 +51,7 @@ export function installConfig(raft: Raft, confState: ConfState, index: LogIndex)
 }
 
 /** Entries up to `index` are applied: `size` bytes as counted for the limit on applying, `payload` as for proposals. */
-export function appliedTo(raft: Raft, index: LogIndex, size: Bytes, payload: Bytes): void {
+export function appliedTo(raft: Raft, index: LogIndex, size: ByteCount, payload: ByteCount): void {
   const { log, role } = raft
   log.appliedTo(Math.max(index, log.applied), size)
   if (role.name !== 'leader') return
@@ -71,7 +71,7 @@ export function maybeLeaveJoint(raft: Raft, leader: Leader): void {
 
 function switchConfig(raft: Raft, config: ConfState, fresh: ReadonlySet<number>): void {
   raft.config = config
-  tell(raft, { type: 'configChanged', confState: config })
+  trace(raft, { type: 'configChanged', confState: config })
   if (raft.role.name === 'leader') followConfig(raft, raft.role, fresh)
 }
 
@@ -85,7 +85,7 @@ function followConfig(raft: Raft, leader: Leader, fresh: ReadonlySet<number>): v
   const isOut = leader.progress.get(raft.id)?.isLearner ?? true
   // thesis §4.2.2: a leader manages the group without counting itself until its removal is committed, and then goes.
   if (isOut && raft.options.stepDownOnRemoval) beginToLeave(raft, leader)
-  if (isOut && raft.options.referenceBehaviour) return
+  if (isOut && raft.options.etcdCompat) return
   // The quorum may have shrunk, and what waited for it may be confirmed or committed now.
   confirmReads(raft, leader)
   if (maybeCommit(raft, leader)) {

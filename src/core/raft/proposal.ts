@@ -8,10 +8,10 @@ import { isJoint } from '../conf-state.ts'
 import type { RaftLog } from '../log/raft-log.ts'
 import { isIndex } from '../validity.ts'
 import type { ConfChangeRefusal, DropReason } from '../trace.ts'
-import type { Bytes, ConfChange, Entry, LogIndex } from '../types.ts'
+import type { ByteCount, ConfChange, Entry, LogIndex } from '../types.ts'
 import { acknowledgeSelf, broadcastAppend } from './replication.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** On a leader: appends and replicates what is proposed, all of it or nothing. Answers which changes were refused, or why nothing. */
 export function proposeOnLeader(
@@ -33,7 +33,7 @@ export function proposeOnLeader(
     if (why !== null) {
       // As etcd: the index is used up all the same, by an entry without a command.
       refused.push({ index, why })
-      return { type: 'EntryNormal', term, index, data: options.referenceBehaviour ? refusedData : null }
+      return { type: 'EntryNormal', term, index, data: options.etcdCompat ? refusedData : null }
     }
     pendingConfIndex = index
     return { type: content.type, term, index, change: content.change } as Entry
@@ -45,7 +45,7 @@ export function proposeOnLeader(
   const dropped = whyDropped(raft, leader, entries.length, size)
   if (dropped !== null) return drop(raft, dropped)
   leader.pendingConfIndex = pendingConfIndex
-  for (const { index, why } of refused) tell(raft, { type: 'confChangeRefused', index, why })
+  for (const { index, why } of refused) trace(raft, { type: 'confChangeRefused', index, why })
   append(raft, leader, entries, size)
   return refused
 }
@@ -74,12 +74,12 @@ export function hasRoomFor(log: RaftLog, count: number): boolean {
 }
 
 function drop(raft: Raft, why: DropReason): DropReason {
-  tell(raft, { type: 'proposalDropped', why })
+  trace(raft, { type: 'proposalDropped', why })
   return why
 }
 
-function whyDropped(raft: Raft, leader: Leader, count: number, size: Bytes): DropReason | null {
-  if (!hasRoomFor(raft.log, count)) return 'log-full'
+function whyDropped(raft: Raft, leader: Leader, count: number, size: ByteCount): DropReason | null {
+  if (!hasRoomFor(raft.log, count)) return 'index-overflow'
   if (leader.progress.get(raft.id) === undefined) return 'removed'
   if (leader.transferee !== null) return 'transferring'
   // One proposal always passes while nothing else waits, however large; and an empty one costs nothing.
@@ -88,18 +88,18 @@ function whyDropped(raft: Raft, leader: Leader, count: number, size: Bytes): Dro
   return overloaded ? 'overloaded' : null
 }
 
-function append(raft: Raft, leader: Leader, entries: readonly Entry[], size: Bytes): void {
+function append(raft: Raft, leader: Leader, entries: readonly Entry[], size: ByteCount): void {
   raft.log.append(entries)
   if (raft.options.trace !== null) tellAppended(raft, entries)
   replicate(raft, leader, size)
 }
 
 function tellAppended(raft: Raft, entries: readonly Entry[]): void {
-  tell(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
+  trace(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
 }
 
 /** The log has grown by entries of `size` bytes: the leader is to acknowledge them, once they are durable, and so is everybody else. */
-function replicate(raft: Raft, leader: Leader, size: Bytes): void {
+function replicate(raft: Raft, leader: Leader, size: ByteCount): void {
   leader.uncommittedSize += size
   if (raft.options.coalesceAppends) leader.selfAckDue = true
   else acknowledgeSelf(raft, leader)
@@ -122,11 +122,11 @@ function whyRefused(
   change: ConfChange | null,
 ): ConfChangeRefusal | null {
   // thesis §4.1: one change at a time. It may lie in the log of a predecessor, therefore an index and not a flag.
-  if (pendingConfIndex > raft.log.applied) return 'pending-change'
+  if (pendingConfIndex > raft.log.applied) return 'conf-change-in-progress'
   const leaves = change === null || (change.version === 2 && change.changes.length === 0)
   if (isJoint(raft.config) && !leaves) return 'still-joint'
   if (!isJoint(raft.config) && leaves) return 'not-joint'
-  if (raft.options.referenceBehaviour) return null
+  if (raft.options.etcdCompat) return null
   // Nothing else is pending, so it will be applied to the configuration of now: what fails there, fails here first.
   try {
     changeConfig(raft.config, change)

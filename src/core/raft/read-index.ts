@@ -51,7 +51,7 @@ export function handleReadIndexResponse(raft: Raft, m: MsgReadIndexResp): void {
 
 function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): void {
   const { committed } = raft.log
-  if (isAlone(raft) || (request.byRound !== true && hasLease(raft, leader)))
+  if (isAlone(raft) || (request.requireQuorum !== true && hasLease(raft, leader)))
     return respond(raft, request, committed)
   leader.reads.add(request, committed)
   if (!raft.options.coalesceAppends) flushReadRound(raft, leader)

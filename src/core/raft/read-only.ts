@@ -12,7 +12,7 @@ export interface ReadRequest {
   readonly from: NodeId
   readonly context: Uint8Array
   /** A lease does not do for it. */
-  readonly byRound?: boolean
+  readonly requireQuorum?: boolean
 }
 
 interface WaitingRead extends ReadRequest {

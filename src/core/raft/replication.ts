@@ -125,7 +125,7 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
 
   const isSelf = progress.id === raft.id
   // What is committed needs no further majority. In the reference it may make up for a change of the membership that committed nothing.
-  if ((m.match > raft.log.committed || raft.options.referenceBehaviour) && maybeCommit(raft, leader)) {
+  if ((m.match > raft.log.committed || raft.options.etcdCompat) && maybeCommit(raft, leader)) {
     releaseParkedReads(raft, leader)
     broadcastAppend(raft, leader)
   } else if (!isSelf && raft.options.coalesceAppends) {

@@ -6,7 +6,7 @@
 import type { MsgPreVote, MsgVote, PeerMessage } from '../messages.ts'
 import type { ProgressMap } from '../tracker/progress-map.ts'
 import type { ElectionReason } from '../trace.ts'
-import type { Bytes, LogIndex, NodeId } from '../types.ts'
+import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import type { ReadOnly } from './read-only.ts'
 
 /** Answers requests, and waits for a leader or its own timeout. */
@@ -45,7 +45,7 @@ export interface Leader {
   /** No membership change is proposed before this index is applied: it may be one (thesis §4.1). */
   pendingConfIndex: LogIndex
   /** Payload bytes that were proposed here and are not applied yet. */
-  uncommittedSize: Bytes
+  uncommittedSize: ByteCount
   /** Once this node has applied its own removal: the index with whose commit it goes; `null` before. See leaving.ts. */
   leavesAt: LogIndex | null
   /** With coalesceAppends: something was appended or committed that the followers have not been sent yet. */

@@ -5,7 +5,7 @@ import { flawed } from '../log/checked-reader.ts'
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** What became of a snapshot on its way. */
 export type SnapshotOutcome = 'finish' | 'failure'
@@ -17,25 +17,25 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   const snapshot = raft.log.snapshot()
   if (snapshot === 'temporarily-unavailable') return false
   // It would leave the follower where entries are missing, and the next would be no better.
-  if (snapshot.index + 1 < raft.log.firstIndex && !raft.options.referenceBehaviour)
+  if (snapshot.index + 1 < raft.log.firstIndex && !raft.options.etcdCompat)
     throw flawed(
       'snapshot()',
       `it is of ${snapshot.index}, and its log begins at ${raft.log.firstIndex}`,
       snapshot,
     )
   // Whoever starts from that would take the next change of the membership for all of it, and elect itself.
-  if (snapshot.index > 0 && snapshot.confState.voters.length === 0 && !raft.options.referenceBehaviour)
+  if (snapshot.index > 0 && snapshot.confState.voters.length === 0 && !raft.options.etcdCompat)
     throw flawed('snapshot()', `it is of ${snapshot.index} and names no voter`, snapshot)
   const { id: to, session } = progress
   // etcd-io/raft and raft-rs refuse one that they are no members as of, and would be sent it again and again. Our own take it:
   // the change that made them members follows with the log.
-  if (!progress.namesSession && !isMember(snapshot.confState, to) && !raft.options.referenceBehaviour) {
-    tell(raft, { type: 'snapshotWithheld', to, index: snapshot.index })
+  if (!progress.namesSession && !isMember(snapshot.confState, to) && !raft.options.etcdCompat) {
+    trace(raft, { type: 'snapshotWithheld', to, index: snapshot.index })
     return false
   }
   progress.becomeSnapshot(snapshot.index)
   raft.outbox.send({ type: 'MsgSnap', from: raft.id, to, term: raft.term, session, snapshot })
-  tell(raft, { type: 'snapshotSent', to, index: snapshot.index })
+  trace(raft, { type: 'snapshotSent', to, index: snapshot.index })
   return true
 }
 

@@ -18,13 +18,13 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
   const hardState = log.stored.hardState()
   const stored = log.stored.confState()
   checkHardState(log, hardState)
-  if (!options.referenceBehaviour) checkMembership(stored)
+  if (!options.etcdCompat) checkMembership(stored)
   const applied = appliedAtStart(options, log)
   checkReach(log, 'confState()', stored.index)
   // What was applied was committed, whatever the stored commit index says: on its own it is written without a sync.
   log.commitTo(Math.max(hardState?.commit ?? 0, stored.index, applied))
   log.appliedTo(applied, 0)
-  log.durableTo(options.referenceBehaviour ? Infinity : log.committed)
+  log.durableTo(options.etcdCompat ? Infinity : log.committed)
   const config = configAtStart(log, canonicalConfState(stored.confState), stored.index, applied)
   const configIndex = Math.max(stored.index, applied)
   const term = termAtStart(options, log, hardState)
@@ -45,7 +45,7 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     ticks: 0,
     // Before a restart it may have confirmed a leader's lease, and does not remember when (thesis §6.4.1).
     promisedUntil:
-      options.readOnly === 'lease-based' && hardState !== null && !options.referenceBehaviour
+      options.readOnly === 'lease-based' && hardState !== null && !options.etcdCompat
         ? options.electionTick
         : 0,
     electionElapsed: 0,
@@ -85,7 +85,7 @@ function checkMembership(stored: StoredConfState): void {
 /** A snapshot that a group begins with is of term 1 and says nothing; one of a later term says that there was an election. */
 function termAtStart(options: ResolvedRaftOptions, log: RaftLog, hardState: HardState | null): Term {
   const term = hardState?.term ?? 0
-  return log.lastTerm > 1 && !options.referenceBehaviour ? Math.max(term, log.lastTerm) : term
+  return log.lastTerm > 1 && !options.etcdCompat ? Math.max(term, log.lastTerm) : term
 }
 
 function appliedAtStart(options: ResolvedRaftOptions, log: RaftLog): LogIndex {

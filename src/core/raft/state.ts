@@ -46,7 +46,7 @@ export interface Raft {
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never
 
 /** Tells the trace, if there is one. Callers on the hot path look themselves first, so as not to build the event. */
-export function tell(raft: Raft, event: DistributiveOmit<TraceEvent, 'node' | 'term'>): void {
+export function trace(raft: Raft, event: DistributiveOmit<TraceEvent, 'node' | 'term'>): void {
   raft.options.trace?.({ node: raft.id, term: raft.term, ...event })
 }
 
@@ -61,5 +61,5 @@ export function forgetLeader(raft: Raft): void {
   if (raft.role.name !== 'follower' || raft.role.leader === null || raft.options.readOnly === 'lease-based')
     return
   raft.role.leader = null
-  tell(raft, { type: 'leaderChanged', leader: null })
+  trace(raft, { type: 'leaderChanged', leader: null })
 }

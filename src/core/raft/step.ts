@@ -24,7 +24,7 @@ import { handleVoteRequest, refuseVote } from './election.ts'
 import { stepFollower } from './follower.ts'
 import { stepLeader } from './leader.ts'
 import { appliedTo, installConfig } from './membership.ts'
-import { leaderOf, type Raft, tell } from './state.ts'
+import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
 type TermMessage = Exclude<PeerMessage, { type: 'MsgProp' | 'MsgReadIndex' }>
@@ -40,7 +40,7 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
     if (isVote) learnCommitted(raft, m.committed)
     const isVoteRequest = isVote && (m.type === 'MsgVote' || m.type === 'MsgPreVote')
     if (isVoteRequest && keepsFromVoting(raft, m)) {
-      tell(raft, {
+      trace(raft, {
         type: 'voteIgnored',
         candidate: m.from,
         preVote: m.type === 'MsgPreVote',
@@ -49,7 +49,7 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
       return null
     }
     // To the reference a message without a term is of the present one.
-    const isOfTerm = m.term === raft.term || (m.term === 0 && raft.options.referenceBehaviour)
+    const isOfTerm = m.term === raft.term || (m.term === 0 && raft.options.etcdCompat)
     if (!isOfTerm && !passesTermGate(raft, m)) return null
     if (isVoteRequest) {
       handleVoteRequest(raft, m)
@@ -145,15 +145,15 @@ function keepsFromVoting(raft: Raft, m: MsgVote | MsgPreVote): boolean {
 function admitEarlier(raft: Raft, m: TermMessage): boolean {
   // The reference leaves it to the candidate to win by itself, unless one of these keeps it from that. But others may have
   // other options, or this node may be no voter any more.
-  const answers = raft.options.checkQuorum || raft.options.preVote || !raft.options.referenceBehaviour
+  const answers = raft.options.checkQuorum || raft.options.preVote || !raft.options.etcdCompat
   if (answers && (m.type === 'MsgHeartbeat' || m.type === 'MsgApp')) {
     // We may be in a later term without the others': cut off, we raised it alone, and now the leader's messages are stale
     // to us while ours are ignored by the rest. That our term is later makes this leader step down and the next one win us.
     answerStaleLeader(raft, m.from)
-  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && !raft.options.referenceBehaviour)) {
+  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && !raft.options.etcdCompat)) {
     refuseVote(raft, m, 'stale-term')
   } else {
-    tell(raft, { type: 'messageIgnored', from: m.from, message: m.type, why: 'stale-term' })
+    trace(raft, { type: 'messageIgnored', from: m.from, message: m.type, why: 'stale-term' })
   }
   return false
 }

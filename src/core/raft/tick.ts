@@ -4,7 +4,7 @@ import { broadcastHeartbeat } from './heartbeat.ts'
 import { hup, isPromotable } from './election.ts'
 import { maybeLeaveJoint } from './membership.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
@@ -29,7 +29,7 @@ function tickLeader(raft: Raft, leader: Leader): void {
     raft.electionElapsed = 0
     if (raft.options.checkQuorum && !checkQuorum(raft, leader)) return
     // The reference tries again only when something else is applied, which may be never.
-    if (!raft.options.referenceBehaviour) maybeLeaveJoint(raft, leader)
+    if (!raft.options.etcdCompat) maybeLeaveJoint(raft, leader)
   }
   if (leader.transferee !== null && ++leader.transferElapsed >= raft.options.electionTick) {
     // thesis §3.10: a transfer that is not over within an election timeout has failed.
@@ -48,7 +48,7 @@ function checkQuorum(raft: Raft, leader: Leader): boolean {
   const active = leader.progress.quorumActive()
   for (const progress of leader.progress.all) if (progress !== own) progress.recentActive = false
   if (active) return true
-  tell(raft, { type: 'steppedDown', why: 'no-quorum' })
+  trace(raft, { type: 'steppedDown', why: 'no-quorum' })
   becomeFollower(raft, raft.term, null)
   return false
 }

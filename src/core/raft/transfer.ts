@@ -4,7 +4,7 @@ import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
 import { maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
-import { type Raft, tell } from './state.ts'
+import { type Raft, trace } from './state.ts'
 
 /** Why leadership is not being handed over. */
 export type TransferRefusal = 'no-leader' | 'not-a-voter' | 'already-leader' | 'in-progress'
@@ -19,8 +19,8 @@ export function startTransfer(raft: Raft, leader: Leader, target: NodeId): Trans
   leader.transferee = target
   leader.transferElapsed = 0
   // The reference counts both on one clock; then a transfer that is tried again and again puts the check of the quorum off.
-  if (raft.options.referenceBehaviour) raft.electionElapsed = 0
-  tell(raft, { type: 'transferStarted', target })
+  if (raft.options.etcdCompat) raft.electionElapsed = 0
+  trace(raft, { type: 'transferStarted', target })
   if (progress.match === raft.log.lastIndex) sendTimeoutNow(raft, leader, target)
   else maybeSendAppend(raft, progress)
   return null
@@ -35,7 +35,7 @@ export function continueTransfer(raft: Raft, leader: Leader, progress: Progress)
 /** Gives a transfer up: proposals are taken again. */
 export function abortTransfer(raft: Raft, leader: Leader, why: 'timeout' | 'replaced' | 'removed'): void {
   if (leader.transferee === null) return
-  tell(raft, { type: 'transferAborted', target: leader.transferee, why })
+  trace(raft, { type: 'transferAborted', target: leader.transferee, why })
   leader.transferee = null
 }
 

@@ -10,7 +10,7 @@ import type { ElectionReason } from '../trace.ts'
 import type { NodeId, Term } from '../types.ts'
 import { ReadOnly } from './read-only.ts'
 import type { Leader, Role } from './role.ts'
-import { leaderOf, type Raft, tell } from './state.ts'
+import { leaderOf, type Raft, trace } from './state.ts'
 
 /** Follows `leader`, or nobody yet, in `term`. */
 export function becomeFollower(raft: Raft, term: Term, leader: NodeId | null): void {
@@ -19,7 +19,7 @@ export function becomeFollower(raft: Raft, term: Term, leader: NodeId | null): v
   // etcd, then a candidate that cannot win could for ever come before the one that can.
   const waitsOn = leader === null && term > raft.term && raft.role.name !== 'leader'
   enterTerm(raft, term)
-  if (!waitsOn || raft.options.referenceBehaviour) restartTimer(raft)
+  if (!waitsOn || raft.options.etcdCompat) restartTimer(raft)
   assume(raft, { name: 'follower', leader })
 }
 
@@ -46,7 +46,7 @@ export function becomeLeader(raft: Raft): Leader {
   const last = raft.log.lastIndex
   const leader: Leader = {
     name: 'leader',
-    progress: new ProgressMap(raft.config, last + 1, raft.options, !raft.options.referenceBehaviour),
+    progress: new ProgressMap(raft.config, last + 1, raft.options, !raft.options.etcdCompat),
     reads: new ReadOnly(),
     transferee: null,
     transferElapsed: 0,
@@ -84,7 +84,7 @@ function enterTerm(raft: Raft, term: Term): void {
   const from = raft.term
   raft.term = term
   raft.vote = null
-  tell(raft, { type: 'termChanged', from })
+  trace(raft, { type: 'termChanged', from })
 }
 
 function restartTimer(raft: Raft): void {
@@ -99,8 +99,8 @@ function assume(raft: Raft, role: Role): void {
   raft.role = role
   if (before.name === 'leader') dropReads(raft, before)
   if (raft.options.trace === null) return
-  if (before.name !== role.name) tell(raft, { type: 'roleChanged', from: before.name, to: role.name })
-  if (leaderBefore !== leaderOf(raft)) tell(raft, { type: 'leaderChanged', leader: leaderOf(raft) })
+  if (before.name !== role.name) trace(raft, { type: 'roleChanged', from: before.name, to: role.name })
+  if (leaderBefore !== leaderOf(raft)) trace(raft, { type: 'leaderChanged', leader: leaderOf(raft) })
 }
 
 /** Reads that wait for a leader's confirmation end with its leadership: better no answer than one from another term. */
@@ -108,6 +108,6 @@ function dropReads(raft: Raft, leader: Leader): void {
   for (const { from, context } of leader.reads.pending()) {
     if (from !== raft.id) continue
     raft.droppedReads.push(context)
-    tell(raft, { type: 'readDropped', context, why: 'lost-leadership' })
+    trace(raft, { type: 'readDropped', context, why: 'leadership-lost' })
   }
 }

@@ -4,24 +4,24 @@
  */
 
 import { invariant } from '../invariant.ts'
-import type { Bytes, LogIndex } from '../types.ts'
+import type { ByteCount, LogIndex } from '../types.ts'
 
 /** A window of unacknowledged messages. */
 export class Inflights {
   readonly #maxCount: number
-  readonly #maxBytes: Bytes
+  readonly #maxBytes: ByteCount
   // They lie in `[#start, #end)`.
   readonly #indexes: LogIndex[] = []
-  readonly #sizes: Bytes[] = []
+  readonly #sizes: ByteCount[] = []
   #start = 0
   #end = 0
-  #bytes: Bytes = 0
+  #bytes: ByteCount = 0
 
   /**
    * @param maxCount - messages that may be on their way, >= 1
    * @param maxBytes - payload bytes that may be on their way; the message that reaches it is still let through
    */
-  constructor(maxCount: number, maxBytes: Bytes) {
+  constructor(maxCount: number, maxBytes: ByteCount) {
     this.#maxCount = maxCount
     this.#maxBytes = maxBytes
   }
@@ -30,7 +30,7 @@ export class Inflights {
     return this.#end - this.#start
   }
 
-  get bytes(): Bytes {
+  get bytes(): ByteCount {
     return this.#bytes
   }
 
@@ -40,7 +40,7 @@ export class Inflights {
   }
 
   /** A message whose last entry is `index` was sent, with `bytes` of payload. Indexes never fall. */
-  add(index: LogIndex, bytes: Bytes): void {
+  add(index: LogIndex, bytes: ByteCount): void {
     invariant(!this.full, 'inflights are not full')
     this.#indexes[this.#end] = index
     this.#sizes[this.#end++] = bytes
@@ -50,13 +50,13 @@ export class Inflights {
   /** Everything up to `index` has arrived. */
   freeTo(index: LogIndex): void {
     while (this.#start < this.#end && (this.#indexes[this.#start] as LogIndex) <= index)
-      this.#bytes -= this.#sizes[this.#start++] as Bytes
+      this.#bytes -= this.#sizes[this.#start++] as ByteCount
     const { count } = this
     // The rest moves down only when that is no more than what was freed since the last time.
     if (count > this.#start) return
     for (let i = 0; i < count; i++) {
       this.#indexes[i] = this.#indexes[this.#start + i] as LogIndex
-      this.#sizes[i] = this.#sizes[this.#start + i] as Bytes
+      this.#sizes[i] = this.#sizes[this.#start + i] as ByteCount
     }
     this.#start = 0
     this.#end = count

@@ -9,8 +9,8 @@
  */
 
 import { invariant } from '../invariant.ts'
-import type { Session } from '../messages.ts'
-import type { Bytes, LogIndex, NodeId } from '../types.ts'
+import type { ReplicationSessionId } from '../messages.ts'
+import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import { Inflights } from './inflights.ts'
 
 /** The states, with what exists only in one of them. */
@@ -22,7 +22,7 @@ export type ProgressState =
 /** What limits the window of unacknowledged messages. */
 export interface InflightLimits {
   readonly maxInflightMsgs: number
-  readonly maxInflightBytes: Bytes
+  readonly maxInflightBytes: ByteCount
 }
 
 const probe: ProgressState = Object.freeze({ name: 'StateProbe' })
@@ -31,7 +31,7 @@ const probe: ProgressState = Object.freeze({ name: 'StateProbe' })
 export class Progress {
   readonly id: NodeId
   /** Distinguishes this tracking of the follower from any earlier one in the same term. */
-  readonly session: Session
+  readonly session: ReplicationSessionId
   /** Does not vote, and so does not count for commit. */
   isLearner = false
   /** Has it been heard from since quorum activity was last checked? */
@@ -45,7 +45,13 @@ export class Progress {
   #sentCommit: LogIndex = 0
   #flowPaused = false
 
-  constructor(id: NodeId, next: LogIndex, session: Session, recentActive: boolean, limits: InflightLimits) {
+  constructor(
+    id: NodeId,
+    next: LogIndex,
+    session: ReplicationSessionId,
+    recentActive: boolean,
+    limits: InflightLimits,
+  ) {
     this.id = id
     this.session = session
     this.recentActive = recentActive
@@ -98,7 +104,7 @@ export class Progress {
 
   /** A snapshot at `index` is on its way. */
   becomeSnapshot(index: LogIndex): void {
-    // It is newer than what is known to be equal, except with `referenceBehaviour`, where any snapshot is sent.
+    // It is newer than what is known to be equal, except with `etcdCompat`, where any snapshot is sent.
     this.#enter({ name: 'StateSnapshot', pendingSnapshot: index }, Math.max(index, this.#match) + 1)
     this.#sentCommit = index
   }
@@ -120,7 +126,7 @@ export class Progress {
   }
 
   /** A MsgApp with `count` entries and `bytes` of payload was sent, telling of `commit`. */
-  sent(count: number, bytes: Bytes, commit: LogIndex): void {
+  sent(count: number, bytes: ByteCount, commit: LogIndex): void {
     this.#sentCommit = commit
     const state = this.#state
     if (state.name === 'StateReplicate') {

@@ -73,7 +73,7 @@ export function electionStarted(state: State, s: Server, { preVote, reason }: To
     deviates(what, s.id, `stands for election (${reason}) in ${configText(s.config)} (thesis §4.2.2)`)
   if (s.waiting !== null)
     deviates(what, s.id, `stands for election, and snapshot ${s.waiting} is not installed (§7)`)
-  // docs/adr/0004: a change is in force when it is applied, so nobody stands with a committed one before them.
+  // docs/internals/adr/0004: a change is in force when it is applied, so nobody stands with a committed one before them.
   const change = s.log.nextChange(s.applied, s.commit)
   if (change !== undefined)
     deviates(what, s.id, `stands for election, and the committed change at ${change.index} is not applied`)
@@ -195,7 +195,7 @@ function becomeLeader(state: State, s: Server): void {
   const other = state.leaderships.get(term)
   if (other !== undefined)
     deviates('Leader', id, `becomes leader of term ${term}, which node ${other.id} has led (§5.2)`)
-  // docs/adr/0009: not before its own vote is durable, or it could forget that it led.
+  // docs/internals/adr/0009: not before its own vote is durable, or it could forget that it led.
   const own = s.disk.durable.hardState
   if (own === null || own.term !== term || own.vote !== id)
     deviates('Leader', id, `becomes leader of term ${term}, and its own vote is not durable (figure 2)`)
@@ -229,7 +229,7 @@ export function steppedDown(s: Server, { why }: Told<'steppedDown'>): void {
   if (why === 'removed') {
     if (mayVote(s.config, s.id))
       deviates('StepDown', s.id, `leaves, and is a voter of ${configText(s.config)} (thesis §4.2.2)`)
-    // docs/adr/0004: those who stay know of its removal as soon as one more entry is committed.
+    // docs/internals/adr/0004: those who stay know of its removal as soon as one more entry is committed.
     if (s.log.term(s.commit) !== s.term || s.commit <= s.configIndex)
       deviates(
         'StepDown',

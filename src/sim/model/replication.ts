@@ -232,7 +232,7 @@ function isAboutVotes(m: Message | null): m is AboutVotes {
   return type === 'MsgVote' || type === 'MsgVoteResp' || type === 'MsgPreVote' || type === 'MsgPreVoteResp'
 }
 
-/** A leader has heard how much a follower holds. What was said to an earlier tracking of it does not count (docs/adr/0005). */
+/** A leader has heard how much a follower holds. What was said to an earlier tracking of it does not count (docs/internals/adr/0005). */
 export function acknowledged({ leadership, term }: Server, m: MsgAppResp): void {
   if (leadership === null || m.reject || m.term !== term) return
   const { match, best, ended } = leadership

@@ -32,7 +32,7 @@ export function started(
       id,
       `comes up with ${configText(confState)}, and the membership as of ${applied} is ${configText(config)} (thesis §4.1)`,
     )
-  // A snapshot of a later term that was installed says that there was an election (docs/adr/0009).
+  // A snapshot of a later term that was installed says that there was an election (docs/internals/adr/0009).
   const stored = seen.hardState?.term ?? 0
   const term = log.lastTerm > 1 ? Math.max(stored, log.lastTerm) : stored
   const vote = term === stored ? (seen.hardState?.vote ?? null) : null

@@ -178,7 +178,7 @@ function requestVote(state: State, s: Server, m: MsgVote): void {
       `says in term ${m.term} that its log ends with ${m.lastLogTerm}/${m.lastLogIndex}, and it was ${claim === undefined ? 'no candidate' : idText(claim)} (§5.4.1)`,
     )
   vote(state, s, s.id, m.term)
-  // docs/adr/0008: a crash must not take back the log that others vote for.
+  // docs/internals/adr/0008: a crash must not take back the log that others vote for.
   if (s.role === 'candidate' && s.term === m.term && !s.disk.durable.holds(claim.index, claim.term))
     deviates(
       'RequestVote',

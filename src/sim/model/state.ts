@@ -66,7 +66,7 @@ export interface Leadership {
   /** What each follower has acknowledged, as one that is tracked now; and what it ever has. */
   readonly match: Map<NodeId, LogIndex>
   readonly best: Map<NodeId, LogIndex>
-  /** The newest tracking of each follower, and the newest of those that have ended (docs/adr/0005). */
+  /** The newest tracking of each follower, and the newest of those that have ended (docs/internals/adr/0005). */
   readonly session: Map<NodeId, number>
   readonly ended: Map<NodeId, number>
   commit: LogIndex

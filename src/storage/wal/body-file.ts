@@ -1,7 +1,7 @@
 /** What a store of snapshots asks of its disk: a file for the bytes of each, which is there as a whole or not at all. */
 
 import { describeCause } from '../../core/errors.ts'
-import type { Bytes } from '../../core/types.ts'
+import type { ByteCount } from '../../core/types.ts'
 import { type FileHandle, list, type Steps } from './file-system.ts'
 import type { Ticket } from './snapshot-ticket.ts'
 import { WalError } from './wal-error.ts'
@@ -19,8 +19,8 @@ export function isLeft(name: string): boolean {
 }
 
 /** The sizes of all that are whole. */
-export function* begin(directory: string): Steps<Map<string, Bytes>> {
-  const sizes = new Map<string, Bytes>()
+export function* begin(directory: string): Steps<Map<string, ByteCount>> {
+  const sizes = new Map<string, ByteCount>()
   for (const name of yield* list(directory)) {
     const path = `${directory}/${name}`
     if (leftovers.test(name)) yield { op: 'remove', path }
@@ -29,8 +29,8 @@ export function* begin(directory: string): Steps<Map<string, Bytes>> {
   return sizes
 }
 
-function* sizeOf(path: string): Steps<Bytes> {
-  return (yield { op: 'size', path }) as Bytes
+function* sizeOf(path: string): Steps<ByteCount> {
+  return (yield { op: 'size', path }) as ByteCount
 }
 
 export function* openForReading(path: string): Steps<FileHandle> {

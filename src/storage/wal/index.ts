@@ -6,8 +6,8 @@
 
 export { WalStorage } from './wal-storage.ts'
 export type { WalOptions } from './wal-options.ts'
-export { WalError, type WalErrorCode, type WalErrorPlace } from './wal-error.ts'
+export { WalError, type WalErrorCode, type WalErrorLocation } from './wal-error.ts'
 export type { TornTail } from './recovery.ts'
 export type { DirectoryLock, FileCall, FileHandle, FileSystem } from './file-system.ts'
-export { SnapshotFiles, type SnapshotFilesOptions } from './snapshot-files.ts'
+export { FileSnapshotStore, type SnapshotFilesOptions } from './snapshot-files.ts'
 export { nodeFileSystem } from './node-file-system.ts'

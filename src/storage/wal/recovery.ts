@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { describeCause } from '../../core/errors.ts'
-import type { Bytes, Entry, LogIndex } from '../../core/types.ts'
+import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
 import { MalformedError } from './bytes.ts'
 import { list, readFile, type Steps } from './file-system.ts'
 import type { LogState } from './log-state.ts'
@@ -34,7 +34,7 @@ export interface RecoveryRequest {
   /** What is done about a damaged last record of which it cannot be told whether its write was torn. */
   readonly tornTail: 'strict' | 'lenient'
   /** The last segments become one record when they are written to again, if they hold no more than that. */
-  readonly joinUpTo: Bytes
+  readonly joinUpTo: ByteCount
 }
 
 /** A segment, and what is needed to know when it can go. */
@@ -210,7 +210,7 @@ function* readManifest({ directory, identity }: RecoveryRequest, names: readonly
   const { cluster, node } = manifest.identity
   if (cluster === identity.cluster && node === identity.node) return manifest
   throw new WalError(
-    'ERR_WAL_FOREIGN',
+    'ERR_WAL_ID_MISMATCH',
     `Expected the log of node ${identity.node} of the cluster ${JSON.stringify(identity.cluster)}, got that of node ${node} of ${JSON.stringify(cluster)}`,
     { file: directory },
   )

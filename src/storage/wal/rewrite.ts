@@ -4,7 +4,7 @@
  * time.
  */
 
-import type { Bytes } from '../../core/types.ts'
+import type { ByteCount } from '../../core/types.ts'
 import type { LogState } from './log-state.ts'
 import type { FoundRecord, Link } from './scan.ts'
 
@@ -18,12 +18,12 @@ export interface RewrittenRecord extends Link {
 export class Rewrite {
   /** The records of the last segments, as long as they are few. */
   readonly #segments: RewrittenRecord[][] = []
-  readonly #most: Bytes
-  #bytes: Bytes = 0
+  readonly #most: ByteCount
+  #bytes: ByteCount = 0
   #last: RewrittenRecord | null = null
 
   /** @param most - more than that stays where it is */
-  constructor(most: Bytes) {
+  constructor(most: ByteCount) {
     this.#most = most
   }
 

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
-import type { Bytes, Snapshot } from '../../core/types.ts'
+import type { ByteCount, Snapshot } from '../../core/types.ts'
 import { isBytes } from '../../core/validity.ts'
 import type { SnapshotStore } from '../snapshot-store.ts'
 import {
@@ -44,7 +44,7 @@ export interface SnapshotFilesOptions {
    * How many bytes are read at a time.
    * @defaultValue 256 KiB
    */
-  readonly pieceSize?: Bytes | undefined
+  readonly chunkSize?: ByteCount | undefined
   /**
    * What the files are on; for tests.
    * @defaultValue the file system of the machine
@@ -61,12 +61,12 @@ type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
  * A failure of the disk is a `WalError`: `ERR_WAL_FULL` if there is no room, `ERR_WAL_CORRUPT` if bytes are not those that the
  * ticket means, `ERR_WAL_FAILED` for others. What was being written is gone then, and nothing else has changed.
  */
-export class SnapshotFiles implements SnapshotStore {
+export class FileSnapshotStore implements SnapshotStore {
   readonly #directory: string
-  readonly #pieceSize: number
+  readonly #chunkSize: number
   readonly #system: FileSystem
   /** What is there, by name. */
-  readonly #sizes: Map<string, Bytes>
+  readonly #sizes: Map<string, ByteCount>
   /** How many are reading it. */
   readonly #readers = new Map<string, number>()
   /** What is not to be kept once nobody reads it. */
@@ -81,12 +81,12 @@ export class SnapshotFiles implements SnapshotStore {
 
   private constructor(
     options: Required<SnapshotFilesOptions>,
-    sizes: Map<string, Bytes>,
+    sizes: Map<string, ByteCount>,
     lock: DirectoryLock,
   ) {
     this.#lock = lock
     this.#directory = options.directory
-    this.#pieceSize = options.pieceSize as number
+    this.#chunkSize = options.chunkSize as number
     this.#system = options.fileSystem as FileSystem
     this.#sizes = sizes
     // What is found stays until there is another snapshot: a node that starts while its log is away knows of none of them.
@@ -99,14 +99,14 @@ export class SnapshotFiles implements SnapshotStore {
    * @throws OptionsError if an option is wrong
    * @throws WalError if the directory cannot be read or made, or is open elsewhere: two nodes would remove each other's snapshots
    */
-  static async open(options: SnapshotFilesOptions): Promise<SnapshotFiles> {
-    const { pieceSize = 256 * 1024, fileSystem = nodeFileSystem } = options
+  static async open(options: SnapshotFilesOptions): Promise<FileSnapshotStore> {
+    const { chunkSize = 256 * 1024, fileSystem = nodeFileSystem } = options
     if (typeof (options.directory as unknown) !== 'string' || options.directory === '')
       throw new OptionsError('directory', 'a path', options.directory)
     // The process may change its directory, and the files stay where they are.
     const directory = resolve(options.directory)
-    if (!Number.isSafeInteger(pieceSize) || pieceSize < 1 || pieceSize > 2 ** 26)
-      throw new OptionsError('pieceSize', 'a whole number from 1 to 2^26', pieceSize)
+    if (!Number.isSafeInteger(chunkSize) || chunkSize < 1 || chunkSize > 2 ** 26)
+      throw new OptionsError('chunkSize', 'a whole number from 1 to 2^26', chunkSize)
     await telling(directory, startSteps(fileSystem, makeDirectory(directory)))
     const lock = await telling(
       directory,
@@ -114,7 +114,7 @@ export class SnapshotFiles implements SnapshotStore {
     )
     try {
       const sizes = await telling(directory, startSteps(fileSystem, begin(directory)))
-      return new SnapshotFiles({ directory, pieceSize, fileSystem }, sizes, lock)
+      return new FileSnapshotStore({ directory, chunkSize, fileSystem }, sizes, lock)
     } catch (error) {
       lock.release()
       throw error
@@ -134,7 +134,7 @@ export class SnapshotFiles implements SnapshotStore {
     return encodeTicket(ticket)
   }
 
-  size(ticket: Uint8Array): Bytes {
+  size(ticket: Uint8Array): ByteCount {
     const { name, size } = this.#find(ticket)
     if (this.#sizes.get(name) === size) return size
     throw this.#corrupt(name, `Expected ${size} bytes, got ${this.#sizes.get(name)}`)
@@ -219,7 +219,7 @@ export class SnapshotFiles implements SnapshotStore {
     try {
       for (let at = start; at < size;) {
         const left = size - at
-        const piece = memory?.().subarray(0, left) ?? new Uint8Array(Math.min(this.#pieceSize, left))
+        const piece = memory?.().subarray(0, left) ?? new Uint8Array(Math.min(this.#chunkSize, left))
         const count = await run(readAt(file, piece, at))
         if (count === 0) throw this.#corrupt(name, `Expected ${size} bytes, and they end at ${at}`)
         yield count === piece.length ? piece : piece.subarray(0, count)

@@ -5,13 +5,13 @@
 
 import { crc32 } from 'node:zlib'
 import { describeValue, UsageError } from '../../core/errors.ts'
-import type { Bytes } from '../../core/types.ts'
+import type { ByteCount } from '../../core/types.ts'
 import { isBytes } from '../../core/validity.ts'
 
 /** What a ticket says. */
 export interface Ticket {
   readonly name: string
-  readonly size: Bytes
+  readonly size: ByteCount
   readonly checksum: number
 }
 

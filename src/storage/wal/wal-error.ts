@@ -7,7 +7,7 @@ import type { LogIndex } from '../../core/types.ts'
 export type WalErrorCode = Exclude<Extract<RaftErrorCode, `ERR_WAL_${string}`>, 'ERR_WAL_BUSY'>
 
 /** Where the trouble is. */
-export interface WalErrorPlace {
+export interface WalErrorLocation {
   /** The file or the directory. */
   readonly file?: string | undefined
   /** In bytes from the beginning of the file. */
@@ -19,7 +19,7 @@ export interface WalErrorPlace {
 const fixes: Readonly<Record<WalErrorCode, string>> = {
   ERR_WAL_CORRUPT:
     'Nothing was changed. Look at it with `npx -p quorate quorate-wal inspect`; then remove the member and add a new one under a new id, which the leader brings up to date',
-  ERR_WAL_FOREIGN: 'Pass the directory of this node, with the cluster and the node it was made for',
+  ERR_WAL_ID_MISMATCH: 'Pass the directory of this node, with the cluster and the node it was made for',
   ERR_WAL_VERSION: 'Run the version of quorate that wrote it, or a later one',
   ERR_WAL_LOCKED: 'Stop the process that holds it: two writers would break the log',
   ERR_WAL_FULL: 'Nothing was written, and what is stored is as it was. Make room, then try again',
@@ -32,7 +32,7 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
  * A log on disk that cannot be opened, or not be written any more:
  *
  * - `ERR_WAL_CORRUPT`: something that was durable is damaged or missing. Nothing was changed, and nothing is cut off.
- * - `ERR_WAL_FOREIGN`: the directory belongs to another cluster or node.
+ * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node.
  * - `ERR_WAL_VERSION`: a later version has written it.
  * - `ERR_WAL_LOCKED`: another process, or another storage of this one, has it open.
  * - `ERR_WAL_FULL`: no room on the disk. That call has changed nothing; terms and votes can still be written for a while.
@@ -52,7 +52,7 @@ export class WalError extends RaftError {
   constructor(
     code: WalErrorCode,
     what: string,
-    place: WalErrorPlace = {},
+    place: WalErrorLocation = {},
     cause?: unknown,
     fix: string = fixes[code],
   ) {
@@ -63,7 +63,7 @@ export class WalError extends RaftError {
   }
 }
 
-function describePlace({ file, offset, indexes }: WalErrorPlace): string {
+function describePlace({ file, offset, indexes }: WalErrorLocation): string {
   const parts: string[] = []
   if (file !== undefined) parts.push(offset === undefined ? file : `${file} at byte ${offset}`)
   if (indexes !== undefined)

@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path'
 import { OptionsError } from '../../core/errors.ts'
-import type { Bytes, NodeId } from '../../core/types.ts'
+import type { ByteCount, NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validity.ts'
 import type { FileSystem } from './file-system.ts'
 import { nodeFileSystem } from './node-file-system.ts'
@@ -20,7 +20,7 @@ export interface WalOptions {
    * begin with 1 MiB and grow fourfold up to this, so that the first writes do not wait for a large one to be made.
    * @defaultValue 64 MiB
    */
-  readonly segmentSize?: Bytes | undefined
+  readonly segmentSize?: ByteCount | undefined
   /**
    * What is done if the last record is damaged and it cannot be told whether its write was torn by a power cut or something durable
    * has rotted. `strict` refuses to open. `lenient` drops the record: if it was durable, this node has forgotten entries that it

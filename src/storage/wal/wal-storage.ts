@@ -3,7 +3,7 @@
 import { canonicalConfState } from '../../core/conf-state.ts'
 import { UsageError } from '../../core/errors.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
-import type { Bytes, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
+import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { checkCompact, checkConfState, checkOwnSnapshot, withFittingBatch } from '../check-fit.ts'
 import type { MemStorage } from '../mem-storage.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../storage.ts'
@@ -18,7 +18,7 @@ import type { Change } from './write-group.ts'
 import type { Writer } from './writer.ts'
 
 /**
- * A write-ahead log: segments of records, each checked against the one before it (docs/STORAGE-FORMAT.md). It has both faces, for a
+ * A write-ahead log: segments of records, each checked against the one before it (docs/reference/storage-format.md). It has both faces, for a
  * node with synchronous writes and for one with `asyncStorageWrites`; use one of them at a time.
  *
  * The first write or sync that fails ends it: every later call fails with the same `ERR_WAL_FAILED`, since what is on the disk
@@ -72,7 +72,7 @@ export class WalStorage implements Storage, AsyncStorage {
     return this.#memory.term(index)
   }
 
-  entries(lo: LogIndex, hi: LogIndex, maxSize: Bytes): readonly Entry[] | Compacted | Unavailable {
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     return this.#memory.entries(lo, hi, maxSize)
   }
 
@@ -245,7 +245,7 @@ function checkedSize(entries: readonly Entry[]): number {
 const maxSnapshot = 2 ** 31 - 1024
 
 function checkSnapshotSize({ length }: Uint8Array): void {
-  checkAtMost('snapshot', length, maxSnapshot, 'Keep large ones in a store of their own: `SnapshotFiles`')
+  checkAtMost('snapshot', length, maxSnapshot, 'Keep large ones in a store of their own: `FileSnapshotStore`')
 }
 
 function checkAtMost(what: string, bytes: number, most: number, fix: string): void {

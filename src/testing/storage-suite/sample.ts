@@ -1,7 +1,7 @@
 /** What the tests write, and all that a storage answers. */
 
 import type {
-  Bytes,
+  ByteCount,
   ConfState,
   Entry,
   EntryNormal,
@@ -111,7 +111,7 @@ export function entriesIn(
   storage: Storage,
   lo: LogIndex,
   hi: LogIndex,
-  maxSize: Bytes = Infinity,
+  maxSize: ByteCount = Infinity,
 ): readonly Entry[] {
   const found: unknown = storage.entries(lo, hi, maxSize)
   if (!Array.isArray(found))

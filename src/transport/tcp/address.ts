@@ -130,7 +130,7 @@ export function insecure(what: string, value: unknown): TransportError {
   return new TransportError(
     'ERR_TRANSPORT_INSECURE',
     `${what} would be without TLS beyond this machine: whoever reaches it could read and write the log`,
-    'Pass `tls: { ca, cert, key }` (docs/TRANSPORT.md says how to make them), or `insecure: true` on a network that nobody else is in',
+    'Pass `tls: { ca, cert, key }` (docs/reference/transport.md says how to make them), or `insecure: true` on a network that nobody else is in',
     { value },
   )
 }

@@ -68,12 +68,12 @@ export class Inbound {
     const hasRoom =
       this.#questions < maxQuestions && this.#questionBytes + payload.length <= options.maxQueueBytes
     let status = 2
-    if (handler?.answer !== undefined && hasRoom) {
+    if (handler?.handleRequest !== undefined && hasRoom) {
       status = 1
       this.#questions++
       this.#questionBytes += payload.length
       try {
-        answer = await handler.answer(this.#peer, payload.subarray(4))
+        answer = await handler.handleRequest(this.#peer, payload.subarray(4))
       } catch {
         // What it threw is not for its peers, and a question without an answer is part of life.
       }

@@ -1,4 +1,4 @@
-/** Carries messages over TCP, with TLS or inside one machine. docs/TRANSPORT.md says how, down to the bytes. */
+/** Carries messages over TCP, with TLS or inside one machine. docs/reference/transport.md says how, down to the bytes. */
 
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
 import type { PeerMessage } from '../../core/messages.ts'
@@ -108,7 +108,7 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * @throws TransportError (`ERR_TRANSPORT_NO_ANSWER`) if the peer cannot be reached, has no answer, or has not answered in time;
+   * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer cannot be reached, has no answer, or has not answered in time;
    * its `mayHaveArrived` says whether the question may have been acted on
    * @throws whatever `signal` was aborted with
    */

@@ -14,7 +14,7 @@ export type TransportErrorCode = Extract<RaftErrorCode, `ERR_TRANSPORT_${string}
  * - `ERR_TRANSPORT_CONNECTION`: a connection could not be made, broke, fell silent, or carried what it must not.
  * - `ERR_TRANSPORT_MESSAGE`: one message could not be sent or read; the connection goes on.
  * - `ERR_TRANSPORT_HANDLER`: the handler of this node threw when it was told something.
- * - `ERR_TRANSPORT_NO_ANSWER`: a question has no answer; `mayHaveArrived` says whether it may have been acted on.
+ * - `ERR_TRANSPORT_REQUEST_FAILED`: a question has no answer; `mayHaveArrived` says whether it may have been acted on.
  * - `ERR_TRANSPORT_STOPPED`: the transport has not been started, or was stopped.
  */
 export class TransportError extends RaftError {
@@ -46,7 +46,7 @@ export function handshakeError(what: string, fix: string, cause?: unknown): Tran
 
 /** A question that has no answer. */
 export function noAnswer(what: string, fix: string, mayHaveArrived: boolean): TransportError {
-  return new TransportError('ERR_TRANSPORT_NO_ANSWER', what, fix, { mayHaveArrived })
+  return new TransportError('ERR_TRANSPORT_REQUEST_FAILED', what, fix, { mayHaveArrived })
 }
 
 /** A call at a time when nothing is carried. */

@@ -1,0 +1,8 @@
+// A group on etcd-io/raft, for `npm run bench:peers`. A module of its own: nothing of it is part of the library.
+module quorate/bench/compare/go
+
+go 1.26
+
+require go.etcd.io/raft/v3 v3.7.0
+
+require google.golang.org/protobuf v1.36.11 // indirect

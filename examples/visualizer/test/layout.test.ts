@@ -1,0 +1,70 @@
+import { describe, expect, test } from 'vitest'
+import { layout, radius } from '../stage/geometry.ts'
+
+/** The timer ring is the outermost thing that always stands around a node. */
+const timer = radius + 9
+
+test.each([
+  [5, 390, 190],
+  [3, 390, 190],
+  [5, 1055, 470],
+  [9, 720, 300],
+  [9, 1055, 420],
+] as const)('%i nodes on a stage of %i by %i stand clear of each other', (count, width, height) => {
+  const { points, scale } = layout(count, width, height)
+  for (const [at, { x, y }] of points.entries()) {
+    expect(x - scale * timer).toBeGreaterThanOrEqual(0)
+    expect(x + scale * timer).toBeLessThanOrEqual(width)
+    expect(y - scale * timer).toBeGreaterThanOrEqual(0)
+    for (const other of points.slice(at + 1))
+      expect(Math.hypot(other.x - x, other.y - y)).toBeGreaterThan(2 * scale * timer)
+  }
+})
+
+test('where there is room nodes have their full size', () => {
+  expect(layout(5, 1055, 470).scale).toBe(1)
+})
+
+test.each([
+  [5, 637, 190],
+  [5, 390, 200],
+  [9, 637, 200],
+] as const)(
+  '%i nodes on a low stage, %i by %i, stay inside with the words below them',
+  (count, width, height) => {
+    const { points, scale } = layout(count, width, height)
+    const words = radius + 28
+    for (const { y } of points) {
+      expect(y - scale * timer).toBeGreaterThanOrEqual(0)
+      expect(y + scale * words).toBeLessThanOrEqual(height)
+    }
+  },
+)
+
+/** What is left of a stage for nodes: at 320, 390, 768 and 1280 pixels of width. */
+const stages = [
+  [320, 218],
+  [390, 218],
+  [768, 460],
+  [893, 333],
+] as const
+
+describe.each(stages)('on a stage of %i by %i', (width, height) => {
+  test.each([1, 3, 5, 7, 9])('%i nodes overlap neither each other nor the words below them', (count) => {
+    const { points, scale } = layout(count, width, height)
+    const boxes = points.map(({ x, y }) => ({
+      left: x - scale * timer,
+      right: x + scale * timer,
+      top: y - scale * timer,
+      bottom: y + scale * (radius + 28),
+    }))
+    for (const [at, a] of boxes.entries()) {
+      expect(a.left).toBeGreaterThanOrEqual(0)
+      expect(a.right).toBeLessThanOrEqual(width)
+      expect(a.top).toBeGreaterThanOrEqual(0)
+      expect(a.bottom).toBeLessThanOrEqual(height)
+      for (const b of boxes.slice(at + 1))
+        expect(a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom).toBe(false)
+    }
+  })
+})

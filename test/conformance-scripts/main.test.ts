@@ -1,9 +1,0 @@
-import { spawnSync } from 'node:child_process'
-import { expect, it } from 'vitest'
-
-it('refuses what it does not do, before it replays anything', () => {
-  const program = ['--import', 'tsx', 'test/conformance-scripts/main.ts', '--only']
-  const { status, stdout, stderr } = spawnSync(process.execPath, program, { encoding: 'utf8' })
-  expect({ status, stdout }).toEqual({ status: 2, stdout: '' })
-  expect(stderr).toMatch(/^Expected no arguments, got '--only'/)
-})
