@@ -1,19 +1,15 @@
-// Mutation testing of src/core: `npm run mutation`, which runs it folder by folder (tools/mutation.mjs).
+// Mutation testing of src/core. To limit a run: npm run mutation -- --mutate 'src/core/quorum/*.ts'
 export default {
-  // Not Stryker's own runner for vitest, which starts a worker and loads every test file for each mutation.
-  testRunner: 'in-process',
-  plugins: ['./tools/mutation/in-process-runner.mjs'],
-  coverageAnalysis: 'perTest',
-  // Words are for people: that a message reads otherwise is not a bug.
+  testRunner: 'vitest',
+  vitest: { configFile: 'vitest.mutation.config.ts' },
+  // Weakening an invariant check cannot make a test of correct code fail.
+  mutate: ['src/core/**/*.ts', '!src/core/raft/invariants.ts'],
+  // Most string literals are error messages, whose wording is not part of the contract.
   mutator: { excludedMutations: ['StringLiteral'] },
-  // What runs once, when a file is loaded, cannot be switched on and off between tests.
   ignoreStatic: true,
   incremental: true,
-  tempDirName: '.stryker-tmp',
-  ignorePatterns: ['/dist', '/docs', '/coverage', '/reports', '/examples', '/bench', '/api'],
-  // Of the clock, and only for what the runner's own limit, in time of its process, cannot end: a busy machine is no finding.
-  timeoutMS: 1_200_000,
-  testRunnerNodeArgs: ['--max-old-space-size=1024'],
-  concurrency: 2,
-  reporters: ['progress-append-only', 'json'],
+  ignorePatterns: ['/dist*', '/docs', '/coverage', '/examples', '/bench', '/.*/'],
+  thresholds: { break: 85 },
+  reporters: ['progress-append-only', 'clear-text', 'html'],
+  clearTextReporter: { reportTests: false, logTests: false },
 }

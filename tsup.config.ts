@@ -1,10 +1,10 @@
 import { defineConfig } from 'tsup'
 
-// One configuration for all entries, with splitting: two of them would give a user two copies of every class.
+// All entry points are built together with code splitting, so that they share one copy of each class.
 export default defineConfig({
   entry: {
     index: 'src/index.ts',
-    // No entry of the package: in a file of its own, so that who takes only the core is spared the emitter.
+    // Not a public entry point. A separate chunk lets bundlers drop eventemitter3 when only RawNode is used.
     'raft-node': 'src/node/raft-node.ts',
     codec: 'src/codec/index.ts',
     events: 'src/events/index.ts',
@@ -13,7 +13,7 @@ export default defineConfig({
     tcp: 'src/transport/tcp/index.ts',
     testing: 'src/testing/index.ts',
     wal: 'src/storage/wal/index.ts',
-    'quorate-wal': 'src/storage/wal/inspect-main.ts',
+    'quorate-wal': 'src/storage/wal/cli.ts',
   },
   tsconfig: 'tsconfig.src.json',
   format: ['esm'],
@@ -21,9 +21,9 @@ export default defineConfig({
   platform: 'node',
   dts: {
     compilerOptions: {
-      // tsup sets baseUrl for the declarations, which TypeScript 6 rejects unless told otherwise.
+      // tsup sets baseUrl for the declarations, which TypeScript 6 rejects by default.
       ignoreDeprecations: '6.0',
-      // With isolatedDeclarations an export says its type: nothing has to be inferred for it, so nothing is checked twice.
+      // `npm run check` does the type checking; isolatedDeclarations needs no inference.
       noCheck: true,
       types: [],
     },

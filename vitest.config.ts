@@ -8,17 +8,17 @@ export default defineConfig({
   resolve: { tsconfigPaths: true },
   plugins: [compiledSources()],
   test: {
-    include: ['test/**/*.test.ts'],
+    include: ['{test,tools,examples,bench}/**/*.test.ts'],
     environment: 'node',
     pool: 'threads',
-    // No test leaves anything behind in a module, so what is loaded once serves all files of a worker.
+    // Tests keep no module state, so each worker can load a module once for all files.
     isolate: false,
-    // One more than there are cores: some tests wait, for a disk, a timer or a process, while others compute.
+    // One extra worker keeps the cores busy while tests wait for I/O or timers.
     maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: LongestFirst },
-    // Only there to end what hangs: some tests start processes, on machines that have other things to do.
+    // Generous, because it only has to catch hangs and must not trigger on a loaded machine.
     testTimeout: 120_000,
-    hookTimeout: 180_000, // test/package builds the package, which takes a busy machine a while
+    hookTimeout: 180_000, // test/package builds the package
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

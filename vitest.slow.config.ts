@@ -1,7 +1,12 @@
 import { defineConfig } from 'vitest/config'
 
-// One at a time, each with a cluster of processes: what these commands measure is not to be disturbed by another.
+// Long campaigns. Files run one at a time because some start whole clusters of processes.
 export default defineConfig({
   resolve: { tsconfigPaths: true },
-  test: { include: ['test/**/*.slow.ts'], pool: 'threads', fileParallelism: false, testTimeout: 180_000 },
+  test: {
+    include: ['{test,tools,examples,bench}/**/*.slow.ts'],
+    pool: 'threads',
+    fileParallelism: false,
+    testTimeout: 600_000,
+  },
 })

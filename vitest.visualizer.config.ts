@@ -1,6 +1,6 @@
 import { defineConfig } from 'vitest/config'
 
-// What needs a browser: `npm run visualizer:test`.
+// Browser tests, run by `npm run visualizer:test`.
 export default defineConfig({
   resolve: { tsconfigPaths: true },
   test: {

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * Prints the closing line of .ci/run, `N passed, N failed`, from the JSON report of vitest named on the command line, and the
- * exit code of the run behind it: a step that fails counts as one failure if no test does.
+ * Prints the last line of .ci/run: `N passed, N failed`. Takes the path of a vitest JSON report and the exit code of
+ * the run. A failed step counts as one failure if no test failed.
  */
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -9,7 +9,7 @@ import { existsSync, readFileSync } from 'node:fs'
 const path = process.argv[2]
 const report = path !== undefined && existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) : undefined
 const passed = report?.numPassedTests ?? 0
-// A file that does not even load has no failed test of its own; it counts as one.
+// A file that fails to load reports no failed tests, so count it as one failure.
 const broken = (report?.testResults ?? []).filter(
   (file) => file.status === 'failed' && !file.assertionResults.some((result) => result.status === 'failed'),
 )

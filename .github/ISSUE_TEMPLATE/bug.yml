@@ -1,11 +1,11 @@
 name: Bug
-description: Something does not do what it says
+description: Report incorrect behavior
 labels: [bug]
 body:
   - type: textarea
     id: what
     attributes:
-      label: What happened, and what should have
+      label: Actual and expected behavior
       description: Which guarantee, sentence of the documentation or section of the paper does it break?
     validations:
       required: true
@@ -13,7 +13,7 @@ body:
     id: seed
     attributes:
       label: Seed
-      description: Of the simulator run or property test that shows it. "none" if it happened in a real cluster.
+      description: The seed of the failing simulation or property test, or "none" for a real cluster.
       placeholder: '7'
     validations:
       required: true
@@ -37,14 +37,14 @@ body:
     id: versions
     attributes:
       label: Versions
-      description: Of quorate, of Node or the browser, of the operating system.
+      description: The versions of quorate, Node or the browser, and the operating system.
       placeholder: quorate 0.1.0, Node 20.19.0, Linux
     validations:
       required: true
   - type: checkboxes
     id: lost
     attributes:
-      label: How bad
+      label: Impact
       options:
         - label: A committed entry was lost or changed, or two nodes applied different entries.
         - label: A node or the cluster stopped making progress.

@@ -1,6 +1,5 @@
-# Publishes a tag by trusted publishing: the registry trusts this file of this repository, no token is stored anywhere,
-# and provenance is attached by itself. It cannot be tried outside of GitHub, so nobody has run it yet: before the first
-# release name this workflow as the trusted publisher of the package, then disallow tokens.
+# Publishes a tag through npm trusted publishing, which needs no stored token and attaches provenance.
+# This workflow has not run yet. Before the first release, register it as the trusted publisher and disable tokens.
 name: release
 
 on:
@@ -26,9 +25,9 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: '24'
-      - name: The tag is the version of the package
+      - name: Check that the tag matches the package version
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
-      - name: The changelog has this version
+      - name: Check that the changelog lists the version
         run: grep -qF "## [${GITHUB_REF_NAME#v}]" CHANGELOG.md
       - run: .ci/run
       - run: npm publish --access public

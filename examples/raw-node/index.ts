@@ -1,4 +1,4 @@
-// Three Raft nodes in one process elect a leader and agree on one write, and each of them can then read it.
+// Three RawNodes in one process elect a leader and replicate one entry.
 import { RawNode, MemStorage } from 'quorate'
 
 const members = [1, 2, 3].map((id) => {
@@ -8,11 +8,11 @@ const members = [1, 2, 3].map((id) => {
 const nodes = new Map(members.map(({ id, node }) => [id, node]))
 
 while (members.some(({ value }) => value === '')) {
-  for (const { node } of members) node.tick() // a node that hears of no leader for a while stands for election
+  for (const { node } of members) node.tick() // A follower starts an election when its timeout expires.
   for (const member of members.filter(({ node }) => node.hasReady())) {
     const ready = member.node.ready()
     for (const message of ready.messages) nodes.get(message.to)?.step(message)
-    member.storage.append(ready) // in one piece, and durable, before anything is promised
+    member.storage.append(ready) // Must be durable before persistedMessages are sent.
     for (const message of ready.persistedMessages) nodes.get(message.to)?.step(message)
     for (const entry of ready.committedEntries)
       if (entry.type === 'EntryNormal' && entry.data) member.value = new TextDecoder().decode(entry.data)

@@ -1,14 +1,17 @@
 /**
- * The events of a node for readers outside of its process: as lines of JSON, over whatever connection there is. Who is slow loses events and
- * is told so; who comes back goes on where it was; what a reader does or does not do costs the node nothing but a bounded amount of memory.
+ * Publishes a node's events as JSON lines. The node never waits for a reader: a slow reader receives a summary of the
+ * events that it missed, so memory use is bounded.
  */
 
+import { assertInteger, withDefaults } from '../core/validate.ts'
 import { UsageError } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
 import type { NodeId } from '../core/types.ts'
+import type { NodeEvent } from '../node/events.ts'
+import type { AsyncStorage } from '../storage/storage.ts'
 import {
   eventLine,
-  type FeedHead,
+  type FeedHeader,
   type FeedHello,
   type FeedLog,
   type FeedState,
@@ -16,53 +19,55 @@ import {
   feedVersion,
   type JsonLimits,
   toJson,
-} from './event-json.ts'
-import { EventWindow } from './event-window.ts'
-import type { NodeEvent } from '../node/events.ts'
-import {
-  type FeedLogReader,
-  type FeedOptions,
-  type ResolvedFeedOptions,
-  resolveFeedOptions,
-} from './feed-options.ts'
-import { FeedReader, type FeedSink, type Missed } from './feed-reader.ts'
+} from './format.ts'
+import { EventBuffer, FeedReader, type FeedSink, type MissedEvents } from './feed-reader.ts'
 
-/** What the feed needs of a node; every RaftNode has it. */
+/** The part of `RaftNode` that the feed uses. */
 export interface FeedSource {
   readonly id: NodeId
-  /** What is so now. Throws if the storage has failed. */
+  /** Returns the current status. Throws if the storage has failed. */
   status(): Status
-  /** All events from now on, until `signal` ends them; of more than `buffer` that wait the oldest are lost. */
+  /** Streams events until `signal` is aborted. Drops the oldest when more than `buffer` are queued. */
   events(options: { readonly buffer: number; readonly signal: AbortSignal }): AsyncIterable<NodeEvent>
 }
 
-/** Where a reader that was here before has stopped. */
+/** The position from which a reconnecting reader resumes. */
 export interface FeedCursor {
-  /** What `hello` has said. */
-  readonly life: string
-  /** Of the last event, state or summary that it got: a `sequence`, or a `to`. */
+  /** The `incarnation` of the previous `hello` line. */
+  readonly incarnation: string
+  /** The `sequence` of the last event or state received, or the `to` of the last summary. */
   readonly sequence: number
 }
 
-/** What a reader wants. */
+/** Options of {@link EventFeed.open}. */
 export interface FeedRequest {
-  /** Only events of these types; `null` for all. What it does not know of is no error. */
+  /** The event types to send; by default all. Unknown types are ignored. */
   readonly types?: readonly string[] | null | undefined
-  /** Go on after this. What is not kept any more is summed up. `null` for from now on. */
+  /** Resumes after this position. By default the reader receives only new events. */
   readonly after?: FeedCursor | null | undefined
 }
 
-/** What a line says, but for what every line begins with. */
-type Said = Without<FeedHello> | Without<FeedState> | Without<FeedSummary>
-type Without<Line extends FeedHead> = Omit<Line, 'v' | 'node'>
+/** A line without the common header fields. */
+type LineBody = WithoutHeader<FeedHello> | WithoutHeader<FeedState> | WithoutHeader<FeedSummary>
+type WithoutHeader<Line extends FeedHeader> = Omit<Line, 'v' | 'node'>
 
-/** Events of one node for any number of readers. It listens to the node only while there are some, and for a while after. */
+/**
+ * Publishes the events of one node to any number of readers. It subscribes to the node only while it has readers, and
+ * for `lingerMs` afterwards.
+ *
+ * @example
+ * ```ts
+ * const feed = new EventFeed(node)
+ * const close = feed.open({ write: (line, written) => socket.send(line, written) })
+ * socket.on('close', close)
+ * ```
+ */
 export class EventFeed {
   readonly #source: FeedSource
   readonly #log: FeedLogReader | null
   readonly #options: ResolvedFeedOptions
   readonly #limits: JsonLimits
-  readonly #window: EventWindow
+  readonly #buffer: EventBuffer
   readonly #readers = new Set<FeedReader>()
   #listening: AbortController | null = null
   #linger: ReturnType<typeof setTimeout> | null = null
@@ -72,21 +77,21 @@ export class EventFeed {
   constructor(source: FeedSource, options: FeedOptions = {}) {
     this.#source = source
     this.#options = resolveFeedOptions(options)
-    const { maxBytes, maxEntries, keepEvents, keepChars } = this.#options
+    const { maxBytes, maxEntries, maxBufferedEvents, maxBufferedChars } = this.#options
     this.#log = this.#options.log
     this.#limits = { maxBytes, maxEntries }
-    this.#window = new EventWindow(keepEvents, keepChars)
+    this.#buffer = new EventBuffer(maxBufferedEvents, maxBufferedChars)
   }
 
-  /** How many readers there are. */
+  /** The number of readers. */
   get size(): number {
     return this.#readers.size
   }
 
   /**
-   * Begins to send to a reader: `hello`, then events.
-   * @returns ends it, when the connection is gone
-   * @throws UsageError if the request is no proper one
+   * Adds a reader and sends it `hello`, followed by events.
+   * @returns a function that removes the reader; call it when the connection closes
+   * @throws UsageError if `types` or `after` is invalid
    */
   open(sink: FeedSink, { types = null, after = null }: FeedRequest = {}): () => void {
     checkRequest(types, after)
@@ -96,37 +101,38 @@ export class EventFeed {
     }
     const start = this.#startOf(after)
     const wanted = types === null ? null : new Set(types)
-    const { maxWaitingChars: maxWaiting } = this.#options
-    const words = { summary: (missed: Missed) => this.#summary(missed), state: () => this.#state() }
-    const reader = new FeedReader(this.#window, words, sink, start, { types: wanted, maxWaiting })
+    const { highWaterMark: highWaterMark } = this.#options
+    const formatter = { summary: (missed: MissedEvents) => this.#summary(missed), state: () => this.#state() }
+    const reader = new FeedReader(this.#buffer, formatter, sink, start, { types: wanted, highWaterMark })
     this.#readers.add(reader)
     this.#listen()
-    reader.say(this.#hello(!start.owesState))
-    reader.pump()
-    this.#sweep()
+    reader.send(this.#hello(!start.needsState))
+    reader.flush()
+    this.#removeClosedReaders()
     return () => {
       reader.close()
-      this.#sweep()
+      this.#removeClosedReaders()
     }
   }
 
-  /** Ends all readers, for good. */
+  /** Closes the feed and all its readers. */
   close(): void {
     this.#isClosed = true
     for (const reader of this.#readers) reader.close()
-    this.#sweep()
+    this.#removeClosedReaders()
     this.#stopListening()
   }
 
-  /** Where a reader begins. A place that cannot be, of another life or in the future, is none. */
-  #startOf(after: FeedCursor | null): { readonly next: number | null; readonly owesState: boolean } {
-    const newest = this.#window.newest?.sequence
-    const present = newest === undefined ? null : newest + 1
-    if (after === null || after.life !== this.#options.life) return { next: present, owesState: true }
+  /** Returns a reader's start position. Ignores a cursor that is from another incarnation or ahead of the feed. */
+  #startOf(after: FeedCursor | null): { readonly next: number | null; readonly needsState: boolean } {
+    const newest = this.#buffer.newest?.sequence
+    const nextSequence = newest === undefined ? null : newest + 1
+    if (after === null || after.incarnation !== this.#options.incarnation)
+      return { next: nextSequence, needsState: true }
     const next = after.sequence + 1
-    if (present !== null && next > present) return { next: present, owesState: true }
-    const oldest = this.#window.oldest?.sequence ?? Infinity
-    return { next, owesState: next < oldest }
+    if (nextSequence !== null && next > nextSequence) return { next: nextSequence, needsState: true }
+    const oldest = this.#buffer.oldest?.sequence ?? Infinity
+    return { next, needsState: next < oldest }
   }
 
   #listen(): void {
@@ -135,10 +141,10 @@ export class EventFeed {
     if (this.#listening !== null) return
     const listening = new AbortController()
     this.#listening = listening
-    void this.#take(listening)
+    void this.#consume(listening)
   }
 
-  async #take(listening: AbortController): Promise<void> {
+  async #consume(listening: AbortController): Promise<void> {
     try {
       for await (const event of this.#source.events({ buffer: 8192, signal: listening.signal })) {
         if (listening.signal.aborted) return
@@ -153,29 +159,29 @@ export class EventFeed {
   #add(event: NodeEvent): void {
     const { sequence, type } = event
     const text = JSON.stringify(eventLine(event, this.#limits))
-    this.#window.push({ sequence, type, text })
+    this.#buffer.push({ sequence, type, text })
     for (const reader of this.#readers)
-      // What a reader says it has seen already cannot be still to come.
+      // A cursor that is ahead of the feed must not cause new events to be skipped.
       if (reader.next === null || reader.next > sequence) reader.next = sequence
-    // First those that are up to date: nothing need be kept for them.
-    if (this.#window.isOver) for (const reader of this.#readers) reader.pump()
-    for (; this.#window.isOver; this.#window.dropOldest()) {
-      const oldest = this.#window.oldest?.sequence ?? 0
+    // Flush before evicting, so that only slow readers miss events.
+    if (this.#buffer.isOverCapacity) for (const reader of this.#readers) reader.flush()
+    for (; this.#buffer.isOverCapacity; this.#buffer.dropOldest()) {
+      const oldest = this.#buffer.oldest?.sequence ?? 0
       for (const reader of this.#readers) if ((reader.next ?? Infinity) <= oldest) reader.skip()
     }
-    for (const reader of this.#readers) reader.pump()
-    this.#sweep()
+    for (const reader of this.#readers) reader.flush()
+    this.#removeClosedReaders()
   }
 
-  /** Readers that are gone are forgotten, and without any the node is not listened to for ever. */
-  #sweep(): void {
+  /** Removes closed readers and starts the linger timer if none remain. */
+  #removeClosedReaders(): void {
     for (const reader of this.#readers) if (reader.isClosed) this.#readers.delete(reader)
     if (this.#readers.size > 0 || this.#listening === null || this.#linger !== null) return
     const timer = setTimeout(() => {
       this.#stopListening()
     }, this.#options.lingerMs)
     this.#linger = timer
-    // In Node a timer keeps the process alive unless told otherwise; a browser has no such call.
+    // The timer must not keep a Node process alive. Browsers have no unref().
     ;(timer as { unref?: () => void }).unref?.()
   }
 
@@ -184,35 +190,35 @@ export class EventFeed {
     this.#linger = null
     this.#listening?.abort()
     this.#listening = null
-    // From now on events come and go without being seen.
-    this.#window.clear()
+    // Later events are not recorded, so a reader could not resume from these.
+    this.#buffer.clear()
   }
 
   #hello(resumed: boolean): string {
-    const { life, now, time } = this.#options
-    return this.#line({ type: 'hello', life, resumed, at: now(), time: time() })
+    const { incarnation: incarnation, now, time } = this.#options
+    return this.#line({ type: 'hello', incarnation, resumed, at: now(), time: time() })
   }
 
-  #summary({ from, to, counts, unseen }: Missed): string {
+  #summary({ from, to, counts, unseen }: MissedEvents): string {
     return this.#line({ type: 'summary', from, to, missed: Object.fromEntries(counts), unseen })
   }
 
   #state(): string {
     return this.#line({
       type: 'state',
-      sequence: this.#window.newest?.sequence ?? null,
+      sequence: this.#buffer.newest?.sequence ?? null,
       at: this.#options.now(),
       status: orNull(() => toJson(this.#source.status(), this.#limits)),
       log: orNull(() => (this.#log === null ? null : logJson(this.#log, this.#limits))),
     })
   }
 
-  #line({ type, ...said }: Said): string {
-    return JSON.stringify({ v: feedVersion, type, node: this.#source.id, ...said })
+  #line({ type, ...body }: LineBody): string {
+    return JSON.stringify({ v: feedVersion, type, node: this.#source.id, ...body })
   }
 }
 
-/** A storage that has failed makes no difference to who is only told of it. */
+/** Returns `null` if `read` throws. A storage failure must not end the feed before the `fatal` event. */
 function orNull<T>(read: () => T): T | null {
   try {
     return read()
@@ -233,17 +239,93 @@ function logJson(log: FeedLogReader, limits: JsonLimits): FeedLog | null {
 
 function checkRequest(types: unknown, after: unknown): void {
   if (types !== null && !(Array.isArray(types) && types.every((type) => typeof type === 'string')))
-    throw badRequest('`types` to be names of events', 'Pass an array of strings, or nothing', types)
+    throw badRequest('`types` to list event names', 'Pass an array of strings, or omit it', types)
   if (after === null) return
-  const { life, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
-  if (typeof life !== 'string' || !Number.isSafeInteger(sequence) || (sequence as number) < 0)
+  const { incarnation: incarnation, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
+  if (typeof incarnation !== 'string' || !Number.isSafeInteger(sequence) || (sequence as number) < 0)
     throw badRequest(
-      '`after` to be a life and a sequence number >= 0',
-      'Pass what the feed has said before',
+      '`after` to have a string `incarnation` and an integer `sequence` >= 0',
+      'Pass the values last received from the feed',
       after,
     )
 }
 
 function badRequest(expected: string, fix: string, value: unknown): UsageError {
   return new UsageError('ERR_INVALID_ARGUMENT', `Expected ${expected}`, fix, value)
+}
+
+/** The storage methods that the feed uses. */
+export type FeedLogReader = Pick<AsyncStorage, 'firstIndex' | 'lastIndex' | 'term' | 'entries'>
+
+/** Options of {@link EventFeed}. */
+export interface FeedOptions {
+  /**
+   * Maximum number of events buffered for slow or reconnecting readers.
+   * @defaultValue 8,192
+   */
+  readonly maxBufferedEvents?: number | undefined
+  /**
+   * Maximum total length of the buffered events, in characters.
+   * @defaultValue 4 Mi
+   */
+  readonly maxBufferedChars?: number | undefined
+  /**
+   * Number of unflushed characters at which the feed stops writing to a reader.
+   * @defaultValue 256 Ki
+   */
+  readonly highWaterMark?: number | undefined
+  /**
+   * Payloads are truncated to this many bytes.
+   * @defaultValue 256
+   */
+  readonly maxBytes?: number | undefined
+  /**
+   * Entry lists are truncated to this many entries.
+   * @defaultValue 64
+   */
+  readonly maxEntries?: number | undefined
+  /**
+   * Time in milliseconds for which events are still buffered after the last reader disconnects.
+   * @defaultValue 60,000
+   */
+  readonly lingerMs?: number | undefined
+  /** The node's storage. If set, `state` lines include the tail of the log. */
+  readonly log?: FeedLogReader | undefined
+  /**
+   * Identifies this run of the node. Must differ after each restart.
+   * @defaultValue a random id
+   */
+  readonly incarnation?: string | undefined
+  /** Returns monotonic time in milliseconds. Must match the node's clock. Defaults to `performance.now`. */
+  readonly now?: (() => number) | undefined
+  /** Returns Unix time in milliseconds. Defaults to `Date.now`. */
+  readonly time?: (() => number) | undefined
+}
+
+const defaults = () => ({
+  maxBufferedEvents: 8192,
+  maxBufferedChars: 4 * 2 ** 20,
+  highWaterMark: 256 * 2 ** 10,
+  maxBytes: 256,
+  maxEntries: 64,
+  lingerMs: 60_000,
+  log: null,
+  incarnation: null,
+  now: () => performance.now(),
+  time: () => Date.now(),
+})
+
+type ResolvedFeedOptions = ReturnType<typeof resolveFeedOptions>
+
+function resolveFeedOptions(input: FeedOptions) {
+  const { incarnation, ...options } = withDefaults(input, defaults)
+  for (const name of ['maxBufferedEvents', 'maxBufferedChars', 'maxBytes', 'maxEntries', 'lingerMs'] as const)
+    assertInteger(name, options[name], 0)
+  assertInteger('highWaterMark', options.highWaterMark, 1)
+  return { ...options, incarnation: incarnation ?? randomId() }
+}
+
+function randomId(): string {
+  const bytes = crypto.getRandomValues(new Uint8Array(12))
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
 }

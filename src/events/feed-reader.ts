@@ -1,58 +1,56 @@
-/** One reader of the feed: where it is, what waits for it, and what it has missed. */
+/** Flow control for the readers of an event feed. */
 
-import type { EventWindow } from './event-window.ts'
-
-/** Where the lines of a reader go. */
+/** The connection to a reader. */
 export interface FeedSink {
-  /** Sends one line, without a line break. `written` is to be called when it does not wait any more, in memory, to be sent. */
+  /** Sends a line, which has no trailing newline. Must call `written` once the line has been flushed. */
   write(line: string, written: () => void): void
-  /** There will be no more. */
+  /** Called when the reader is closed. */
   end?(): void
 }
 
-/** What is told to readers besides events. */
-interface Words {
-  summary(missed: Missed): string
+/** Formats the lines that are not events. */
+interface LineFormatter {
+  summary(missed: MissedEvents): string
   state(): string
 }
 
-/** Events that a reader does not get. */
-export interface Missed {
+/** A range of events that a reader missed. */
+export interface MissedEvents {
   readonly from: number
   to: number
   readonly counts: Map<string, number>
   unseen: number
 }
 
-/** Sends what its sink takes, and no more. */
+/** Tracks one reader's position and writes to its sink with backpressure. */
 export class FeedReader {
-  /** The number of the event that it is to get next; `null` for the next one, whatever that is. */
+  /** The sequence number of the next event to send, or `null` until the first event arrives. */
   next: number | null
-  readonly #window: EventWindow
+  readonly #buffer: EventBuffer
   readonly #types: ReadonlySet<string> | null
   readonly #sink: FeedSink
-  readonly #words: Words
-  readonly #maxWaiting: number
-  #waiting = 0
-  #missed: Missed | null = null
-  #owesState: boolean
-  #isPumping = false
+  readonly #formatter: LineFormatter
+  readonly #highWaterMark: number
+  #unflushedChars = 0
+  #missed: MissedEvents | null = null
+  #needsState: boolean
+  #isFlushing = false
   #isClosed = false
 
   constructor(
-    window: EventWindow,
-    words: Words,
+    buffer: EventBuffer,
+    formatter: LineFormatter,
     sink: FeedSink,
-    start: { readonly next: number | null; readonly owesState: boolean },
-    limits: { readonly types: ReadonlySet<string> | null; readonly maxWaiting: number },
+    start: { readonly next: number | null; readonly needsState: boolean },
+    limits: { readonly types: ReadonlySet<string> | null; readonly highWaterMark: number },
   ) {
-    this.#window = window
-    this.#words = words
+    this.#buffer = buffer
+    this.#formatter = formatter
     this.#sink = sink
     this.next = start.next
-    this.#owesState = start.owesState
+    this.#needsState = start.needsState
     this.#types = limits.types
-    this.#maxWaiting = limits.maxWaiting
+    this.#highWaterMark = limits.highWaterMark
   }
 
   get isClosed(): boolean {
@@ -65,49 +63,48 @@ export class FeedReader {
     try {
       this.#sink.end?.()
     } catch {
-      // Nobody is there to be told.
+      // A failing sink must not affect other readers.
     }
   }
 
-  /** Sends a line whatever waits already. */
-  say(line: string): void {
+  /** Sends a line, ignoring backpressure. */
+  send(line: string): void {
     if (this.#isClosed) return
-    this.#waiting += line.length
+    this.#unflushedChars += line.length
     let isWritten = false
     try {
       this.#sink.write(line, () => {
         if (isWritten) return
         isWritten = true
-        this.#waiting -= line.length
-        this.pump()
+        this.#unflushedChars -= line.length
+        this.flush()
       })
     } catch {
-      // Whoever cannot be written to is gone.
       this.close()
     }
   }
 
-  /** Sends what there is, as far as the sink takes it. */
-  pump(): void {
-    // A sink that has written at once calls back from within.
-    if (this.#isPumping) return
-    this.#isPumping = true
+  /** Sends buffered lines until the reader is up to date or the sink is full. */
+  flush(): void {
+    // A synchronous sink re-enters through its callback.
+    if (this.#isFlushing) return
+    this.#isFlushing = true
     try {
-      while (!this.#isClosed && this.#waiting < this.#maxWaiting && this.#sendNext()) continue
+      while (!this.#isClosed && this.#unflushedChars < this.#highWaterMark && this.#sendNext()) continue
     } finally {
-      this.#isPumping = false
+      this.#isFlushing = false
     }
   }
 
-  /** It is so late that the window has no room for what it waits for: on with the present. */
+  /** Skips to the end of the buffer and records the skipped events as missed. */
   skip(): void {
-    const newest = this.#window.newest
+    const newest = this.#buffer.newest
     if (this.next === null || newest === undefined || newest.sequence < this.next) return
     this.#missed ??= { from: this.next, to: newest.sequence, counts: new Map(), unseen: 0 }
     const missed = this.#missed
     missed.to = newest.sequence
     let known = 0
-    for (const { type } of this.#window.since(this.next)) {
+    for (const { type } of this.#buffer.since(this.next)) {
       known++
       if (this.#isWanted(type)) missed.counts.set(type, (missed.counts.get(type) ?? 0) + 1)
     }
@@ -115,14 +112,14 @@ export class FeedReader {
     this.next = newest.sequence + 1
   }
 
-  /** @returns whether there may be more */
+  /** Advances by one line. Returns `false` if there is nothing to send. */
   #sendNext(): boolean {
     if (this.#missed !== null) {
       this.skip()
-      return this.#sayMissed(this.#missed)
+      return this.#sendSummary(this.#missed)
     }
-    const line = this.next === null ? undefined : this.#window.from(this.next)
-    if (line === undefined || this.next === null) return this.#sayState()
+    const line = this.next === null ? undefined : this.#buffer.from(this.next)
+    if (line === undefined || this.next === null) return this.#sendState()
     if (line.sequence > this.next) {
       const gap = {
         from: this.next,
@@ -131,29 +128,102 @@ export class FeedReader {
         unseen: line.sequence - this.next,
       }
       this.next = line.sequence
-      return this.#sayMissed(gap)
+      return this.#sendSummary(gap)
     }
     this.next++
-    if (this.#isWanted(line.type)) this.say(line.text)
+    if (this.#isWanted(line.type)) this.send(line.text)
     return true
   }
 
-  #sayMissed(missed: Missed): true {
+  #sendSummary(missed: MissedEvents): true {
     this.#missed = null
-    this.#owesState = true
-    this.say(this.#words.summary(missed))
+    this.#needsState = true
+    this.send(this.#formatter.summary(missed))
     return true
   }
 
-  /** Once it is up to date, after a gap. */
-  #sayState(): boolean {
-    if (!this.#owesState) return false
-    this.#owesState = false
-    this.say(this.#words.state())
+  #sendState(): boolean {
+    if (!this.#needsState) return false
+    this.#needsState = false
+    this.send(this.#formatter.state())
     return true
   }
 
   #isWanted(type: string): boolean {
     return this.#types === null || this.#types.has(type)
+  }
+}
+
+export interface BufferedLine {
+  readonly sequence: number
+  readonly type: string
+  readonly text: string
+}
+
+/** A bounded buffer of recent serialized events, ordered by sequence number and shared by all readers. */
+export class EventBuffer {
+  readonly #maxEvents: number
+  readonly #maxChars: number
+  #lines: BufferedLine[] = []
+  // Index of the oldest live line. Dropped lines are removed in batches because shift() is O(n).
+  #head = 0
+  #chars = 0
+
+  constructor(maxEvents: number, maxChars: number) {
+    this.#maxEvents = maxEvents
+    this.#maxChars = maxChars
+  }
+
+  get oldest(): BufferedLine | undefined {
+    return this.#lines[this.#head]
+  }
+
+  get newest(): BufferedLine | undefined {
+    return this.#lines.length > this.#head ? this.#lines[this.#lines.length - 1] : undefined
+  }
+
+  get isOverCapacity(): boolean {
+    return this.#lines.length - this.#head > this.#maxEvents || this.#chars > this.#maxChars
+  }
+
+  push(line: BufferedLine): void {
+    this.#lines.push(line)
+    this.#chars += line.text.length
+  }
+
+  dropOldest(): void {
+    const line = this.oldest
+    if (line === undefined) return
+    this.#chars -= line.text.length
+    this.#head++
+    if (this.#head < 1024 || this.#head * 2 < this.#lines.length) return
+    this.#lines = this.#lines.slice(this.#head)
+    this.#head = 0
+  }
+
+  clear(): void {
+    this.#lines = []
+    this.#head = 0
+    this.#chars = 0
+  }
+
+  /** Returns the first line at or after `sequence`. */
+  from(sequence: number): BufferedLine | undefined {
+    return this.#lines[this.#lowerBound(sequence)]
+  }
+
+  /** Returns all lines at or after `sequence`. */
+  since(sequence: number): readonly BufferedLine[] {
+    return this.#lines.slice(this.#lowerBound(sequence))
+  }
+
+  #lowerBound(sequence: number): number {
+    let [lo, hi] = [this.#head, this.#lines.length]
+    while (lo < hi) {
+      const middle = (lo + hi) >>> 1
+      if ((this.#lines[middle] as BufferedLine).sequence < sequence) lo = middle + 1
+      else hi = middle
+    }
+    return lo
   }
 }

@@ -1,23 +1,23 @@
 /**
- * quorate/events: what a node does, as lines of JSON for readers outside of its process. `EventFeed` writes them, `readFeedLine` reads
- * them; the page about events has the form.
+ * Streams a node's events as JSON lines to readers in other processes, such as dashboards.
+ * {@link EventFeed} writes the lines and {@link parseFeedLine} parses them.
  *
  * @module quorate/events
  */
 
 export { EventFeed, type FeedCursor, type FeedRequest, type FeedSource } from './event-feed.ts'
-export type { FeedLogReader, FeedOptions } from './feed-options.ts'
+export type { FeedLogReader, FeedOptions } from './event-feed.ts'
 export type { FeedSink } from './feed-reader.ts'
 export type {
   BytesJson,
   ErrorJson,
   FeedEvent,
-  FeedHead,
+  FeedHeader,
   FeedHello,
   FeedJson,
   FeedLine,
   FeedLog,
   FeedState,
   FeedSummary,
-} from './event-json.ts'
-export { type ReadLine, readFeedLine } from './read-feed-line.ts'
+} from './format.ts'
+export { type ParsedFeedLine, parseFeedLine } from './format.ts'

@@ -86,7 +86,7 @@ export class Admission {
       // It may not be up yet: a new group is started node by node.
       this.#node.log(
         'info',
-        `node ${id} has an empty log, and waits for ${this.#needed} of the others to say that it is new`,
+        `node ${id} has an empty log and is waiting for ${this.#needed} peer(s) to confirm that it is new`,
       )
       await new Promise((resolve) => setTimeout(resolve, this.#electionTimeoutMs / 4))
     }

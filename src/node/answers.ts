@@ -4,7 +4,7 @@ import { isMember } from '../core/conf-state.ts'
 import type { ConfState, NodeId } from '../core/types.ts'
 import type { Outcome } from './applier.ts'
 import { proposeKind, putDone, putError } from './batch-question.ts'
-import { Parts } from './bytes.ts'
+import { ByteWriter } from '../codec/bytes.ts'
 import type { Changes } from './changes.ts'
 import type { Engine } from './engine.ts'
 import { RefusedError } from './errors.ts'
@@ -39,7 +39,7 @@ export async function answerQuestion<C, R, Q, A>(
     engine.enter()
     const done = isServed ? await answer(question, engine, changes) : null
     if (done !== null) return encodeAnswer(done)
-    throw new RefusedError('not-leader', `Node ${engine.options.id} does not lead`, engine.leader)
+    throw new RefusedError('not-leader', `Node ${engine.options.id} is not the leader`, engine.leader)
   } catch (error) {
     return encodeError(error)
   }
@@ -60,7 +60,7 @@ async function answer<C, R, Q, A>(
       return changes.transferHere(question.target, call)
     default:
       // Of a later version.
-      throw new RangeError('it is not known')
+      throw new RangeError('unknown request type')
   }
 }
 
@@ -78,12 +78,12 @@ function answerProposals<C, R, Q, A>(
     const end = (at: number, how: Done<Outcome<R>> | Error): void => {
       ends[at] = how
       if (--left > 0) return
-      const parts = new Parts(32 * ends.length)
+      const writer = new ByteWriter(32 * ends.length)
       for (const one of ends) {
-        if (one instanceof Error) putError(parts, one)
-        else putDone(parts, one, engine.options.codecs.result, limit)
+        if (one instanceof Error) putError(writer, one)
+        else putDone(writer, one, engine.options.codecs.result, limit)
       }
-      resolve(parts.done())
+      resolve(writer.view())
     }
     if (left === 0) resolve(new Uint8Array())
     // How long it is waited for is known to who asks.

@@ -19,8 +19,8 @@ export type Outcome<Result> =
   | { readonly type: 'nothing' }
 
 /** The state machine, and the sessions beside it. */
-export class Applier<Command, Result, Query, Answer> {
-  readonly #machine: StateMachine<Command, Result, Query, Answer>
+export class Applier<Command, Result, Query, QueryResult> {
+  readonly #machine: StateMachine<Command, Result, Query, QueryResult>
   readonly #codecs: Codecs<Command, Result>
   readonly #sessions: Sessions
   readonly #participants: Participants
@@ -29,7 +29,7 @@ export class Applier<Command, Result, Query, Answer> {
     {
       stateMachine,
       codecs,
-    }: Pick<ResolvedNodeOptions<Command, Result, Query, Answer>, 'stateMachine' | 'codecs'>,
+    }: Pick<ResolvedNodeOptions<Command, Result, Query, QueryResult>, 'stateMachine' | 'codecs'>,
     { sessions, participants }: { readonly sessions: Sessions; readonly participants: Participants },
   ) {
     this.#machine = stateMachine
@@ -45,7 +45,7 @@ export class Applier<Command, Result, Query, Answer> {
     try {
       envelope = unseal(data)
     } catch (cause) {
-      throw new StateMachineError(`entry ${index}, which cannot be read`, cause)
+      throw new StateMachineError(`decoding entry ${index}`, cause)
     }
     switch (envelope.type) {
       case 'openSession':
@@ -58,23 +58,27 @@ export class Applier<Command, Result, Query, Answer> {
         for (const id of envelope.nodes) this.#participants.add(id)
         return { type: 'nothing' }
       case 'command':
-        return envelope.mark === null
+        return envelope.requestId === null
           ? { type: 'result', result: this.#run(envelope.command, { index, term }) }
-          : this.#runOnce(envelope.mark, envelope.command, { index, term })
+          : this.#runOnce(envelope.requestId, envelope.command, { index, term })
     }
   }
 
-  query(query: Query): Answer {
+  query(query: Query): QueryResult {
     if (this.#machine.query === undefined)
-      throw new StateMachineError('query', new Error('there is no such method'))
+      throw new StateMachineError('query', new Error('the state machine has no query method'))
     return this.#machine.query(query)
   }
 
-  #runOnce(mark: RequestId, command: Uint8Array, at: { index: LogIndex; term: number }): Outcome<Result> {
-    const answer = this.#sessions.recall(mark)
+  #runOnce(
+    requestId: RequestId,
+    command: Uint8Array,
+    at: { index: LogIndex; term: number },
+  ): Outcome<Result> {
+    const answer = this.#sessions.recall(requestId)
     if (answer === 'new') {
       const result = this.#run(command, at)
-      this.#sessions.remember(mark, this.#written(result))
+      this.#sessions.remember(requestId, this.#written(result))
       return { type: 'result', result }
     }
     try {
@@ -100,7 +104,7 @@ export class Applier<Command, Result, Query, Answer> {
       // The next command would not wait for it, nor would a snapshot.
       if (result instanceof Promise) {
         result.catch(() => {})
-        throw new TypeError('it answered a promise')
+        throw new TypeError('apply returned a promise, but must be synchronous')
       }
       return result
     } catch (cause) {

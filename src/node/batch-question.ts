@@ -12,7 +12,7 @@
 
 import type { NodeId } from '../core/types.ts'
 import type { Outcome } from './applier.ts'
-import { Cursor, Parts } from './bytes.ts'
+import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { describeCause, RaftError } from '../core/errors.ts'
 import { unseal } from './envelope.ts'
 import { OutcomeUnknownError, RefusedError, type RefusalReason, withoutFix } from './errors.ts'
@@ -34,18 +34,18 @@ const unknown = 4
 export function encodeProposals(proposals: readonly { readonly data: Uint8Array }[]): Uint8Array {
   let size = 1
   for (const { data } of proposals) size += data.length + 4
-  const parts = new Parts(size).number(proposeKind)
-  for (const { data } of proposals) parts.bytes(data)
-  return parts.done()
+  const writer = new ByteWriter(size).uvarint(proposeKind)
+  for (const { data } of proposals) writer.bytes(data)
+  return writer.view()
 }
 
 /**
  * The proposals behind the first byte. Throws RangeError where they are none: what cannot be read once it is in the log stops every node.
  */
-export function decodeProposals(cursor: Cursor): readonly Uint8Array[] {
+export function decodeProposals(reader: ByteReader): readonly Uint8Array[] {
   const proposals: Uint8Array[] = []
-  while (!cursor.isAtEnd) {
-    const data = cursor.bytes()
+  while (!reader.isAtEnd) {
+    const data = reader.bytes()
     unseal(data)
     if (proposals.push(data) > mostProposals) throw new RangeError('too many proposals')
   }
@@ -60,7 +60,7 @@ export type AnsweredProposal = Done<Outcome<Uint8Array>> | Error
  * @param limit - bytes of the answer to all: beyond, a result is left out, and nobody else has to do without his
  */
 export function putDone<Result>(
-  parts: Parts,
+  writer: ByteWriter,
   { outcome, index, term }: Done<Outcome<Result>>,
   results: Codec<Result>,
   limit: number,
@@ -68,56 +68,57 @@ export function putDone<Result>(
   let result: Uint8Array | null = null
   try {
     if (outcome.type === 'result') result = results.encode(outcome.result)
-    if (result !== null && parts.done().length + result.length > limit)
-      throw new RangeError('the answer is too long')
+    if (result !== null && writer.length + result.length > limit)
+      throw new RangeError('the response is too large')
   } catch (error) {
     // It is done, and cannot be told: no reason for a leader to stop.
-    putError(parts, new Error(`its result cannot be written: ${describeCause(error)}`))
+    putError(writer, new Error(`the result cannot be encoded: ${describeCause(error)}`))
     return
   }
   const kind = outcome.type === 'session-expired' ? noSession : withoutResult
-  parts
-    .number(result === null ? kind : withResult)
-    .number(index)
-    .number(term)
-  if (result !== null) parts.bytes(result)
+  writer
+    .uvarint(result === null ? kind : withResult)
+    .uvarint(index)
+    .uvarint(term)
+  if (result !== null) writer.bytes(result)
 }
 
 /** Whatever is no refusal, nobody knows the outcome of. */
-export function putError(parts: Parts, error: unknown): Parts {
+export function putError(writer: ByteWriter, error: unknown): ByteWriter {
   if (!(error instanceof RefusedError))
-    return parts.number(unknown).text(error instanceof RaftError ? withoutFix(error) : describeCause(error))
+    return writer.uvarint(unknown).text(error instanceof RaftError ? withoutFix(error) : describeCause(error))
   const { reason, leader } = error
-  return parts
-    .number(refused)
+  return writer
+    .uvarint(refused)
     .text(reason)
     .text(withoutFix(error))
-    .number(leader ?? 0)
+    .uvarint(leader ?? 0)
 }
 
 /** Throws RangeError where the bytes are no such answer. */
 export function decodeProposed(bytes: Uint8Array, asked: NodeId): readonly AnsweredProposal[] {
-  const cursor = new Cursor(bytes)
+  const reader = new ByteReader(bytes, RangeError)
   const answers: AnsweredProposal[] = []
-  while (!cursor.isAtEnd) answers.push(readAnswer(cursor, asked))
+  while (!reader.isAtEnd) answers.push(readAnswer(reader, asked))
   return answers
 }
 
-function readAnswer(cursor: Cursor, asked: NodeId): AnsweredProposal {
-  const kind = cursor.number()
-  if (kind > noSession) return readError(kind, cursor, asked)
-  const index = cursor.number()
-  const term = cursor.number()
-  if (kind === withResult) return { outcome: { type: 'result', result: cursor.bytes() }, index, term }
+function readAnswer(reader: ByteReader, asked: NodeId): AnsweredProposal {
+  const kind = reader.uvarint()
+  if (kind > noSession) return readError(kind, reader, asked)
+  const index = reader.uvarint()
+  const term = reader.uvarint()
+  if (kind === withResult) return { outcome: { type: 'result', result: reader.bytes() }, index, term }
   return { outcome: { type: kind === withoutResult ? 'nothing' : 'session-expired' }, index, term }
 }
 
 /** What {@link putError} has written, behind its kind. */
-export function readError(kind: number, cursor: Cursor, asked: NodeId): Error {
-  if (kind === unknown) return new OutcomeUnknownError(`Node ${asked} does not know: ${cursor.text()}`)
-  if (kind !== refused) throw new RangeError(`kind ${kind} is not known`)
-  const reason = cursor.text() as RefusalReason
-  const message = cursor.text()
-  const leader = cursor.number()
+export function readError(kind: number, reader: ByteReader, asked: NodeId): Error {
+  if (kind === unknown)
+    return new OutcomeUnknownError(`Node ${asked} could not report the outcome: ${reader.text()}`)
+  if (kind !== refused) throw new RangeError(`unknown type ${kind}`)
+  const reason = reader.text() as RefusalReason
+  const message = reader.text()
+  const leader = reader.uvarint()
   return new RefusedError(reason, `Node ${asked} refused: ${message}`, leader === 0 ? null : leader)
 }

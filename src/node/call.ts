@@ -1,19 +1,18 @@
 /** One request of a caller: until when it is waited for, and what the caller hears when it is given up. */
 
-import { assertPositive } from '../core/check-option.ts'
-import { renewed } from '../core/renewed.ts'
+import { assertPositive } from '../core/validate.ts'
 import type { NodeId } from '../core/types.ts'
 import type { Transport } from '../transport/transport.ts'
 import { OutcomeUnknownError, RefusedError } from './errors.ts'
 import type { Clock } from './ticker.ts'
 
-/** How long to wait. */
+/** Limits how long a request waits. */
 export interface CallOptions {
-  /** Gives up waiting when it is aborted. What is under way goes on: a proposal is never taken back. */
+  /** Stops waiting when aborted. A proposal that was already submitted may still be applied. */
   readonly signal?: AbortSignal | undefined
   /**
-   * Milliseconds after which waiting is given up. > 0.
-   * @defaultValue the option `timeoutMs` of the node
+   * Timeout in milliseconds. Must be greater than 0.
+   * @defaultValue {@link RaftNodeOptions.timeoutMs}
    */
   readonly timeoutMs?: number | undefined
 }
@@ -57,7 +56,8 @@ export class Calls {
     const limit = timeoutMs ?? this.#usual
     assertPositive('timeoutMs', limit)
     const call = new Call(this, this.#now() + limit, signal ?? null, limit)
-    if (signal?.aborted === true) throw call.refusal(signal.reason ?? undefined, 'Nothing was done')
+    if (signal?.aborted === true)
+      throw call.refusal(signal.reason ?? undefined, 'The request was not submitted')
     return call
   }
 
@@ -86,7 +86,6 @@ export class Calls {
 
   /** Those whose time is over hear so. */
   expire(): void {
-    this.#pending = renewed(this.#pending)
     const now = this.#now()
     if (now < this.#earliest) return
     this.#earliest = Infinity
@@ -172,16 +171,20 @@ export class Call {
   /** What who gives up hears while nothing has happened. */
   refusal(why: unknown, what: string): RefusedError {
     if (why instanceof RefusedError) return why
-    return new RefusedError('given-up', `${what}: ${this.#over(why)}`, null, why ?? undefined)
+    const reason = why === null ? 'timeout' : 'aborted'
+    return new RefusedError(reason, `${what}: ${this.#over(why)}`, null, why ?? undefined)
   }
 
   /** What who gives up hears after it was handed over. */
   unknown(why: unknown, what: string): OutcomeUnknownError {
-    return new OutcomeUnknownError(`${what}, and ${this.#over(why)} before an answer came`, why ?? undefined)
+    return new OutcomeUnknownError(
+      `${what}, but its outcome is unknown: ${this.#over(why)}`,
+      why ?? undefined,
+    )
   }
 
   #over(why: unknown): string {
-    if (why === null) return `${this.limit} ms were over`
+    if (why === null) return `timed out after ${this.limit} ms`
     return why instanceof RefusedError ? 'the node stopped' : 'the signal was aborted'
   }
 }

@@ -22,14 +22,14 @@ import { bestSuccessor } from './successor.ts'
 type Reached = Pick<Status, 'confState' | 'confIndex'>
 
 /** Carries out one change at a time. */
-export class Changes<Command, Result, Query, Answer> {
-  readonly #engine: Engine<Command, Result, Query, Answer>
-  readonly #requests: Requests<Command, Result, Query, Answer>
+export class Changes<Command, Result, Query, QueryResult> {
+  readonly #engine: Engine<Command, Result, Query, QueryResult>
+  readonly #requests: Requests<Command, Result, Query, QueryResult>
   #isChanging = false
 
   constructor(
-    engine: Engine<Command, Result, Query, Answer>,
-    requests: Requests<Command, Result, Query, Answer>,
+    engine: Engine<Command, Result, Query, QueryResult>,
+    requests: Requests<Command, Result, Query, QueryResult>,
   ) {
     this.#engine = engine
     this.#requests = requests
@@ -45,7 +45,7 @@ export class Changes<Command, Result, Query, Answer> {
       const expected: LogIndex | null = begun?.confIndex ?? expectedConfIndex
       try {
         // A leader that stops has answered, and is not asked again while its connections end.
-        if (begun !== null) await this.#requests.pause(call, 'No leader has taken the request')
+        if (begun !== null) await this.#requests.pause(call, 'No leader has accepted the request')
         const confState = await this.#requests.onLeader<ConfState>(
           call,
           () => {
@@ -78,11 +78,12 @@ export class Changes<Command, Result, Query, Answer> {
     call: Call,
   ): Promise<ConfState | null> {
     const { raw } = this.#engine
-    if (this.#isChanging) throw this.#refusal('conf-change-in-progress', 'Another change is under way')
+    if (this.#isChanging)
+      throw this.#refusal('conf-change-in-progress', 'Another membership change is in progress')
     this.#isChanging = true
     try {
       // Who has just been elected may not have applied yet what was decided before (§8).
-      const index = await call.before(this.#requests.askIndex(true), 'No leader has taken the request')
+      const index = await call.before(this.#requests.askIndex(true), 'No leader has accepted the request')
       if (index === null) return null
       await this.#requests.applied(index, call)
       if (!(await this.#settled(call))) return null
@@ -104,16 +105,16 @@ export class Changes<Command, Result, Query, Answer> {
     await this.#until(
       () => successor() !== null || raw.status().role !== 'leader' || options.now() >= patience,
       call,
-      'No other voter has been heard from',
+      'No other voter is active',
     )
     const chosen = successor()
     if (raw.status().role !== 'leader') return null
-    if (chosen === null) throw this.#refusal('invalid-transferee', 'No other voter has been heard from')
+    if (chosen === null) throw this.#refusal('invalid-transferee', 'No other voter is active')
     if (chosen === options.id) return chosen
     const { refused } = raw.transferLeadership(chosen)
     if (refused === 'no-leader') return null
     if (refused !== undefined && refused !== 'in-progress')
-      throw this.#refusal('invalid-transferee', `Node ${chosen} cannot take over: ${refused}`)
+      throw this.#refusal('invalid-transferee', `Node ${chosen} cannot become leader: ${refused}`)
     this.#engine.wake()
     // The core gives up by itself after an election timeout. A leader that has just been asked for its vote leads no more,
     // and has no transferee; the engine says so one Ready later.
@@ -123,10 +124,10 @@ export class Changes<Command, Result, Query, Answer> {
         return leader !== null && leader === this.#engine.leader && transferee === null
       },
       call,
-      `Node ${chosen} is to lead`,
+      `Leadership transfer to node ${chosen} has not completed`,
     )
     if (this.#engine.leader === chosen) return chosen
-    throw this.#refusal('given-up', `Node ${chosen} did not take over in time`)
+    throw this.#refusal('timeout', `Leadership transfer to node ${chosen} timed out`)
   }
 
   /**
@@ -179,17 +180,16 @@ export class Changes<Command, Result, Query, Answer> {
     if (outcome === 'lost') return null
     if (outcome?.type === 'membership') return { confState: outcome.confState, confIndex: index }
     if (outcome?.type === 'impossible') throw this.#refusal('invalid-conf-change', outcome.why)
-    throw new OutcomeUnknownError(`The change at index ${index} was overtaken`)
+    throw new OutcomeUnknownError(
+      `The change at index ${index} has an unknown outcome: a snapshot replaced its entry`,
+    )
   }
 
   /** Whoever has decided something else meanwhile is not overruled. */
   #checkUnchanged(from: LogIndex): void {
     const { index } = this.#engine.lastChange
     if (index === from) return
-    throw this.#refusal(
-      'membership-changed',
-      `The membership was to be that of index ${from}, but it is that of ${index}`,
-    )
+    throw this.#refusal('membership-changed', `Expected configuration index ${from}, but it is ${index}`)
   }
 
   /**
@@ -199,7 +199,7 @@ export class Changes<Command, Result, Query, Answer> {
   async #settled(call: Call): Promise<boolean> {
     const { raw } = this.#engine
     const isOver = (): boolean => !isJoint(raw.status().confState)
-    const what = 'Another change is under way'
+    const what = 'Another membership change is in progress'
     await this.#until(() => isOver() || raw.status().role !== 'leader', call, what)
     return isOver()
   }
@@ -212,7 +212,7 @@ export class Changes<Command, Result, Query, Answer> {
     try {
       await this.#requests.applied(await this.#requests.readIndex(call, true), call)
     } catch (cause) {
-      throw new OutcomeUnknownError('The change was made, but this node has not heard of it', cause)
+      throw new OutcomeUnknownError('The change is committed, but this node has not applied it', cause)
     }
   }
 
@@ -229,7 +229,7 @@ export class Changes<Command, Result, Query, Answer> {
       if (role !== 'leader') return true // and then the proposal is not taken
       const match = progress.find(({ id }) => id === learner)?.match
       // Who is no member never will: nor need other changes wait for that.
-      if (match === undefined) throw this.#refusal('invalid-conf-change', `Node ${learner} is no member`)
+      if (match === undefined) throw this.#refusal('invalid-conf-change', `Node ${learner} is not a member`)
       if (match < goal) return false
       const wasShort = options.now() - since < options.electionTimeoutMs
       goal = lastIndex
@@ -240,7 +240,7 @@ export class Changes<Command, Result, Query, Answer> {
       await this.#until(isClose, call, `Node ${learner} is catching up`)
     } catch (error) {
       // This node stops, and the next leader may go on; or the learner is gone.
-      if (!(error instanceof RefusedError) || error.reason !== 'given-up') throw error
+      if (!(error instanceof RefusedError) || !['timeout', 'aborted'].includes(error.reason)) throw error
       throw this.#refusal('learner-behind', `Node ${learner} did not catch up in time`, error)
     }
   }
@@ -254,9 +254,12 @@ export class Changes<Command, Result, Query, Answer> {
       const missing = this.#missingOf(step)
       if (missing.length === 0) return true
       if (options.now() < patience) return false
-      throw this.#refusal('quorum-at-risk', `Voters ${missing.join()} have not been heard from`)
+      throw this.#refusal(
+        'quorum-at-risk',
+        `Voters ${missing.join()} are inactive, so the new configuration would have no quorum`,
+      )
     }
-    await this.#until(isThere, call, 'No other voter has been heard from')
+    await this.#until(isThere, call, 'No other voter is active')
   }
 
   /** Who has not been heard from, if without them the membership to come has no majority. */
@@ -288,6 +291,6 @@ export class Changes<Command, Result, Query, Answer> {
 }
 
 function incomplete(why: RefusedError, reached: Reached): IncompleteChangeError {
-  const what = `The change is not finished: ${withoutFix(why)}`
+  const what = `The membership change is incomplete: ${withoutFix(why)}`
   return new IncompleteChangeError(why.reason, what, reached, why)
 }

@@ -26,7 +26,10 @@ export function isDiskStuck(node: DiskOwner, age: number): boolean {
   if (age >= 2 * diskStallTimeoutMs) return true
   const target = bestSuccessor(status)
   if (target !== null && status.transferee === null) {
-    node.log('warn', `a write takes over ${diskStallTimeoutMs} ms: node ${target} is to lead`)
+    node.log(
+      'warn',
+      `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${target}`,
+    )
     raw.transferLeadership(target)
   }
   return false

@@ -38,8 +38,8 @@ import { Ticker } from './ticker.ts'
 const retryTicks = 2
 
 /** What a node is made of while it runs. */
-export class Engine<Command, Result, Query, Answer> implements TransportHandler {
-  readonly options: ResolvedNodeOptions<Command, Result, Query, Answer>
+export class Engine<Command, Result, Query, QueryResult> implements TransportHandler {
+  readonly options: ResolvedNodeOptions<Command, Result, Query, QueryResult>
   readonly raw: RawNode
   readonly calls: Calls
   readonly proposals: Proposals<Outcome<Result>> = new Proposals()
@@ -53,7 +53,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   /** Somebody else leads, or nobody; or a moment has passed, so that who has given up waiting is not kept for long. */
   readonly leaderChange: Signal = new Signal()
   readonly reads: Reads = new Reads()
-  readonly applier: Applier<Command, Result, Query, Answer>
+  readonly applier: Applier<Command, Result, Query, QueryResult>
   readonly announcer: Announcer
   readonly sessions: Sessions = new Sessions()
   readonly addresses: Addresses = new Map()
@@ -66,7 +66,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   readonly stopped: Promise<void>
   /** What peers ask beside the protocol. Set by whoever can answer it. */
   handleRequest: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = () =>
-    Promise.reject(new Error('not yet'))
+    Promise.reject(new Error('The node is still starting'))
   readonly #loop: ReadyLoop
   readonly #outgoing: Outgoing
   readonly #ticker: Ticker
@@ -82,7 +82,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
   #state: 'running' | 'draining' | 'stopped' = 'running'
   #end!: { resolve: () => void; reject: (error: Error) => void }
 
-  private constructor(options: ResolvedNodeOptions<Command, Result, Query, Answer>) {
+  private constructor(options: ResolvedNodeOptions<Command, Result, Query, QueryResult>) {
     this.options = options
     const { id, now } = options
     this.storage = asAsync(options.storage)
@@ -149,9 +149,9 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     // What goes on and on is said once.
     if (message === this.#said) return
     this.#said = message
-    const { id, log } = this.options
+    const { id, logger } = this.options
     // Where it would be told that this fails there is nobody left to tell.
-    attempt(() => log({ level, message, node: id, ...(error === undefined ? {} : { error }) })).catch(
+    attempt(() => logger({ level, message, node: id, ...(error === undefined ? {} : { error }) })).catch(
       () => {},
     )
   }
@@ -329,7 +329,7 @@ export class Engine<Command, Result, Query, Answer> implements TransportHandler 
     if (this.#state === 'stopped') return
     this.#state = 'stopped'
     const cause = isRaftError(error) ? error : new Error(describeCause(error), { cause: error })
-    this.log('error', `node ${this.options.id} stops: ${cause.message}`, error)
+    this.log('error', `node ${this.options.id} stopped: ${cause.message}`, error)
     this.#ticker.stop()
     this.#down = this.#shutDown()
     this.announcer.note('fatal', { error: cause })

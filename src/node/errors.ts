@@ -1,90 +1,92 @@
 /**
- * What can go wrong with a request to a running node. What matters to whoever asked is whether it may have happened all the same:
- * a refusal may be repeated without a thought, an unknown outcome may not.
+ * Errors of RaftNode. The error class shows whether a failed request may have taken effect: a refused request is
+ * safe to retry, and a request with an unknown outcome is not.
  */
 
 import { describeCause, RaftError } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
 import type { ConfState, LogIndex, NodeId } from '../core/types.ts'
 
-/** Why a request was refused. */
+/** The reason for a {@link RefusedError}. */
 export type RefusalReason =
-  /** No leader is known; perhaps one is being elected. */
+  /** No leader is known. An election may be in progress. */
   | 'no-leader'
-  /** This node does not lead and does not forward. */
+  /** This node is not the leader and does not forward requests. */
   | 'not-leader'
-  /** Too much is waiting already. */
+  /** Too many proposals are pending. */
   | 'overloaded'
-  /** Leadership is being handed over. */
+  /** A leadership transfer is in progress. */
   | 'transferring'
-  /** Leadership changed before the request got into a log that lasts. */
+  /** Leadership changed, and the request will never commit. */
   | 'leadership-lost'
-  /** Another change of the membership is not finished. */
+  /** Another membership change is in progress. */
   | 'conf-change-in-progress'
-  /** The membership is not the one that the change was meant for. */
+  /** The configuration index differs from `expectedConfIndex`. */
   | 'membership-changed'
   /** A learner did not catch up in time. */
   | 'learner-behind'
-  /** The change is not possible from the present membership. */
+  /** The change is not valid for the current configuration. */
   | 'invalid-conf-change'
-  /** Too few voters of the membership to come have been heard from lately: it could decide nothing. */
+  /** The new configuration would not have a quorum of recently active voters. */
   | 'quorum-at-risk'
-  /** The node to hand leadership to is no voter, or leads already. */
+  /** The target of a leadership transfer cannot become leader. */
   | 'invalid-transferee'
-  /** The time for it is over, or its signal was aborted, before it was handed over. */
-  | 'given-up'
+  /** The request timed out before submission. */
+  | 'timeout'
+  /** The signal was aborted before submission. */
+  | 'aborted'
   /** The node is stopping or has stopped. */
   | 'stopped'
 
-/** What helps beside patience. */
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
-  'no-leader': 'Try again later; a majority has to be up',
-  'not-leader': 'Ask the leader, or switch `forward` on',
-  'membership-changed': 'Look at status().confState',
-  'invalid-conf-change': 'Look at status().confState',
-  'quorum-at-risk': 'Bring the missing voters back first',
-  'invalid-transferee': 'Choose another voter',
-  'given-up': 'Try again, with a longer `timeoutMs`',
-  stopped: 'Ask another node',
+  'no-leader': 'Check that a quorum of voters is running, then retry',
+  'not-leader': 'Send the request to the leader, or enable `forward`',
+  'membership-changed': 'Check status().confState',
+  'invalid-conf-change': 'Check status().confState',
+  'quorum-at-risk': 'Restore the unreachable voters first',
+  'invalid-transferee': 'Choose an active voter',
+  stopped: 'Send the request to another node',
 }
 
-/** What an error says, to be a part of what another one says. */
+/** Returns the message of an error without its advice, for use in another message. */
 export function withoutFix({ message, fix }: RaftError): string {
   return message.slice(0, -`. ${fix}`.length)
 }
 
-/** A request that has done nothing and will do nothing: it may be repeated (`ERR_REFUSED`). */
+/** The request had no effect and is safe to retry (`ERR_REFUSED`). */
 export class RefusedError extends RaftError {
   static override readonly name = 'RefusedError'
   readonly reason: RefusalReason
-  /** Who leads, as far as the node that refused knows; `null` if it does not. */
+  /** The leader known to the node that refused the request, or `null`. */
   readonly leader: NodeId | null
-  /** Nothing has happened. */
+  /** The request was not applied and never will be. */
   readonly applied = 'no'
 
   constructor(reason: RefusalReason, what: string, leader: NodeId | null = null, cause?: unknown) {
-    super('ERR_REFUSED', what, fixes[reason] ?? 'Try again later', reason, cause)
+    super('ERR_REFUSED', what, fixes[reason] ?? 'The request is safe to retry', reason, cause)
     this.reason = reason
     this.leader = leader
   }
 }
 
 /**
- * A request that may have happened, may happen yet, or may never (`ERR_OUTCOME_UNKNOWN`): it was handed over, and no answer came. To
- * repeat it may do it twice, unless it is a command of a session.
+ * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
+ * later. A retry can apply a command twice unless the command has a {@link RequestId}.
  */
 export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
-  /** Nobody knows. */
+  /** The request may or may not be applied. */
   readonly applied = 'unknown'
-  /** `session-expired` if to repeat it is of no use: its session is not open, or has that answer already. */
+  /** `'session-expired'` if the session is closed or has discarded the result. Retrying will not help. */
   readonly reason: 'session-expired' | null
 
   constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null) {
     super(
       'ERR_OUTCOME_UNKNOWN',
       what,
-      'Find out by a read; repeat only commands of a session',
+      reason === null
+        ? 'The request may still take effect; a command is safe to retry only with a `requestId`'
+        : 'The command may have been applied; retrying will not help',
       undefined,
       cause,
     )
@@ -93,18 +95,18 @@ export class OutcomeUnknownError extends RaftError {
 }
 
 /**
- * A change of the membership that takes several steps has stopped after some of them (`ERR_CHANGE_INCOMPLETE`). They stay: ask for the
- * same change again, and it goes on from there.
+ * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain in effect.
+ * Repeat the change to resume it.
  */
 export class IncompleteChangeError extends RaftError {
   static override readonly name = 'IncompleteChangeError'
-  /** Why the next step was not taken. */
+  /** The reason that the next step was refused. */
   readonly reason: RefusalReason
-  /** The membership that it has come to. */
+  /** The configuration after the completed steps. */
   readonly confState: ConfState
-  /** The index of that membership, for `expectedConfIndex` of the next change. */
+  /** The index of `confState`, for use as `expectedConfIndex`. */
   readonly confIndex: LogIndex
-  /** Some of it. */
+  /** Some of the steps were applied. */
   readonly applied = 'partly'
 
   constructor(
@@ -113,45 +115,45 @@ export class IncompleteChangeError extends RaftError {
     { confState, confIndex }: Pick<Status, 'confState' | 'confIndex'>,
     cause?: unknown,
   ) {
-    super('ERR_CHANGE_INCOMPLETE', what, 'Ask for the same change again', confState, cause)
+    super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confState, cause)
     this.reason = reason
     this.confState = confState
     this.confIndex = confIndex
   }
 }
 
-/** The node has stopped, and a write that it had begun is not done (`ERR_WRITE_UNFINISHED`): the disk does not answer. */
+/** The node has stopped, but `stop()` timed out waiting for a storage write (`ERR_SHUTDOWN_TIMEOUT`). */
 export class ShutdownTimeoutError extends RaftError {
   static override readonly name = 'ShutdownTimeoutError'
 
   constructor(id: NodeId, waited: number) {
     super(
-      'ERR_WRITE_UNFINISHED',
-      `Node ${id} has stopped, and a write is not finished after ${waited} ms`,
-      'End the process before its storage is opened again',
+      'ERR_SHUTDOWN_TIMEOUT',
+      `Node ${id} has stopped, but a storage write is still in flight after ${waited} ms`,
+      'Exit the process before reopening its storage',
       waited,
     )
   }
 }
 
 /**
- * Fatal: this node's storage is empty, and the others know that it has taken part (`ERR_LOG_LOST`). It has forgotten how it voted and
- * what it acknowledged: whatever it did from now on could cost what the others rely on.
+ * Fatal: the storage is empty, but a peer knows this node as an existing member (`ERR_LOG_LOST`). A node that has lost
+ * its vote and its acknowledged entries cannot safely rejoin under the same id (thesis §3.8).
  */
 export class WipedNodeError extends RaftError {
   static override readonly name = 'WipedNodeError'
 
-  constructor(id: NodeId, witness: NodeId) {
+  constructor(id: NodeId, peer: NodeId) {
     super(
       'ERR_LOG_LOST',
-      `The storage of node ${id} is empty, but node ${witness} has heard from it`,
+      `The storage of node ${id} is empty, but node ${peer} knows it as an existing member`,
       'Start it on its old storage, or add it under a new id',
       id,
     )
   }
 }
 
-/** Fatal: the state machine threw (`ERR_STATE_MACHINE`). The node has stopped before that could become state. */
+/** Fatal: the state machine threw (`ERR_STATE_MACHINE`). The node stops so that replicas cannot diverge. */
 export class StateMachineError extends RaftError {
   static override readonly name = 'StateMachineError'
 
@@ -159,7 +161,7 @@ export class StateMachineError extends RaftError {
     super(
       'ERR_STATE_MACHINE',
       `The state machine threw in ${call}: ${describeCause(cause)}`,
-      'It must take every command',
+      'Fix the state machine and restart the node',
       undefined,
       cause,
     )

@@ -1,4 +1,4 @@
-/** What a node tells its surroundings: notifications, after the fact. Nothing here can hold the protocol up. */
+/** Events of RaftNode. They are delivered after the work that caused them, so listeners can call the node. */
 
 import { attempt } from './attempt.ts'
 import { EventEmitter } from 'eventemitter3'
@@ -6,59 +6,62 @@ import type { PeerMessage } from '../core/messages.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../core/types.ts'
 import { Signal } from './signal.ts'
 
-/** The events of a node by name, each with what it carries. */
+/** Maps each event name to its payload. */
 export interface NodeEvents {
-  /** A later term has begun for this node (§5.1). */
+  /** The current term increased (§5.1). */
   termChanged: { readonly from: Term; readonly term: Term }
-  /** The role has changed. */
+  /** The node's role changed. */
   roleChanged: { readonly from: RoleName; readonly to: RoleName; readonly term: Term }
-  /** This node stands for election, or asks around first. */
+  /** The node started an election or a pre-vote round. */
   electionStarted: { readonly term: Term; readonly preVote: boolean }
-  /** This node has given its vote. */
+  /** The node granted a vote or pre-vote to a candidate. */
   voteGranted: { readonly to: NodeId; readonly term: Term; readonly preVote: boolean }
-  /** Somebody leads, as far as this node knows: itself, or another. */
+  /** The node learned the leader of `term`, which may be the node itself. */
   leaderElected: { readonly leader: NodeId; readonly term: Term }
+  /** A message was passed to the transport. */
   messageSent: { readonly message: PeerMessage }
+  /** A message arrived from a peer. */
   messageReceived: { readonly message: PeerMessage }
-  /** The log goes on to `to`. What it had from `truncatedFrom` on was thrown away for that; `null` for nothing. */
+  /** Entries `from` to `to` were appended. `truncatedFrom` is the first overwritten index, or `null`. */
   logAppended: {
     readonly from: LogIndex
     readonly to: LogIndex
     readonly truncatedFrom: LogIndex | null
     readonly entries: readonly Entry[]
   }
-  /** Everything up to `index` is committed, as this node has learned in `term`. */
+  /** The commit index advanced to `index`. `term` is the node's current term. */
   logCommitted: { readonly index: LogIndex; readonly term: Term }
-  /** The state machine has applied everything up to `index`. */
+  /** The state machine applied all entries up to `index`. */
   applied: { readonly index: LogIndex }
-  /** This node has made a snapshot of its own. */
+  /** The node took a snapshot. */
   snapshotTaken: { readonly index: LogIndex; readonly term: Term }
-  /** A snapshot of the leader has replaced the state. */
+  /** The node restored its state from the leader's snapshot. */
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
+  /** The node applied the configuration change at `index`. */
   membershipChanged: { readonly confState: ConfState; readonly index: LogIndex }
-  /** The node has stopped itself. */
+  /** The node stopped because of an unrecoverable error. */
   fatal: { readonly error: Error }
 }
 
-/** One event as a value: what feeds, dashboards and logs take. */
+/** An event with its type, source node, sequence number and timestamp. */
 export type NodeEvent = {
   [Type in keyof NodeEvents]: {
     readonly type: Type
     readonly node: NodeId
-    /** Counts the events of this node's life, from 1, without gaps. */
+    /** Starts at 1 when the node starts and increases by 1 with each event. */
     readonly sequence: number
-    /** Milliseconds of the node's monotonic clock. */
+    /** Time on the node's monotonic clock, in milliseconds. */
     readonly at: number
   } & NodeEvents[Type]
 }[keyof NodeEvents]
 
-/** Events as they come. Whoever leaves a `for await` over it, or calls `return`, is told no more. */
+/** An async iterator over events. Leaving a `for await` loop or calling `return()` unsubscribes. */
 export interface EventStream extends AsyncIterableIterator<NodeEvent> {
-  /** The next event, as soon as there is one; done when the node has stopped, or the signal was aborted. */
+  /** Resolves with the next event. The stream ends when the node stops or the signal is aborted. */
   next(): Promise<IteratorResult<NodeEvent>>
-  /** Ends it, also for who waits for an event. */
+  /** Ends the stream and resolves pending `next()` calls. */
   return(): Promise<IteratorResult<NodeEvent>>
-  /** Itself. */
+  /** Returns this stream. */
   [Symbol.asyncIterator](): EventStream
 }
 

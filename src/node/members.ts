@@ -38,7 +38,10 @@ export class Members {
   /** A group of one has nobody to hear from: who speaks to it leads another group, into which its log does not fit. */
   isStranger({ from: peer, type }: PeerMessage): boolean {
     if (!this.#isAlone || !/^Msg(App|Heartbeat|Snap)$/.test(type)) return false
-    this.#node.log('error', `node ${peer} leads another group: join it on an empty storage`)
+    this.#node.log(
+      'error',
+      `node ${peer} is the leader of a different cluster; to join it, start with an empty storage`,
+    )
     return true
   }
 
@@ -81,7 +84,7 @@ export class Members {
         // It is in everybody's log: whoever proposed it has to propose another one, and meanwhile nobody stops for it.
         this.#node.log(
           'warn',
-          `node ${id} has no proper address, "${address}": ${describeCause(error)}`,
+          `node ${id} has an invalid address "${address}": ${describeCause(error)}`,
           error,
         )
       }

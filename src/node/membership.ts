@@ -1,25 +1,25 @@
 /** Changes of the membership as people think of them, and the steps that each is made of (§6, thesis §4.2, thesis §4.3). */
 
-import { decodeText, encodeText } from './bytes.ts'
+import { decodeText, encodeText } from '../codec/bytes.ts'
 import { emptyConfState, isMember } from '../core/conf-state.ts'
 import { assertValid } from '../core/errors.ts'
 import type { ConfChangeV2, ConfChangeSingle, ConfState, NodeId } from '../core/types.ts'
-import { validateConfState, isNodeId } from '../core/validity.ts'
+import { validateConfState, isNodeId } from '../core/validate.ts'
 import { RefusedError } from './errors.ts'
 
-/** What is to change. */
+/** The argument of {@link RaftNode.changeMembership}. */
 export type MembershipChange =
-  /** A new member. As a voter it first joins as a learner, and is promoted when it has caught up (thesis §4.2.1). */
+  /** Adds a member, by default as a voter. A voter joins as a learner and is promoted once it has caught up (thesis §4.2.1). */
   | {
       readonly add: NodeId
       readonly as?: 'voter' | 'learner' | undefined
-      /** Where it can be reached, for transports that ask for addresses. Of a member that has moved, the new one. */
+      /** The member's transport address. For an existing member, this updates the address. */
       readonly address?: string | undefined
     }
-  /** A learner becomes a voter, when it has caught up. */
+  /** Promotes a learner to a voter once it has caught up. */
   | { readonly promote: NodeId }
   | { readonly remove: NodeId }
-  /** Exactly these members from now on: all at once, through joint consensus (thesis §4.3). */
+  /** Replaces the configuration through joint consensus (thesis §4.3). */
   | {
       readonly replace: {
         readonly voters: readonly NodeId[]
@@ -64,7 +64,7 @@ export function checkChange(change: MembershipChange): void {
   const { voters, learners = [] } = replace ?? { voters: [add ?? promote ?? (remove as NodeId)] }
   assertValid(
     validateConfState({ ...emptyConfState, voters, learners }),
-    'a change of the membership',
+    'a membership change',
     'Pass { add }, { promote }, { remove } or { replace }',
     change,
   )
@@ -78,7 +78,11 @@ function stepsToAdd(
   const addresses = address === undefined ? {} : { [add]: address }
   if (now.voters.includes(add)) {
     // Who repeats an old request does not mean to take a vote away.
-    if (as !== 'voter') throw new RefusedError('invalid-conf-change', `Node ${add} is a voter`)
+    if (as !== 'voter')
+      throw new RefusedError(
+        'invalid-conf-change',
+        `Node ${add} is already a voter and cannot be added as a learner`,
+      )
     const isSame = address === undefined || known.get(add) === address
     return isSame ? [] : [step([{ type: 'UpdateNode', nodeId: add }], addresses)]
   }

@@ -1,17 +1,17 @@
-/** The options of a running node: what each means, its unit, range and default. Checked once, at the start. */
+/** Options of RaftNode, with their defaults and validation. */
 
 import {
-  assertPositive,
-  checkMethods,
-  checkOwnId,
   assertInteger,
+  assertMethods,
+  assertNodeId,
+  assertPositive,
+  validateConfState,
   withDefaults,
-} from '../core/check-option.ts'
+} from '../core/validate.ts'
 import { OptionsError } from '../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../core/options.ts'
 import { emptyConfState } from '../core/conf-state.ts'
 import type { NodeId } from '../core/types.ts'
-import { validateConfState } from '../core/validity.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import type { Transport } from '../transport/transport.ts'
@@ -19,47 +19,47 @@ import { jsonCodec } from './codecs.ts'
 import type { Codec, StateMachine } from './state-machine.ts'
 import type { Clock } from './ticker.ts'
 
-/** The first members of a group. */
+/** The initial configuration of a new cluster. */
 export interface BootstrapOptions {
-  /** The ids of all of them, the same on each. */
+  /** The ids of the initial voters. Must be identical on all of them. */
   readonly voters: readonly NodeId[]
-  /** Where they can be reached, for transports that ask for addresses. */
+  /** Transport addresses by node id, for transports that implement `setPeer`. */
   readonly addresses?: Readonly<Record<number, string>> | undefined
 }
 
-/** How commands, results, queries and answers travel. */
+/** Codecs for commands, which are stored in the log, and for results, which are forwarded and cached. */
 export interface Codecs<Command, Result> {
   readonly command: Codec<Command>
   readonly result: Codec<Result>
 }
 
-/** When this node makes snapshots of its own. */
+/** Controls automatic snapshots and log compaction (§7). */
 export interface SnapshotPolicy {
   /**
-   * After so many applied entries. >= 1.
+   * Number of applied entries that triggers a snapshot. At least 1.
    * @defaultValue 10_000
    */
   readonly everyEntries?: number | undefined
   /**
-   * Or after so many bytes of applied commands, whichever comes first. >= 1.
+   * Size of applied commands, in bytes, that triggers a snapshot. At least 1.
    * @defaultValue 64 MiB
    */
   readonly everyBytes?: number | undefined
   /**
-   * But not before what was applied takes this part of the bytes of the last snapshot, however many entries that are: to write a large
-   * state again and again for little would cost more than all the rest (thesis §5.1.2). >= 0; 0 for whatever its size.
+   * Postpones a snapshot until the entries applied since the last one reach this fraction of its size, which limits
+   * write amplification for a large state (thesis §5.1.2). 0 disables the condition.
    * @defaultValue 0.25
    */
   readonly minRatio?: number | undefined
   /**
-   * Entries that are left in the log behind a snapshot, so that who is only a little late needs no snapshot. >= 0. Of large ones it is
-   * fewer: no more than a quarter of `everyBytes`, by their size on average.
+   * Number of entries retained after compaction, so that a slightly lagging follower needs no snapshot.
+   * Their total size is limited to about a quarter of `everyBytes`.
    * @defaultValue 1_000
    */
   readonly trailingEntries?: number | undefined
 }
 
-/** One line of a log. */
+/** A diagnostic message passed to {@link RaftNodeOptions.logger}. */
 export interface LogRecord {
   readonly level: 'debug' | 'info' | 'warn' | 'error'
   readonly message: string
@@ -67,79 +67,79 @@ export interface LogRecord {
   readonly error?: unknown
 }
 
-/** What a running node is made of. */
-export interface RaftNodeOptions<Command, Result, Query, Answer> {
-  /** This node's identity: a safe integer >= 1, never reused, not even when its disk was wiped. */
+/** Options of {@link RaftNode.start}. */
+export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
+  /** The node id, a positive safe integer. Never reuse an id, even after its storage was wiped. */
   readonly id: NodeId
-  readonly stateMachine: StateMachine<Command, Result, Query, Answer>
-  /** Where the log is kept. It must outlive the process: a `MemStorage` is for tests. */
+  readonly stateMachine: StateMachine<Command, Result, Query, QueryResult>
+  /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
   readonly transport: Transport
   /**
-   * For snapshots that are too large for memory and messages, from some 50 MB on. The transport must have the same. It can come later, on
-   * all nodes, and has to stay then.
+   * Stores snapshots outside the log and streams them. Recommended above about 50 MB. The transport must use the same
+   * store. You can add a store to all nodes of an existing cluster, but you cannot remove it afterwards.
    */
   readonly snapshotStore?: SnapshotStore | undefined
   /**
-   * The first start of a new group: the same on each of its first members. Where the storage holds something already it is left
-   * aside. Without it an empty node waits until a leader adds it to a group that runs.
+   * Creates a new cluster. Ignored if the storage is not empty. Without this option, an empty node waits until the
+   * leader of an existing cluster adds it.
    */
   readonly bootstrap?: BootstrapOptions | undefined
   /**
-   * How commands and results become bytes. The same on every node.
+   * Serializes commands and results. Must be the same on every node.
    * @defaultValue JSON
    */
   readonly codecs?: Partial<Codecs<Command, Result>> | undefined
   /**
-   * Milliseconds between heartbeats. A whole number >= 1.
+   * Interval between heartbeats, in milliseconds. A positive integer.
    * @defaultValue 50
    */
   readonly heartbeatIntervalMs?: number | undefined
   /**
-   * Milliseconds without a leader after which a node stands for election: each time a number from this to twice this is drawn
-   * (§5.2, thesis §9.3). A whole number, at least three times `heartbeatIntervalMs`, and well beyond what a message and a write take.
+   * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value (§5.2,
+   * thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a round trip plus an fsync.
    * @defaultValue 150
    */
   readonly electionTimeoutMs?: number | undefined
   /**
-   * Allow reads by the leader's lease, without asking anybody: right as long as clocks run equally fast (thesis §6.4.1). The same on
-   * every node, with the same `electionTimeoutMs`.
+   * Enables lease reads, which skip the quorum round trip but assume bounded clock drift (thesis §6.4.1). All nodes must
+   * use the same value and the same `electionTimeoutMs`.
    * @defaultValue false
    */
   readonly leases?: boolean | undefined
   /**
-   * When to make snapshots; `false` for never by itself, except one that a new member on another implementation cannot do without.
+   * The snapshot policy. With `false`, the node takes a snapshot only on request or when a peer needs one.
    * @defaultValue see {@link SnapshotPolicy}
    */
   readonly snapshots?: SnapshotPolicy | false | undefined
   /**
-   * Pass on to the leader what is asked of another node.
+   * Whether a follower forwards requests to the leader. If `false`, it refuses them with `not-leader`.
    * @defaultValue true
    */
   readonly forward?: boolean | undefined
   /**
-   * Milliseconds that a request waits by default. > 0.
+   * Default request timeout, in milliseconds. Must be greater than 0.
    * @defaultValue 5_000
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Largest command, in bytes. >= 1.
+   * Maximum size of an encoded command, in bytes.
    * @defaultValue 1 MiB
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * Bytes of commands that a leader lets wait to be committed before it refuses more. >= 1.
+   * Maximum total size of uncommitted commands, in bytes. Further proposals are refused with `overloaded`.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
   /**
-   * Milliseconds that one write may take before a leader hands leadership to somebody with a quicker disk. > 0; `Infinity` for never.
+   * Write latency, in milliseconds, at which a leader transfers leadership. `Infinity` disables the check.
    * @defaultValue ten times `electionTimeoutMs`
    */
   readonly diskStallTimeoutMs?: number | undefined
-  /** Is handed lines about what an operator may want to know. */
-  readonly log?: ((line: LogRecord) => void) | undefined
-  /** The options of the protocol itself, for who knows what they do. */
+  /** Receives diagnostic messages. By default they are discarded. */
+  readonly logger?: ((line: LogRecord) => void) | undefined
+  /** Advanced options, passed to the underlying `RawNode`. */
   readonly raft?:
     | Pick<
         RaftOptions,
@@ -154,14 +154,17 @@ export interface RaftNodeOptions<Command, Result, Query, Answer> {
         | 'invariants'
       >
     | undefined
-  /** Milliseconds of a clock that never goes back, for tests. */
-  readonly now?: Clock | undefined
+  /**
+   * The monotonic time source.
+   * @defaultValue `performance.now`
+   */
+  readonly clock?: Clock | undefined
 }
 
 /** The same with every default filled in. */
-export interface ResolvedNodeOptions<Command, Result, Query, Answer> {
+export interface ResolvedNodeOptions<Command, Result, Query, QueryResult> {
   readonly id: NodeId
-  readonly stateMachine: StateMachine<Command, Result, Query, Answer>
+  readonly stateMachine: StateMachine<Command, Result, Query, QueryResult>
   readonly storage: AsyncStorage | Storage
   readonly transport: Transport
   readonly snapshotStore: SnapshotStore | null
@@ -180,8 +183,8 @@ export interface ResolvedNodeOptions<Command, Result, Query, Answer> {
   readonly diskStallTimeoutMs: number
   /** Of the transport; 1 GiB if it names no limit. */
   readonly maxMessageBytes: number
-  readonly log: (line: LogRecord) => void
-  readonly raft: NonNullable<RaftNodeOptions<Command, Result, Query, Answer>['raft']>
+  readonly logger: (line: LogRecord) => void
+  readonly raft: NonNullable<RaftNodeOptions<Command, Result, Query, QueryResult>['raft']>
   readonly now: Clock
 }
 
@@ -208,9 +211,9 @@ const defaults = () => ({
   maxCommandBytes: MIB,
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
-  log: () => {},
+  logger: () => {},
   raft: {},
-  now: () => performance.now(),
+  clock: () => performance.now(),
 })
 
 /** Fills in defaults and checks each option, then those that depend on each other. Throws {@link OptionsError}. */
@@ -218,12 +221,12 @@ export function resolveNodeOptions<C, R, Q, A>(
   given: RaftNodeOptions<C, R, Q, A>,
 ): ResolvedNodeOptions<C, R, Q, A> {
   const filled = withDefaults(given, defaults)
-  const { heartbeatIntervalMs, electionTimeoutMs, ...options } = filled
+  const { heartbeatIntervalMs, electionTimeoutMs, clock, ...options } = filled
   const { id, bootstrap, codecs, snapshots, maxCommandBytes, diskStallTimeoutMs } = options
-  checkOwnId(id)
-  checkMethods('stateMachine', options.stateMachine, ['apply', 'snapshot', 'restore'])
-  checkMethods('storage', options.storage, [...storageMethods, 'compact'])
-  checkMethods('transport', options.transport, ['start', 'send', 'stop'])
+  assertNodeId(id)
+  assertMethods('stateMachine', options.stateMachine, ['apply', 'snapshot', 'restore'])
+  assertMethods('storage', options.storage, [...storageMethods, 'compact'])
+  assertMethods('transport', options.transport, ['start', 'send', 'stop'])
   for (const name of [
     'heartbeatIntervalMs',
     'electionTimeoutMs',
@@ -242,7 +245,7 @@ export function resolveNodeOptions<C, R, Q, A>(
   const { maxMessageBytes = 2 ** 30, snapshotStore = options.snapshotStore } = options.transport
   // Else a follower took in what only tells where the bytes are, on another machine.
   if (snapshotStore !== options.snapshotStore)
-    throw new OptionsError('snapshotStore', 'that of the transport', options.snapshotStore)
+    throw new OptionsError('snapshotStore', 'the same store that the transport uses', options.snapshotStore)
   // A message that is never carried would be sent again and again, and all that is behind it would wait.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
     throw new OptionsError(
@@ -254,6 +257,7 @@ export function resolveNodeOptions<C, R, Q, A>(
   const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
   return {
     ...options,
+    now: clock,
     codecs: { command: codecs.command ?? jsonCodec(), result: codecs.result ?? jsonCodec() },
     tickMs,
     heartbeatTick: ticksPerHeartbeat,
@@ -283,5 +287,5 @@ function resolvePolicy(given: SnapshotPolicy) {
 
 function checkVoters(voters: readonly NodeId[], id: NodeId): void {
   if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
-    throw new OptionsError('bootstrap.voters', `node ids, each once, and ${id} among them`, voters)
+    throw new OptionsError('bootstrap.voters', `distinct node ids that include ${id}`, voters)
 }

@@ -89,7 +89,9 @@ export class ProposalQueue<Result> {
 
   #dropped(proposal: One<Result>, why: DropReason | undefined): void {
     if (why !== 'overloaded' && why !== 'index-overflow') return this.#untakenBy(proposal)
-    proposal.fail(new RefusedError('overloaded', `The log takes no more: ${why}`, this.#node.leader))
+    proposal.fail(
+      new RefusedError('overloaded', `The log cannot accept more proposals: ${why}`, this.#node.leader),
+    )
   }
 
   /** Nothing has happened. It is tried again when somebody else leads, or after a moment. */
@@ -108,7 +110,7 @@ export class ProposalQueue<Result> {
       if (proposal.isSettled) continue
       if (leader === null || !proposal.isOwn) this.#untakenBy(proposal)
       else if (!forward || transport.request === undefined)
-        proposal.fail(new RefusedError('not-leader', `Node ${id} does not lead`, leader))
+        proposal.fail(new RefusedError('not-leader', `Node ${id} is not the leader`, leader))
       else {
         const { length } = proposal.data
         if (own.length === mostProposals || size + length > maxMessageBytes * questionPart) {
@@ -172,5 +174,8 @@ export class ProposalQueue<Result> {
 }
 
 function unanswered(leader: NodeId, cause?: unknown): OutcomeUnknownError {
-  return new OutcomeUnknownError(`Node ${leader} was asked, and no proper answer came`, cause)
+  return new OutcomeUnknownError(
+    `The request was forwarded to node ${leader}, but no valid response arrived`,
+    cause,
+  )
 }

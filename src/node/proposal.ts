@@ -66,14 +66,17 @@ export class Proposal<Outcome> implements Pending {
 
   /** A snapshot has replaced the log where it stood: nobody can tell any more. */
   overtaken(): void {
-    this.fail(new OutcomeUnknownError(`A snapshot has replaced index ${this.index}`))
+    this.fail(
+      new OutcomeUnknownError(`The outcome is unknown because a snapshot replaced entry ${this.index}`),
+    )
   }
 
   giveUp(why: unknown): void {
     if (this.index !== null)
       this.fail(this.#call.unknown(why, `The command was appended at index ${this.index}`))
-    else if (this.asked !== null) this.fail(this.#call.unknown(why, `Node ${this.asked} was asked`))
-    else this.fail(this.#call.refusal(why, 'No leader has taken the request'))
+    else if (this.asked !== null)
+      this.fail(this.#call.unknown(why, `The request was forwarded to node ${this.asked}`))
+    else this.fail(this.#call.refusal(why, 'No leader has accepted the request'))
   }
 
   #settle(): boolean {

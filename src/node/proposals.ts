@@ -1,6 +1,5 @@
 /** Who waits for an entry to be applied here. */
 
-import { renewed } from '../core/renewed.ts'
 import type { LogIndex, Term } from '../core/types.ts'
 
 /** What came of an entry: `lost` if another one stands in its place, `null` if a snapshot does, and nobody can tell. */
@@ -13,9 +12,6 @@ interface Waiting<Outcome> {
   /** Who waited for this index before, for an entry of an earlier term. */
   readonly older: Waiting<Outcome> | null
 }
-
-/** Entries. */
-const renewEvery = 512
 
 /** Proposals that were appended here and are not applied yet. */
 export class Proposals<Outcome> {
@@ -34,7 +30,6 @@ export class Proposals<Outcome> {
   /** The entry at `index` is applied: what stood there of another term is lost. */
   applied(index: LogIndex, term: Term, outcome: Outcome): void {
     if (this.#waiting.size > 0) this.#end(index, (waited) => (waited === term ? outcome : 'lost'))
-    if (index % renewEvery === 0) this.#waiting = renewed(this.#waiting)
     if (term > this.#term) this.replacedTo(index, term)
   }
 

@@ -3,7 +3,7 @@
 import type { Status } from '../core/status.ts'
 import type { ConfState, LogIndex, NodeId } from '../core/types.ts'
 import { decodeProposals, proposeKind, putError, readError } from './batch-question.ts'
-import { Cursor, Parts } from './bytes.ts'
+import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { MembershipChange } from './membership.ts'
 import { IncompleteChangeError, type RefusalReason, withoutFix } from './errors.ts'
 
@@ -27,16 +27,16 @@ const control = 1
 export type ControlQuestion = Exclude<Question, { readonly type: 'propose' }>
 
 export function encodeQuestion(question: ControlQuestion): Uint8Array {
-  return new Parts().number(control).text(JSON.stringify(question)).done()
+  return new ByteWriter().uvarint(control).text(JSON.stringify(question)).view()
 }
 
 /** Throws where it is none. */
 export function decodeQuestion(bytes: Uint8Array): Question {
-  const cursor = new Cursor(bytes)
-  const kind = cursor.number()
-  if (kind === proposeKind) return { type: 'propose', proposals: decodeProposals(cursor) }
-  if (kind !== control) throw new RangeError(`kind ${kind} is not known`)
-  return JSON.parse(cursor.text()) as ControlQuestion
+  const reader = new ByteReader(bytes, RangeError)
+  const kind = reader.uvarint()
+  if (kind === proposeKind) return { type: 'propose', proposals: decodeProposals(reader) }
+  if (kind !== control) throw new RangeError(`unknown type ${kind}`)
+  return JSON.parse(reader.text()) as ControlQuestion
 }
 
 const answered = 0
@@ -44,27 +44,27 @@ const answered = 0
 const incomplete = 1
 
 export function encodeAnswer(answer: ConfState | NodeId | boolean | null): Uint8Array {
-  return new Parts().number(answered).text(JSON.stringify(answer)).done()
+  return new ByteWriter().uvarint(answered).text(JSON.stringify(answer)).view()
 }
 
 type Incomplete = readonly [RefusalReason, string, Pick<Status, 'confState' | 'confIndex'>]
 
 /** What an error becomes on its way to who has asked. */
 export function encodeError(error: unknown): Uint8Array {
-  if (!(error instanceof IncompleteChangeError)) return putError(new Parts(), error).done()
+  if (!(error instanceof IncompleteChangeError)) return putError(new ByteWriter(), error).view()
   const { reason, confState, confIndex } = error
-  return new Parts()
-    .number(incomplete)
+  return new ByteWriter()
+    .uvarint(incomplete)
     .text(JSON.stringify([reason, withoutFix(error), { confState, confIndex }]))
-    .done()
+    .view()
 }
 
 /** What was answered. Throws the refusal, or that the outcome is unknown. */
 export function decodeAnswer(bytes: Uint8Array, asked: NodeId): unknown {
-  const cursor = new Cursor(bytes)
-  const kind = cursor.number()
-  if (kind === answered) return JSON.parse(cursor.text())
-  if (kind !== incomplete) throw readError(kind, cursor, asked)
-  const [reason, what, reached] = JSON.parse(cursor.text()) as Incomplete
-  throw new IncompleteChangeError(reason, `node ${asked} has answered: ${what}`, reached)
+  const reader = new ByteReader(bytes, RangeError)
+  const kind = reader.uvarint()
+  if (kind === answered) return JSON.parse(reader.text())
+  if (kind !== incomplete) throw readError(kind, reader, asked)
+  const [reason, what, reached] = JSON.parse(reader.text()) as Incomplete
+  throw new IncompleteChangeError(reason, `Node ${asked} responded: ${what}`, reached)
 }

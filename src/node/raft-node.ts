@@ -1,15 +1,14 @@
-/** RaftNode: a node that runs by itself, with promises in front and the synchronous core inside. */
+/** The public, promise-based API of a Raft node. */
 
-import { assertInteger } from '../core/check-option.ts'
-import { wrongArgument } from '../core/errors.ts'
+import { assertInteger, isBytes } from '../core/validate.ts'
+import { unexpectedArgumentError } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../core/types.ts'
-import { isBytes } from '../core/validity.ts'
 import type { Outcome } from './applier.ts'
 import type { Call, CallOptions } from './call.ts'
 import { Changes } from './changes.ts'
 import { Engine } from './engine.ts'
-import { type SessionId, type RequestId, sealClose, sealCommand, sealOpen } from './envelope.ts'
+import { type RequestId, sealClose, sealCommand, sealOpen, type SessionId } from './envelope.ts'
 import { OutcomeUnknownError } from './errors.ts'
 import { type EventStream, eventStream, type NodeEvent, type NodeEvents } from './events.ts'
 import type { MembershipChange } from './membership.ts'
@@ -18,77 +17,87 @@ import { answerQuestion } from './answers.ts'
 import { type Done, Proposal } from './proposal.ts'
 import { Requests } from './requests.ts'
 
-/** A command that is applied, and the state machine's answer. */
+/** The result of a command and the position of its log entry. */
 export interface Applied<Result> {
   readonly result: Result
-  /** Where in the log the command stands. */
   readonly index: LogIndex
   readonly term: Term
 }
 
-/** How a read is answered. */
+/** The consistency level of a read. */
 export type Consistency =
-  /** Sees every write that was finished before the read began, whoever asks whom (thesis §6.4). */
+  /** Reflects every write that completed before the read started, on any node (thesis §6.4). */
   | 'linearizable'
-  /** The same as long as clocks run equally fast, without a message: option `leases`, else it is `linearizable`. */
+  /** Uses the leader's lease instead of a quorum round trip. Same as `linearizable` unless `leases` is enabled. */
   | 'lease'
-  /** Whatever this node has applied: it may be old. */
+  /** Reads this node's state immediately. The result may be stale. */
   | 'local'
 
-/** How a command is proposed. */
+/** Options of {@link RaftNode.propose}. */
 export interface ProposeOptions extends CallOptions {
-  /** Its place in a session: with it the command is applied once, however often it is proposed. */
-  readonly mark?: RequestId | undefined
+  /** Deduplicates retries: the command is applied at most once per request id. */
+  readonly requestId?: RequestId | undefined
 }
 
-/** How a query is read. */
+/** Options of {@link RaftNode.read}. */
 export interface ReadOptions extends CallOptions {
   /** @defaultValue 'linearizable' */
   readonly consistency?: Consistency | undefined
 }
 
-/** How the membership is changed. */
+/** Options of {@link RaftNode.changeMembership}. */
 export interface ChangeOptions extends CallOptions {
-  /** Only if the membership is still that of this index: `status().confIndex`. */
+  /** Refuses the change with `membership-changed` unless `status().confIndex` still has this value. */
   readonly expectedConfIndex?: LogIndex | null | undefined
 }
 
-/** How a node is stopped. */
+/** Options of {@link RaftNode.stop}. */
 export interface StopOptions {
   /**
-   * First hand leadership over, if this node has it, so that nobody has to wait for an election.
+   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout.
    * @defaultValue true
    */
   readonly transfer?: boolean | undefined
   /**
-   * Milliseconds for that, and again for those who wait; 0 for neither.
+   * Timeout in milliseconds, applied first to the transfer and then to pending requests. 0 skips both.
    * @defaultValue 1,000
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Milliseconds for a write that is under way then. > 0; `Infinity` for as long as it takes.
+   * Timeout in milliseconds for storage writes in flight. May be `Infinity`.
    * @defaultValue 10,000
    */
   readonly writeTimeoutMs?: number | undefined
 }
 
-/** How events are read. */
+/** Options of {@link RaftNode.events}. */
 export interface EventOptions {
   /**
-   * Events that are kept for a reader that is slower than the node; beyond, the oldest are lost, which shows in `sequence`.
+   * Number of events buffered for a slow reader. On overflow the oldest are dropped, leaving a gap in `sequence`.
    * @defaultValue 1,024
    */
   readonly buffer?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** A node of a group. Make it with {@link RaftNode.start}. */
-export class RaftNode<Command, Result, Query = never, Answer = never> {
-  readonly #engine: Engine<Command, Result, Query, Answer>
-  readonly #requests: Requests<Command, Result, Query, Answer>
-  readonly #changes: Changes<Command, Result, Query, Answer>
+/**
+ * A member of a Raft cluster. It drives a `RawNode` with timers, storage and a transport, and applies committed
+ * commands to a {@link StateMachine}.
+ *
+ * @example
+ * ```ts
+ * const node = await RaftNode.start({ id: 1, stateMachine, storage, transport, bootstrap: { voters: [1, 2, 3] } })
+ * const { result } = await node.propose({ key: 'greeting', value: 'hello' })
+ * const value = await node.read('greeting')
+ * await node.stop()
+ * ```
+ */
+export class RaftNode<Command, Result, Query = never, QueryResult = never> {
+  readonly #engine: Engine<Command, Result, Query, QueryResult>
+  readonly #requests: Requests<Command, Result, Query, QueryResult>
+  readonly #changes: Changes<Command, Result, Query, QueryResult>
 
-  private constructor(engine: Engine<Command, Result, Query, Answer>) {
+  private constructor(engine: Engine<Command, Result, Query, QueryResult>) {
     this.#engine = engine
     this.#requests = new Requests(engine)
     this.#changes = new Changes(engine, this.#requests)
@@ -96,90 +105,93 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
   }
 
   /**
-   * Starts a node: for the first time, or on what its storage holds.
+   * Starts a node, restoring any state in its storage. Does not wait for a leader.
    * @throws OptionsError if an option is unknown, out of range or contradicts another
-   * @throws StorageError if the storage fails, or holds what does not fit together
+   * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
    */
-  static async start<Command, Result, Query = never, Answer = never>(
-    options: RaftNodeOptions<Command, Result, Query, Answer>,
-  ): Promise<RaftNode<Command, Result, Query, Answer>> {
+  static async start<Command, Result, Query = never, QueryResult = never>(
+    options: RaftNodeOptions<Command, Result, Query, QueryResult>,
+  ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
     return new RaftNode(await Engine.start(resolveNodeOptions(options)))
   }
 
-  /** This node's identity. */
+  /** The id of this node. */
   get id(): NodeId {
     return this.#engine.options.id
   }
 
-  /** Who leads, as far as this node knows; `null` if it does not. */
+  /** The leader known to this node, or `null`. */
   get leader(): NodeId | null {
     return this.#engine.leader
   }
 
-  /** Resolves when the node has stopped; rejects with the reason if it was not asked to. */
+  /** Resolves after {@link RaftNode.stop}. Rejects if a fatal error stops the node. */
   get stopped(): Promise<void> {
     return this.#engine.stopped
   }
 
   /**
-   * Has a command replicated and applied. Resolves with the answer of the state machine: of this node's if it leads, else of the
-   * leader's.
-   * @throws RefusedError if nothing has happened, so that it may be tried again
-   * @throws OutcomeUnknownError if it may have been applied, or may be yet
-   * @throws UsageError if it is `undefined`, or larger than `maxCommandBytes`; OptionsError if its mark cannot be
+   * Replicates a command and resolves with its result once the leader has applied it. A follower forwards the command.
+   * @throws RefusedError if the command was not applied and is safe to retry
+   * @throws OutcomeUnknownError if the command may have been applied or may be applied later
+   * @throws UsageError if the command is `undefined` or larger than `maxCommandBytes`
+   * @throws OptionsError if `requestId` is invalid
    */
   async propose(command: Command, options: ProposeOptions = {}): Promise<Applied<Result>> {
     const { codecs, maxCommandBytes } = this.#engine.options
     // What no state machine expects would be in the log for good, and stop each node that applies it.
     const bytes = command === undefined ? null : codecs.command.encode(command)
     if (!isBytes(bytes) || bytes.length > maxCommandBytes)
-      throw wrongArgument(
+      throw unexpectedArgumentError(
         'command',
         `at most ${maxCommandBytes} bytes`,
         'Raise `maxCommandBytes`',
         bytes?.length,
       )
-    const mark = options.mark ?? null
-    const { outcome, index, term } = await this.#propose(sealCommand(bytes, mark), options)
+    const requestId = options.requestId ?? null
+    const { outcome, index, term } = await this.#propose(sealCommand(bytes, requestId), options)
     if (outcome.type === 'result') return { result: outcome.result, index, term }
-    const what = `Session ${mark?.session} is not open, or has that answer`
+    const what = `Session ${requestId?.session} has expired or no longer caches the result of request ${requestId?.sequence}`
     throw new OutcomeUnknownError(what, undefined, 'session-expired')
   }
 
-  /** Opens a session, in which commands are applied once, however often they are proposed (thesis §6.3). */
+  /** Opens a client session and returns its id, for use in a {@link RequestId} (thesis §6.3). */
   async openSession(options: CallOptions = {}): Promise<SessionId> {
     return (await this.#propose(sealOpen(), options)).index
   }
 
-  /** Closes a session: its commands are not recognised any more. Those that are never closed are forgotten, the oldest first. */
+  /** Closes a session and discards its cached results. Above 10,000 sessions, the least recently used one is evicted. */
   async closeSession(session: SessionId, options: CallOptions = {}): Promise<void> {
     await this.#propose(sealClose(session), options)
   }
 
   /**
-   * Asks this node's state machine, once it is as far as the read has to see.
-   * @throws RefusedError if no leader confirms in time
+   * Runs a query on the local state machine once it satisfies the consistency level.
+   * @throws RefusedError if the read times out or is aborted, or the node stops
    */
-  async read(query: Query, { consistency = 'linearizable', ...options }: ReadOptions = {}): Promise<Answer> {
+  async read(
+    query: Query,
+    { consistency = 'linearizable', ...options }: ReadOptions = {},
+  ): Promise<QueryResult> {
     this.#engine.enter()
     const call = this.#engine.calls.begin(options)
     if (consistency !== 'local') await this.#seeing(consistency, call)
     return this.#engine.applier.query(query)
   }
 
-  /** Resolves when this node's state machine has seen every write that was finished before the call; with the index of the last. */
+  /** Waits until this node has applied every write that completed before the call. Returns the read index. */
   async barrier(options: CallOptions = {}): Promise<LogIndex> {
     return this.#seeing('linearizable', this.#engine.calls.begin(options))
   }
 
-  /** Resolves when this node has applied everything up to `index`. */
+  /** Waits until this node has applied all entries up to `index`. */
   async waitForApplied(index: LogIndex, options: CallOptions = {}): Promise<void> {
     this.#engine.enter()
     await this.#requests.applied(index, this.#engine.calls.begin(options))
   }
 
-  /** Resolves with who leads, as soon as somebody does. */
+  /** Waits until this node knows a leader, and returns the leader's id. */
   async waitForLeader(options: CallOptions = {}): Promise<NodeId> {
     const call = this.#engine.calls.begin(options)
     for (;;) {
@@ -191,13 +203,12 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
   }
 
   /**
-   * Changes who belongs to the group. What takes several steps, such as a new voter that first catches up as a learner, is done when this
-   * resolves, and this node knows of it if it stays. Those who have left can be stopped when all
-   * who stay know: their `status().confState` goes without them.
-   * @returns the membership then
-   * @throws RefusedError if nothing has changed
-   * @throws IncompleteChangeError if some of its steps are in force, and no more will be
-   * @throws OutcomeUnknownError if it is not known which
+   * Changes the membership and waits for all steps, such as a new voter catching up as a learner. Keep a removed node
+   * running until it is absent from `status().confState` on all remaining members: until then they may need its vote.
+   * @returns the new configuration
+   * @throws RefusedError if nothing changed
+   * @throws IncompleteChangeError if only some steps completed
+   * @throws OutcomeUnknownError if the change may or may not take effect
    */
   async changeMembership(
     change: MembershipChange,
@@ -206,7 +217,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     return this.#changes.change(change, expectedConfIndex, this.#engine.calls.begin(options))
   }
 
-  /** Hands leadership to `target`, or to the voter that is furthest. @returns who leads then */
+  /** Transfers leadership to `target`, by default the most up-to-date voter, and returns the new leader (thesis §3.10). */
   async transferLeadership(target?: NodeId, options: CallOptions = {}): Promise<NodeId> {
     const call = this.#engine.calls.begin(options)
     const chosen = target ?? null
@@ -219,29 +230,29 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
   }
 
   /**
-   * Makes a snapshot now, unless the last one is of the present state.
-   * @param options - without them it is waited for as long as it takes. One that was begun is finished, whoever gives up waiting
-   * @returns of which index; `null` if nothing is applied, one is being made already, or the leader sent a newer one meanwhile
+   * Takes a snapshot, unless the latest one is current.
+   * @param options - if omitted, there is no timeout. A timeout or abort does not cancel the snapshot.
+   * @returns the snapshot's position, or `null` if nothing is applied, a snapshot is in progress, or the leader sent a newer one
    */
   async snapshot(options?: CallOptions): Promise<{ readonly index: LogIndex; readonly term: Term } | null> {
     this.#engine.enter()
     const call = options && this.#engine.calls.begin(options)
     const taking = this.#engine.taker.take()
-    const taken = await (call?.after(taking, 'A snapshot was begun') ?? taking)
+    const taken = await (call?.after(taking, 'A snapshot was started') ?? taking)
     return taken && { index: taken.index, term: taken.term }
   }
 
-  /** The node at a glance. `confIndex` is that of the last change that was asked for, the same on every node. */
+  /** Returns the node's status. `confIndex` is the index of the last requested membership change. */
   status(): Status {
     return this.#engine.status()
   }
 
-  /** Where members can be reached, as far as it came with changes of the membership. */
+  /** Returns the member addresses recorded by `bootstrap` and by membership changes. */
   addresses(): ReadonlyMap<NodeId, string> {
     return new Map(this.#engine.addresses)
   }
 
-  /** Calls `listener` for each event of a type, between two pieces of work. What it throws is logged. */
+  /** Adds a listener. Exceptions thrown by listeners are logged and do not affect the node. */
   on<Type extends keyof NodeEvents>(
     type: Type,
     listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
@@ -250,7 +261,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     return this
   }
 
-  /** Calls `listener` for the next event of a type. */
+  /** Adds a one-time listener. */
   once<Type extends keyof NodeEvents>(
     type: Type,
     listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
@@ -259,7 +270,7 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     return this
   }
 
-  /** Takes a listener away. */
+  /** Removes a listener. */
   off<Type extends keyof NodeEvents>(
     type: Type,
     listener: (event: Extract<NodeEvent, { readonly type: Type }>) => void,
@@ -268,15 +279,15 @@ export class RaftNode<Command, Result, Query = never, Answer = never> {
     return this
   }
 
-  /** Every event from now on, in order. */
+  /** Returns a stream of all future events, in order. */
   events({ buffer = 1024, signal }: EventOptions = {}): EventStream {
     return eventStream(this.#engine.announcer, buffer, this.#engine.stopped, signal)
   }
 
   /**
-   * Stops the node. Nothing new is taken, and who waits already has a second; what waits then is refused, or its outcome is
-   * unknown. What is being written is finished.
-   * @throws ShutdownTimeoutError if that takes too long: the node has stopped all the same, and is heard no more
+   * Stops the node and its transport. Refuses new requests, gives pending requests `timeoutMs` to complete, and waits
+   * for storage writes in flight. The caller closes the storage afterwards.
+   * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
    */
   async stop({
     transfer = true,

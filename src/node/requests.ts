@@ -13,12 +13,12 @@ interface Reader {
 }
 
 /** Reads, and whatever else only a leader can do. */
-export class Requests<Command, Result, Query, Answer> {
-  readonly #engine: Engine<Command, Result, Query, Answer>
+export class Requests<Command, Result, Query, QueryResult> {
+  readonly #engine: Engine<Command, Result, Query, QueryResult>
   /** Whom the next question is for, by lease and by round. */
   readonly #waiting: [Reader[], Reader[]] = [[], []]
 
-  constructor(engine: Engine<Command, Result, Query, Answer>) {
+  constructor(engine: Engine<Command, Result, Query, QueryResult>) {
     this.#engine = engine
   }
 
@@ -28,7 +28,7 @@ export class Requests<Command, Result, Query, Answer> {
    */
   async onLeader<T>(call: Call, question: () => ControlQuestion, here: () => Promise<T | null>): Promise<T> {
     const engine = this.#engine
-    const what = 'No leader has taken the request'
+    const what = 'No leader has accepted the request'
     // Who has given up already hears that nothing has happened, and nothing does.
     await call.before(Promise.resolve(), what)
     for (;;) {
@@ -39,7 +39,7 @@ export class Requests<Command, Result, Query, Answer> {
         if (done !== null) return done
       } else if (leader !== null) {
         if (!engine.options.forward || engine.options.transport.request === undefined)
-          throw new RefusedError('not-leader', `Node ${engine.options.id} does not lead`, leader)
+          throw new RefusedError('not-leader', `Node ${engine.options.id} is not the leader`, leader)
         const done = await this.#ask<T>(call, leader, question())
         if (done !== null) return done
       }
@@ -107,14 +107,14 @@ export class Requests<Command, Result, Query, Answer> {
 
   async #ask<T>(call: Call, leader: NodeId, question: ControlQuestion): Promise<T | null> {
     const { transport } = this.#engine.options
-    const what = `Node ${leader} was asked`
+    const what = `The request was forwarded to node ${leader}`
     try {
       const asked = call.calls.ask(transport, leader, encodeQuestion(question), call.deadline)
       return decodeAnswer(await call.after(asked, what), leader) as T
     } catch (error) {
       if (isPassing(error)) return null
       const isTold = (error as Partial<RefusedError>).applied !== undefined
-      throw isTold ? error : new OutcomeUnknownError(`${what}, and no proper answer came`, error)
+      throw isTold ? error : new OutcomeUnknownError(`${what}, but no valid response arrived`, error)
     }
   }
 }

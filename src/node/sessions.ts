@@ -3,7 +3,7 @@
  * state, the same on every node and in every snapshot, so that a command that is repeated is recognised whoever leads then.
  */
 
-import { Cursor, Parts } from './bytes.ts'
+import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { SessionId, RequestId } from './envelope.ts'
 
 /** How many sessions are kept. With one more, that which was used longest ago is forgotten: on every node the same. */
@@ -65,27 +65,27 @@ export class Sessions {
   }
 
   encode(): Uint8Array {
-    const parts = new Parts().number(this.#open.size)
+    const writer = new ByteWriter().uvarint(this.#open.size)
     for (const [id, { acknowledged, answers }] of this.#open) {
-      parts.number(id).number(acknowledged).number(answers.size)
+      writer.uvarint(id).uvarint(acknowledged).uvarint(answers.size)
       for (const [sequence, answer] of answers) {
-        parts.number(sequence).number(answer === null ? 0 : 1)
-        if (answer !== null) parts.bytes(answer)
+        writer.uvarint(sequence).uvarint(answer === null ? 0 : 1)
+        if (answer !== null) writer.bytes(answer)
       }
     }
-    return parts.done()
+    return writer.view()
   }
 
   /** Takes the place of all that is there. Throws RangeError if the bytes are none of `encode`, and changes nothing then. */
   replace(bytes: Uint8Array): void {
-    const cursor = new Cursor(bytes)
+    const reader = new ByteReader(bytes, RangeError)
     const open = new Map<SessionId, Session>()
-    for (let left = cursor.number(); left > 0; left--) {
-      const id = cursor.number()
-      const acknowledged = cursor.number()
+    for (let left = reader.uvarint(); left > 0; left--) {
+      const id = reader.uvarint()
+      const acknowledged = reader.uvarint()
       const answers = new Map<number, Uint8Array | null>()
-      for (let more = cursor.number(); more > 0; more--)
-        answers.set(cursor.number(), cursor.number() === 0 ? null : cursor.bytes().slice())
+      for (let more = reader.uvarint(); more > 0; more--)
+        answers.set(reader.uvarint(), reader.uvarint() === 0 ? null : reader.bytes().slice())
       open.set(id, { acknowledged, answers })
     }
     this.#open = open

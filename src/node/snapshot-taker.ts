@@ -77,7 +77,7 @@ export class SnapshotTaker {
       // Nothing has happened, and the log may have room for long: the next one is made when it is due. All nodes make theirs at about
       // the same time, on disks that are about as full.
       if (isRaftError(error) && error.code === 'ERR_WAL_FULL')
-        this.#node.log('warn', `no snapshot was made: ${error.message}`, error)
+        this.#node.log('warn', `could not take a snapshot: ${error.message}`, error)
       else this.#node.fail(error)
       throw error
     } finally {

@@ -3,11 +3,11 @@
 import { isRaftError, OptionsError } from '../core/errors.ts'
 import { storageMethods } from '../core/options.ts'
 import type { ConfState, LogIndex, NodeId, Snapshot } from '../core/types.ts'
-import { isBytes } from '../core/validity.ts'
+import { isBytes } from '../core/validate.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { attempt } from './attempt.ts'
-import { Cursor, plainPart, Parts } from './bytes.ts'
+import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { RefusedError, StateMachineError } from './errors.ts'
 import type { Participants } from './roll-call.ts'
 import type { Sessions } from './sessions.ts'
@@ -107,14 +107,14 @@ export class Snapshots {
     const store = isWhole(data) ? null : this.#store
     const chunks = store === null ? piecesOf(data) : store.read(data)
     const [header, body] = await splitHeader(this.#counted(chunks))
-    const cursor = new Cursor(header)
-    const sessions = cursor.bytes()
+    const reader = new ByteReader(header, RangeError)
+    const sessions = reader.bytes()
     const addresses: [NodeId, string][] = []
-    for (let left = cursor.number(); left > 0; left--) addresses.push([cursor.number(), cursor.text()])
+    for (let left = reader.uvarint(); left > 0; left--) addresses.push([reader.uvarint(), reader.text()])
     // Other implementations may put a header of ours before a later snapshot of theirs.
-    const [of, lastChange] = cursor.isAtEnd ? [0, 0] : [cursor.number(), cursor.number()]
+    const [of, lastChange] = reader.isAtEnd ? [0, 0] : [reader.uvarint(), reader.uvarint()]
     const participants: NodeId[] = []
-    while (!cursor.isAtEnd) participants.push(cursor.number())
+    while (!reader.isAtEnd) participants.push(reader.uvarint())
     try {
       if (this.#machine.restoreFrom !== undefined) await this.#machine.restoreFrom(body)
       else await this.#machine.restore(await join(body))
@@ -140,11 +140,11 @@ export class Snapshots {
   /** The header at once, and the state machine's bytes, of which it promises that they are those of now. */
   #image(index: LogIndex): AsyncIterable<Uint8Array> {
     const { sessions, addresses, lastChange, participants } = this.#remembered
-    const header = new Parts().bytes(sessions.encode()).number(addresses.size)
-    for (const [id, address] of addresses) header.number(id).text(address)
-    header.number(index).number(lastChange.index)
-    for (const id of participants) header.number(id)
-    const body = header.done()
+    const header = new ByteWriter().bytes(sessions.encode()).uvarint(addresses.size)
+    for (const [id, address] of addresses) header.uvarint(id).text(address)
+    header.uvarint(index).uvarint(lastChange.index)
+    for (const id of participants) header.uvarint(id)
+    const body = header.view()
     const prefix = Uint8Array.of(0x71, 0x73, version, 0, 0, 0, 0)
     new DataView(prefix.buffer).setUint32(3, body.length)
     try {
@@ -159,7 +159,8 @@ export class Snapshots {
     for await (const chunk of chunks) {
       if (this.#isGivenUp) throw new RefusedError('stopped', 'The node has stopped')
       bytes += chunk.length
-      yield plainPart(chunk)
+      // A Buffer's `slice` and `toString` behave differently, so pass on a plain Uint8Array.
+      yield new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
     }
     this.#lastBytes = bytes
   }
@@ -199,11 +200,12 @@ export function asAsync(storage: AsyncStorage | Storage): AsyncStorage {
 async function splitHeader(
   pieces: AsyncGenerator<Uint8Array>,
 ): Promise<[header: Uint8Array, body: AsyncIterable<Uint8Array>]> {
-  const read = new Parts()
+  const read = new ByteWriter()
   for (;;) {
-    const start = read.done()
+    const start = read.view()
     if (start.length >= prefixLength) {
-      if (!beginsAsOurs(start)) throw new OptionsError('snapshotStore', 'that of the snapshot', null)
+      if (!beginsAsOurs(start))
+        throw new OptionsError('snapshotStore', 'the store that holds the latest snapshot', null)
       const end = endOfHeader(start)
       if (start.length >= end) {
         const body = chain(start.length > end ? [start.subarray(end)] : [], pieces)
@@ -211,7 +213,7 @@ async function splitHeader(
       }
     }
     const next = await pieces.next()
-    if (next.done === true) throw new RangeError('the bytes end too early')
+    if (next.done === true) throw new RangeError('unexpected end of data')
     read.raw(next.value)
   }
 }
@@ -228,7 +230,7 @@ async function* chain(
 async function* piecesOf(bytes: SnapshotBytes): AsyncGenerator<Uint8Array> {
   try {
     for await (const piece of isBytes(bytes) ? [bytes] : bytes) {
-      if (!isBytes(piece)) throw new TypeError('a piece is no Uint8Array')
+      if (!isBytes(piece)) throw new TypeError('a snapshot chunk is not a Uint8Array')
       yield piece
     }
   } catch (cause) {
@@ -237,8 +239,8 @@ async function* piecesOf(bytes: SnapshotBytes): AsyncGenerator<Uint8Array> {
 }
 
 async function join(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const parts = new Parts()
-  for await (const chunk of chunks) parts.raw(chunk)
+  const writer = new ByteWriter()
+  for await (const chunk of chunks) writer.raw(chunk)
   // Exactly so many bytes: they are kept for long.
-  return parts.done().slice()
+  return writer.view().slice()
 }

@@ -1,6 +1,6 @@
 /** The node's clock: ticks by the monotonic time, however late the timer is. */
 
-/** Milliseconds of a clock that never goes back. */
+/** Returns monotonic time in milliseconds. */
 export type Clock = () => number
 
 /** Calls `tick` as often as the time says. */

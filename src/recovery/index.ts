@@ -1,5 +1,5 @@
 /**
- * quorate/recovery: the way out when a majority of a group is gone for good. What a service never imports, and a tool for that day does.
+ * Offline disaster recovery for a cluster that has permanently lost its quorum.
  *
  * @module quorate/recovery
  */

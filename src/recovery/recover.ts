@@ -1,52 +1,50 @@
-/**
- * The way out when a majority is gone for good. It gives up what Raft promises: whatever only the lost nodes knew to be committed
- * is lost, and should they come back after all, there are two groups.
- */
-
 import { RawNode } from '../core/raw-node.ts'
 import { UsageError } from '../core/errors.ts'
 import type { ConfChangeSingle, ConfState, Entry, LogIndex, NodeId, Term } from '../core/types.ts'
-import { isNodeId } from '../core/validity.ts'
+import { isNodeId } from '../core/validate.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { asAsync } from '../node/snapshots.ts'
 
-/** How far a survivor's log reaches: the one with the later term, then the longer log, is to be recovered from (§5.4.1). */
+/** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
 export interface LogSummary {
   readonly lastTerm: number
   readonly lastIndex: LogIndex
-  /** The membership with all changes that its log holds, committed or not. */
+  /** The configuration after all changes in the log, including uncommitted ones. */
   readonly confState: ConfState
 }
 
-/** What a stopped node holds, to choose among survivors. */
+/** Summarizes the log of a stopped node, so that an operator can choose the node to recover from. */
 export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   const lastIndex = storage.lastIndex()
   return { lastIndex, lastTerm: lastTermOf(storage), confState: membershipAtEnd(storage) }
 }
 
 /**
- * Makes `voters` the whole membership, on the storage of a node that is stopped. All that its log holds counts as committed, and
- * so does the change, which is put behind it: whoever joins later learns of it from the log as well. It is of a later term than
- * all that the lost nodes have heard of here, so that no entry of theirs passes for one of the new group's.
+ * Forces a new configuration onto the storage of a stopped node. Use it only if a quorum cannot be restored: entries
+ * stored only on the lost nodes are lost, and those nodes must never be started again.
  *
- * Do it on the one survivor with the furthest log, with that node alone as voter; start it; wipe the others and add them again under new
- * ids. Never do it while a majority can still be had.
+ * Marks the whole log as committed and appends the configuration change in a new term. Run it on the node with the most
+ * up-to-date log, with that node as the only voter. Then start the node, and add empty nodes under new ids.
  *
- * @param options.iKnowThatDataMayBeLost - has to be `true`
- * @returns the membership as it was before
- * @throws UsageError if that is not said, or no voters are named, or the storage is of no member
+ * @param options.acceptDataLoss - must be `true`
+ * @returns the previous configuration
+ * @throws UsageError if data loss is not acknowledged, `voters` is invalid, or the storage has no configuration
+ * @example
+ * ```ts
+ * await recoverCluster(storage, { voters: [1], acceptDataLoss: true })
+ * ```
  */
 export async function recoverCluster(
   storage: AsyncStorage | Storage,
-  options: { readonly voters: readonly NodeId[]; readonly iKnowThatDataMayBeLost: boolean },
+  options: { readonly voters: readonly NodeId[]; readonly acceptDataLoss: boolean },
 ): Promise<ConfState> {
-  const { voters, iKnowThatDataMayBeLost } = options
-  if ((iKnowThatDataMayBeLost as unknown) !== true)
+  const { voters, acceptDataLoss } = options
+  if ((acceptDataLoss as unknown) !== true)
     throw new UsageError(
       'ERR_INVALID_ARGUMENT',
-      'A recovery without a majority may lose what was acknowledged',
-      'Pass `iKnowThatDataMayBeLost: true` if a majority is gone for good',
-      iKnowThatDataMayBeLost,
+      'recoverCluster may lose acknowledged writes',
+      'Pass `acceptDataLoss: true` if the quorum is permanently lost',
+      acceptDataLoss,
     )
   if (
     !Array.isArray(voters) ||
@@ -56,16 +54,16 @@ export async function recoverCluster(
   )
     throw new UsageError(
       'ERR_INVALID_ARGUMENT',
-      'Expected `voters` to name each voter once',
-      'Name the node that is recovered',
+      'Expected `voters` to be a non-empty array of distinct node ids',
+      'Pass the id of the node being recovered',
       voters,
     )
   const before = membershipAtEnd(storage)
   if (before.voters.length === 0)
     throw new UsageError(
       'ERR_INVALID_ARGUMENT',
-      'The storage knows of no members, so there is nothing to recover in it',
-      'Choose a survivor whose log reaches further, by inspectLog',
+      'Cannot recover from a storage that has no configuration',
+      'Use inspectLog to choose another node',
       before,
     )
   const term = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage)) + 1
@@ -73,7 +71,7 @@ export async function recoverCluster(
   const commit = storage.lastIndex() + entries.length
   const hardState = { term, vote: null, commit }
   await asAsync(storage).write({ hardState, entries, snapshot: null, mustSync: true })
-  // From its first moment on it is of the new group: it would listen to the old one until it has applied the change.
+  // Without this, the node would use the old configuration until it has applied the change.
   await asAsync(storage).writeConfState(
     { voters: [...voters], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
     commit,
@@ -81,7 +79,7 @@ export async function recoverCluster(
   return before
 }
 
-/** Through a joint configuration that nobody has to agree to any more: committed to its end from the start (thesis §4.3). */
+/** Returns the entries that replace the configuration through joint consensus (thesis §4.3). */
 function changesTo(
   voters: readonly NodeId[],
   before: ConfState,
@@ -101,7 +99,7 @@ function changesTo(
   }))
 }
 
-/** A node that holds all of the log as applied makes the membership out. It is asked that, and nothing else. */
+/** Computes the final configuration with a temporary RawNode that treats the whole log as applied. */
 function membershipAtEnd(storage: AsyncStorage | Storage): ConfState {
   return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState
 }

@@ -1,4 +1,4 @@
-/** The package as a user gets it: built, packed, unpacked into an empty project, with its one dependency beside it. */
+/** Packs the package and installs the tarball into an empty project. */
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
@@ -11,14 +11,13 @@ export const repository: string = fileURLToPath(new URL('../..', import.meta.url
 
 /** A project that has quorate installed. */
 export interface Project {
-  /** Its folder; `node_modules/quorate` is there. */
   readonly folder: string
   /** The paths in the tarball. */
   readonly files: readonly string[]
   remove(): void
 }
 
-/** What `npm pack` needs of a clone. */
+/** The files that `npm pack` needs. */
 const sources = [
   'package.json',
   'README.md',
@@ -31,7 +30,7 @@ const sources = [
   'src',
 ]
 
-/** Packs as a maintainer would, in a clean copy, so as not to disturb a build in the repository that may be running. */
+/** Packs in a temporary copy, so that a concurrent build in the repository is not affected. */
 export function install(): Project {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-package-'))
   const staged = join(folder, 'staged')
@@ -56,7 +55,7 @@ export function install(): Project {
   }
 }
 
-/** Runs a program to its end and answers what it printed. Throws, with its output, if it fails. */
+/** Runs a program and returns its stdout. Throws if the program fails. */
 export function run(program: string, args: readonly string[], cwd: string): string {
   return execFileSync(program, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
 }

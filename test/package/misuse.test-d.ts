@@ -1,6 +1,6 @@
 /**
- * What must not compile. It is never run: the compiler reads it, and complains about each `@ts-expect-error` below which
- * nothing is wrong. What must compile stands beside it, so that it is the mistake that is refused and not the whole.
+ * Type tests, checked by the compiler and never run. Each misuse is paired with valid code, to show that only the
+ * misuse is rejected.
  */
 
 import type {
@@ -39,37 +39,37 @@ declare const result: ProposeResult
 declare const node: RawNode
 declare const reader: LogReader
 
-// ---- A term is no index, and neither is a node's id; but a plain number is any of them.
+// Term, LogIndex and NodeId are distinct types, but each accepts a plain number.
 export const id: EntryId = { term, index }
 export const byLiterals: EntryId = { term: 1, index: 2 }
 export const next: LogIndex = index + 1
 // @ts-expect-error -- swapped
 export const swapped: EntryId = { term: index, index: term }
-// @ts-expect-error -- an id is no index
+// @ts-expect-error -- a node id is not an index
 export const wrongIndex: LogIndex = nodeId
-// @ts-expect-error -- an index is no id
+// @ts-expect-error -- an index is not a node id
 node.transferLeadership(index)
 // @ts-expect-error -- a term where an index is expected
 storage.term(term)
 // @ts-expect-error -- the same in a message
 export const wrongCommit: Pick<MsgApp, 'commit'> = { commit: term }
 
-// ---- What exists in one case only is not there in the other.
+// Fields of a union are accessible only after narrowing.
 if (response.reject) {
   void response.hint.index
-  // @ts-expect-error -- a rejection acknowledges nothing
+  // @ts-expect-error -- a rejection has no match index
   void response.match
 } else {
   void response.match
   // @ts-expect-error -- an acknowledgement has no hint
   void response.hint
 }
-// @ts-expect-error -- which of the two it is has to be asked first
+// @ts-expect-error -- not narrowed
 void response.match
 
 if (entry.type === 'EntryNormal') {
   void entry.data
-  // @ts-expect-error -- a command changes no membership
+  // @ts-expect-error -- a normal entry has no configuration change
   void entry.change
 } else {
   void entry.change
@@ -78,19 +78,19 @@ if (entry.type === 'EntryNormal') {
 }
 
 if (state.name === 'StateSnapshot') void state.pendingSnapshot
-// @ts-expect-error -- only while a snapshot is on its way
+// @ts-expect-error -- only in StateSnapshot
 else void state.pendingSnapshot
 // @ts-expect-error -- only while replicating
 if (state.name === 'StateProbe') void state.inflights
 
 if (role.name === 'leader') void role.progress
-// @ts-expect-error -- only a leader knows how far the others are
+// @ts-expect-error -- only a leader tracks progress
 else void role.progress
 // @ts-expect-error -- only a candidate counts votes
 if (role.name === 'follower') void role.votes
 
 if (result.dropped !== undefined) {
-  // @ts-expect-error -- what was dropped is nowhere
+  // @ts-expect-error -- a dropped proposal has no index
   const at: LogIndex = result.index
   void at
 } else if (result.forwarded === undefined) {
@@ -98,72 +98,75 @@ if (result.dropped !== undefined) {
   void at
 }
 
-// ---- What is handed out is not to be changed.
+// Returned values are deeply read-only.
 // @ts-expect-error -- a Ready is read only
 ready.mustSync = true
-// @ts-expect-error -- and so is what it holds
+// @ts-expect-error -- read-only array
 ready.entries[0] = entry
-// @ts-expect-error -- down to the entries
+// @ts-expect-error -- read-only entry
 ready.committedEntries[0]!.term = 5
-// @ts-expect-error -- the messages too
+// @ts-expect-error -- read-only message
 ready.messages[0]!.to = 3
 // @ts-expect-error -- a status is read only
 status.confState.voters[0] = 4
-// @ts-expect-error -- membership lists are read only wherever they come from
+// @ts-expect-error -- read-only configuration
 storage.confState().confState.voters = []
-// @ts-expect-error -- what was written is as well
+// @ts-expect-error -- read-only hard state
 storage.hardState()!.vote = null
 
-// ---- Options: known ones, of the right type.
+// Options
 export const good: RaftOptions = { id: 1, storage, electionTick: 10, readOnly: 'safe' }
-export const leftOut: RaftOptions = { id: 1, storage, electionTick: undefined }
+export const omitted: RaftOptions = { id: 1, storage, electionTick: undefined }
 // @ts-expect-error -- there is no such option
 export const misspelt: RaftOptions = { id: 1, storage, electonTick: 10 }
 // @ts-expect-error -- a storage is required
-export const without: RaftOptions = { id: 1 }
-// @ts-expect-error -- null is not "left out"
-export const nothing: RaftOptions = { id: 1, storage, electionTick: null }
-// @ts-expect-error -- one of two words
-export const wrongWord: RaftOptions = { id: 1, storage, readOnly: 'lease' }
-export const asItIs: RaftOptions = { id: 1, storage: { ...reader, lastIndex: () => 1 } }
+export const missingStorage: RaftOptions = { id: 1 }
+// @ts-expect-error -- null does not select the default
+export const nullOption: RaftOptions = { id: 1, storage, electionTick: null }
+// @ts-expect-error -- not a ReadOnlyOption
+export const wrongMode: RaftOptions = { id: 1, storage, readOnly: 'lease' }
+export const syncStorage: RaftOptions = { id: 1, storage: { ...reader, lastIndex: () => 1 } }
 // @ts-expect-error -- a storage is read synchronously
-export const promised: RaftOptions = { id: 1, storage: { ...reader, lastIndex: () => Promise.resolve(1) } }
+export const asyncStorage: RaftOptions = {
+  id: 1,
+  storage: { ...reader, lastIndex: () => Promise.resolve(1) },
+}
 
-// ---- Calls: what they take.
+// Method arguments
 // @ts-expect-error -- bytes, not text
 node.propose('text')
-// @ts-expect-error -- a list of bytes
+// @ts-expect-error -- expects an array of payloads
 node.proposeBatch(new Uint8Array(3))
 // @ts-expect-error -- a Ready, not part of one
 node.advance({ entries: [] })
-// @ts-expect-error -- an entry that changes the membership
+// @ts-expect-error -- expects a configuration change entry
 node.applyConfChange({ type: 'EntryNormal', term: 1, index: 2, data: null })
-// @ts-expect-error -- one of two words
+// @ts-expect-error -- not a SnapshotOutcome
 node.reportSnapshot(2, 'ok')
 // @ts-expect-error -- an election is started by campaign()
 node.step({ type: 'MsgHup' })
-// @ts-expect-error -- what a node tells its own storage is not stepped
+// @ts-expect-error -- only storage responses can be stepped
 node.step(ready.storageAppend!)
-// @ts-expect-error -- nobody reaches into a node
+// @ts-expect-error -- internal state is private
 void node.raft
 
-// ---- Messages and changes: each field, nothing more and nothing less.
+// Messages and configuration changes have exactly their declared fields.
 export const heartbeat: Message = { type: 'MsgHeartbeat', from: 2, to: 1, term: 1, commit: 1, context: null }
 // @ts-expect-error -- a heartbeat carries no entries
-export const stuffed: Message = { ...heartbeat, type: 'MsgHeartbeat', entries: [] }
-// @ts-expect-error -- from whom?
-export const fromNobody: Message = { type: 'MsgTimeoutNow', to: 1, term: 1 }
-// @ts-expect-error -- of no term: a proposal belongs to none
-export const ofATerm: Message = { type: 'MsgProp', from: 2, to: 1, term: 1, entries: [] }
+export const withEntries: Message = { ...heartbeat, type: 'MsgHeartbeat', entries: [] }
+// @ts-expect-error -- `from` is required
+export const missingSender: Message = { type: 'MsgTimeoutNow', to: 1, term: 1 }
+// @ts-expect-error -- a proposal has no term
+export const withTerm: Message = { type: 'MsgProp', from: 2, to: 1, term: 1, entries: [] }
 export const change: ConfChange = { version: 1, type: 'AddNode', nodeId: 4, context: null }
 // @ts-expect-error -- a single change has no transition
 export const mixed: ConfChange = { version: 1, type: 'AddNode', nodeId: 4, context: null, transition: 'auto' }
-// @ts-expect-error -- several changes are a list
+// @ts-expect-error -- version 2 requires `changes`
 export const single: ConfChange = { version: 2, transition: 'auto', nodeId: 4, context: null }
 
-// ---- A storage of one's own: all of it.
-export const own: Storage = storage
-// @ts-expect-error -- it must be written to as well
+// Custom storage
+export const custom: Storage = storage
+// @ts-expect-error -- the write methods are required
 export const readOnly: Storage = {
   hardState: () => null,
   confState: () => storage.confState(),

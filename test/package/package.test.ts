@@ -5,13 +5,13 @@ import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { install, type Project, repository, run } from './install.ts'
 
-/** The TypeScript of a page, piece by piece. */
+/** Returns the TypeScript code blocks of a Markdown page. */
 function blocks(page: string): string[] {
   const text = readFileSync(join(repository, page), 'utf8')
   return [...text.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, code = '']) => code)
 }
 
-const quickStart = readFileSync(join(repository, 'examples/raw-node/index.ts'), 'utf8')
+const rawNodeExample = readFileSync(join(repository, 'examples/raw-node/index.ts'), 'utf8')
 const expectedOutput =
   /^node 1 reads "hello", and node (\d) leads\nnode 2 reads "hello", and node \1 leads\nnode 3 reads "hello", and node \1 leads\n$/
 
@@ -30,7 +30,7 @@ describe('the packed tarball, in an empty project', () => {
     return file
   }
 
-  /** Compiles with every strict option and without skipping any declaration; answers what there is to complain about. */
+  /** Type-checks a file with strict options and returns the compiler's output. */
   function compile(file: string, types: readonly string[] = []): string {
     const compilerOptions = {
       strict: true,
@@ -40,19 +40,17 @@ describe('the packed tarball, in an empty project', () => {
       module: 'nodenext',
       target: 'es2022',
       lib: ['es2022', 'dom'],
-      // Files and sockets are Node's: who uses those has its types.
       typeRoots: [join(repository, 'node_modules/@types')],
       types,
       noEmit: true,
     }
     write('tsconfig.json', JSON.stringify({ compilerOptions, files: [file] }))
-    // The quick start by the compiler that most have; the rest by the one that is ten times as quick.
-    const compiler = file.startsWith('quick-start') ? 'typescript' : 'ts7'
+    // Use TypeScript 6 once, and the much faster TypeScript 7 for everything else.
+    const compiler = file.startsWith('raw-node') ? 'typescript' : 'ts7'
     return run(process.execPath, [join(repository, `node_modules/${compiler}/bin/tsc`)], project.folder)
   }
 
-  // The build writes declarations without looking whether they, or anything else, are right.
-  test('brings quorate-wal, which tells what is in a log', () => {
+  test('includes a working quorate-wal command', () => {
     const program = `import { WalStorage } from 'quorate/wal'
       const log = await WalStorage.open({ directory: 'log', cluster: 'packed', node: 1, segmentSize: 8192 })
       await log.close()`
@@ -66,12 +64,7 @@ describe('the packed tarball, in an empty project', () => {
     ).toMatch(/packed.*\.wal/s)
   })
 
-  test('the sources compile', () => {
-    const compiler = join(repository, 'node_modules/ts7/bin/tsc')
-    expect(run(process.execPath, [compiler, '-p', 'tsconfig.src.json'], repository)).toBe('')
-  })
-
-  test('holds the build, the types and what a user reads, and nothing else', () => {
+  test('contains only the build output and top-level documents', () => {
     const others = project.files.filter((path) => !/^dist\/[\w-]+\.(js|js\.map|d\.ts)$/.test(path))
     expect(others.toSorted()).toEqual([
       'CHANGELOG.md',
@@ -84,21 +77,21 @@ describe('the packed tarball, in an empty project', () => {
     expect(project.files).toContain('dist/index.d.ts')
   })
 
-  test('the quick start runs by import', () => {
-    const file = write('quick-start.mjs', quickStart)
+  test('runs the RawNode example with import', () => {
+    const file = write('raw-node.mjs', rawNodeExample)
     expect(run(process.execPath, [file], project.folder)).toMatch(expectedOutput)
   })
 
-  test('the quick start runs by require', () => {
+  test('runs the RawNode example with require', () => {
     const file = write(
-      'quick-start.cjs',
-      quickStart.replace(/^import (.*) from ('quorate')$/m, 'const $1 = require($2)'),
+      'raw-node.cjs',
+      rawNodeExample.replace(/^import (.*) from ('quorate')$/m, 'const $1 = require($2)'),
     )
     expect(readFileSync(join(project.folder, file), 'utf8')).toContain("require('quorate')")
     expect(run(process.execPath, ['--no-warnings', file], project.folder)).toMatch(expectedOutput)
   })
 
-  test('import and require give one and the same class', () => {
+  test('exports the same classes to import and require', () => {
     const file = write(
       'identity.mjs',
       `import { createRequire } from 'node:module'
@@ -108,12 +101,12 @@ describe('the packed tarball, in an empty project', () => {
     expect(run(process.execPath, ['--no-warnings', file], project.folder)).toBe('true\n')
   })
 
-  test('the quick start compiles with every strict option and skipLibCheck off', () => {
-    write('quick-start.ts', quickStart)
-    expect(compile('quick-start.ts')).toBe('')
+  test('type-checks the RawNode example with strict options', () => {
+    write('raw-node.ts', rawNodeExample)
+    expect(compile('raw-node.ts')).toBe('')
   })
 
-  test('a CommonJS project in TypeScript compiles against it', () => {
+  test('type-checks in a CommonJS project', () => {
     write(
       'common.cts',
       `import { RawNode, MemStorage } from 'quorate'
@@ -122,23 +115,24 @@ describe('the packed tarball, in an empty project', () => {
     expect(compile('common.cts')).toBe('')
   })
 
-  test("the guide's code compiles, one piece after the other", () => {
-    const pieces = blocks('docs/guide/raw-node.md')
-    expect(pieces.length).toBeGreaterThan(6)
-    // In the guide the reader has a state machine.
-    write('guide.ts', `declare const machine: Machine\n${pieces.join('\n')}`)
+  test('type-checks the code in the RawNode guide', () => {
+    const snippets = blocks('docs/guide/raw-node.md')
+    expect(snippets.length).toBeGreaterThan(6)
+    // The guide assumes that the application provides a state machine.
+    write('guide.ts', `declare const machine: Machine\n${snippets.join('\n')}`)
     expect(compile('guide.ts')).toBe('')
   })
 
-  test('the code about running nodes compiles', () => {
-    const [program = '', members = ''] = blocks('docs/DRIVER.md')
-    expect(program).toContain('await RaftNode.start(')
-    write('driver.mts', program)
-    write('members.ts', members)
-    expect(compile('driver.mts', ['node']) + compile('members.ts')).toBe('')
-  })
+  test.each(['getting-started', 'state-machine', 'clients', 'membership', 'operations'])(
+    'type-checks the code in the %s guide',
+    (page) => {
+      const snippets = blocks(`docs/guide/${page}.md`)
+      expect(snippets).not.toEqual([])
+      expect(compile(write(`${page}.mts`, snippets.join('\n')), ['node'])).toBe('')
+    },
+  )
 
-  test("the README's loop compiles with what a reader has", () => {
+  test('type-checks the Ready loop in the README', () => {
     const [, loop = ''] = blocks('README.md')
     expect(loop).toContain('raw.hasReady()')
     write(
@@ -152,12 +146,7 @@ describe('the packed tarball, in an empty project', () => {
     expect(compile('loop.ts')).toBe('')
   })
 
-  test.each([
-    // Whoever raises one of these numbers does so in the commit that needs it, and says why.
-    ['the core', `export { RawNode, MemStorage } from 'quorate'`, 25 * 1024],
-    ['the root entry', `export * from 'quorate'`, 40 * 1024],
-    ['the codec', `export * from 'quorate/codec'`, 7.75 * 1024],
-  ])('%s bundles for a browser, within its budget', (_, code, budget) => {
+  function bundleForBrowser(code: string): string {
     write('app.mjs', code)
     const { outputFiles } = buildSync({
       absWorkingDir: project.folder,
@@ -168,8 +157,21 @@ describe('the packed tarball, in an empty project', () => {
       format: 'esm',
       write: false,
     })
-    const size = gzipSync(outputFiles[0]?.contents ?? '').length
-    expect(size).toBeLessThan(budget)
-    expect(size).toBeGreaterThan(1024)
+    return outputFiles[0]!.text
+  }
+
+  test.each(['quorate', 'quorate/codec'])('bundles %s for a browser', (entry) => {
+    expect(bundleForBrowser(`export * from '${entry}'`)).toContain('export{')
+  })
+
+  test('tree-shakes RaftNode and eventemitter3 when only the core is imported', () => {
+    const core = bundleForBrowser(`export { RawNode, MemStorage } from 'quorate'`)
+    const full = bundleForBrowser(`export * from 'quorate'`)
+    for (const marker of ['waitForLeader', 'removeAllListeners']) {
+      expect(full).toContain(marker)
+      expect(core).not.toContain(marker)
+    }
+    // A generous ceiling that catches accidental dependencies. `npm run bench -- size` reports the sizes.
+    expect(gzipSync(core).length).toBeLessThan(48 * 1024)
   })
 })

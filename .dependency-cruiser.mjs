@@ -1,0 +1,57 @@
+// The layers described in docs/internals/architecture.md. Type imports count as dependencies.
+
+const base =
+  'core/(types|messages|errors|random|trace|validate|conf-state|entry-size|entry-list|log/log-reader)\\.ts'
+const core = 'core/[^/]+\\.ts'
+const interfaces = '(storage/storage|storage/snapshot-store|transport/transport)\\.ts'
+
+/** Allows a layer to import only itself, the base modules and the listed layers. Paths are relative to src/. */
+const layer = (path, ...allowed) => ({
+  name: 'layers',
+  from: { path: `^src/${path}` },
+  to: { path: '^src/', pathNot: [path, base, ...allowed].map((target) => `^src/${target}`) },
+})
+
+const rules = [
+  layer(base),
+  layer('core/'),
+  layer('core/quorum/'),
+  layer('core/log/'),
+  layer('core/tracker/', 'core/quorum/'),
+  layer('core/confchange/', 'core/(quorum|tracker)/'),
+  layer('core/raft/', 'core/(options|deviations)\\.ts', 'core/(quorum|log|tracker|confchange)/'),
+  layer('codec/'),
+  layer('storage/', 'codec/'),
+  layer('storage/fs/'),
+  layer('transport/', interfaces, 'codec/'),
+  layer('node/', core, interfaces, 'codec/'),
+  layer('events/', core, interfaces, 'node/'),
+  layer('recovery/', core, interfaces, 'node/'),
+  layer('testing/', core, interfaces, 'transport/mem-transport'),
+  layer('sim/', 'core/', interfaces, 'testing/linearizability/'),
+  { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
+  {
+    name: 'only-eventemitter3',
+    from: { path: '^src/' },
+    to: { pathNot: '^src/|/eventemitter3/', dependencyTypesNot: ['core'] },
+  },
+  {
+    name: 'node-builtins-only-for-io',
+    from: { path: '^src/', pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/)' },
+    to: { dependencyTypes: ['core'] },
+  },
+  {
+    name: 'examples-import-the-package-by-name',
+    from: { path: '^examples/', pathNot: '/test/' },
+    to: { path: '^src/', dependencyTypesNot: ['aliased'] },
+  },
+]
+
+export default {
+  forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
+  options: {
+    doNotFollow: { path: 'node_modules' },
+    tsPreCompilationDeps: true,
+    tsConfig: { fileName: 'tsconfig.json' },
+  },
+}
