@@ -1,49 +1,38 @@
-/** What a command of the console is, and what comes of one. */
+import type { PendingOperation, Session } from './session.ts'
 
-import type { Session } from './session.ts'
-
-/** What comes of a command as time passes. */
-export interface Later {
-  /** Looked at after every tick: what to say once it is known, `null` until then. */
-  check(): readonly string[] | null
-  /** What to say if nothing comes of it. */
-  giveUp(): readonly string[]
-}
-
-/** What comes of a command. */
-export interface Outcome {
-  /** Said at once. */
+export interface CommandResult {
+  /** Printed immediately. */
   readonly lines: readonly string[]
-  readonly later?: Later
-  /** The session is over. */
-  readonly isEnd?: boolean
+  readonly pending?: PendingOperation
+  /** Whether to end the session. */
+  readonly shouldQuit?: boolean
 }
 
-/** One command. */
+/** A console command. */
 export interface Command {
   readonly name: string
-  /** Its name and what follows it. */
+  /** The syntax, such as `read KEY [NODE]`. */
   readonly usage: string
   readonly summary: string
-  /** For `help NAME`. */
+  /** Extra lines for `help NAME`. */
   readonly details?: readonly string[]
   /**
-   * @param words - what follows the name, split at blanks
-   * @param text - the same as it was written
-   * @throws InputError if it cannot be done, with nothing changed
+   * @param args - The arguments, split on whitespace.
+   * @param text - The arguments as typed.
+   * @throws InputError if the command is invalid or rejected
    */
-  run(session: Session, words: readonly string[], text: string): Outcome
-  /** What the next word may be, for the tab key. */
-  complete?(session: Session, words: readonly string[]): readonly string[]
+  run(session: Session, args: readonly string[], text: string): CommandResult
+  /** Returns tab completions for the last argument. */
+  complete?(session: Session, args: readonly string[]): readonly string[]
 }
 
-/** What was typed cannot be done. The message is one line, and says what can. */
+/** An invalid or rejected command. The one-line message is shown to the user. */
 export class InputError extends Error {
   override readonly name = 'InputError'
 }
 
-/** Of a word that is long the beginning, without what would play tricks on a terminal. */
-export function shortened(text: string): string {
+/** Truncates user input and replaces unprintable characters, for use in an error message. */
+export function sanitize(text: string): string {
   const plain = text.replace(/[^\p{L}\p{N}\p{P}\p{S} ]/gu, '?')
   return plain.length > 40 ? `${plain.slice(0, 40)}…` : plain
 }

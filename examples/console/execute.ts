@@ -1,46 +1,43 @@
-/** From a line to what comes of it. */
+/** Executes and completes input lines. */
 
-import { InputError, type Outcome } from './command.ts'
-import { commands } from './commands/catalogue.ts'
+import { InputError, type CommandResult } from './command.ts'
+import { commands } from './commands/index.ts'
 import { findCommand } from './commands/help.ts'
 import type { Session } from './session.ts'
 
-const maxLine = 1000
+const maxLineLength = 1000
 
 /**
- * Does what a line says: one command, or several with ` ; ` between them, without any time passing in between. Empty lines and those that
- * begin with `#` say nothing.
- * @throws InputError if one cannot be done; those before it are
+ * Runs the commands on a line, separated by ` ; `, within one tick. Ignores blank lines and `#` comments.
+ * @throws InputError at the first command that fails; earlier commands keep their effect
  */
-export function execute(session: Session, line: string, say: (line: string) => void): 'on' | 'end' {
+export function execute(session: Session, line: string, print: (line: string) => void): 'continue' | 'quit' {
   const text = line.trim()
-  if (text === '' || text.startsWith('#')) return 'on'
-  if (text.length > maxLine)
-    throw new InputError(`a line has up to ${maxLine} characters, not ${text.length}`)
-  if (/\p{Cc}/u.test(text.replaceAll('\t', ' '))) throw new InputError('a line has no control characters')
-  for (const each of text.split(' ; ')) {
-    const { lines, later, isEnd } = executeOne(session, each.trim())
-    for (const answer of lines) say(answer)
-    if (later !== undefined) session.waitFor(later)
-    if (isEnd === true) return 'end'
+  if (text === '' || text.startsWith('#')) return 'continue'
+  if (text.length > maxLineLength)
+    throw new InputError(`line too long: ${text.length} characters, limit ${maxLineLength}`)
+  if (/\p{Cc}/u.test(text.replaceAll('\t', ' '))) throw new InputError('control characters are not allowed')
+  for (const command of text.split(' ; ')) {
+    const { lines, pending, shouldQuit } = executeOne(session, command.trim())
+    for (const output of lines) print(output)
+    if (pending !== undefined) session.waitFor(pending)
+    if (shouldQuit === true) return 'quit'
   }
-  return 'on'
+  return 'continue'
 }
 
-function executeOne(session: Session, text: string): Outcome {
-  const [name = '', ...words] = text.split(/\s+/)
-  return findCommand(commands, name).run(session, words, text.slice(name.length).trim())
+function executeOne(session: Session, text: string): CommandResult {
+  const [name = '', ...args] = text.split(/\s+/)
+  return findCommand(commands, name).run(session, args, text.slice(name.length).trim())
 }
 
-/** What the word at the end of a line may be, and that word. */
+/** Returns the completions and the word being completed, as `readline` expects. */
 export function complete(session: Session, line: string): [string[], string] {
-  const words = (line.split(' ; ').at(-1) ?? '').trimStart().split(/\s+/)
-  const word = words.at(-1) ?? ''
-  const command = commands.find(({ name }) => name === words[0])
+  const args = (line.split(' ; ').at(-1) ?? '').trimStart().split(/\s+/)
+  const word = args.at(-1) ?? ''
+  const command = commands.find(({ name }) => name === args[0])
   const choices =
-    words.length <= 1
-      ? commands.map(({ name }) => name)
-      : (command?.complete?.(session, words.slice(1)) ?? [])
-  const fitting = choices.filter((choice) => choice.startsWith(word))
-  return [fitting.length === 1 ? [`${fitting[0]} `] : fitting, word]
+    args.length <= 1 ? commands.map(({ name }) => name) : (command?.complete?.(session, args.slice(1)) ?? [])
+  const matches = choices.filter((choice) => choice.startsWith(word))
+  return [matches.length === 1 ? [`${matches[0]} `] : matches, word]
 }

@@ -1,57 +1,53 @@
-/** Commands from a file or a pipe: one after the other, each until nothing changes any more. */
+/** Non-interactive mode: runs commands from a file or pipe. */
 
 import { InputError } from './command.ts'
 import { execute } from './execute.ts'
 import type { Session } from './session.ts'
 
-/**
- * Longer than anything takes of which nothing is to be seen: an election timeout of up to 19 ticks after a leader has gone, or that a leader
- * notices that it hears from no majority; and then the messages for it.
- */
+/** Longer than the election timeout (up to 19 ticks) and the quorum check, during which no state changes. */
 const quietTicks = 30
 const maxTicks = 2000
 
-/** Where a script's words go. */
-export interface Voice {
-  readonly say: (line: string) => void
-  readonly complain: (line: string) => void
+export interface ScriptOutput {
+  readonly print: (line: string) => void
+  readonly printError: (line: string) => void
 }
 
-/** Runs a script. @returns how many of its commands could not be done */
+/** Runs a script and returns the number of commands that failed. */
 export async function runScript(
   session: Session,
   lines: AsyncIterable<string>,
-  voice: Voice,
+  output: ScriptOutput,
 ): Promise<number> {
-  let [number, failed] = [0, 0]
+  let [lineNumber, failed] = [0, 0]
   settle(session)
   for await (const line of lines) {
-    number++
+    lineNumber++
     if (line.trim() === '') continue
-    voice.say(`> ${line.trim()}`)
+    output.print(`> ${line.trim()}`)
     try {
-      if (execute(session, line, voice.say) === 'end') break
+      if (execute(session, line, output.print) === 'quit') break
       settle(session)
     } catch (error) {
       if (!(error instanceof InputError)) throw error
       failed++
-      voice.say(`! line ${number}: ${error.message}`)
+      output.print(`! line ${lineNumber}: ${error.message}`)
     }
   }
-  if (failed > 0) voice.complain(`${failed} of the commands could not be done`)
+  if (failed > 0) output.printError(`${failed} command(s) failed`)
   return failed
 }
 
-/** Lets time pass until nothing changes any more, and nothing is waited for that may still come. */
+/** Ticks until the cluster is idle, then times out the operations that are still pending. */
 function settle(session: Session): void {
   const { cluster } = session
   const end = cluster.now + maxTicks
   let [quiet, before] = [0, '']
-  while (quiet < quietTicks + 6 * session.delay && cluster.now < end) {
+  while (quiet < quietTicks + 6 * session.maxLatency && cluster.now < end) {
     session.tick()
     const now = session.digest
     quiet = now === before ? quiet + 1 : 0
     before = now
   }
-  session.giveUp()
+  session.expirePending()
 }

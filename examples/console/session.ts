@@ -1,79 +1,77 @@
-/** A cluster that somebody plays with: what he says is done, what comes of it is told. It knows no terminal. */
-
 import type { NodeId } from 'quorate'
 
 import { Cluster } from '../scenarios/cluster.ts'
 import type { ClusterEvent } from '../scenarios/events.ts'
-import { InputError, type Later } from './command.ts'
-import { eventText, type ShownKind, shownKinds } from './event-text.ts'
+import { formatEvent, type PrintableType, printableTypes } from './format-event.ts'
 
-/** Ticks after which nobody waits for what comes of a command any more. */
-const patience = 300
+/** An operation that completes in a later tick, such as a write waiting to commit. */
+export interface PendingOperation {
+  /** Called after every tick. Returns the lines to print on completion, or `null` while pending. */
+  poll(): readonly string[] | null
+  /** Returns the lines to print on timeout. */
+  onTimeout(): readonly string[]
+}
 
-/** A session, from the first command to the last. */
+const timeoutTicks = 300
+
+/** The console's state, independent of the input source: the cluster, settings and pending operations. */
 export class Session {
   readonly cluster: Cluster
-  /** Kinds of events that are told as they happen. */
-  readonly shown = new Set<ShownKind>()
-  /** Are heartbeats among the messages that are told? */
+  /** The event types to print. */
+  readonly shownEvents = new Set<PrintableType>()
   showsHeartbeats = false
-  /** The longest that a message takes now, in ticks. */
-  delay = 1
-  readonly #say: (line: string) => void
-  #waiting: { readonly later: Later; readonly until: number }[] = []
+  /** An upper bound on link latency, in ticks. */
+  maxLatency = 1
+  readonly #print: (line: string) => void
+  #waiting: { readonly pending: PendingOperation; readonly deadline: number }[] = []
   #lastId: NodeId
 
-  /** @param say - is told each line, as it comes */
-  constructor(nodes: number, seed: number, say: (line: string) => void) {
+  constructor(nodes: number, seed: number, print: (line: string) => void) {
     const ids = Array.from({ length: nodes }, (_, i) => i + 1)
     this.cluster = new Cluster({ ids, seed })
     this.#lastId = nodes
-    this.#say = say
-    for (const kind of shownKinds)
+    this.#print = print
+    for (const kind of printableTypes)
       this.cluster.events.on(kind, (event) => {
-        this.#tell(event)
+        this.#printEvent(event)
       })
   }
 
-  /** All nodes there are, running or not, ascending. */
+  /** The IDs of running and crashed nodes, sorted. */
   get ids(): readonly NodeId[] {
     const running = this.cluster.nodes.map(({ id }) => id)
     return [...running, ...this.cluster.crashed].sort((a, b) => a - b)
   }
 
-  /** An id that nobody has had: ids are not used again, for who had one before may have promised something under it. */
-  freeId(wanted: NodeId | null): NodeId {
-    const next = this.#lastId + 1
-    if (wanted !== null && wanted < next)
-      throw new InputError(`id ${wanted} was used already; the next one is ${next}`)
-    return wanted ?? next
+  /** IDs are never reused: a new node would not remember the votes cast under an old ID. */
+  get nextId(): NodeId {
+    return this.#lastId + 1
   }
 
-  /** A new node runs, and waits to be taken in. */
+  /** Starts an empty node. The caller proposes the membership change. */
   join(id: NodeId): void {
     this.cluster.add(id)
     this.#lastId = id
   }
 
-  /** Looks at what comes of a command from now on. */
-  waitFor(later: Later): void {
-    this.#waiting.push({ later, until: this.cluster.now + patience })
+  waitFor(pending: PendingOperation): void {
+    this.#waiting.push({ pending, deadline: this.cluster.now + timeoutTicks })
   }
 
-  /** One unit of time passes. */
+  /** Advances the cluster by one tick and polls the pending operations. */
   tick(): void {
     this.cluster.tick()
     const { now } = this.cluster
     const waiting = this.#waiting
     this.#waiting = []
-    for (const each of waiting) {
-      const lines = each.later.check() ?? (now >= each.until ? each.later.giveUp() : null)
-      if (lines === null) this.#waiting.push(each)
-      else for (const line of lines) this.#say(line)
+    for (const waiter of waiting) {
+      const lines = waiter.pending.poll() ?? (now >= waiter.deadline ? waiter.pending.onTimeout() : null)
+      if (lines === null) this.#waiting.push(waiter)
+      else for (const line of lines) this.#print(line)
     }
   }
 
-  /** What is so now, as far as it matters: as long as it is equal, nothing happens. Who asks around for votes in vain does not count. */
+  /** A summary for detecting an idle cluster. It ignores pre-votes, which an isolated node repeats forever. */
   get digest(): string {
     return JSON.stringify(
       this.cluster.nodes.map((node) => {
@@ -83,15 +81,16 @@ export class Session {
     )
   }
 
-  /** Nothing more will come of the commands so far. */
-  giveUp(): void {
-    for (const { later } of this.#waiting.splice(0)) for (const line of later.giveUp()) this.#say(line)
+  /** Times out all pending operations. */
+  expirePending(): void {
+    for (const { pending } of this.#waiting.splice(0))
+      for (const line of pending.onTimeout()) this.#print(line)
   }
 
-  #tell(event: ClusterEvent): void {
-    // Who leads is what everything else depends on: it is told in any case.
-    if (event.type !== 'leaderElected' && !this.shown.has(event.type)) return
+  #printEvent(event: ClusterEvent): void {
+    // Leader elections are always printed.
+    if (event.type !== 'leaderElected' && !this.shownEvents.has(event.type)) return
     const isHeartbeat = 'message' in event && event.message.startsWith('MsgHeartbeat')
-    if (!isHeartbeat || this.showsHeartbeats) this.#say(`  tick ${event.tick}: ${eventText(event)}`)
+    if (!isHeartbeat || this.showsHeartbeats) this.#print(`  tick ${event.tick}: ${formatEvent(event)}`)
   }
 }

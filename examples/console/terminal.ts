@@ -1,4 +1,4 @@
-/** The console in a terminal: a prompt with history and completion, while time passes by itself. */
+/** Interactive mode: a prompt with history and completion while the cluster ticks in real time. */
 
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
@@ -7,14 +7,13 @@ import { InputError } from './command.ts'
 import { complete, execute } from './execute.ts'
 import type { Session } from './session.ts'
 
-/** A terminal, both ways. */
-export interface Ends {
+export interface TerminalOptions {
   readonly input: Readable
   readonly output: Writable
   readonly tickMs: number
 }
 
-/** What is written into a terminal while a line is being typed there. */
+/** Prints output without disturbing the line being typed. */
 export class Prompt {
   #redraw: () => void = () => {}
   readonly #output: Writable
@@ -23,13 +22,13 @@ export class Prompt {
     this.#output = output
   }
 
-  /** Writes a line above the prompt; what was typed so far stays. */
-  say(line: string): void {
+  /** Prints a line above the prompt. */
+  print(line: string): void {
     this.#output.write(`\r\u001b[K${line}\n`)
     this.#redraw()
   }
 
-  /** Begins to prompt. */
+  /** Calls `redraw` after each printed line until {@link close}. */
   open(redraw: () => void): void {
     this.#redraw = redraw
   }
@@ -39,13 +38,13 @@ export class Prompt {
   }
 }
 
-/** Serves the terminal until somebody quits, or the input ends. */
+/** Runs the prompt until the user quits or the input ends. */
 export function runTerminal(
   session: Session,
   prompt: Prompt,
-  { input, output, tickMs }: Ends,
+  { input, output, tickMs }: TerminalOptions,
 ): Promise<void> {
-  const lines = createInterface({
+  const readline = createInterface({
     input,
     output,
     prompt: 'raft> ',
@@ -58,46 +57,46 @@ export function runTerminal(
     session.tick()
   }, tickMs)
   return new Promise((resolve) => {
-    lines.on('line', (line) => {
-      // Between the lines it is the commands that speak; the prompt comes behind them.
+    readline.on('line', (line) => {
+      // Redraw the prompt once, after all of the command's output.
       prompt.close()
-      const isEnd = answer(session, prompt, line)
-      if (isEnd) return lines.close()
+      const shouldQuit = handleLine(session, prompt, line)
+      if (shouldQuit) return readline.close()
       prompt.open(() => {
-        lines.prompt(true)
+        readline.prompt(true)
       })
-      lines.prompt()
+      readline.prompt()
     })
-    // Control-C gives up a line, and on an empty one the session.
-    lines.on('SIGINT', () => {
-      if (lines.line === '') return lines.close()
-      lines.write(null, { ctrl: true, name: 'e' })
-      lines.write(null, { ctrl: true, name: 'u' })
+    // Ctrl-C clears the line, or exits if the line is empty.
+    readline.on('SIGINT', () => {
+      if (readline.line === '') return readline.close()
+      readline.write(null, { ctrl: true, name: 'e' })
+      readline.write(null, { ctrl: true, name: 'u' })
     })
-    lines.on('close', () => {
+    readline.on('close', () => {
       clearInterval(clock)
       prompt.close()
       output.write('\n')
       resolve()
     })
     prompt.open(() => {
-      lines.prompt(true)
+      readline.prompt(true)
     })
-    lines.prompt()
+    readline.prompt()
   })
 }
 
-/** @returns whether that was the end */
-function answer(session: Session, prompt: Prompt, line: string): boolean {
+/** Executes a line and returns whether the user quit. */
+function handleLine(session: Session, prompt: Prompt, line: string): boolean {
   try {
     return (
-      execute(session, line, (each) => {
-        prompt.say(each)
-      }) === 'end'
+      execute(session, line, (text) => {
+        prompt.print(text)
+      }) === 'quit'
     )
   } catch (error) {
     if (!(error instanceof InputError)) throw error
-    prompt.say(error.message)
+    prompt.print(error.message)
     return false
   }
 }

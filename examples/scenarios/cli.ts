@@ -1,28 +1,27 @@
-/** The program without its process: arguments in, lines out, and an exit code. */
+/** The demo command, independent of `process` so that tests can call it directly. */
 
-import { jsonOutput } from './json.ts'
-import { helpText, listText, readOptions } from './options.ts'
+import { jsonOutput } from './output/json.ts'
+import { helpText, listText, parseOptions } from './options.ts'
 import { type Output, runScenario, type Scenario } from './scenario.ts'
-import { type Paint, storyOutput, type Write } from './story.ts'
-import { verboseOutput } from './verbose.ts'
+import { type Colorize, textOutput, type Write } from './output/text.ts'
+import { verboseOutput } from './output/verbose.ts'
 
-/** Where the program writes. */
 export interface Terminal {
   readonly out: Write
   readonly error: Write
-  readonly paint: Paint
+  readonly colorize: Colorize
 }
 
-/** Does what the arguments ask for. Answers the exit code: 0, 1 for a scenario that failed, 2 for wrong arguments. */
+/** Runs the demo. Returns the exit code: 0 on success, 1 if the scenario fails, 2 for invalid arguments. */
 export function runCli(
   args: readonly string[],
   scenarios: readonly [Scenario, ...Scenario[]],
   terminal: Terminal,
 ): 0 | 1 | 2 {
-  const request = readOptions(args, scenarios)
-  switch (request.kind) {
+  const options = parseOptions(args, scenarios)
+  switch (options.kind) {
     case 'error':
-      terminal.error(`error: ${request.message}`)
+      terminal.error(`error: ${options.message}`)
       return 2
     case 'help':
       for (const line of helpText(scenarios)) terminal.out(line)
@@ -31,15 +30,15 @@ export function runCli(
       for (const line of listText(scenarios)) terminal.out(line)
       return 0
     case 'run': {
-      const output = outputOf(request.output, terminal)
-      return runScenario(request.scenario, request.nodes, request.seed, output).passed ? 0 : 1
+      const output = outputOf(options.output, terminal)
+      return runScenario(options.scenario, options.nodes, options.seed, output).passed ? 0 : 1
     }
     default:
-      return request satisfies never
+      return options satisfies never
   }
 }
 
-function outputOf(kind: 'story' | 'verbose' | 'json', { out, error, paint }: Terminal): Output {
+function outputOf(kind: 'text' | 'verbose' | 'json', { out, error, colorize }: Terminal): Output {
   if (kind === 'json') return jsonOutput(out, error)
-  return kind === 'verbose' ? verboseOutput(out, paint) : storyOutput(out, paint)
+  return kind === 'verbose' ? verboseOutput(out, colorize) : textOutput(out, colorize)
 }

@@ -1,39 +1,36 @@
-/**
- * What happens in the cluster, as plain data: eight kinds of event that a log, a test or a visualizer is made of, which
- * `--json` prints with the same field names, one per line; and a ninth for messages that are lost.
- */
+/** Cluster events as plain data. `--json` prints these objects, one per line. */
 
 import { EventEmitter } from 'eventemitter3'
 import type { ElectionReason, LogIndex, NodeId, PeerMessage, RoleName, Term, TraceEvent } from 'quorate'
 
-import type { Loss } from './network.ts'
+import type { LossReason } from './network.ts'
 
-/** What every event says: when it happened, on which node, and the term of that node then. */
-export interface Moment {
+/** Fields common to all events. `term` is the node's term at that tick. */
+export interface EventBase {
   readonly tick: number
   readonly node: NodeId
   readonly term: Term
 }
 
-/** The node has another role (§5.1). */
-interface StateChange extends Moment {
-  readonly type: 'roleChanged'
+/** The node changed role (§5.1). */
+interface StateChange extends EventBase {
+  readonly type: 'stateChange'
   readonly from: RoleName
   readonly to: RoleName
 }
 
-/** The node has said something. What becomes of it is told by a `messageReceived` of the same `id`; without one it is lost, or on its way. */
-interface MessageSent extends Moment {
+/** The node sent a message. If it arrives, a `messageReceived` with the same `id` follows. */
+interface MessageSent extends EventBase {
   readonly type: 'messageSent'
   readonly id: number
   readonly to: NodeId
   readonly message: PeerMessage['type']
-  /** What it says, for people. */
+  /** A human-readable summary of the message. */
   readonly detail: string
 }
 
-/** The node has heard something; `term` is the one from before it took it in. */
-interface MessageReceived extends Moment {
+/** The node received a message. `term` is the node's term before processing it. */
+interface MessageReceived extends EventBase {
   readonly type: 'messageReceived'
   readonly id: number
   readonly from: NodeId
@@ -41,57 +38,56 @@ interface MessageReceived extends Moment {
   readonly detail: string
 }
 
-/** What the node has said reaches nobody. */
-interface MessageLost extends Moment {
+/** The network dropped a message that the node sent. */
+interface MessageLost extends EventBase {
   readonly type: 'messageLost'
   readonly id: number
   readonly to: NodeId
   readonly message: PeerMessage['type']
-  readonly why: Loss
+  readonly reason: LossReason
 }
 
-/** The node supports `candidate` (§5.2). A candidate's vote for itself is not told. */
-interface VoteGranted extends Moment {
+/** The node voted for `candidate` (§5.2). Not emitted for a candidate's own vote. */
+interface VoteGranted extends EventBase {
   readonly type: 'voteGranted'
   readonly candidate: NodeId
-  /** The term that the vote is for; with `preVote` nothing binding, and a term that has not begun (thesis §9.6). */
+  /** The term of the election. For a pre-vote, that term has not started yet (thesis §9.6). */
   readonly voteTerm: Term
   readonly preVote: boolean
 }
 
-/** One entry has been appended to the node's log (§5.3). */
-interface LogAppended extends Moment {
+/** The node appended an entry to its log (§5.3). */
+interface LogAppended extends EventBase {
   readonly type: 'logAppended'
   readonly index: LogIndex
-  /** The entry's own term: older than `term` when a follower is catching up. */
+  /** May be lower than `term` while a follower catches up. */
   readonly entryTerm: Term
-  /** The command, for people; `null` for the empty entry of a new leader. */
+  /** The formatted command, or `null` for a new leader's empty entry. */
   readonly command: string | null
-  /** Did it, or the entry before it in the same message, take the place of another one? */
+  /** Whether the append that contained this entry truncated the log. */
   readonly replaces: boolean
 }
 
-/** The node has learned that everything up to `index` is committed (§5.3): one event for each entry. */
-interface LogCommitted extends Moment {
+/** The node's commit index reached `index` (§5.3). Emitted once per entry. */
+interface LogCommitted extends EventBase {
   readonly type: 'logCommitted'
   readonly index: LogIndex
-  /** `snapshot`: one event stands for all entries up to `index`, which came as a snapshot (§7). */
+  /** With `snapshot`, this single event covers all entries up to `index` (§7). */
   readonly by: 'entries' | 'snapshot'
 }
 
-/** The node stands for election, or with `preVote` asks whether it could win one (thesis §9.6). */
-interface ElectionStarted extends Moment {
+/** The node started an election or a pre-vote (thesis §9.6). */
+interface ElectionStarted extends EventBase {
   readonly type: 'electionStarted'
   readonly reason: ElectionReason
   readonly preVote: boolean
 }
 
-/** The node has won the election of `term` (§5.2). */
-interface LeaderElected extends Moment {
+/** The node won the election for `term` (§5.2). */
+interface LeaderElected extends EventBase {
   readonly type: 'leaderElected'
 }
 
-/** One thing that happened. */
 export type ClusterEvent =
   | StateChange
   | MessageSent
@@ -103,9 +99,9 @@ export type ClusterEvent =
   | ElectionStarted
   | LeaderElected
 
-/** The kinds of {@link ClusterEvent} that `--json` prints: all but `messageLost`, which only a network in memory can tell. */
-export const eventKinds = [
-  'roleChanged',
+/** The event types that `--json` prints. Excludes `messageLost`, which a real network cannot report. */
+export const eventTypes = [
+  'stateChange',
   'messageSent',
   'messageReceived',
   'voteGranted',
@@ -115,18 +111,18 @@ export const eventKinds = [
   'leaderElected',
 ] as const satisfies readonly ClusterEvent['type'][]
 
-/** Names and arguments. Mutable tuples, because eventemitter3 takes a readonly one for `any[]`. */
+/** The tuples are mutable because eventemitter3 widens readonly tuples to `any[]`. */
 type EventMap = {
   [Kind in ClusterEvent['type']]: [event: Extract<ClusterEvent, { readonly type: Kind }>]
 } & {
-  /** All that the library itself tells (the option `trace`), the kinds above included, as it comes. */
+  /** Every raw event from `RaftOptions.trace`. */
   trace: [event: TraceEvent, tick: number]
 }
 
-/** The listening side. A listener only takes note: it is called in the middle of things. */
+/** The subscriber's interface. Listeners run in the middle of a Raft step and must not call into a node. */
 export type Events = Pick<EventFeed, 'on'>
 
-/** Carries events to whoever listens. It holds an emitter and is none: who gets {@link Events} cannot emit. */
+/** A typed emitter of cluster events. */
 export class EventFeed {
   readonly #emitter = new EventEmitter<EventMap>()
 
@@ -134,14 +130,12 @@ export class EventFeed {
     this.#emitter.on(name, listener)
   }
 
-  /** One of the kinds above has happened. */
   publish(event: ClusterEvent): void {
-    // That a kind and its event belong together is lost on the compiler once they are two arguments.
+    // TypeScript cannot correlate `event.type` with `event` across two arguments.
     const args: [event: never] = [event as never]
     this.#emitter.emit(event.type, ...args)
   }
 
-  /** The library has told something. */
   publishTrace(event: TraceEvent, tick: number): void {
     this.#emitter.emit('trace', event, tick)
   }

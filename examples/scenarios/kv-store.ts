@@ -1,27 +1,26 @@
-/** The state machine: text by key. It knows commands and nothing of Raft; the log decides their order (§2). */
+/** The replicated state machine: a string map with no knowledge of Raft (§2). */
 
 import type { StateMachine } from 'quorate'
 
 import { type Command, CommandError, decodeCommand } from './command.ts'
 
-/** What a command has done: the key's value from now on (`null` if it has none), or why nothing was done. */
-export type Applied =
-  | { readonly value: string | null; readonly refused?: undefined }
-  | { readonly refused: string; readonly value?: undefined }
+/** The key's new value (`null` if deleted), or the reason the command was rejected. */
+export type ApplyResult =
+  | { readonly value: string | null; readonly error?: undefined }
+  | { readonly error: string; readonly value?: undefined }
 
-/** Keys and values. The same commands in the same order leave the same pairs on every node. */
-export class KvStore implements StateMachine<Uint8Array, Applied> {
+export class KvStore implements StateMachine<Uint8Array, ApplyResult> {
   #pairs = new Map<string, string>()
 
   /**
-   * Applies a committed command. One that cannot be done is refused, by every node alike: to throw would stop every node,
-   * and again after each restart, for the entry stays in the log.
+   * Applies a committed command. An invalid command returns an error. Throwing would crash every node,
+   * and crash it again on restart, because the entry stays in the log.
    */
-  apply(bytes: Uint8Array): Applied {
+  apply(bytes: Uint8Array): ApplyResult {
     try {
       return this.#run(decodeCommand(bytes))
     } catch (error) {
-      if (error instanceof CommandError) return { refused: error.message }
+      if (error instanceof CommandError) return { error: error.message }
       throw error
     }
   }
@@ -30,23 +29,22 @@ export class KvStore implements StateMachine<Uint8Array, Applied> {
     return this.#pairs.get(key) ?? null
   }
 
-  /** All pairs, sorted by key: two stores are equal if these are. */
+  /** Returns all pairs, sorted by key. */
   pairs(): readonly (readonly [key: string, value: string])[] {
     return [...this.#pairs].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  /** Sorted, and so the same bytes on every node that has applied the same commands. */
+  /** Serializes the store. Equal stores produce identical bytes. */
   snapshot(): Uint8Array {
     return new TextEncoder().encode(JSON.stringify(this.pairs()))
   }
 
-  /** Replaces everything. No bytes at all are the empty store: a new group begins with such a snapshot. */
+  /** Replaces the contents. A new cluster starts from a zero-length snapshot. */
   restore(snapshot: Uint8Array): void {
-    // Read as a whole first: bytes that are no snapshot must not leave half of one behind.
     this.#pairs = snapshot.length === 0 ? new Map<string, string>() : new Map(readPairs(snapshot))
   }
 
-  #run(command: Command): Applied {
+  #run(command: Command): ApplyResult {
     const { key } = command
     if (command.op === 'delete') {
       this.#pairs.delete(key)
@@ -54,11 +52,12 @@ export class KvStore implements StateMachine<Uint8Array, Applied> {
     }
     if (command.op === 'put') return this.#set(key, command.value)
     const before = Number(this.#pairs.get(key) ?? '0')
-    if (!Number.isSafeInteger(before + command.by)) return { refused: `${key} is no number to add to` }
+    if (!Number.isSafeInteger(before + command.by))
+      return { error: `Cannot increment ${key}: the result is not a safe integer` }
     return this.#set(key, String(before + command.by))
   }
 
-  #set(key: string, value: string): Applied {
+  #set(key: string, value: string): ApplyResult {
     this.#pairs.set(key, value)
     return { value }
   }
@@ -66,7 +65,8 @@ export class KvStore implements StateMachine<Uint8Array, Applied> {
 
 function readPairs(snapshot: Uint8Array): (readonly [string, string])[] {
   const pairs: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(snapshot))
-  if (!Array.isArray(pairs) || !pairs.every(isPair)) throw new Error('Expected the snapshot of a KvStore')
+  if (!Array.isArray(pairs) || !pairs.every(isPair))
+    throw new Error('Invalid snapshot: expected an array of string pairs')
   return pairs
 }
 

@@ -1,66 +1,62 @@
 /**
- * The network between the nodes, in memory. It takes ticks to get anywhere, loses what it is told to lose, and is
- * deterministic: messages that arrive in the same tick do so in the order in which they were sent.
+ * An in-memory network with configurable latency and faults. It is deterministic: messages that are due
+ * in the same tick arrive in the order they were sent.
  */
 
 import type { NodeId, PeerMessage } from 'quorate'
 
-/** Why a message did not arrive. */
-export type Loss = 'dropped' | 'muted' | 'partitioned' | 'stopped'
+export type LossReason = 'dropped' | 'muted' | 'partitioned' | 'stopped'
 
-/** A message on its way. */
+/** A message in flight. */
 export interface Envelope {
-  /** Counts up from 1: the same in what is told of its sending and of its end. */
+  /** A sequence number, starting at 1. */
   readonly id: number
-  /** Who sent it. Usually `message.from`, but a message that is passed on still says who wrote it. */
+  /** Differs from `message.from` when the message was forwarded. */
   readonly sender: NodeId
-  /** The tick at which it arrives. */
+  /** The delivery tick. */
   readonly due: number
   readonly message: PeerMessage
 }
 
-/** What became of a snapshot. Its sender has to know, for it sends nothing else to that node meanwhile. */
+/** The outcome of sending a snapshot. The leader pauses replication to that follower while it waits. */
 type SnapshotReport = Readonly<{ from: NodeId; to: NodeId; outcome: 'finish' | 'failure' }>
 
-/** Is told of everything that happens to messages. */
-export interface NetworkWatcher {
+export interface NetworkObserver {
   sent(envelope: Envelope): void
   received(envelope: Envelope): void
-  lost(envelope: Envelope, why: Loss): void
+  lost(envelope: Envelope, reason: LossReason): void
 }
 
-/** Carries messages from node to node. */
 export class Network {
-  readonly #watcher: NetworkWatcher
+  readonly #observer: NetworkObserver
   readonly #latencies = new Map<string, number>()
   readonly #rules = new Set<(message: PeerMessage) => boolean>()
   readonly #muted = new Set<NodeId>()
   #sides = new Map<NodeId, number>()
   readonly #inFlight: Envelope[] = []
   #snapshotReports: SnapshotReport[] = []
-  #count = 0
+  #lastId = 0
 
-  constructor(watcher: NetworkWatcher) {
-    this.#watcher = watcher
+  constructor(observer: NetworkObserver) {
+    this.#observer = observer
   }
 
-  /** From now on messages from `from` to `to` take `ticks` to arrive: 1 if not said otherwise, 0 for the same tick. */
+  /** Sets the one-way latency of a link. The default is 1; 0 delivers within the same tick. */
   setLatency(from: NodeId, to: NodeId, ticks: number): void {
     this.#latencies.set(`${from}-${to}`, ticks)
   }
 
-  /** Every link takes one tick again. */
   resetLatencies(): void {
     this.#latencies.clear()
   }
 
-  /** Loses the messages that `rule` answers true for. Answers how to end it. */
+  /** Drops messages that match `rule`. Returns a function that removes the rule. */
   drop(rule: (message: PeerMessage) => boolean): () => void {
     this.#rules.add(rule)
     return () => void this.#rules.delete(rule)
   }
 
-  /** From now on `id` hears nothing and says nothing: the others cannot tell whether it crashed. */
+  /** Drops all messages to and from a node. To its peers, this looks like a crash. */
   mute(id: NodeId): void {
     this.#muted.add(id)
   }
@@ -69,55 +65,54 @@ export class Network {
     this.#muted.delete(id)
   }
 
-  /** Cuts the network in pieces: who is in different ones cannot talk. Who is in none can talk to nobody. */
+  /** Allows traffic only within each side. A node that is not listed is isolated. */
   partition(...sides: readonly (readonly NodeId[])[]): void {
     this.#sides = new Map(sides.flatMap((ids, side) => ids.map((id) => [id, side])))
   }
 
-  /** Makes it one network again. */
+  /** Removes the partition. */
   heal(): void {
     this.#sides.clear()
   }
 
-  /** Takes a message on its way at tick `now`. */
   send(sender: NodeId, message: PeerMessage, now: number): void {
     const latency = this.#latencies.get(`${sender}-${message.to}`) ?? 1
-    const envelope = { id: ++this.#count, sender, due: now + latency, message }
-    this.#watcher.sent(envelope)
-    const why = this.#obstacle(envelope) ?? (this.#isDropped(message) ? 'dropped' : null)
-    if (why === null) this.#inFlight.push(envelope)
-    else this.#lose(envelope, why)
+    const envelope = { id: ++this.#lastId, sender, due: now + latency, message }
+    this.#observer.sent(envelope)
+    const reason = this.#blockedBy(envelope) ?? (this.#isDropped(message) ? 'dropped' : null)
+    if (reason === null) this.#inFlight.push(envelope)
+    else this.#lose(envelope, reason)
   }
 
   /**
-   * Hands over what has arrived by tick `now`, one message after the other.
-   * @param receiverOf - how a node takes in a message; `undefined` if it is not running
+   * Delivers the messages that are due by tick `now`.
+   * @param receiverOf - Returns a node's message handler, or `undefined` if the node is not running.
    */
   deliver(now: number, receiverOf: (id: NodeId) => ((message: PeerMessage) => void) | undefined): void {
-    // What is sent in answer may be due in the same tick: hence one at a time, until there is none.
-    for (let next = this.#take(now); next !== undefined; next = this.#take(now)) {
+    // Take one message at a time, because its response may be due in the same tick.
+    for (let next = this.#takeDue(now); next !== undefined; next = this.#takeDue(now)) {
       const receive = receiverOf(next.message.to)
-      // What was on its way when the line was cut does not arrive either.
-      const why = this.#obstacle(next)
-      if (receive === undefined || why !== null) {
-        this.#lose(next, why ?? 'stopped')
+      // A fault also drops the messages that were already in flight.
+      const reason = this.#blockedBy(next)
+      if (receive === undefined || reason !== null) {
+        this.#lose(next, reason ?? 'stopped')
         continue
       }
-      this.#watcher.received(next)
+      this.#observer.received(next)
       this.#reportSnapshot(next, 'finish')
       receive(next.message)
     }
   }
 
-  /** What became of the snapshots since the last call. */
+  /** Returns the snapshot outcomes since the previous call. */
   takeSnapshotReports(): readonly SnapshotReport[] {
     const reports = this.#snapshotReports
     this.#snapshotReports = []
     return reports
   }
 
-  #lose(envelope: Envelope, why: Loss): void {
-    this.#watcher.lost(envelope, why)
+  #lose(envelope: Envelope, reason: LossReason): void {
+    this.#observer.lost(envelope, reason)
     this.#reportSnapshot(envelope, 'failure')
   }
 
@@ -125,8 +120,8 @@ export class Network {
     if (type === 'MsgSnap') this.#snapshotReports.push({ from, to, outcome })
   }
 
-  /** The earliest message that is due; of several the one that was sent first. */
-  #take(now: number): Envelope | undefined {
+  /** Removes and returns the earliest due message. Ties are broken by send order. */
+  #takeDue(now: number): Envelope | undefined {
     let earliest: Envelope | undefined
     for (const envelope of this.#inFlight) {
       if (envelope.due <= now && (earliest === undefined || envelope.due < earliest.due)) earliest = envelope
@@ -139,7 +134,7 @@ export class Network {
     return [...this.#rules].some((rule) => rule(message))
   }
 
-  #obstacle({ sender, message: { to } }: Envelope): Loss | null {
+  #blockedBy({ sender, message: { to } }: Envelope): LossReason | null {
     if (this.#muted.has(sender) || this.#muted.has(to)) return 'muted'
     if (this.#sides.size === 0) return null
     const side = this.#sides.get(sender)

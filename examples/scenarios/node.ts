@@ -1,7 +1,4 @@
-/**
- * One node: the consensus (RawNode), its log (MemStorage) and the state machine it serves (KvStore), and between them the
- * loop that every user of RawNode writes in one form or another.
- */
+/** A node: RawNode (consensus), MemStorage (log), KvStore (state machine) and the Ready loop between them. */
 
 import {
   type ConfChangeResult,
@@ -21,28 +18,27 @@ import {
 
 import { type Command, encodeCommand } from './command.ts'
 import { KvStore } from './kv-store.ts'
-import { type Read, Reads } from './reads.ts'
+import { type Read, PendingReads } from './reads.ts'
 
-/** Somebody else lets its time pass, and carries its messages. */
+/** The caller supplies ticks and delivers messages. */
 export class DemoNode {
   readonly id: NodeId
   readonly store = new KvStore()
-  /** The index of the last snapshot that came from a leader; `null` for none. */
+  /** The index of the last snapshot received from a leader. */
   installedSnapshot: LogIndex | null = null
   readonly #storage: MemStorage
   readonly #raw: RawNode
-  readonly #reads: Reads
+  readonly #reads: PendingReads
 
   /**
-   * @param storage - bootstrapped for a first member of the group, empty for one that joins later, and as it was for one that
-   * starts again
-   * @param life - counts the starts of all nodes: another number for each
+   * @param storage - Bootstrapped for an initial member, empty for a joining node, or reused on restart.
+   * @param incarnation - A number that is unique to this start of the node.
    */
-  constructor(storage: MemStorage, options: Omit<RaftOptions, 'storage'>, life: number) {
+  constructor(storage: MemStorage, options: Omit<RaftOptions, 'storage'>, incarnation: number) {
     this.id = options.id
     this.#storage = storage
-    this.#reads = new Reads(life)
-    // The entries behind the snapshot are applied as soon as they are known to be committed, again or for the first time.
+    this.#reads = new PendingReads(incarnation)
+    // Restore the snapshot first. The Ready loop then replays the committed entries that follow it.
     const snapshot = storage.snapshot()
     if (snapshot !== 'temporarily-unavailable') this.store.restore(snapshot.data)
     this.#raw = new RawNode({ ...options, storage })
@@ -52,17 +48,17 @@ export class DemoNode {
     return this.#raw.status()
   }
 
-  /** One unit of time passes: timeouts and heartbeats are counted in these, never in milliseconds. */
+  /** Advances the logical clock that drives election timeouts and heartbeats. */
   tick(): void {
     this.#raw.tick()
   }
 
-  /** A message arrives. */
+  /** Processes a message from a peer. */
   step(message: PeerMessage): void {
     try {
       this.#raw.step(message)
     } catch (error) {
-      // A member that was removed may have said something before: it is late, not wrong, and nothing has changed here.
+      // A late message from a removed member is harmless.
       if (!(error instanceof MessageError && error.code === 'ERR_UNKNOWN_PEER')) throw error
     }
   }
@@ -71,17 +67,17 @@ export class DemoNode {
     this.#raw.campaign()
   }
 
-  /** Asks for a command to be replicated. The answer says where it stands in the log, not yet that it is committed. */
+  /** Proposes a command. On the leader, the result has the entry's index; it is not committed yet. */
   propose(command: Command): ProposeResult {
     return this.#raw.propose(encodeCommand(command))
   }
 
-  /** Asks for a change of the membership: several steps at once go through joint consensus (thesis §4.3). */
+  /** Proposes a membership change. Multiple changes use joint consensus (thesis §4.3). */
   proposeMembership(changes: readonly ConfChangeSingle[]): ConfChangeResult {
     return this.#raw.proposeConfChange({ version: 2, transition: 'auto', changes, context: null })
   }
 
-  /** Asks for the value of `key`, no older than now. The answer comes later, or never: see {@link Read}. */
+  /** Starts a linearizable read. See {@link Read}. */
   read(key: string): Read {
     return this.#reads.begin(this.id, key, (context) => this.#raw.readIndex(context))
   }
@@ -90,12 +86,12 @@ export class DemoNode {
     return this.#raw.transferLeadership(target)
   }
 
-  /** How a snapshot went that was sent to `id`; until it is told, nothing else is sent there. */
+  /** Reports whether a snapshot reached `id`, so that replication to it can resume. */
   reportSnapshot(id: NodeId, outcome: 'finish' | 'failure'): void {
     this.#raw.reportSnapshot(id, outcome)
   }
 
-  /** Lets a snapshot of the store stand in for all of the log that is applied (§7). Answers up to where. */
+  /** Replaces the applied entries with a snapshot (§7). Returns the snapshot's index. */
   compact(): LogIndex {
     const { applied, confState } = this.status()
     this.#storage.createSnapshot(applied, confState, this.store.snapshot())
@@ -103,47 +99,46 @@ export class DemoNode {
     return applied
   }
 
-  /** Works off all there is to do: the contract of Ready, in the only order that is safe. */
+  /** Runs the Ready loop until no work is left. The order of the steps matters for safety. */
   drainReady(send: (messages: readonly PeerMessage[]) => void): void {
-    // Doing what one Ready asks for may bring about the next: a leader's own write can be what completes a majority.
+    // One Ready can produce another: the leader's own write may complete a quorum.
     while (this.#raw.hasReady()) {
       const ready = this.#raw.ready()
 
-      // 1. Send `messages`. They promise nothing of our own disk, so they need not wait for it: while a leader writes an
-      //    entry, its followers do too (thesis §10.2.1).
+      // 1. Send `messages`. They do not depend on this node's disk, so the leader and its followers can
+      //    write an entry in parallel (thesis §10.2.1).
       send(ready.messages)
 
-      // 2. Write term and vote, entries and snapshot, as one piece, and durably where `mustSync` says so. Half of it after
-      //    a crash could be a vote without its term, or a log with a hole (figure 2: "persistent state").
+      // 2. Persist HardState, entries and snapshot atomically, with fsync if `mustSync` is set. A partial
+      //    write could leave a vote without its term, or a gap in the log (figure 2: "persistent state").
       this.#storage.append(ready)
 
-      // 3. Send `persistedMessages`. These are promises (a vote, an acknowledgement of entries), and whoever counts them
-      //    relies on them for good: before the write, a crash would let this node vote twice in a term (§5.2).
+      // 3. Send `persistedMessages`: votes and append acknowledgments. If they were sent before the write,
+      //    a crash could let this node vote twice in one term (§5.2).
       send(ready.persistedMessages)
 
-      // 4. Install a snapshot in the state machine. It stands in for a part of the log that will never be seen here, so it
-      //    comes before the entries, which go on from where it ends (§7).
+      // 4. Restore the state machine from a snapshot, before applying the entries that follow it (§7).
       if (ready.snapshot !== null) {
         this.store.restore(ready.snapshot.data)
         this.installedSnapshot = ready.snapshot.index
       }
 
-      // 5. Apply what is committed, each entry once and in order (§5.3). After the write, for it may be among `entries`.
+      // 5. Apply committed entries in order (§5.3). They may include entries persisted in step 2.
       for (const entry of ready.committedEntries) this.#apply(entry)
 
-      // 6. Note the reads that are confirmed. None may be answered before this store has applied its index (thesis §6.4).
+      // 6. Record confirmed reads. Each must wait until its index is applied (thesis §6.4).
       this.#reads.confirm(ready.readStates)
 
-      // 7. Say that all of it is done. Only now does the node count itself among those that hold the entries, and hands
-      //    out what comes next. `advance` looks whether the write of step 2 was really made.
+      // 7. Acknowledge the Ready. `advance` verifies the write from step 2, and only then does the leader
+      //    count its own copy of the entries toward the quorum.
       this.#raw.advance(ready)
-      this.#reads.answer(this.status().applied, this.store)
+      this.#reads.complete(this.status().applied, this.store)
     }
   }
 
   #apply(entry: Entry): void {
     if (entry.type !== 'EntryNormal') this.#raw.applyConfChange(entry)
-    // Without data it is what a new leader starts its term with (§8): nothing for the state machine.
+    // Skip the empty entry that starts each leader's term (§8).
     else if (entry.data !== null) this.store.apply(entry.data)
   }
 }

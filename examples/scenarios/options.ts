@@ -1,11 +1,10 @@
-/** The command line: what was asked for, or one line that says what is wrong with it. */
+/** Command-line parsing and help text. */
 
 import { parseArgs } from 'node:util'
 
 import type { Scenario } from './scenario.ts'
 
-/** What was asked for. */
-export type Request =
+export type CliOptions =
   | { readonly kind: 'help' | 'list' }
   | { readonly kind: 'error'; readonly message: string }
   | {
@@ -13,13 +12,13 @@ export type Request =
       readonly scenario: Scenario
       readonly nodes: number
       readonly seed: number
-      readonly output: 'story' | 'verbose' | 'json'
+      readonly output: 'text' | 'verbose' | 'json'
     }
 
 type Scenarios = readonly [Scenario, ...Scenario[]]
 
-/** With this one no vote is split by chance, in any scenario: that has a scenario of its own. */
-const usualSeed = 9
+/** With this seed and the default cluster sizes, only the split-vote scenario has a split vote. */
+const defaultSeed = 9
 const maxSeed = 2 ** 32 - 1
 
 const flags = {
@@ -31,72 +30,67 @@ const flags = {
   help: { type: 'boolean', short: 'h' },
 } as const
 
-/** Reads the arguments behind the name of the program. */
-export function readOptions(args: readonly string[], scenarios: Scenarios): Request {
+/** Parses the arguments. Invalid input yields `kind: 'error'`. */
+export function parseOptions(args: readonly string[], scenarios: Scenarios): CliOptions {
   try {
-    return request(args, scenarios)
+    return parseOrThrow(args, scenarios)
   } catch (error) {
     if (error instanceof InputError) return { kind: 'error', message: error.message }
     throw error
   }
 }
 
-/** The text for `--help`. */
 export function helpText(scenarios: Scenarios): readonly string[] {
   return [
     'Usage: npm run demo -- [SCENARIO] [options]',
     '',
-    `Plays a scenario in a Raft cluster in memory; ${scenarios[0].name} if none is named.`,
+    `Runs a scenario on an in-memory Raft cluster (default: ${scenarios[0].name}).`,
     '',
-    '  --nodes N    how many nodes, from 1 to 9; each scenario says which it can do',
-    `  --seed S     a whole number, ${usualSeed} if not given; same seed, same run`,
-    '  --verbose    log every change of state, message, vote and commit',
+    '  --nodes N    cluster size, 1 to 9; the allowed sizes depend on the scenario',
+    `  --seed S     random seed (default: ${defaultSeed}); the same seed reproduces a run`,
+    '  --verbose    log every state change, message, vote and commit',
     '  --json       print every event as a line of JSON',
-    '  --list       name the scenarios',
-    '  -h, --help   this text',
+    '  --list       list the scenarios',
+    '  -h, --help   show this help',
     '',
     ...listText(scenarios),
     '',
-    '§5.2 is a section of "In Search of an Understandable Consensus Algorithm", extended version (raft.github.io);',
-    'thesis §9.6 one of Ongaro’s dissertation.',
+    '§5.2 cites "In Search of an Understandable Consensus Algorithm", extended version (raft.github.io).',
+    'thesis §9.6 cites Ongaro’s dissertation.',
     '',
-    'Exit code: 0 if all expectations of the scenario are met, 1 if not, 2 if the command line is wrong.',
+    'Exit code: 0 if all checks pass, 1 if a check fails, 2 if the arguments are invalid.',
   ]
 }
 
-/** The text for `--list`. */
 export function listText(scenarios: Scenarios): readonly string[] {
   const width = Math.max(...scenarios.map(({ name }) => name.length))
   return scenarios.map(({ name, summary }) => `  ${name.padEnd(width)}  ${summary}`)
 }
 
-/** One line: what is wrong, and what would be right. */
 class InputError extends Error {}
 
-function request(args: readonly string[], scenarios: Scenarios): Request {
+function parseOrThrow(args: readonly string[], scenarios: Scenarios): CliOptions {
   const { values, positionals } = parse(args)
   if (values.help === true) return { kind: 'help' }
   if (values.list === true) return { kind: 'list' }
-  const [name = scenarios[0].name, ...more] = positionals
-  if (more.length > 0) throw new InputError(`Expected one scenario, got ${positionals.join(' ')}`)
-  const scenario = scenarios.find((each) => each.name === name)
+  const [name = scenarios[0].name, ...extra] = positionals
+  if (extra.length > 0) throw new InputError(`Expected one scenario, got ${positionals.join(' ')}`)
+  const scenario = scenarios.find((s) => s.name === name)
   if (scenario === undefined)
-    throw new InputError(
-      `Unknown scenario '${name}'; there are ${scenarios.map((each) => each.name).join(', ')}`,
-    )
+    throw new InputError(`Unknown scenario '${name}'; choose from ${scenarios.map((s) => s.name).join(', ')}`)
   if (values.verbose === true && values.json === true)
     throw new InputError('Expected --verbose or --json, got both')
-  const output = values.json === true ? 'json' : values.verbose === true ? 'verbose' : 'story'
-  const seed = values.seed === undefined ? usualSeed : wholeNumber('--seed', values.seed, maxSeed)
+  const output = values.json === true ? 'json' : values.verbose === true ? 'verbose' : 'text'
+  const seed = values.seed === undefined ? defaultSeed : parseInteger('--seed', values.seed, maxSeed)
   return { kind: 'run', scenario, nodes: nodeCount(scenario, values.nodes), seed, output }
 }
 
-/** `--seed -1` as `--seed=-1`: else it would be called ambiguous, where it is just no proper seed. */
-function withValues(args: readonly string[]): string[] {
+/** Rewrites `--seed -1` as `--seed=-1`, which `parseArgs` would otherwise report as ambiguous. */
+export function joinNegativeValues(args: readonly string[]): string[] {
   const joined: string[] = []
   for (const arg of args) {
-    const flag = joined.at(-1)
-    if ((flag === '--seed' || flag === '--nodes') && /^-\d/.test(arg)) joined.splice(-1, 1, `${flag}=${arg}`)
+    const flag = joined.at(-1) ?? ''
+    if (/^--[\w-]+$/.test(flag) && /^-\d/.test(arg)) joined.splice(-1, 1, `${flag}=${arg}`)
     else joined.push(arg)
   }
   return joined
@@ -106,26 +100,28 @@ function parse(
   args: readonly string[],
 ): ReturnType<typeof parseArgs<{ options: typeof flags; allowPositionals: true }>> {
   try {
-    return parseArgs({ args: withValues(args), options: flags, allowPositionals: true })
+    return parseArgs({ args: joinNegativeValues(args), options: flags, allowPositionals: true })
   } catch (error) {
-    // Its messages go on with advice that is meant for other programs.
-    const [what = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
+    // Keep the first sentence. The rest is generic advice that does not apply here.
+    const [description = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
     const names = Object.keys(flags).map((flag) => `--${flag}`)
-    throw new InputError(`${what.replace(/\.$/, '')}; the options are ${names.join(', ')}`, { cause: error })
+    throw new InputError(`${description.replace(/\.$/, '')}; the options are ${names.join(', ')}`, {
+      cause: error,
+    })
   }
 }
 
 function nodeCount({ name, nodes }: Scenario, text: string | undefined): number {
-  if (text === undefined) return nodes.usual
-  const number = wholeNumber('--nodes', text, Infinity)
+  if (text === undefined) return nodes.default
+  const number = parseInteger('--nodes', text, Infinity)
   if (nodes.allowed.includes(number)) return number
   const allowed = nodes.allowed.length === 1 ? nodes.allowed[0] : `one of ${nodes.allowed.join(', ')}`
-  throw new InputError(`Expected --nodes of ${name} to be ${allowed} (${nodes.why}), got ${text}`)
+  throw new InputError(`Expected --nodes of ${name} to be ${allowed} (${nodes.reason}), got ${text}`)
 }
 
-function wholeNumber(flag: string, text: string, max: number): number {
+function parseInteger(flag: string, text: string, max: number): number {
   const number = Number(text)
   if (/^\d+$/.test(text) && number <= max) return number
-  const range = max === Infinity ? 'a whole number' : `a whole number from 0 to ${max}`
+  const range = max === Infinity ? 'an integer' : `an integer from 0 to ${max}`
   throw new InputError(`Expected ${flag} to be ${range}, got '${text}'`)
 }

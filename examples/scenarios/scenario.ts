@@ -1,62 +1,74 @@
-/** What a scenario is, and how one is run. */
+/** The scenario interface and runner. */
 
 import { RaftError } from 'quorate'
 
 import { Cluster, type ClusterOptions } from './cluster.ts'
 import type { Events } from './events.ts'
 import type { DemoNode } from './node.ts'
-import { Stage } from './stage.ts'
-import { ExpectationError, type Verdict } from './verdict.ts'
+import { ScenarioContext } from './context.ts'
+import { ExpectationError } from './expect.ts'
 
-/** A story with expectations. */
+/** A narrated script that checks its own outcome. */
 export interface Scenario {
   readonly name: string
-  /** What it shows, in one line. */
+  /** A one-line description. */
   readonly summary: string
-  /** How many nodes it can begin with, how many it does begin with, and why not others. */
-  readonly nodes: { readonly usual: number; readonly allowed: readonly number[]; readonly why: string }
+  /** The initial cluster size. `reason` explains why other sizes are rejected. */
+  readonly nodes: { readonly default: number; readonly allowed: readonly number[]; readonly reason: string }
   readonly raft?: ClusterOptions['raft']
-  run(stage: Stage): void
+  run(demo: ScenarioContext): void
 }
 
-/** Where a run is told to. */
+export interface ScenarioResult {
+  readonly scenario: string
+  readonly nodes: number
+  readonly seed: number
+  readonly ticks: number
+  /** The number of checks that passed. */
+  readonly checks: number
+  readonly passed: boolean
+  /** The first failed check or Raft error. */
+  readonly failure: string | null
+}
+
+/** An output format. */
 export interface Output {
-  begin(scenario: Scenario, nodes: number, seed: number): void
-  listen(events: Events): void
-  step(text: string): void
-  end(nodes: readonly DemoNode[], verdict: Verdict): void
+  begin?(scenario: Scenario, nodes: number, seed: number): void
+  listen?(events: Events): void
+  step?(text: string): void
+  end(nodes: readonly DemoNode[], result: ScenarioResult): void
 }
 
-/** Runs a scenario to its end. What it expects and does not find, and errors of the library, are the verdict. */
-export function runScenario(scenario: Scenario, nodes: number, seed: number, output: Output): Verdict {
+/** Runs a scenario. A failed check or a RaftError is reported in the result. */
+export function runScenario(scenario: Scenario, nodes: number, seed: number, output: Output): ScenarioResult {
   const ids = Array.from({ length: nodes }, (_, i) => i + 1)
   const cluster = new Cluster({ ids, seed, raft: scenario.raft ?? {} })
-  const stage = new Stage(cluster, (text) => output.step(text))
-  output.begin(scenario, nodes, seed)
-  output.listen(cluster.events)
-  const failure = failureOf(() => {
-    scenario.run(stage)
-    stage.finish()
+  const demo = new ScenarioContext(cluster, (text) => output.step?.(text))
+  output.begin?.(scenario, nodes, seed)
+  output.listen?.(cluster.events)
+  const failure = catchFailure(() => {
+    scenario.run(demo)
+    demo.finish()
   })
-  const verdict: Verdict = {
+  const result: ScenarioResult = {
     scenario: scenario.name,
     nodes,
     seed,
     ticks: cluster.now,
-    checks: stage.checks,
+    checks: demo.checks,
     passed: failure === null,
     failure,
   }
-  output.end(cluster.nodes, verdict)
-  return verdict
+  output.end(cluster.nodes, result)
+  return result
 }
 
-function failureOf(run: () => void): string | null {
+function catchFailure(run: () => void): string | null {
   try {
     run()
     return null
   } catch (error) {
-    // Anything else is a mistake in the example itself, and shall be seen with its stack.
+    // Any other error is a bug in the example, so keep its stack trace.
     if (error instanceof ExpectationError || error instanceof RaftError) return error.message
     throw error
   }

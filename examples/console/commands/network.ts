@@ -1,33 +1,33 @@
-/** What is done to the network: it is cut, mended and slowed down. */
+/** Network commands: `partition`, `heal` and `delay`. */
 
 import type { NodeId } from 'quorate'
 
-import { list } from '../../scenarios/words.ts'
+import { formatList } from '../../scenarios/format.ts'
 import { type Command, InputError } from '../command.ts'
 import type { Session } from '../session.ts'
-import { checkCount, idOf, targetNames, wholeNumber } from '../targets.ts'
+import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 
 const maxDelay = 100
 
 export const partition: Command = {
   name: 'partition',
   usage: 'partition SIDE [SIDE...]',
-  summary: 'cut the network; who is in none of the sides is on another one',
+  summary: 'split the network; unlisted nodes form one more side',
   details: [
     'partition 1,2 3,4,5    nodes 1 and 2 on one side, 3 to 5 on the other',
-    'partition leader       the leader alone, and all others together',
+    'partition leader       isolates the leader',
   ],
-  run(session, words) {
-    checkCount(words, 1, Infinity, partition.usage)
-    const sides = words.map((word) => word.split(',').map((each) => idOf(session, each)))
+  run(session, args) {
+    checkArgCount(args, 1, Infinity, partition.usage)
+    const sides = args.map((word) => word.split(',').map((item) => parseNodeId(session, item)))
     const named = sides.flat()
-    const twice = named.find((id, i) => named.indexOf(id) !== i)
-    if (twice !== undefined) throw new InputError(`node ${twice} cannot be on two sides`)
+    const duplicate = named.find((id, i) => named.indexOf(id) !== i)
+    if (duplicate !== undefined) throw new InputError(`node ${duplicate} cannot be on two sides`)
     const rest = session.ids.filter((id) => !named.includes(id))
     if (rest.length > 0) sides.push(rest)
-    if (sides.length === 1) throw new InputError('with all nodes on one side nothing is cut')
+    if (sides.length === 1) throw new InputError('a partition needs at least two sides')
     session.cluster.network.partition(...sides)
-    return { lines: [`the network is cut: ${sides.map((ids) => sideText(ids)).join(' | ')}`] }
+    return { lines: [`network partitioned: ${sides.map((ids) => formatSide(ids)).join(' | ')}`] }
   },
   complete: targetNames,
 }
@@ -35,49 +35,49 @@ export const partition: Command = {
 export const heal: Command = {
   name: 'heal',
   usage: 'heal',
-  summary: 'make it one network again, without delays',
-  run(session, words) {
-    checkCount(words, 0, 0, heal.usage)
+  summary: 'remove partitions and delays',
+  run(session, args) {
+    checkArgCount(args, 0, 0, heal.usage)
     session.cluster.network.heal()
     resetDelays(session)
-    return { lines: ['the network is whole'] }
+    return { lines: ['network healed'] }
   },
 }
 
 export const delay: Command = {
   name: 'delay',
   usage: 'delay [NODE [NODE]] TICKS | delay off',
-  summary: 'how long messages take: all, those of a node, or from one node to another',
+  summary: 'set the latency of all links, the links of one node, or one link',
   details: [
     'delay 5             all messages take 5 ticks',
-    'delay leader 5      those from and to the leader',
-    'delay 1 2 5         those from node 1 to node 2',
-    'delay off           1 tick again, for all',
+    'delay leader 5      only messages to and from the leader',
+    'delay 1 2 5         only messages from node 1 to node 2',
+    'delay off           resets every link to 1 tick',
   ],
-  run(session, words) {
-    checkCount(words, 1, 3, delay.usage)
-    if (words.length === 1 && words[0] === 'off') {
+  run(session, args) {
+    checkArgCount(args, 1, 3, delay.usage)
+    if (args.length === 1 && args[0] === 'off') {
       resetDelays(session)
       return { lines: ['messages take 1 tick'] }
     }
-    const ticks = wholeNumber('a delay', words.at(-1) ?? '', 1, maxDelay)
-    const [from, to] = words.slice(0, -1).map((word) => idOf(session, word))
-    if (from !== undefined && from === to) throw new InputError('a node sends itself no messages')
+    const ticks = parseInteger('TICKS', args.at(-1) ?? '', 1, maxDelay)
+    const [from, to] = args.slice(0, -1).map((word) => parseNodeId(session, word))
+    if (from !== undefined && from === to) throw new InputError('a link needs two different nodes')
     for (const [a, b] of links(session.ids, from, to)) session.cluster.network.setLatency(a, b, ticks)
-    session.delay = Math.max(session.delay, ticks)
-    const which =
-      from === undefined ? '' : to === undefined ? ` of node ${from}` : ` from node ${from} to ${to}`
-    return { lines: [`messages${which} take ${ticks} ${ticks === 1 ? 'tick' : 'ticks'}`] }
+    session.maxLatency = Math.max(session.maxLatency, ticks)
+    const scope =
+      from === undefined ? '' : to === undefined ? ` to and from node ${from}` : ` from node ${from} to ${to}`
+    return { lines: [`messages${scope} take ${ticks} ${ticks === 1 ? 'tick' : 'ticks'}`] }
   },
   complete: (session) => ['off', ...targetNames(session)],
 }
 
 function resetDelays(session: Session): void {
   session.cluster.network.resetLatencies()
-  session.delay = 1
+  session.maxLatency = 1
 }
 
-/** All links, those at one node, or the one from one node to another. */
+/** Returns all links, the links to and from `from`, or the single link from `from` to `to`. */
 function links(
   ids: readonly NodeId[],
   from: NodeId | undefined,
@@ -88,6 +88,6 @@ function links(
   return from === undefined ? all : all.filter((link) => link.includes(from))
 }
 
-function sideText(ids: readonly NodeId[]): string {
-  return list(ids.toSorted((a, b) => a - b))
+function formatSide(ids: readonly NodeId[]): string {
+  return formatList(ids.toSorted((a, b) => a - b))
 }

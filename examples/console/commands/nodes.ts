@@ -1,23 +1,30 @@
-/** What is done to nodes: they crash and come back, join and go, and hand leadership on. */
+/** Node commands: `kill`, `restart`, `transfer`, `add` and `remove`. */
 
 import type { ConfChangeResult, ConfChangeType, LogIndex, NodeId, TransferRefusal } from 'quorate'
 
 import type { DemoNode } from '../../scenarios/node.ts'
-import { nodesText } from '../../scenarios/words.ts'
-import { type Command, InputError, type Later } from '../command.ts'
-import type { Session } from '../session.ts'
-import { checkCount, idOf, leaderOf, runningNode, targetNames, wholeNumber } from '../targets.ts'
+import { formatNodes } from '../../scenarios/format.ts'
+import { type Command, InputError } from '../command.ts'
+import type { PendingOperation, Session } from '../session.ts'
+import {
+  checkArgCount,
+  parseNodeId,
+  requireLeader,
+  runningNode,
+  targetNames,
+  parseInteger,
+} from '../arguments.ts'
 
 const maxNodes = 9
 
 export const kill: Command = {
   name: 'kill',
   usage: 'kill NODE',
-  summary: 'crash a node; what it has written stays',
-  run(session, words) {
-    checkCount(words, 1, 1, kill.usage)
-    const id = idOf(session, words[0] ?? '')
-    if (session.cluster.crashed.includes(id)) throw new InputError(`node ${id} is down already`)
+  summary: 'crash a node, keeping its storage',
+  run(session, args) {
+    checkArgCount(args, 1, 1, kill.usage)
+    const id = parseNodeId(session, args[0] ?? '')
+    if (session.cluster.crashed.includes(id)) throw new InputError(`node ${id} is already down`)
     session.cluster.crash(id)
     return { lines: [`node ${id} is down`] }
   },
@@ -27,44 +34,46 @@ export const kill: Command = {
 export const restart: Command = {
   name: 'restart',
   usage: 'restart [NODE]',
-  summary: 'start a node that is down, or all that are',
-  run(session, words) {
-    checkCount(words, 0, 1, restart.usage)
+  summary: 'restart a crashed node (default: all crashed nodes)',
+  run(session, args) {
+    checkArgCount(args, 0, 1, restart.usage)
     const { crashed } = session.cluster
-    const [word] = words
+    const [word] = args
     if (word === undefined && crashed.length === 0) throw new InputError('no node is down')
-    const ids = word === undefined ? crashed : [idOf(session, word)]
+    const ids = word === undefined ? crashed : [parseNodeId(session, word)]
     const running = ids.find((id) => !crashed.includes(id))
-    if (running !== undefined) throw new InputError(`node ${running} runs; 'kill ${running}' first`)
+    if (running !== undefined) throw new InputError(`node ${running} is running; 'kill ${running}' first`)
     for (const id of ids) session.cluster.restart(id)
-    return { lines: [`${nodesText(ids)} started again`] }
+    return { lines: [`${formatNodes(ids)} restarted`] }
   },
   complete: ({ cluster }) => cluster.crashed.map(String),
 }
 
 const refusals: Readonly<Record<TransferRefusal, string>> = {
-  'no-leader': 'it does not lead any more',
+  'no-leader': 'there is no leader',
   'not-a-voter': 'only a voter can lead',
-  'already-leader': 'it leads already',
-  'in-progress': 'it is doing so already',
+  'already-leader': 'it is already the leader',
+  'in-progress': 'the transfer is already in progress',
 }
 
 export const transfer: Command = {
   name: 'transfer',
   usage: 'transfer NODE',
-  summary: 'hand leadership to this node',
-  run(session, words) {
-    checkCount(words, 1, 1, transfer.usage)
-    const target = runningNode(session, words[0] ?? '')
-    const leader = leaderOf(session)
+  summary: 'transfer leadership to a node',
+  run(session, args) {
+    checkArgCount(args, 1, 1, transfer.usage)
+    const target = runningNode(session, args[0] ?? '')
+    const leader = requireLeader(session)
     const { refused } = session.cluster.act(leader, () => leader.transferLeadership(target.id))
     if (refused !== undefined)
-      throw new InputError(`node ${leader.id} does not hand over to node ${target.id}: ${refusals[refused]}`)
+      throw new InputError(
+        `node ${leader.id} cannot transfer leadership to node ${target.id}: ${refusals[refused]}`,
+      )
     return {
-      lines: [`node ${leader.id} hands leadership to node ${target.id}`],
-      later: {
-        check: () => (session.cluster.leader()?.id === target.id ? [] : null),
-        giveUp: () => [`node ${target.id} does not lead: it could not be reached, or not be elected`],
+      lines: [`node ${leader.id} transfers leadership to node ${target.id}`],
+      pending: {
+        poll: () => (session.cluster.leader()?.id === target.id ? [] : null),
+        onTimeout: () => [`the leadership transfer to node ${target.id} timed out`],
       },
     }
   },
@@ -74,21 +83,23 @@ export const transfer: Command = {
 export const add: Command = {
   name: 'add',
   usage: 'add [ID] [learner]',
-  summary: 'a new node joins: first as a learner, then with a vote',
-  run(session, words) {
-    checkCount(words, 0, 2, add.usage)
-    const stays = words.at(-1) === 'learner'
-    const [word, ...more] = stays ? words.slice(0, -1) : words
-    if (more.length > 0) throw new InputError(`usage: ${add.usage}`)
+  summary: 'add a node as a learner, then promote it to voter',
+  run(session, args) {
+    checkArgCount(args, 0, 2, add.usage)
+    const learnerOnly = args.at(-1) === 'learner'
+    const [word, ...extra] = learnerOnly ? args.slice(0, -1) : args
+    if (extra.length > 0) throw new InputError(`usage: ${add.usage}`)
     if (session.ids.length >= maxNodes)
-      throw new InputError(`there are ${maxNodes} nodes already, which is the most`)
-    const leader = leaderOf(session)
-    const id = session.freeId(word === undefined ? null : wholeNumber('an id', word, 1, 999_999_999))
-    const first = change(session, leader, 'AddLearnerNode', id)
+      throw new InputError(`there are ${maxNodes} nodes, which is the maximum`)
+    const leader = requireLeader(session)
+    const { nextId } = session
+    const id = word === undefined ? nextId : parseInteger('ID', word, 1, 999_999_999)
+    if (id < nextId) throw new InputError(`ID ${id} is unavailable; use ${nextId} or higher`)
+    const first = proposeOrThrow(session, leader, 'AddLearnerNode', id)
     session.join(id)
     return {
       lines: [`node ${id} starts empty; node ${leader.id} appends the change as entry ${first}`],
-      later: joining(session, id, stays),
+      pending: waitForJoin(session, id, learnerOnly),
     }
   },
   complete: () => ['learner'],
@@ -97,75 +108,75 @@ export const add: Command = {
 export const remove: Command = {
   name: 'remove',
   usage: 'remove NODE',
-  summary: 'take a node out of the group, and switch it off',
-  run(session, words) {
-    checkCount(words, 1, 1, remove.usage)
-    const id = idOf(session, words[0] ?? '')
-    const leader = leaderOf(session)
-    const index = change(session, leader, 'RemoveNode', id)
+  summary: 'remove a node from the cluster and stop it',
+  run(session, args) {
+    checkArgCount(args, 1, 1, remove.usage)
+    const id = parseNodeId(session, args[0] ?? '')
+    const leader = requireLeader(session)
+    const index = proposeOrThrow(session, leader, 'RemoveNode', id)
     return {
       lines: [`node ${leader.id} appends the removal of node ${id} as entry ${index}`],
-      later: leaving(session, id, index),
+      pending: waitForRemoval(session, id, index),
     }
   },
   complete: targetNames,
 }
 
-/** Asks for one change of the members. @returns its index @throws InputError if the leader does not take it */
-function change(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): LogIndex {
+/** Proposes a membership change and returns its index. @throws InputError if the leader rejects it */
+function proposeOrThrow(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): LogIndex {
   const { index, refused, dropped } = propose(session, leader, type, nodeId)
   if (index !== undefined && refused === undefined) return index
-  const why =
+  const reason =
     refused === 'conf-change-in-progress'
-      ? 'the last change is not over yet'
-      : (refused ?? dropped ?? 'it does not lead')
-  throw new InputError(`node ${leader.id} does not change the members: ${why}`)
+      ? 'another change is in progress'
+      : (refused ?? dropped ?? 'not the leader')
+  throw new InputError(`node ${leader.id} rejected the membership change: ${reason}`)
 }
 
 function propose(session: Session, leader: DemoNode, type: ConfChangeType, nodeId: NodeId): ConfChangeResult {
   return session.cluster.act(leader, () => leader.proposeMembership([{ type, nodeId }]))
 }
 
-/** Learner, caught up, voter. */
-function joining(session: Session, id: NodeId, stays: boolean): Later {
+/** Waits for a new learner to catch up, then promotes it unless `learnerOnly` is set. */
+function waitForJoin(session: Session, id: NodeId, learnerOnly: boolean): PendingOperation {
   let promotion: LogIndex | undefined
   return {
-    check() {
+    poll() {
       const leader = session.cluster.leader()
       if (leader === null) return null
       const { confState, progress, lastIndex, applied } = leader.status()
       if (confState.voters.includes(id))
         return [
-          `node ${id} votes: the voters are ${confState.voters.join(', ')} (tick ${session.cluster.now})`,
+          `node ${id} is promoted: the voters are ${confState.voters.join(', ')} (tick ${session.cluster.now})`,
         ]
-      const match = progress.find((each) => each.id === id)?.match ?? 0
+      const match = progress.find((item) => item.id === id)?.match ?? 0
       if (!confState.learners.includes(id) || match < lastIndex) return null
-      if (stays) return [`node ${id} has caught up, and is a learner (tick ${session.cluster.now})`]
-      // Asked for once, and again by the next leader if this one has lost it.
+      if (learnerOnly) return [`node ${id} has caught up as a learner (tick ${session.cluster.now})`]
+      // Propose the promotion again only if a different entry was applied at its index.
       if (promotion !== undefined && applied < promotion) return null
       const { index, refused } = propose(session, leader, 'AddNode', id)
       if (refused === undefined) promotion = index
       return null
     },
-    giveUp: () => [`node ${id} is no voter yet: the change is not committed`],
+    onTimeout: () => [`timed out waiting for node ${id} to join`],
   }
 }
 
-function leaving(session: Session, id: NodeId, index: LogIndex): Later {
+function waitForRemoval(session: Session, id: NodeId, index: LogIndex): PendingOperation {
   const { cluster } = session
   return {
-    check() {
-      const knows = cluster.nodes.find((node) => {
+    poll() {
+      const updatedPeer = cluster.nodes.find((node) => {
         const { applied, confState } = node.status()
         return (
           node.id !== id && applied >= index && ![...confState.voters, ...confState.learners].includes(id)
         )
       })
-      if (knows === undefined) return null
+      if (updatedPeer === undefined) return null
       cluster.remove(id)
-      const { voters } = knows.status().confState
-      return [`node ${id} is out and switched off: the voters are ${voters.join(', ')} (tick ${cluster.now})`]
+      const { voters } = updatedPeer.status().confState
+      return [`node ${id} is removed and stopped: the voters are ${voters.join(', ')} (tick ${cluster.now})`]
     },
-    giveUp: () => [`node ${id} is not removed: the change is not committed`],
+    onTimeout: () => [`timed out waiting for the removal of node ${id} to commit`],
   }
 }

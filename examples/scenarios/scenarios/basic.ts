@@ -1,25 +1,25 @@
-/** The smallest story there is: an election (§5.2), a write, its replication (§5.3). */
+/** An election (§5.2) and one replicated write (§5.3). */
 
 import type { Scenario } from '../scenario.ts'
-import { count } from '../words.ts'
+import { pluralize } from '../format.ts'
 
 export const basic: Scenario = {
   name: 'basic',
   summary: 'a leader is elected, and one write reaches every node',
-  nodes: { usual: 3, allowed: [1, 2, 3, 4, 5, 6, 7, 8, 9], why: 'more would not fit on a screen' },
-  run(stage) {
-    const { cluster } = stage
-    stage.say(
-      `${count(cluster.nodes.length, 'node')} in term 0, and no leader. Each follower waits for an election timeout of its ` +
-        'own, drawn from 10 to 19 ticks, so that seldom two stand for election at once (§5.2).',
+  nodes: { default: 3, allowed: [1, 2, 3, 4, 5, 6, 7, 8, 9], reason: 'more would not fit on a screen' },
+  run(demo) {
+    const { cluster } = demo
+    demo.narrate(
+      `The cluster starts with ${pluralize(cluster.nodes.length, 'node')} and no leader. Each node picks a random election ` +
+        'timeout of 10 to 19 ticks, so two nodes rarely campaign at the same time (§5.2).',
     )
-    const leader = stage.elect()
-    const index = stage.write(leader, { op: 'put', key: 'greeting', value: 'hello' })
-    stage.catchUp(leader)
-    stage.say(
-      `With its next messages the leader tells that index ${index} is committed. Every node applies the command to its ` +
-        'own key-value store: same log, same order, same store (§2).',
+    const leader = demo.elect()
+    const index = demo.write(leader, { op: 'put', key: 'greeting', value: 'hello' })
+    demo.catchUp(leader)
+    demo.narrate(
+      `The leader announces commit index ${index}, and every node applies the command to its own ` +
+        'key-value store. The same commands in the same order produce the same state (§2).',
     )
-    stage.checkValue('greeting', 'hello')
+    demo.checkValue('greeting', 'hello')
   },
 }

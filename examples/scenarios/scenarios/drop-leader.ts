@@ -1,46 +1,46 @@
-/** A leader is lost, and with it a write that was not committed; what was committed stays (§5.4, figure 3). */
+/** Committed entries survive the loss of a leader; uncommitted entries may not (§5.4, figure 3). */
 
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
 
 export const dropLeader: Scenario = {
   name: 'drop-leader',
-  summary: 'the leader falls silent, another is elected, and the old one comes back as a follower',
-  nodes: { usual: 3, allowed: [3, 4, 5, 6, 7, 8, 9], why: 'without the leader there must be a majority' },
-  run(stage) {
-    const { cluster } = stage
-    const old = stage.elect()
-    const { term } = old.status()
-    stage.write(old, { op: 'put', key: 'kept', value: 'yes' })
-    stage.catchUp(old)
+  summary: 'the leader is disconnected, is replaced, and rejoins as a follower',
+  nodes: { default: 3, allowed: [3, 4, 5, 6, 7, 8, 9], reason: 'a majority must remain without the leader' },
+  run(demo) {
+    const { cluster } = demo
+    const oldLeader = demo.elect()
+    const { term } = oldLeader.status()
+    demo.write(oldLeader, { op: 'put', key: 'kept', value: 'yes' })
+    demo.catchUp(oldLeader)
 
-    cluster.network.mute(old.id)
-    const lost = stage.append(old, { op: 'put', key: 'lost', value: 'yes' })
-    stage.say(
-      `The leader, node ${old.id}, falls silent. A client still reaches it with put lost=yes: it appends that at index ` +
-        `${lost}, and nobody else hears of it.`,
+    cluster.network.mute(oldLeader.id)
+    const lost = demo.append(oldLeader, { op: 'put', key: 'lost', value: 'yes' })
+    demo.narrate(
+      `The leader, node ${oldLeader.id}, is disconnected from its peers. A client sends it put lost=yes. It appends ` +
+        `the entry at index ${lost} but cannot replicate it.`,
     )
-    const leader = stage.elect(stage.others(old.id))
-    stage.check('the new leader has a later term', leader.status().term > term)
-    stage.write(leader, { op: 'put', key: 'after', value: 'yes' })
-    waitUntil(cluster, 'the old leader has stepped down', () => old.status().role !== 'leader')
-    stage.check('the write to the old leader is not committed', old.status().commit < lost)
-    stage.say(
-      `Meanwhile node ${old.id} has heard from no majority for an election timeout and has stepped down by itself: better ` +
-        'no leader than one that cannot commit (thesis §6.2).',
+    const leader = demo.elect(demo.others(oldLeader.id))
+    demo.check('the new leader has a later term', leader.status().term > term)
+    demo.write(leader, { op: 'put', key: 'after', value: 'yes' })
+    waitUntil(cluster, 'the old leader has stepped down', () => oldLeader.status().role !== 'leader')
+    demo.check('the write to the old leader is not committed', oldLeader.status().commit < lost)
+    demo.narrate(
+      `Meanwhile, node ${oldLeader.id} has had no response from a majority for an election timeout. It steps down ` +
+        'so that clients stop sending it writes that it cannot commit (thesis §6.2).',
     )
 
-    cluster.network.unmute(old.id)
-    stage.catchUp(leader)
-    const { role, leader: followed } = old.status()
-    stage.check('the old leader follows the new one', role === 'follower' && followed === leader.id)
-    stage.say(
-      `Node ${old.id} is back, as a follower in term ${leader.status().term}. Index ${lost} of its log does not agree with ` +
-        'the new leader’s and gives way to it (§5.3): its client was never told of success. What was committed is still ' +
-        'there, for only who has all of it can be elected (§5.4.1).',
+    cluster.network.unmute(oldLeader.id)
+    demo.catchUp(leader)
+    const { role, leader: followed } = oldLeader.status()
+    demo.check('the old leader follows the new one', role === 'follower' && followed === leader.id)
+    demo.narrate(
+      `Node ${oldLeader.id} reconnects as a follower in term ${leader.status().term}. Its entry ${lost} conflicts with ` +
+        'the new leader’s log and is overwritten (§5.3); that write was never acknowledged. Committed entries ' +
+        'survive, because only a node that has all of them can win an election (§5.4.1).',
     )
-    stage.checkValue('kept', 'yes')
-    stage.checkValue('lost', null)
-    stage.checkValue('after', 'yes')
+    demo.checkValue('kept', 'yes')
+    demo.checkValue('lost', null)
+    demo.checkValue('after', 'yes')
   },
 }

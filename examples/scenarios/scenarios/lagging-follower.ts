@@ -1,50 +1,52 @@
-/** A follower that falls behind and catches up from the log: a majority is enough to go on (§5.3, §5.5). */
+/** A majority keeps committing while one follower is disconnected (§5.3, §5.5). */
 
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
 
 export const laggingFollower: Scenario = {
   name: 'lagging-follower',
-  summary: 'a follower falls silent, writes go on, and it catches up when it is back',
-  nodes: { usual: 3, allowed: [3, 4, 5, 6, 7, 8, 9], why: 'without one of them there must be a majority' },
-  run(stage) {
-    const { cluster } = stage
-    const leader = stage.elect()
-    stage.write(leader, { op: 'put', key: 'color', value: 'red' })
-    stage.catchUp(leader)
+  summary: 'a disconnected follower misses writes, then catches up from the log',
+  nodes: {
+    default: 3,
+    allowed: [3, 4, 5, 6, 7, 8, 9],
+    reason: 'a majority must remain without one follower',
+  },
+  run(demo) {
+    const { cluster } = demo
+    const leader = demo.elect()
+    demo.write(leader, { op: 'put', key: 'color', value: 'red' })
+    demo.catchUp(leader)
 
-    const away = cluster.pick(stage.others(leader.id))
-    const before = away.status()
-    cluster.network.mute(away.id)
-    stage.say(
-      `Node ${away.id} falls silent: it hears nothing and says nothing. It has applied index ${before.applied}.`,
-    )
-    stage.write(
+    const lagging = cluster.pick(demo.others(leader.id))
+    const before = lagging.status()
+    cluster.network.mute(lagging.id)
+    demo.narrate(`Node ${lagging.id} is disconnected after applying index ${before.applied}.`)
+    demo.write(
       leader,
       { op: 'put', key: 'color', value: 'green' },
       { op: 'increment', key: 'visits', by: 1 },
       { op: 'increment', key: 'visits', by: 1 },
     )
-    stage.catchUp(leader, stage.others(away.id))
-    waitUntil(cluster, 'the silent node gives its leader up', () => away.status().role !== 'follower')
-    stage.check('the silent node has missed the writes', away.status().applied === before.applied)
-    stage.check('asking around has not raised its term', away.status().term === before.term)
-    stage.say(
-      `All others go on. Node ${away.id} hears of no leader and asks around whether it would be elected; nobody answers, ` +
-        `so it stays in term ${before.term} (pre-vote, thesis §9.6) and will disturb nobody later.`,
+    demo.catchUp(leader, demo.others(lagging.id))
+    waitUntil(cluster, 'the disconnected node times out', () => lagging.status().role !== 'follower')
+    demo.check('the disconnected node has missed the writes', lagging.status().applied === before.applied)
+    demo.check('pre-vote has not raised its term', lagging.status().term === before.term)
+    demo.narrate(
+      `Node ${lagging.id} times out and requests pre-votes. It gets no response, so it stays in term ` +
+        `${before.term} and will not disrupt the leader when it returns (thesis §9.6).`,
     )
 
-    cluster.network.unmute(away.id)
-    const back = cluster.now
-    stage.catchUp(leader)
-    stage.say(
-      `Node ${away.id} is back. It rejects what the leader sends, since entries before it are missing; so the leader ` +
-        `goes back to where both logs agree, index ${before.lastIndex}, and sends the rest (§5.3). ` +
-        `After ${cluster.now - back} ticks it has applied all of it.`,
+    cluster.network.unmute(lagging.id)
+    const reconnectedAt = cluster.now
+    demo.catchUp(leader)
+    demo.narrate(
+      `Node ${lagging.id} reconnects and rejects the next append, because earlier entries are missing. The leader ` +
+        `backs up to index ${before.lastIndex}, where the logs match, and resends the rest (§5.3). ` +
+        `The follower catches up in ${cluster.now - reconnectedAt} ticks.`,
     )
-    stage.check('the leader has stayed', cluster.leader()?.id === leader.id)
-    stage.check('in its term', leader.status().term === before.term)
-    stage.checkValue('color', 'green')
-    stage.checkValue('visits', '2')
+    demo.check('the leader is unchanged', cluster.leader()?.id === leader.id)
+    demo.check('the term is unchanged', leader.status().term === before.term)
+    demo.checkValue('color', 'green')
+    demo.checkValue('visits', '2')
   },
 }

@@ -1,69 +1,73 @@
-/** Reads that see every earlier write, without a log entry for each; and a deposed leader that does not answer (thesis §6.4). */
+/** ReadIndex serves linearizable reads without appending to the log (thesis §6.4). */
 
 import type { DemoNode } from '../node.ts'
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Read } from '../reads.ts'
 import type { Scenario } from '../scenario.ts'
-import type { Stage } from '../stage.ts'
+import type { ScenarioContext } from '../context.ts'
 
 export const readIndex: Scenario = {
   name: 'read-index',
-  summary: 'linearizable reads on a leader and on a follower; a deposed leader does not answer',
+  summary: 'linearizable reads on a leader and a follower; a deposed leader serves none',
   nodes: {
-    usual: 3,
+    default: 3,
     allowed: [3, 4, 5, 6, 7, 8, 9],
-    why: 'one side must hold a majority without the leader',
+    reason: 'one side must hold a majority without the leader',
   },
-  run(stage) {
-    const { cluster } = stage
-    const old = stage.elect()
-    stage.write(old, { op: 'put', key: 'color', value: 'red' })
-    const end = old.status().lastIndex
-    stage.say(
-      `${readText(stage, old, 'red')} One round of heartbeats made sure that it still leads, so it knows all commits before ` +
-        'the question (thesis §6.4).',
+  run(demo) {
+    const { cluster } = demo
+    const oldLeader = demo.elect()
+    demo.write(oldLeader, { op: 'put', key: 'color', value: 'red' })
+    const end = oldLeader.status().lastIndex
+    demo.narrate(
+      `${readAndDescribe(demo, oldLeader, 'red')} One round of heartbeats confirmed that it is still the leader, so it has ` +
+        'every write committed before the read (thesis §6.4).',
     )
-    const follower = cluster.pick(stage.others(old.id))
-    stage.say(
-      `${readText(stage, follower, 'red')} It asked the leader for the index to wait for; the value is from its own store.`,
+    const follower = cluster.pick(demo.others(oldLeader.id))
+    demo.narrate(
+      `${readAndDescribe(demo, follower, 'red')} It got the commit index from the leader, applied up to it, and read its own store.`,
     )
-    stage.check('no read has put anything into the log', old.status().lastIndex === end)
+    demo.check('reads do not append to the log', oldLeader.status().lastIndex === end)
 
-    const { minority, majority } = stage.divide(old)
+    const { minority, majority } = demo.divide(oldLeader)
     cluster.network.partition(...[minority, majority].map((side) => side.map(({ id }) => id)))
-    const stale = cluster.act(old, () => old.read('color'))
-    stage.say(
-      `Node ${old.id} is cut off from a majority, still believes to lead, and is asked for color. To answer from its store ` +
-        'would be right now, and wrong very soon.',
+    const stale = cluster.act(oldLeader, () => oldLeader.read('color'))
+    demo.narrate(
+      `Node ${oldLeader.id} is partitioned from the majority but still considers itself the leader. It receives a read, ` +
+        'and cannot know whether its store is still current.',
     )
-    const leader = stage.elect(majority)
-    stage.write(leader, { op: 'put', key: 'color', value: 'blue' })
-    waitUntil(cluster, 'the old leader has stepped down', () => old.status().role !== 'leader')
-    const refused = cluster.act(old, () => old.read('color'))
-    stage.check('the deposed leader has not answered', stale.answer === null)
-    stage.check('and takes no reads any more', refused.dropped === 'no-leader')
-    stage.say(
-      `Node ${old.id} never got its heartbeats answered, so it has not answered either; now it has stepped down and takes no ` +
-        'reads. Its store still says red.',
+    const leader = demo.elect(majority)
+    demo.write(leader, { op: 'put', key: 'color', value: 'blue' })
+    waitUntil(cluster, 'the old leader has stepped down', () => oldLeader.status().role !== 'leader')
+    const refused = cluster.act(oldLeader, () => oldLeader.read('color'))
+    demo.check('the deposed leader has not served the read', stale.result === null)
+    demo.check('the deposed leader rejects new reads', refused.dropped === 'no-leader')
+    demo.narrate(
+      `Node ${oldLeader.id} could not confirm its leadership, so it never served the read. It has stepped down and ` +
+        'rejects new reads. Its store still has the stale value, red.',
     )
-    stage.check('the store of the old leader is stale', old.store.get('color') === 'red')
+    demo.check('the store of the old leader is stale', oldLeader.store.get('color') === 'red')
 
     cluster.network.heal()
-    stage.catchUp(leader)
-    stage.say(`The network heals. ${readText(stage, old, 'blue')}`)
-    stage.check('the read that was lost stays without an answer', stale.answer === null)
+    demo.catchUp(leader)
+    demo.narrate(`The network heals. ${readAndDescribe(demo, oldLeader, 'blue')}`)
+    demo.check('the unconfirmed read never completes', stale.result === null)
   },
 }
 
-/** Reads `color` on a node, expects a value, and tells how long it took. */
-function readText(stage: Stage, node: DemoNode, expected: string): string {
-  const { cluster } = stage
+/** PendingReads `color` on a node, checks the value, and returns a sentence that describes the read. */
+function readAndDescribe(demo: ScenarioContext, node: DemoNode, expected: string): string {
+  const { cluster } = demo
   const start = cluster.now
   const read: Read = cluster.act(node, () => node.read('color'))
-  waitUntil(cluster, `node ${node.id} answers the read`, () => read.answer !== null || read.dropped !== null)
-  stage.check(`node ${node.id} reads ${expected}`, read.answer?.value === expected)
+  waitUntil(
+    cluster,
+    `node ${node.id} completes the read`,
+    () => read.result !== null || read.dropped !== null,
+  )
+  demo.check(`node ${node.id} reads ${expected}`, read.result?.value === expected)
   return (
-    `A read of color on node ${node.id}, a ${node.status().role}, gives ${read.answer?.value} after ` +
+    `Reading color on node ${node.id} (${node.status().role}) returns ${read.result?.value} after ` +
     `${cluster.now - start} ticks.`
   )
 }

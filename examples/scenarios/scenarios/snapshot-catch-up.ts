@@ -1,62 +1,68 @@
-/** A follower comes back too late for the log: what it misses is compacted, and it gets a snapshot instead (§7). */
+/** A follower that needs compacted entries receives a snapshot instead (§7). */
 
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
-import { count } from '../words.ts'
 
 const visits = 5
 
 export const snapshotCatchUp: Scenario = {
   name: 'snapshot-catch-up',
-  summary: 'the log is compacted while a follower is away, and it catches up with a snapshot',
-  nodes: { usual: 3, allowed: [3, 4, 5, 6, 7, 8, 9], why: 'without one of them there must be a majority' },
-  run(stage) {
-    const { cluster } = stage
-    const leader = stage.elect()
-    stage.write(leader, { op: 'put', key: 'color', value: 'red' })
-    stage.catchUp(leader)
+  summary: 'a follower misses entries that are then compacted, and receives a snapshot',
+  nodes: {
+    default: 3,
+    allowed: [3, 4, 5, 6, 7, 8, 9],
+    reason: 'a majority must remain without one follower',
+  },
+  run(demo) {
+    const { cluster } = demo
+    const leader = demo.elect()
+    demo.write(leader, { op: 'put', key: 'color', value: 'red' })
+    demo.catchUp(leader)
 
-    const away = cluster.pick(stage.others(leader.id))
-    const { lastIndex: had } = away.status()
-    cluster.network.mute(away.id)
-    stage.say(`Node ${away.id} falls silent. Its log ends at index ${had}.`)
-    stage.write(
+    const lagging = cluster.pick(demo.others(leader.id))
+    const { lastIndex: lastIndexBefore } = lagging.status()
+    cluster.network.mute(lagging.id)
+    demo.narrate(`Node ${lagging.id} is disconnected. Its log ends at index ${lastIndexBefore}.`)
+    demo.write(
       leader,
       ...Array.from({ length: visits }, () => ({ op: 'increment', key: 'visits', by: 1 }) as const),
     )
-    stage.catchUp(leader, stage.others(away.id))
+    demo.catchUp(leader, demo.others(lagging.id))
 
-    const upTo = Math.max(...stage.others(away.id).map((node) => node.compact()))
-    stage.say(
-      `A log must not grow for ever: all the others write a snapshot of their store as of index ${upTo} and drop the ` +
-        'entries that it stands in for (§7).',
+    const snapshotIndex = Math.max(...demo.others(lagging.id).map((node) => node.compact()))
+    demo.narrate(
+      `To bound their logs, the other nodes take a snapshot at index ${snapshotIndex} and discard the ` +
+        'entries that it covers (§7).',
     )
 
-    let lost = 0
-    // The first snapshot does not arrive.
-    const stop = cluster.network.drop(({ type }) => type === 'MsgSnap' && lost++ === 0)
-    cluster.network.unmute(away.id)
-    waitUntil(cluster, `node ${away.id} has a snapshot`, () => away.installedSnapshot !== null)
+    let snapshotsSent = 0
+    // Drop only the first snapshot.
+    const stop = cluster.network.drop(({ type }) => type === 'MsgSnap' && snapshotsSent++ === 0)
+    cluster.network.unmute(lagging.id)
+    waitUntil(cluster, `node ${lagging.id} has a snapshot`, () => lagging.installedSnapshot !== null)
     stop()
-    stage.check('the first snapshot was lost, and one more was sent', lost === 2)
-    stage.check('it is the snapshot that the log begins with', away.installedSnapshot === upTo)
-    stage.say(
-      `Node ${away.id} is back, and misses entries that the leader does not have any more, so it is sent the snapshot. ` +
-        'The first one is lost; the transport reports that, and the leader sends another.',
+    demo.check('the first snapshot was lost, and one more was sent', snapshotsSent === 2)
+    demo.check(
+      'the installed snapshot is at the compaction index',
+      lagging.installedSnapshot === snapshotIndex,
+    )
+    demo.narrate(
+      `Node ${lagging.id} reconnects. The leader no longer has the missing entries, so it sends the snapshot. ` +
+        'The first attempt is lost; the transport reports the failure, and the leader retries.',
     )
 
-    stage.say(
-      `Node ${away.id} installs it: the store of index ${upTo} in one piece, instead of ${count(upTo - had, 'entry').replace('ys', 'ies')}.`,
+    demo.narrate(
+      `Node ${lagging.id} installs the snapshot and reaches index ${snapshotIndex} without replaying ${snapshotIndex - lastIndexBefore} entries.`,
     )
-    stage.checkValue('visits', String(visits), [away])
-    stage.write(leader, { op: 'put', key: 'color', value: 'blue' })
-    stage.catchUp(leader)
-    stage.check(
-      `the log of node ${away.id} begins behind the snapshot`,
-      away.status().firstIndex === upTo + 1,
+    demo.checkValue('visits', String(visits), [lagging])
+    demo.write(leader, { op: 'put', key: 'color', value: 'blue' })
+    demo.catchUp(leader)
+    demo.check(
+      `the log of node ${lagging.id} starts after the snapshot`,
+      lagging.status().firstIndex === snapshotIndex + 1,
     )
-    stage.check('the leader has stayed', cluster.leader()?.id === leader.id)
-    stage.checkValue('visits', String(visits))
-    stage.checkValue('color', 'blue')
+    demo.check('the leader is unchanged', cluster.leader()?.id === leader.id)
+    demo.checkValue('visits', String(visits))
+    demo.checkValue('color', 'blue')
   },
 }

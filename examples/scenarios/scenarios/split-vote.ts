@@ -1,64 +1,64 @@
-/** Two candidates at once, half of the votes for each: nobody leads that term, and the next one decides (§5.2). */
+/** Two candidates tie. Randomized timeouts break the tie in a later term (§5.2). */
 
 import type { Cluster } from '../cluster.ts'
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
-import { list, nodesText } from '../words.ts'
+import { formatList, formatNodes } from '../format.ts'
 
 export const splitVote: Scenario = {
   name: 'split-vote',
-  summary: 'two candidates share the votes, nobody wins, and a later term decides',
-  nodes: { usual: 4, allowed: [4, 6, 8], why: 'the votes are shared in two halves' },
-  // With pre-votes two candidates notice each other before they raise the term, mostly: here they are to collide.
+  summary: 'two candidates tie, and a later term elects a leader',
+  nodes: { default: 4, allowed: [4, 6, 8], reason: 'a tie needs an even number of voters' },
+  // Without pre-vote, both candidates enter term 1 immediately.
   raft: { preVote: false },
-  run(stage) {
-    const { cluster } = stage
-    const one = cluster.pick(cluster.nodes)
-    const two = cluster.pick(stage.others(one.id))
-    const voters = stage.others(one.id, two.id)
+  run(demo) {
+    const { cluster } = demo
+    const first = cluster.pick(cluster.nodes)
+    const second = cluster.pick(demo.others(first.id))
+    const voters = demo.others(first.id, second.id)
     for (const [i, { id }] of voters.entries()) {
-      const near = i < voters.length / 2 ? one : two
-      cluster.network.setLatency(near === one ? two.id : one.id, id, 2)
+      const near = i < voters.length / 2 ? first : second
+      cluster.network.setLatency(near === first ? second.id : first.id, id, 2)
     }
-    cluster.act(one, () => one.campaign())
-    cluster.act(two, () => two.campaign())
-    stage.say(
-      `Nodes ${list([one.id, two.id])} stand for election at the same moment. Each votes for itself; of the others one half ` +
-        'hears of the first candidate earlier, the other half of the second, and a node has one vote in a term (§5.2).',
+    cluster.act(first, () => first.campaign())
+    cluster.act(second, () => second.campaign())
+    demo.narrate(
+      `Nodes ${formatList([first.id, second.id])} start an election in the same tick and vote for themselves. Each reaches half ` +
+        'of the other nodes first, and a node votes only once per term (§5.2).',
     )
     waitUntil(cluster, 'both elections are lost', () =>
       cluster.nodes.every((node) => node.status().role === 'follower'),
     )
     const half = cluster.nodes.length / 2
-    const election = cluster.elections.of(1)
-    stage.check('term 1 has no leader', election?.winners.length === 0 && cluster.leader() === null)
-    for (const { id } of [one, two])
-      stage.check(`node ${id} has half of the votes`, election?.ballots.get(id)?.length === half)
-    stage.say(
-      `Term 1: ${ballotText(cluster, 1)}. ${half} of ${2 * half} is no majority: both give up, and this term never has a ` +
+    const election = cluster.elections.get(1)
+    demo.check('term 1 has no leader', election?.winners.length === 0 && cluster.leader() === null)
+    for (const { id } of [first, second])
+      demo.check(`node ${id} has half of the votes`, election?.votes.get(id)?.length === half)
+    demo.narrate(
+      `Term 1: ${formatVotes(cluster, 1)}. ${half} of ${2 * half} is not a majority, so this term has no ` +
         'leader.',
     )
 
     cluster.network.resetLatencies()
-    const leader = stage.elect(cluster.nodes, 1)
+    const leader = demo.elect(cluster.nodes, 1)
     const { term } = leader.status()
-    stage.check('a later term has a leader', term > 1)
-    stage.say(
-      `Everybody had drawn a new election timeout, and node ${leader.id} was not in step with a rival this time. ` +
-        `Term ${term}: ${ballotText(cluster, term)}.`,
+    demo.check('a later term has a leader', term > 1)
+    demo.narrate(
+      `Each node had picked a new random timeout, which broke the tie. ` +
+        `Term ${term}: ${formatVotes(cluster, term)}.`,
     )
-    stage.write(leader, { op: 'put', key: 'decided', value: `term${term}` })
-    stage.catchUp(leader)
-    stage.checkValue('decided', `term${term}`)
+    demo.write(leader, { op: 'put', key: 'decided', value: `term${term}` })
+    demo.catchUp(leader)
+    demo.checkValue('decided', `term${term}`)
   },
 }
 
-function ballotText(cluster: Cluster, term: number): string {
-  const ballots = [...(cluster.elections.of(term)?.ballots ?? [])]
-  return list(
-    ballots.map(([candidate, voters]) => {
+function formatVotes(cluster: Cluster, term: number): string {
+  const votes = [...(cluster.elections.get(term)?.votes ?? [])]
+  return formatList(
+    votes.map(([candidate, voters]) => {
       const ids = [...voters].sort((a, b) => a - b)
-      return `${nodesText(ids)} ${ids.length === 1 ? 'votes' : 'vote'} for node ${candidate}`
+      return `${formatNodes(ids)} ${ids.length === 1 ? 'votes' : 'vote'} for node ${candidate}`
     }),
   )
 }

@@ -1,50 +1,52 @@
-/** A leader hands over its office, say before it is restarted: nobody has to wait for a timeout (thesis §3.10). */
+/** Leadership transfer avoids an election timeout, for example before a planned restart (thesis §3.10). */
 
-import { waitUntil } from '../patience.ts'
+import { waitUntil } from '../expect.ts'
 import type { Scenario } from '../scenario.ts'
 
-// The least that an election timeout can be: what is quicker did not wait for one.
+// The minimum election timeout.
 const electionTick = 10
 
 export const transfer: Scenario = {
   name: 'transfer',
-  summary: 'the leader hands leadership over, without an election timeout',
-  nodes: { usual: 3, allowed: [2, 3, 4, 5, 6, 7, 8, 9], why: 'there must be somebody to hand it to' },
-  run(stage) {
-    const { cluster } = stage
-    const old = stage.elect()
-    const { term } = old.status()
-    stage.write(old, { op: 'put', key: 'color', value: 'red' })
-    stage.catchUp(old)
+  summary: 'the leader transfers leadership without an election timeout',
+  nodes: { default: 3, allowed: [2, 3, 4, 5, 6, 7, 8, 9], reason: 'a transfer needs a target' },
+  run(demo) {
+    const { cluster } = demo
+    const oldLeader = demo.elect()
+    const { term } = oldLeader.status()
+    demo.write(oldLeader, { op: 'put', key: 'color', value: 'red' })
+    demo.catchUp(oldLeader)
 
-    const target = cluster.pick(stage.others(old.id))
-    const last = stage.append(old, { op: 'put', key: 'color', value: 'blue' })
+    const target = cluster.pick(demo.others(oldLeader.id))
+    const last = demo.append(oldLeader, { op: 'put', key: 'color', value: 'blue' })
     const start = cluster.now
-    const { started } = old.transferLeadership(target.id)
-    const { dropped } = cluster.act(old, () => old.propose({ op: 'put', key: 'color', value: 'late' }))
-    stage.check('the transfer has begun', started === target.id)
-    stage.check('a proposal is dropped meanwhile', dropped === 'transferring')
-    stage.say(
-      `Node ${old.id} appends put color=blue at index ${last}, and right after that is told to hand leadership to node ` +
-        `${target.id}. From now on it takes no proposals, for the target has to catch up: one is dropped, and can be tried ` +
-        'again with the next leader.',
+    const { started } = oldLeader.transferLeadership(target.id)
+    const { dropped } = cluster.act(oldLeader, () =>
+      oldLeader.propose({ op: 'put', key: 'color', value: 'late' }),
+    )
+    demo.check('the transfer has started', started === target.id)
+    demo.check('proposals are dropped during the transfer', dropped === 'transferring')
+    demo.narrate(
+      `Node ${oldLeader.id} appends put color=blue at index ${last}, then starts transferring leadership to node ` +
+        `${target.id}. It drops new proposals so that the target can catch up. Clients can retry them ` +
+        'on the next leader.',
     )
 
     waitUntil(cluster, 'the target leads', () => target.status().role === 'leader')
-    const took = cluster.now - start
-    const { winners } = cluster.elections.of(target.status().term) ?? { winners: [] }
-    stage.check('the target was told to stand for election', winners[0]?.reason === 'transfer')
-    stage.check('it leads the next term', target.status().term === term + 1)
-    stage.check('it took less than an election timeout', took < electionTick)
-    stage.say(
-      `As soon as node ${target.id} holds index ${last} it is told to stand for election at once (TimeoutNow). It needs no ` +
-        `pre-vote, and the others vote although they have a leader. After ${took} ticks it leads term ${term + 1}; an election ` +
-        `timeout alone is ${electionTick} or more.`,
+    const elapsed = cluster.now - start
+    const { winners } = cluster.elections.get(target.status().term) ?? { winners: [] }
+    demo.check('the transfer triggered the election', winners[0]?.reason === 'transfer')
+    demo.check('the target leads the next term', target.status().term === term + 1)
+    demo.check('the transfer took less than an election timeout', elapsed < electionTick)
+    demo.narrate(
+      `Once node ${target.id} has index ${last}, the leader sends it TimeoutNow. It skips pre-vote, and its ` +
+        `peers vote even though they have a leader. It wins term ${term + 1} after ${elapsed} ticks; an election ` +
+        `timeout takes at least ${electionTick}.`,
     )
-    stage.write(target, { op: 'increment', key: 'leaders', by: 2 })
-    stage.catchUp(target)
-    stage.check('the old leader follows', old.status().leader === target.id)
-    stage.checkValue('color', 'blue')
-    stage.checkValue('leaders', '2')
+    demo.write(target, { op: 'increment', key: 'leaders', by: 2 })
+    demo.catchUp(target)
+    demo.check('the old leader follows', oldLeader.status().leader === target.id)
+    demo.checkValue('color', 'blue')
+    demo.checkValue('leaders', '2')
   },
 }

@@ -1,18 +1,18 @@
-/** The scenarios from outside: what they print, that they always print the same, and how they end. */
-
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
-import { runCli } from '../../examples/scenarios/cli.ts'
-import { waitUntil } from '../../examples/scenarios/patience.ts'
-import { runScenario, type Scenario } from '../../examples/scenarios/scenario.ts'
-import { scenarios } from '../../examples/scenarios/scenarios/catalogue.ts'
-import { storyOutput } from '../../examples/scenarios/story.ts'
-import { bundle } from '../../tools/mutants/plant.ts'
-import { runExample } from './child.ts'
+import { runCli } from '../cli.ts'
+import { waitUntil } from '../expect.ts'
+import { runScenario, type Scenario } from '../scenario.ts'
+import { scenarios } from '../scenarios/index.ts'
+import { textOutput } from '../output/text.ts'
+import { bundle } from '../../../tools/mutants/plant.ts'
+import { runExample } from '../../../test/support/child.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-scenarios-'))
 const main = join(folder, 'scenarios.mjs')
@@ -23,13 +23,13 @@ afterAll(() => {
 })
 
 /** Runs the program in this process. */
-function run(args: readonly string[], catalogue: readonly [Scenario, ...Scenario[]] = scenarios) {
+function run(args: readonly string[], available: readonly [Scenario, ...Scenario[]] = scenarios) {
   const out: string[] = []
   const error: string[] = []
-  const code = runCli(args, catalogue, {
+  const code = runCli(args, available, {
     out: (line) => void out.push(line),
     error: (line) => void error.push(line),
-    paint: (_style, text) => text,
+    colorize: (_style, text) => text,
   })
   return { code, out, error }
 }
@@ -41,38 +41,46 @@ interface Line {
   readonly [field: string]: unknown
 }
 
-/** The JSON lines of a run. */
+/** Runs the demo with `--json` and parses the output. */
 const stream = (...args: readonly string[]): readonly Line[] =>
   run([...args, '--json']).out.map((line) => JSON.parse(line) as Line)
 
-test.concurrent.for(scenarios.map(({ name }) => name))(
-  '%s prints the same in another process',
-  async (name) => {
-    const args = [name, '--seed', '7']
-    const { code, out } = run(args)
-    expect(code).toBe(0)
-    expect(out.at(-1)).toMatch(new RegExp(`^✔ ${name}: passed, \\d+ checks in \\d+ ticks$`))
-    expect(await runExample(main, ...args)).toEqual({ code: 0, out: text(out), error: '' })
+test.each(scenarios)('$name produces the same output for the same seed', ({ name }) => {
+  const args = [name, '--seed', '7']
+  const { code, out } = run(args)
+  expect(code).toBe(0)
+  expect(out.at(-1)).toMatch(new RegExp(`^✔ ${name}: passed, \\d+ checks in \\d+ ticks$`))
+  expect(run(args)).toEqual({ code, out, error: [] })
+})
+
+test('exits quietly when stdout is closed', async () => {
+  const child = spawn(process.execPath, [main, 'partition', '--json'], { stdio: ['ignore', 'pipe', 'pipe'] })
+  child.stdout.destroy()
+  let stderr = ''
+  child.stderr.setEncoding('utf8').on('data', (chunk: string) => (stderr += chunk))
+  const [code] = (await once(child, 'close')) as [number | null]
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
+})
+
+test.concurrent.for(['--json', '--verbose'])(
+  'prints identical %s output in a child process',
+  async (flag) => {
+    const args = ['drop-leader', flag, '--nodes', '5', '--seed', '7']
+    expect(await runExample(main, ...args)).toEqual({ code: 0, out: text(run(args).out), error: '' })
   },
 )
 
-test.concurrent.for(['--json', '--verbose'])('the same is printed there with %s, too', async (flag) => {
-  const args = ['drop-leader', flag, '--nodes', '5', '--seed', '7']
-  expect(await runExample(main, ...args)).toEqual({ code: 0, out: text(run(args).out), error: '' })
-})
-
-test('another seed is another run', () => {
+test('produces different output for a different seed', () => {
   expect(run(['basic', '--seed', '1']).out).not.toEqual(run(['basic', '--seed', '2']).out)
 })
 
-// The seeds up to 200 were swept while these were written; these few keep an eye on it.
-test.each(scenarios)('$name passes with every number of nodes', (scenario) => {
+test.each(scenarios)('$name passes at every allowed cluster size', (scenario) => {
   for (const nodes of scenario.nodes.allowed) {
     for (let seed = 0; seed < 4; seed++) {
       const lines: string[] = []
-      const output = storyOutput(
+      const output = textOutput(
         (line) => void lines.push(line),
-        (_style, words) => words,
+        (_style, plain) => plain,
       )
       expect(runScenario(scenario, nodes, seed, output)).toMatchObject({
         passed: true,
@@ -86,7 +94,7 @@ test.each(scenarios)('$name passes with every number of nodes', (scenario) => {
   }
 })
 
-test('basic is what is shown if nothing is asked for', () => {
+test('runs the basic scenario by default', () => {
   const { out, code } = run([])
   expect(code).toBe(0)
   expect(out[0]).toBe('basic: a leader is elected, and one write reaches every node')
@@ -94,10 +102,10 @@ test('basic is what is shown if nothing is asked for', () => {
   expect(out.filter((line) => line.endsWith('greeting=hello'))).toHaveLength(3)
 })
 
-test('the JSON stream has every kind of event, and no other', () => {
+test('--json prints exactly the documented event types', () => {
   const lines = stream('drop-leader')
   const kinds = [
-    'roleChanged',
+    'stateChange',
     'messageSent',
     'messageReceived',
     'voteGranted',
@@ -115,16 +123,16 @@ test('the JSON stream has every kind of event, and no other', () => {
     ])
 })
 
-test('every message that is received was sent, and is received once; of those that are lost nothing more is heard', () => {
+test('--json matches each received message to one sent message and omits lost messages', () => {
   const lines = stream('partition', '--seed', '7')
   const ids = (type: string): unknown[] => lines.filter((line) => line.type === type).map(({ id }) => id)
-  const ended = ids('messageReceived')
-  expect(new Set(ended).size).toBe(ended.length)
-  expect(ids('messageSent')).toEqual(expect.arrayContaining(ended))
-  expect(ids('messageSent').length).toBeGreaterThan(ended.length)
+  const completed = ids('messageReceived')
+  expect(new Set(completed).size).toBe(completed.length)
+  expect(ids('messageSent')).toEqual(expect.arrayContaining(completed))
+  expect(ids('messageSent').length).toBeGreaterThan(completed.length)
 })
 
-test('a node commits index after index, or all up to one by a snapshot', () => {
+test('--json reports commits in index order, with one event per snapshot', () => {
   const lines = stream('snapshot-catch-up', '--seed', '7')
   const commits = new Map<unknown, number>()
   for (const { type, node, index, by } of lines) {
@@ -135,7 +143,7 @@ test('a node commits index after index, or all up to one by a snapshot', () => {
   expect(lines.filter(({ type, by }) => type === 'logCommitted' && by === 'snapshot')).toHaveLength(1)
 })
 
-test('the verbose log has one form', () => {
+test('--verbose prefixes each log line with node, term and role', () => {
   const { out } = run(['split-vote', '--verbose'])
   const log = out.filter((line) => line.startsWith('['))
   for (const line of log)
@@ -162,26 +170,26 @@ test('--help and --list name every scenario', () => {
 })
 
 test.each([
-  [['nope'], "error: Unknown scenario 'nope'; there are basic, lagging-follower, "],
+  [['nope'], "error: Unknown scenario 'nope'; choose from basic, lagging-follower, "],
   [['basic', 'partition'], 'error: Expected one scenario, got basic partition'],
   [
     ['--colour'],
     "error: Unknown option '--colour'; the options are --nodes, --seed, --verbose, --json, --list, --help",
   ],
   [['--nodes'], "error: Option '--nodes <value>' argument missing; the options are "],
-  [['--nodes', 'many'], "error: Expected --nodes to be a whole number, got 'many'"],
+  [['--nodes', 'many'], "error: Expected --nodes to be an integer, got 'many'"],
   [['--nodes', '10'], 'error: Expected --nodes of basic to be one of 1, 2, 3, 4, 5, 6, 7, 8, 9 ('],
   [['partition', '--nodes', '2'], 'error: Expected --nodes of partition to be one of 3, 4, '],
   [['split-vote', '--nodes', '5'], 'error: Expected --nodes of split-vote to be one of 4, 6, 8 ('],
   [['membership', '--nodes', '3'], 'error: Expected --nodes of membership to be 1 ('],
-  [['--seed', '-1'], "error: Expected --seed to be a whole number from 0 to 4294967295, got '-1'"],
-  [['--seed', '1.5'], "error: Expected --seed to be a whole number from 0 to 4294967295, got '1.5'"],
+  [['--seed', '-1'], "error: Expected --seed to be an integer from 0 to 4294967295, got '-1'"],
+  [['--seed', '1.5'], "error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'"],
   [
     ['--seed', '4294967296'],
-    "error: Expected --seed to be a whole number from 0 to 4294967295, got '4294967296'",
+    "error: Expected --seed to be an integer from 0 to 4294967295, got '4294967296'",
   ],
   [['--verbose', '--json'], 'error: Expected --verbose or --json, got both'],
-])('%j is refused in one line', (args, message) => {
+])('rejects %j with a one-line error', (args, message) => {
   const { code, out, error } = run(args)
   expect(code).toBe(2)
   expect(out).toEqual([])
@@ -189,58 +197,60 @@ test.each([
   expect(error[0]?.slice(0, message.length)).toBe(message)
 })
 
-test.concurrent('a wrong option ends the process with 2', async () => {
-  const ended = await runExample('examples/scenarios/main.ts', 'nope')
-  expect(ended).toMatchObject({ code: 2, out: '' })
-  expect(ended.error).toMatch(/^error: Unknown scenario 'nope'; there are basic, .*\n$/)
+test.concurrent('exits with 2 for invalid arguments', async () => {
+  const completed = await runExample(main, 'nope')
+  expect(completed).toMatchObject({ code: 2, out: '' })
+  expect(completed.error).toMatch(/^error: Unknown scenario 'nope'; choose from basic, .*\n$/)
 })
 
-const nodes = { usual: 1, allowed: [1], why: 'it is a test' }
+const nodes = { default: 1, allowed: [1], reason: 'test scenario' }
 
-test('a scenario whose expectation is not met is told in the verdict, and ends with 1', () => {
+test('reports a failed check and exits with 1', () => {
   const failing: Scenario = {
     name: 'failing',
-    summary: 'expects what is not so',
+    summary: 'fails a check',
     nodes,
-    run(stage) {
-      stage.elect()
-      stage.check('the sky is green', false)
+    run(demo) {
+      demo.elect()
+      demo.check('the sky is green', false)
     },
   }
   const { code, out } = run([], [failing])
   expect(code).toBe(1)
-  expect(out.at(-1)).toMatch(/^✘ failing: failed at tick \d+, this does not hold: the sky is green$/)
+  expect(out.at(-1)).toMatch(/^✘ failing: check failed at tick \d+: the sky is green$/)
   const json = run(['--json'], [failing])
   expect([json.code, json.error.at(-1)]).toEqual([1, out.at(-1)])
 })
 
-test('an error of the library is a verdict, any other is thrown', () => {
+test('reports a RaftError as a failure and rethrows other errors', () => {
   const misused: Scenario = {
     name: 'misused',
-    summary: 'calls the library as it must not be called',
+    summary: 'passes an invalid argument',
     nodes,
     run: ({ cluster }) => cluster.node(1).reportSnapshot(0, 'finish'),
   }
   const { code, out } = run([], [misused])
   expect(code).toBe(1)
-  expect(out.at(-1)).toMatch(/this does not hold: Expected `id` to be a safe integer/)
+  expect(out.at(-1)).toMatch(/check failed at tick 0: Expected `id` to be a safe integer/)
   const broken: Scenario = {
     name: 'broken',
-    summary: 'has a mistake of its own',
+    summary: 'throws a TypeError',
     nodes,
     run() {
-      throw new TypeError('a mistake')
+      throw new TypeError('bug')
     },
   }
   expect(() => run([], [broken])).toThrow(TypeError)
 })
 
-test('a wait has an end', () => {
+test('fails a scenario when a wait times out', () => {
   const waiting: Scenario = {
     name: 'waiting',
-    summary: 'waits for what never comes',
+    summary: 'waits forever',
     nodes,
-    run: ({ cluster }) => waitUntil(cluster, 'it comes', () => false),
+    run: ({ cluster }) => waitUntil(cluster, 'never', () => false),
   }
-  expect(run([], [waiting]).out.at(-1)).toMatch(/this does not hold: it comes \(waited for 2000 ticks\)$/)
+  expect(run([], [waiting]).out.at(-1)).toMatch(
+    /check failed at tick 2000: never \(timed out after 2000 ticks\)$/,
+  )
 })

@@ -1,5 +1,3 @@
-/** All scenarios, in the order in which one might watch them. */
-
 import type { Scenario } from '../scenario.ts'
 import { basic } from './basic.ts'
 import { dropLeader } from './drop-leader.ts'
@@ -11,7 +9,7 @@ import { snapshotCatchUp } from './snapshot-catch-up.ts'
 import { splitVote } from './split-vote.ts'
 import { transfer } from './transfer.ts'
 
-/** The first is what is shown if nothing is asked for. */
+/** All scenarios, simplest first. The first is the default. */
 export const scenarios: readonly [Scenario, ...Scenario[]] = [
   basic,
   laggingFollower,

@@ -2,8 +2,8 @@
 
 import type { Command } from '../command.ts'
 import { read, submit } from './client.ts'
-import { helpFor } from './help.ts'
-import { events, quit, status, tick } from './looking.ts'
+import { createHelp } from './help.ts'
+import { events, quit, status, tick } from './general.ts'
 import { delay, heal, partition } from './network.ts'
 import { add, kill, remove, restart, transfer } from './nodes.ts'
 
@@ -22,6 +22,6 @@ const all: Command[] = [
   events,
   tick,
 ]
-all.push(helpFor(all), quit)
+all.push(createHelp(all), quit)
 
 export const commands: readonly Command[] = all

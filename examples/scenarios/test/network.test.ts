@@ -1,9 +1,7 @@
-/** The network of the scenarios: latency, drop, mute, partition. */
-
 import type { NodeId, PeerMessage } from 'quorate'
 import { beforeEach, describe, expect, test } from 'vitest'
 
-import { Network } from '../../examples/scenarios/network.ts'
+import { Network } from '../network.ts'
 
 const message = (from: NodeId, to: NodeId, commit = 0): PeerMessage => ({
   type: 'MsgHeartbeat',
@@ -22,16 +20,15 @@ beforeEach(() => {
   network = new Network({
     sent: ({ id }) => void log.push(`sent ${id}`),
     received: ({ id }) => void log.push(`received ${id}`),
-    lost: ({ id }, why) => void log.push(`lost ${id}: ${why}`),
+    lost: ({ id }, reason) => void log.push(`lost ${id}: ${reason}`),
   })
 })
 
-/** Sends at tick `now`. */
 function send(now: number, ...messages: readonly PeerMessage[]): void {
   for (const m of messages) network.send(m.from, m, now)
 }
 
-/** What arrives by tick `now`, as `from>to`. */
+/** Delivers the messages that are due and returns them as `from>to`. */
 function arrivals(now: number): readonly string[] {
   const arrived: string[] = []
   network.deliver(
@@ -44,7 +41,7 @@ function arrivals(now: number): readonly string[] {
 }
 
 describe('latency', () => {
-  test('is one tick if nothing else is said', () => {
+  test('delivers after one tick by default', () => {
     send(5, message(1, 2))
     expect(arrivals(5)).toEqual([])
     expect(arrivals(6)).toEqual(['1>2'])
@@ -52,7 +49,7 @@ describe('latency', () => {
     expect(log).toEqual(['sent 1', 'received 1'])
   })
 
-  test('is set for each link and each direction', () => {
+  test('applies latency per link and direction', () => {
     network.setLatency(1, 2, 3)
     send(0, message(1, 2), message(2, 1))
     expect([arrivals(1), arrivals(2), arrivals(3)]).toEqual([['2>1'], [], ['1>2']])
@@ -61,19 +58,19 @@ describe('latency', () => {
     expect(arrivals(4)).toEqual(['1>2'])
   })
 
-  test('of 0 lets a question and its answer happen in one tick', () => {
+  test('delivers a request and its response in one tick at zero latency', () => {
     network.setLatency(1, 2, 0)
     network.setLatency(2, 1, 0)
     send(4, message(1, 2))
-    const heard: NodeId[] = []
+    const received: NodeId[] = []
     network.deliver(4, (id) => () => {
-      heard.push(id)
+      received.push(id)
       if (id === 2) send(4, message(2, 1))
     })
-    expect(heard).toEqual([2, 1])
+    expect(received).toEqual([2, 1])
   })
 
-  test('decides the order: what arrives earlier comes first, then what was sent earlier', () => {
+  test('orders messages by due tick, then by send order', () => {
     network.setLatency(1, 2, 2)
     send(0, message(1, 2), message(3, 2), message(4, 2))
     send(1, message(5, 2))
@@ -82,7 +79,7 @@ describe('latency', () => {
 })
 
 describe('drop', () => {
-  test('loses what the rule says, until it is ended', () => {
+  test('drops matching messages until the rule is removed', () => {
     const stop = network.drop(({ to }) => to === 2)
     send(0, message(1, 2), message(1, 3))
     expect(arrivals(1)).toEqual(['1>3'])
@@ -94,7 +91,7 @@ describe('drop', () => {
 })
 
 describe('mute', () => {
-  test('neither hears nor says anything', () => {
+  test('drops messages to and from a muted node', () => {
     network.mute(2)
     send(0, message(1, 2), message(2, 1), message(1, 3))
     expect(arrivals(1)).toEqual(['1>3'])
@@ -104,14 +101,14 @@ describe('mute', () => {
     expect(arrivals(2)).toEqual(['1>2', '2>1'])
   })
 
-  test('loses what is on its way, too', () => {
+  test('drops in-flight messages to a muted node', () => {
     send(0, message(1, 2))
     network.mute(2)
     expect(arrivals(1)).toEqual([])
     expect(log).toEqual(['sent 1', 'lost 1: muted'])
   })
 
-  test('counts for who sends, not for who has written the message', () => {
+  test('delivers a forwarded message that originated on a muted node', () => {
     network.mute(2)
     network.send(3, message(2, 1), 0)
     expect(arrivals(1)).toEqual(['2>1'])
@@ -119,7 +116,7 @@ describe('mute', () => {
 })
 
 describe('partition', () => {
-  test('separates the sides, and healing joins them again', () => {
+  test('blocks traffic between sides until healed', () => {
     network.partition([1, 2], [3])
     send(0, message(1, 2), message(1, 3), message(3, 2))
     expect(arrivals(1)).toEqual(['1>2'])
@@ -132,13 +129,13 @@ describe('partition', () => {
     expect(arrivals(2)).toEqual(['1>3'])
   })
 
-  test('cuts off who is on no side', () => {
+  test('isolates nodes that are not on any side', () => {
     network.partition([1, 2])
     send(0, message(1, 3), message(3, 4))
     expect(arrivals(1)).toEqual([])
   })
 
-  test('loses what is on its way, too', () => {
+  test('drops in-flight messages that cross the partition', () => {
     send(0, message(1, 3))
     network.partition([1, 2], [3])
     expect(arrivals(1)).toEqual([])
@@ -146,13 +143,13 @@ describe('partition', () => {
   })
 })
 
-test('a message to a node that does not run is lost', () => {
+test('drops messages to a stopped node', () => {
   send(0, message(1, 2))
   network.deliver(1, () => undefined)
   expect(log).toEqual(['sent 1', 'lost 1: stopped'])
 })
 
-test('reports how each snapshot went, once, and nothing else', () => {
+test('reports the outcome of each snapshot once', () => {
   const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const snapshot = { index: 3, term: 1, confState, data: new Uint8Array() }
   const to = (id: NodeId): PeerMessage => ({
