@@ -1,12 +1,12 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vite'
-import { pagePort as port } from './examples/visualizer/served-at.ts'
+import { pagePort as port } from './examples/visualizer/url.ts'
 
-/** The visualizer (examples/visualizer). The tests have a configuration of their own. */
+/** Builds and serves examples/visualizer. Vitest has its own configuration files. */
 export default defineConfig({
   root: fileURLToPath(new URL('examples/visualizer', import.meta.url)),
   base: './',
-  // The library is bundled from its sources: the page shows what is checked out.
+  // Resolve `quorate` to src/, so that the page runs the current checkout.
   resolve: { tsconfigPaths: true },
   build: {
     outDir: fileURLToPath(new URL('dist-visualizer', import.meta.url)),

@@ -137,13 +137,9 @@ export class Cluster {
   }
 
   #start(id: NodeId, storage: MemStorage): DemoNode {
+    const trace = tracePublisher(this.#feed, () => this.#now)
     // `invariants` enables the core's internal checks, which are cheap at this scale.
-    const common = {
-      id,
-      random: this.#random,
-      trace: tracePublisher(this.#feed, () => this.#now),
-      invariants,
-    }
+    const common = { id, random: this.#random, trace, invariants }
     const node = new DemoNode(storage, { ...this.#options.raft, ...common }, ++this.#incarnations)
     this.#nodes.set(id, node)
     this.#storages.set(id, storage)

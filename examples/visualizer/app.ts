@@ -1,42 +1,48 @@
-/** The page as a whole: one source, one clock, what is chosen, and those who draw it. */
+/** Application state and the render loop. Times are in microseconds unless a name ends in `Ms`. */
 
 import type { Action, Recording } from 'quorate/sim'
-import { say, byId, h } from './panels/dom.ts'
+import { byId, h, setText } from './panels/dom.ts'
 import { Player } from './player.ts'
 import { Branches } from './session/branches.ts'
-import type { Live } from './source/live.ts'
-import { Simulated } from './source/simulated.ts'
+import type { LiveSource } from './source/live.ts'
+import { SimSource } from './source/simulated.ts'
 import type { Source } from './source/source.ts'
-import type { Property } from './panels/lamps.ts'
-import { type Choice, Stage } from './stage/stage.ts'
-import { actionText } from './trace/action-text.ts'
-import { tell } from './trace/narrate.ts'
-import { whyText } from './trace/refusals.ts'
+import type { SafetyProperty } from './panels/indicators.ts'
+import { type Selection, Stage } from './stage/stage.ts'
+import { formatAction, describeRecord, formatReason } from './trace/describe.ts'
 import { type ClusterView, leaderOf } from './trace/view.ts'
 
-/** All that a panel draws from. */
-export interface Moment {
+/** The state that a panel renders. */
+export interface Frame {
   readonly view: ClusterView
   readonly t: number
   readonly source: Source
-  readonly choice: Choice
+  readonly selection: Selection
 }
 
-/** A part of the page. */
 export interface Panel {
-  draw(moment: Moment): void
+  draw(frame: Frame): void
 }
 
-/** Never news: so common that to put them into words in vain would cost more than the drawing. */
-const daily = new Set(['left', 'moved', 'arrived', 'received', 'status', 'synced', 'applied', 'lost'])
+/** Frequent record types that never become a caption. Skipping them avoids formatting them. */
+const routineTypes = new Set([
+  'sent',
+  'delayed',
+  'arrived',
+  'received',
+  'status',
+  'synced',
+  'applied',
+  'lost',
+])
 
-/** Milliseconds between two drawings of what is read rather than watched: one panel at a time. */
-const pace = 11
+/** The minimum delay between one panel's redraw and the next panel's. */
+const redrawIntervalMs = 11
 
 export class App {
   readonly player = new Player()
   readonly stage = new Stage()
-  /** With the two that are in words. */
+  /** The logs' accessible label and the caption are refreshed like panels. */
   readonly #panels: Panel[] = [
     {
       draw: ({ view }) => {
@@ -45,38 +51,38 @@ export class App {
     },
     {
       draw: () => {
-        this.#narrate(performance.now())
+        this.#updateCaption(performance.now())
       },
     },
   ]
-  #turn = 0
-  #branches: Branches<Simulated>
-  #live: Live | null = null
-  choice: Choice = { node: null, flight: null, property: null }
-  #drawn = -Infinity
-  #last = 0
+  #panelIndex = 0
+  #branches: Branches<SimSource>
+  #live: LiveSource | null = null
+  selection: Selection = { node: null, flight: null, property: null }
+  #lastDrawMs = -Infinity
+  #lastFrameMs = 0
   #caption = ''
-  #captionAt = -1
-  /** Told when another run, branch or source is looked at. */
-  readonly #onSwitch: (() => void)[] = []
+  #holdCaptionUntilMs = -1
+  /** Called when the run, branch or source changes. */
+  readonly #switchListeners: (() => void)[] = []
   #isStale = true
-  /** Told when something is chosen, and not only let go of. */
-  onChoice: (choice: Partial<Choice>) => void = () => {}
+  /** Called when an item is selected, but not when the selection is cleared. */
+  onSelect: (selection: Partial<Selection>) => void = () => {}
 
   constructor(recording: Recording) {
-    this.#branches = new Branches(new Simulated(recording))
+    this.#branches = new Branches(new SimSource(recording))
   }
 
   get source(): Source {
     return this.#live ?? this.#branches.active.value
   }
 
-  get branches(): Branches<Simulated> {
+  get branches(): Branches<SimSource> {
     return this.#branches
   }
 
-  /** The branch that is looked at; null while a live cluster is. */
-  get simulated(): Simulated | null {
+  /** The active branch, or `null` in live mode. */
+  get simulated(): SimSource | null {
     return this.#live === null ? this.#branches.active.value : null
   }
 
@@ -84,197 +90,198 @@ export class App {
     return this.source.trace.view(this.player.t)
   }
 
-  get moment(): Moment {
-    return { view: this.view, t: this.player.t, source: this.source, choice: this.choice }
+  get frame(): Frame {
+    return { view: this.view, t: this.player.t, source: this.source, selection: this.selection }
   }
 
   add(panel: Panel): void {
     this.#panels.push(panel)
   }
 
-  onSwitch(listen: () => void): void {
-    this.#onSwitch.push(listen)
+  onSwitch(listener: () => void): void {
+    this.#switchListeners.push(listener)
   }
 
-  /** Another run from its beginning. Throws what its setup is refused for, and leaves everything as it was. */
+  /** Opens a recording, paused at `at` if given. If its config is invalid, throws and keeps the current run. */
   open(recording: Recording, at: number | null): void {
-    const first = new Simulated(recording)
+    const first = new SimSource(recording)
     this.#live?.close()
     this.#live = null
     this.#branches = new Branches(first)
-    this.choice = { node: null, flight: null, property: null }
-    if (recording.judged) first.advance(Number.MAX_SAFE_INTEGER)
-    this.player.isPlaying = !recording.judged && at === null
-    this.player.seek(at ?? (recording.judged ? first.reach : 0), first)
-    this.#switched()
+    this.selection = { node: null, flight: null, property: null }
+    if (recording.checkRecovery) first.advance(Number.MAX_SAFE_INTEGER)
+    this.player.isPlaying = !recording.checkRecovery && at === null
+    this.player.seek(at ?? (recording.checkRecovery ? first.endTime : 0), first)
+    this.#notifySwitch()
   }
 
-  /** A cluster somewhere else. */
-  attach(live: Live): void {
+  /** Switches to a live cluster. */
+  attach(live: LiveSource): void {
     this.#live?.close()
     this.#live = live
-    this.choice = { node: null, flight: null, property: null }
+    this.selection = { node: null, flight: null, property: null }
     this.player.isPlaying = true
-    this.player.t = live.reach
-    this.#switched()
+    this.player.t = live.endTime
+    this.#notifySwitch()
   }
 
-  /** Another branch of the same tree. */
-  select(id: number): void {
+  selectBranch(id: number): void {
     const branch = this.#branches.select(id)
-    this.player.seek(Math.min(this.player.t, branch.value.reach), branch.value)
-    // What was said belongs to the branch that is left.
-    this.#captionAt = -1
-    this.#switched()
+    this.player.seek(Math.min(this.player.t, branch.value.endTime), branch.value)
+    // Release any announcement made on the previous branch.
+    this.#holdCaptionUntilMs = -1
+    this.#notifySwitch()
   }
 
-  /** Does something at the moment that is shown: where that is not the present of this branch, on a new one. */
+  /** Performs an action at the displayed time, branching if that is in the past. Returns an error or `null`. */
   act(action: Action): string | null {
     let branch = this.simulated
-    if (branch === null) return this.tell('A live cluster is only looked at from here')
+    if (branch === null) return this.announce('Live mode is read-only')
     const { t } = this.player
-    if (branch.isForeseen(t)) branch = this.#branches.renew(branch.fork(t))
-    if (branch.isPresent(t)) {
+    if (branch.isLookahead(t)) branch = this.#branches.replaceActive(branch.fork(t))
+    if (branch.isAtEnd(t)) {
       branch.advance(t)
-      const refused = branch.act(action)
-      this.player.t = branch.reach
+      const rejection = branch.act(action)
+      this.player.t = branch.endTime
       this.redraw()
-      if (refused !== null) return this.tell(`That cannot be done: ${whyText(refused)}`)
-      // What was wrong with the try before this one is no news any more.
-      this.#captionAt = -1
+      if (rejection !== null) return this.announce(`Action rejected: ${formatReason(rejection)}`)
+      // Release the error message of any previous action.
+      this.#holdCaptionUntilMs = -1
       return null
     }
     const forked = branch.fork(t)
-    const refused = forked.act(action)
-    if (refused !== null) return this.tell(`That cannot be done: ${whyText(refused)}`)
-    this.#branches.fork(forked.reach, actionText(action), forked)
-    this.player.t = forked.reach
-    this.#switched()
-    this.tell(`A new branch: ${actionText(action)}`)
+    const rejection = forked.act(action)
+    if (rejection !== null) return this.announce(`Action rejected: ${formatReason(rejection)}`)
+    this.#branches.fork(forked.endTime, formatAction(action), forked)
+    this.player.t = forked.endTime
+    this.#notifySwitch()
+    this.announce(`New branch: ${formatAction(action)}`)
     return null
   }
 
-  /** Cuts a node off from all others. Who is alone already stays so. */
+  /** Disconnects a node from all peers. Nodes that are already isolated stay isolated. */
   isolate(id: number): void {
     const { nodes, links } = this.view
     const cuts = (from: number): number => links.filter((link) => link.isCut && link.from === from).length
-    const alone = nodes.filter((node) => node.id !== id && cuts(node.id) === nodes.length - 1)
-    this.act({ kind: 'partition', groups: [...alone, { id }].map((node) => [node.id]) })
+    const isolated = nodes.filter((node) => node.id !== id && cuts(node.id) === nodes.length - 1)
+    this.act({ kind: 'partition', groups: [...isolated, { id }].map((node) => [node.id]) })
   }
 
-  /** To another moment that was, or will be. */
   seek(t: number): void {
     this.player.seek(t, this.source)
     this.redraw()
   }
 
-  /** One event on, or back. */
-  step(by: 1 | -1): void {
+  /** Pauses and moves one event forward or back. */
+  step(direction: 1 | -1): void {
     this.player.isPlaying = false
     const { trace } = this.source
-    if (by === 1) this.player.stepTo(this.source, (after) => trace.facts[trace.countAt(after)]?.at ?? null)
+    if (direction === 1)
+      this.player.stepTo(this.source, (after) => trace.records[trace.countAt(after)]?.at ?? null)
     else {
-      const here = trace.facts[trace.countAt(this.player.t) - 1]?.at ?? 0
-      const before = trace.countAt(here - 1)
-      this.player.t = this.player.t > here ? here : (trace.facts[before - 1]?.at ?? 0)
+      const current = trace.records[trace.countAt(this.player.t) - 1]?.at ?? 0
+      const before = trace.countAt(current - 1)
+      this.player.t = this.player.t > current ? current : (trace.records[before - 1]?.at ?? 0)
     }
     this.redraw()
   }
 
-  /** To the next event that has a mark. */
+  /** Pauses and moves to the next notable event. */
   skip(): void {
     this.player.isPlaying = false
-    const { moments } = this.source.trace.chronicle
-    const found = this.player.stepTo(this.source, (after) => moments.find((at) => at > after) ?? null)
-    if (!found) this.tell('Nothing of note happens for a long while')
+    const { notableTimes } = this.source.trace.series
+    const found = this.player.stepTo(this.source, (after) => notableTimes.find((at) => at > after) ?? null)
+    if (!found) this.announce('No notable event ahead')
     this.redraw()
   }
 
-  choose(choice: Partial<Choice>): void {
-    this.choice = { ...this.choice, ...choice }
-    if (Object.values(choice).some((chosen) => chosen !== null)) this.onChoice(choice)
+  select(selection: Partial<Selection>): void {
+    this.selection = { ...this.selection, ...selection }
+    if (Object.values(selection).some((value) => value !== null)) this.onSelect(selection)
     this.redraw()
   }
 
-  /** Shows a property of figure 3. */
-  showProperty(property: Property): void {
-    this.choose({ property })
+  showProperty(property: SafetyProperty): void {
+    this.select({ property })
   }
 
-  /** Says something to whoever sees the page, and to whoever hears it. */
-  tell(text: string): string {
-    say(byId('live-region'), text)
+  /** Shows `text` in the caption and announces it to screen readers. Returns `text`. */
+  announce(text: string): string {
+    setText(byId('live-region'), text)
     this.#caption = text
-    this.#captionAt = performance.now() + 2500
+    this.#holdCaptionUntilMs = performance.now() + 2500
     this.#drawCaption(text)
     return text
   }
 
-  /** Something has changed that time alone does not show. */
+  /** Redraws every panel in the next frame. */
   redraw(): void {
     this.#isStale = true
   }
 
-  /** One frame. */
-  frame(now: number): void {
+  /** Advances playback and draws. `now` is the animation frame's timestamp in milliseconds. */
+  tick(now: number): void {
     const { player, source } = this
-    player.tick(now - this.#last, source)
-    this.#last = now
+    player.tick(now - this.#lastFrameMs, source)
+    this.#lastFrameMs = now
     this.draw(now)
   }
 
   draw(now: number): void {
-    const { moment } = this
-    this.simulated?.see(moment.t)
-    this.stage.draw(moment.view, moment.t, this.tickMicros, this.choice)
+    const { frame } = this
+    this.simulated?.markDisplayed(frame.t)
+    this.stage.draw(frame.view, frame.t, this.tickMicros, this.selection)
     if (this.#isStale) {
-      // Somebody has done something, and looks for what it does.
       this.#isStale = false
-      for (const panel of this.#panels) panel.draw(moment)
-    } else if (now - this.#drawn >= pace) {
-      // They take turns, so that no frame has to lay out all of them.
-      this.#drawn = now
-      this.#turn = (this.#turn + 1) % this.#panels.length
-      this.#panels[this.#turn]?.draw(moment)
+      for (const panel of this.#panels) panel.draw(frame)
+    } else if (now - this.#lastDrawMs >= redrawIntervalMs) {
+      // Redraw one panel per frame to spread out the layout cost.
+      this.#lastDrawMs = now
+      this.#panelIndex = (this.#panelIndex + 1) % this.#panels.length
+      this.#panels[this.#panelIndex]?.draw(frame)
     }
   }
 
   get tickMicros(): number {
-    return (this.simulated?.recording.setup.tickMs ?? 100) * 1000
+    return (this.simulated?.recording.config.tickMs ?? 100) * 1000
   }
 
-  #switched(): void {
-    for (const listen of this.#onSwitch) listen()
-    this.stage.untip()
+  #notifySwitch(): void {
+    for (const listener of this.#switchListeners) listener()
+    this.stage.hideTooltip()
     this.redraw()
   }
 
-  /** The last thing of note that has happened. */
-  #narrate(now: number): void {
-    if (now < this.#captionAt) return
+  /** Shows the most recent notable event, unless an announcement is still on display. */
+  #updateCaption(now: number): void {
+    if (now < this.#holdCaptionUntilMs) return
     const { trace, kind } = this.source
     let text =
       kind === 'live' && this.view.nodes.length === 0
-        ? 'No node has answered yet. Does the cluster run? npm run kv -- up --nodes 3'
+        ? 'No node has responded yet. Start a cluster with: npm run kv -- up --nodes 3'
         : ''
-    for (let at = trace.countAt(this.player.t) - 1, looked = 0; at >= 0 && looked < 400; at--, looked++) {
-      const fact = trace.facts[at]
-      if (fact === undefined || daily.has(fact.what)) continue
-      const told = tell(fact)
-      if (told?.isNews !== true) continue
-      text = told.text
+    for (
+      let index = trace.countAt(this.player.t) - 1, scanned = 0;
+      index >= 0 && scanned < 400;
+      index--, scanned++
+    ) {
+      const record = trace.records[index]
+      if (record === undefined || routineTypes.has(record.type)) continue
+      const description = describeRecord(record)
+      if (description?.isNotable !== true) continue
+      text = description.text
       break
     }
     const leader = leaderOf(this.view)
     if (text === '' && leader !== null)
-      text = `n${leader.id} leads: each heartbeat starts the timers of the others again`
+      text = `n${leader.id} is the leader. Its heartbeats reset the followers’ election timers.`
     if (text === this.#caption) return
     this.#caption = text
     this.#drawCaption(text)
   }
 
   #drawCaption(text: string): void {
-    const [, who = '', rest = text] = /^(n\d+) (.*)$/.exec(text) ?? []
-    byId('caption').replaceChildren(...(who === '' ? [] : [h('b', {}, `${who} `)]), rest)
+    const [, nodeName = '', rest = text] = /^(n\d+) (.*)$/.exec(text) ?? []
+    byId('caption').replaceChildren(...(nodeName === '' ? [] : [h('b', {}, `${nodeName} `)]), rest)
   }
 }

@@ -1,32 +1,36 @@
-/** Everything that can be done with a pointer can be done with keys. */
+/** Keyboard shortcuts. */
 
 import type { App } from './app.ts'
-import type { Deck } from './panels/deck.ts'
+import type { Controls } from './panels/controls.ts'
 
-/** What each key does, for the help too. */
+/** The shortcuts as listed in the help dialog. */
 export const keyTable: readonly (readonly [string, string])[] = [
   ['Space', 'play or pause'],
-  [', .', 'one event back, or on'],
-  ['n', 'to the next interesting event'],
+  [', .', 'previous or next event'],
+  ['n', 'next notable event'],
   ['[ ]', 'slower, faster'],
-  ['1–9', 'choose a node'],
-  ['c', 'crash the chosen node, or restart it'],
-  ['p', 'pause the chosen node, or resume it'],
-  ['e', 'the chosen node stands for election'],
-  ['x', 'cut the chosen node off'],
-  ['m', 'the next message on its way: to delay, duplicate or drop it'],
+  ['1–9', 'select a node'],
+  ['c', 'crash or restart the selected node'],
+  ['p', 'pause or resume the selected node'],
+  ['e', 'start an election on the selected node'],
+  ['x', 'isolate the selected node'],
+  ['m', 'select the next message in flight'],
   ['h', 'heal the network'],
   ['s', 'submit a command'],
   ['a', 'add a node'],
-  ['← →', 'on the timeline: travel'],
-  ['l', 'a link to this moment'],
-  ['v', 'all events'],
-  ['d', 'the space-time diagram'],
-  ['t', 'dark or light'],
+  ['← →', 'seek, when the timeline has focus'],
+  ['l', 'share a link'],
+  ['v', 'toggle the event list'],
+  ['d', 'toggle the space-time diagram'],
+  ['t', 'toggle dark mode'],
   ['?', 'help'],
 ]
 
-export function keys(app: App, deck: Deck, more: Readonly<Record<string, () => void>> = {}): void {
+export function bindKeys(
+  app: App,
+  controls: Controls,
+  extraBindings: Readonly<Record<string, () => void>> = {},
+): void {
   addEventListener('keydown', (event) => {
     const { target } = event
     if (event.ctrlKey || event.metaKey || event.altKey) return
@@ -36,34 +40,40 @@ export function keys(app: App, deck: Deck, more: Readonly<Record<string, () => v
       target instanceof HTMLTextAreaElement
     if (isTyping && event.key !== 'Escape') return
     if (event.key === ' ' && target instanceof HTMLButtonElement) return
-    const isOnTime = target instanceof Element && target.id === 'timeline'
-    const done = isOnTime && travel(app, event) ? true : press(app, deck, more, event)
-    if (done) event.preventDefault()
+    const timelineFocused = target instanceof Element && target.id === 'timeline'
+    const handled =
+      timelineFocused && handleSeekKey(app, event)
+        ? true
+        : handleShortcut(app, controls, extraBindings, event)
+    if (handled) event.preventDefault()
   })
 }
 
-function travel(app: App, { key, shiftKey }: KeyboardEvent): boolean {
-  const by = shiftKey ? 1_000_000 : 50_000
-  const to = { ArrowLeft: app.player.t - by, ArrowRight: app.player.t + by, Home: 0, End: app.source.reach }[
-    key
-  ]
+function handleSeekKey(app: App, { key, shiftKey }: KeyboardEvent): boolean {
+  const delta = shiftKey ? 1_000_000 : 50_000
+  const to = {
+    ArrowLeft: app.player.t - delta,
+    ArrowRight: app.player.t + delta,
+    Home: 0,
+    End: app.source.endTime,
+  }[key]
   if (to === undefined) return false
   app.player.isPlaying = false
   app.seek(Math.max(0, to))
   return true
 }
 
-function press(
+function handleShortcut(
   app: App,
-  deck: Deck,
-  more: Readonly<Record<string, () => void>>,
+  controls: Controls,
+  extraBindings: Readonly<Record<string, () => void>>,
   { key }: KeyboardEvent,
 ): boolean {
-  const { choice, view } = app
-  const node = view.nodes.find(({ id }) => id === choice.node)
-  const presses: Readonly<Record<string, () => void>> = {
+  const { selection, view } = app
+  const node = view.nodes.find(({ id }) => id === selection.node)
+  const bindings: Readonly<Record<string, () => void>> = {
     ' ': () => {
-      deck.toggle()
+      controls.toggle()
     },
     ',': () => {
       app.step(-1)
@@ -75,10 +85,10 @@ function press(
       app.skip()
     },
     '[': () => {
-      app.player.change(1.5)
+      app.player.slowDownBy(1.5)
     },
     ']': () => {
-      app.player.change(1 / 1.5)
+      app.player.slowDownBy(1 / 1.5)
     },
     c: () => {
       if (node !== undefined) app.act({ kind: node.isUp ? 'crash' : 'restart', node: node.id })
@@ -102,36 +112,37 @@ function press(
       document.getElementById('command')?.focus()
     },
     Escape: () => {
-      app.choose({ flight: null, property: null })
+      app.select({ flight: null, property: null })
       if (document.activeElement instanceof HTMLElement) document.activeElement.blur()
     },
     Enter: () => {
-      const chosen = Number(document.activeElement?.getAttribute('data-node') ?? Number.NaN)
-      if (chosen > 0) app.choose({ node: chosen, flight: null, property: null })
+      const focusedNode = Number(document.activeElement?.getAttribute('data-node') ?? Number.NaN)
+      if (focusedNode > 0) app.select({ node: focusedNode, flight: null, property: null })
     },
-    ...more,
+    ...extraBindings,
   }
   if (/^[1-9]$/.test(key)) {
-    app.choose({ node: Number(key), flight: null, property: null })
+    app.select({ node: Number(key), flight: null, property: null })
     app.redraw()
     return true
   }
-  if (!Object.hasOwn(presses, key)) return false
-  if (['c', 'p', 'e', 'x'].includes(key) && node === undefined) app.tell('Choose a node first: 1 to 9')
-  presses[key]?.()
+  if (!Object.hasOwn(bindings, key)) return false
+  if (['c', 'p', 'e', 'x'].includes(key) && node === undefined)
+    app.announce('Select a node first (keys 1 to 9)')
+  bindings[key]?.()
   app.redraw()
-  // Enter goes on to whatever has the focus.
+  // Enter and Escape keep their default behavior.
   return key !== 'Enter' && key !== 'Escape'
 }
 
-/** Time stands still, the message is chosen, and the focus is on what can be done with it. */
+/** Pauses, selects the next in-flight message and focuses its actions. */
 function nextMessage(app: App): void {
   const { flights } = app.view
-  const at = flights.findIndex(({ id }) => id === app.choice.flight)
-  const next = flights[(at + 1) % flights.length]
-  if (next === undefined) return void app.tell('No message is on its way')
+  const index = flights.findIndex(({ id }) => id === app.selection.flight)
+  const next = flights[(index + 1) % flights.length]
+  if (next === undefined) return void app.announce('No message is in flight')
   app.player.isPlaying = false
-  app.choose({ flight: next.id, property: null })
+  app.select({ flight: next.id, property: null })
   app.draw(performance.now())
   document.querySelector<HTMLElement>('#side .inspector .actions button')?.focus()
 }

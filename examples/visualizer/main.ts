@@ -1,10 +1,10 @@
-/** The page: what its address asks for, and everything on it. */
+/** Entry point: builds the page and opens the route in the URL fragment. */
 
 import type { Recording } from 'quorate/sim'
 import { App } from './app.ts'
-import { keys } from './keys.ts'
-import { Bar } from './panels/bar.ts'
-import { Deck } from './panels/deck.ts'
+import { bindKeys } from './keys.ts'
+import { Header } from './panels/header.ts'
+import { Controls } from './panels/controls.ts'
 import { BranchPicker } from './panels/branch-picker.ts'
 import { Dashboard } from './panels/dashboard.ts'
 import { helpDialog, linkDialog } from './panels/dialogs.ts'
@@ -13,70 +13,69 @@ import { Drawer } from './panels/drawer.ts'
 import { icon } from './panels/icons.ts'
 import { Inspector } from './panels/inspector.ts'
 import { LessonPanel } from './panels/lesson-panel.ts'
-import { notice, unnotice } from './panels/notice.ts'
-import { Side } from './panels/side.ts'
-import { splitter } from './panels/splitter.ts'
+import { hideNotice, showNotice } from './panels/notice.ts'
+import { Sidebar } from './panels/sidebar.ts'
+import { initSplitter } from './panels/splitter.ts'
 import { onThemeChange, restoreTheme, switchTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
-import { addressOf, type Asked, readAddress } from './session/address.ts'
-import { firstMoment, firstRecording } from './session/first.ts'
-import { type Linked, LinkError } from './session/link.ts'
-import { Live } from './source/live.ts'
+import { shareUrl, type Route, LinkError, parseRoute, type SharedRun } from './session/link.ts'
+import { firstElectionTime, defaultRecording } from './session/default-run.ts'
+import { LiveSource } from './source/live.ts'
 import { StagePointer } from './stage/pointer.ts'
 
-const usualSeed = 7
+const defaultSeed = 7
 
 restoreTheme()
-const app = new App(firstRecording(usualSeed))
-app.seek(firstMoment(firstRecording(usualSeed)))
+const app = new App(defaultRecording(defaultSeed))
+app.seek(firstElectionTime(defaultRecording(defaultSeed)))
 const tools = new Tools(app, new StagePointer(app))
-const button = (name: string, title: string, press: () => void): HTMLElement =>
-  h('button', { class: 'icon plain', title, 'aria-label': title, onclick: press }, icon(name))
+const button = (name: string, title: string, onClick: () => void): HTMLElement =>
+  h('button', { class: 'icon plain', title, 'aria-label': title, onclick: onClick }, icon(name))
 const share = (): void => void showLink()
-const bar = new Bar(app, [
-  button('link', 'A link to this moment', share),
-  button('theme', 'Dark or light (t)', switchTheme),
+const header = new Header(app, [
+  button('link', 'Share this run', share),
+  button('theme', 'Toggle dark mode (t)', switchTheme),
   button('help', 'Help (?)', () => helpDialog()),
 ])
 const drawer = new Drawer(app)
 const picker = new BranchPicker(app)
-const deck = new Deck(app, [picker.element, ...drawer.buttons])
+const controls = new Controls(app, [picker.element, ...drawer.buttons])
 const inspector = new Inspector(app)
 const dashboard = new Dashboard()
 const lessonPanel = new LessonPanel(app)
-const side = new Side(app, [
+const sidebar = new Sidebar(app, [
   {
     name: 'Inspect',
     element: inspector.element,
-    draw: (moment) => {
-      inspector.draw(moment)
+    draw: (frame) => {
+      inspector.draw(frame)
     },
   },
   {
     name: 'Dashboard',
     element: dashboard.element,
-    draw: (moment) => {
-      dashboard.draw(moment)
+    draw: (frame) => {
+      dashboard.draw(frame)
     },
   },
   {
     name: 'Lessons',
     element: lessonPanel.element,
-    draw: (moment) => {
-      lessonPanel.draw(moment)
+    draw: (frame) => {
+      lessonPanel.draw(frame)
     },
   },
 ])
-// Whoever chooses something wants to look into it, whichever tab is open.
-app.onChoice = ({ flight = null }) => {
-  side.show(0)
+// Selecting an item opens the inspector.
+app.onSelect = ({ flight = null }) => {
+  sidebar.show(0)
   inspector.element.scrollTop = 0
-  // A message may be in somebody's hand: nothing must move under it.
+  // Do not scroll the page while a message may be being dragged.
   if (flight === null) byId('side').scrollIntoView({ block: 'nearest' })
 }
-for (const panel of [bar, deck, picker, tools, drawer, side]) app.add(panel)
-splitter()
-keys(app, deck, {
+for (const panel of [header, controls, picker, tools, drawer, sidebar]) app.add(panel)
+initSplitter()
+bindKeys(app, controls, {
   t: switchTheme,
   '?': () => helpDialog(),
   a: () => {
@@ -91,98 +90,96 @@ keys(app, deck, {
   },
 })
 onThemeChange(() => {
-  app.stage.recolour()
-  deck.timeline.recolour()
+  app.stage.reloadPalette()
+  controls.timeline.reloadPalette()
   app.redraw()
 })
-addEventListener('hashchange', () => void follow())
-// To where the address is already, somebody may want to go back.
+addEventListener('hashchange', () => void openCurrentUrl())
+// A link to the current URL fires no hashchange event.
 addEventListener('click', ({ target }) => {
-  if (target instanceof HTMLAnchorElement && target.href === location.href) void follow()
+  if (target instanceof HTMLAnchorElement && target.href === location.href) void openCurrentUrl()
 })
-// What stands behind the # is a run here, and no place on the page.
+// The fragment is used for routing, so the skip link must not change it.
 byId('skip').addEventListener('click', (event) => {
   event.preventDefault()
   byId('play').focus()
 })
-void follow()
+void openCurrentUrl()
 
-// For those who measure the page, and for the curious: the page in the console of the browser.
+// Exposed for the browser tests and the developer console.
 Object.assign(globalThis, { visualizer: app })
 
-const frame = (now: number): void => {
-  // Whatever goes wrong in this one, there is a next.
-  requestAnimationFrame(frame)
-  app.frame(now)
-  lessonPanel.watch(app.moment)
+const onAnimationFrame = (now: number): void => {
+  // Schedule the next frame first, so that an exception does not stop the loop.
+  requestAnimationFrame(onAnimationFrame)
+  app.tick(now)
+  lessonPanel.pauseAtStep(app.frame)
 }
-requestAnimationFrame(frame)
+requestAnimationFrame(onAnimationFrame)
 
-/** Goes where the address says; if that cannot be, says why, and leaves the page as it is. */
-async function follow(): Promise<void> {
+/** Opens the route in the URL. If it is invalid, shows a notice and keeps the current run. */
+async function openCurrentUrl(): Promise<void> {
   try {
-    go(await readAddress(location.hash))
+    openRoute(await parseRoute(location.hash))
   } catch (error) {
-    if (error instanceof LinkError) return notice(error.message)
-    if (error instanceof URIError) return notice('This link is damaged: it cannot be read')
-    notice(`This run cannot be shown: ${error instanceof Error ? error.message : String(error)}`)
+    if (error instanceof LinkError) return showNotice(error.message)
+    if (error instanceof URIError) return showNotice('This link is damaged: invalid percent-encoding')
+    showNotice(`This run cannot be shown: ${error instanceof Error ? error.message : String(error)}`)
   }
 }
 
-function go(asked: Asked): void {
-  if (asked.kind === 'nothing') return
-  unnotice()
-  switch (asked.kind) {
+function openRoute(route: Route): void {
+  if (route.kind === 'default') return
+  hideNotice()
+  switch (route.kind) {
     case 'seed':
-      return start(firstRecording(asked.seed))
+      return start(defaultRecording(route.seed))
     case 'live':
-      return watchLive(asked.hosts)
+      return watchLive(route.hosts)
     case 'lesson':
-      return take(asked.name)
+      return openLesson(route.name)
     case 'run':
-      return replay(asked.linked)
+      return replay(route.run)
   }
 }
 
-/** Shows the run of a link. One that `npm run sim` has printed is about a failure, which may be mended here. */
-function replay({ recording, at }: Linked): void {
+/** Opens a shared run. A link from `npm run sim` has `checkRecovery` set and is expected to fail. */
+function replay({ recording, at }: SharedRun): void {
   app.open(recording, at)
   const { source, player } = app
-  if (!source.isOver && (at === null ? recording.judged : player.t < Math.floor(at)))
-    notice('This run is too long for a page: here it has got to, and from here it can go on')
-  else if (recording.judged && at === null && app.view.breach === null)
-    notice(
-      'Nothing fails in this run any more: what broke it is not in the library that this page was built from',
-    )
+  if (!source.isFinished && (at === null ? recording.checkRecovery : player.t < Math.floor(at)))
+    showNotice('This run is too long to load at once. Press Play to continue from here.')
+  else if (recording.checkRecovery && at === null && app.view.violation === null)
+    showNotice('The failure no longer reproduces with this build of the library')
 }
 
-/** Follows a cluster that runs elsewhere. */
 function watchLive(hosts: readonly string[]): void {
-  if (hosts.length === 0) return notice('Say which nodes: #live=127.0.0.1:8001,127.0.0.1:8002')
-  app.attach(new Live(hosts.slice(0, 9), notice))
+  if (hosts.length === 0)
+    return showNotice('List the node addresses, as in #live=127.0.0.1:8001,127.0.0.1:8002')
+  app.attach(new LiveSource(hosts.slice(0, 9), showNotice))
 }
 
-/** Shows the lesson, and says so if there is none. */
-function take(name: string): void {
-  side.show(2)
-  if (!lessonPanel.take(name))
-    notice(`There is no lesson "${name}": the eight that there are stand under Lessons`)
+function openLesson(name: string): void {
+  sidebar.show(2)
+  if (!lessonPanel.start(name)) showNotice(`There is no lesson "${name}". Choose one from the Lessons tab.`)
 }
 
 function start(recording: Recording): void {
-  app.open(recording, firstMoment(recording))
+  app.open(recording, firstElectionTime(recording))
   app.player.isPlaying = true
 }
 
 async function showLink(): Promise<void> {
   const branch = app.simulated
-  if (branch === null) return notice('A live cluster has no link: it is not a run that could be repeated')
+  if (branch === null) return showNotice('Only simulated runs can be shared')
   app.player.isPlaying = false
-  const { setup, judged, script, without } = branch.recording
-  // What the simulator does by itself it does anywhere; what was done by hand is in the link only.
-  const isPlain = judged && script.length === 0 && without.length === 0
-  const command = isPlain ? `npm run sim -- --seed ${setup.seed} --seconds ${setup.faultyMs / 1000}` : null
-  const url = await addressOf(`${location.origin}${location.pathname}`, branch.recording, app.player.t)
+  const { config, checkRecovery, script, excludedFaults } = branch.recording
+  // The command line cannot express manual actions or excluded faults.
+  const isSeedOnly = checkRecovery && script.length === 0 && excludedFaults.length === 0
+  const command = isSeedOnly
+    ? `npm run sim -- --seed ${config.seed} --seconds ${config.faultPhaseMs / 1000}`
+    : null
+  const url = await shareUrl(`${location.origin}${location.pathname}`, branch.recording, app.player.t)
   linkDialog(url, command)
   byId('live-region').textContent = 'A link is ready to be copied'
 }

@@ -1,65 +1,63 @@
-/** The one clock of the page: everything that moves is drawn from `t`. */
+/** The playback clock. All animation is derived from its time `t`. */
 
 import type { Source } from './source/source.ts'
 
-/** Slower than life: what takes a microsecond takes this many here. */
-export const slowest = 1000
-export const fastest = 0.25
-/** So far ahead is looked for something to happen. */
-const patience = 30_000_000
+/** The limits of {@link Player.slowdown}. */
+export const maxSlowdown = 1000
+export const minSlowdown = 0.25
+/** How far `stepTo` simulates ahead in search of an event. */
+const maxLookahead = 30_000_000
 
 export class Player {
   t = 0
   isPlaying = true
-  /** How many times slower than it happens. */
-  slowness = 14
+  /** Real time divided by simulated time. */
+  slowdown = 14
 
-  /** `wallMs` have passed. */
+  /** Advances playback by `wallMs` of real time. */
   tick(wallMs: number, source: Source): void {
     if (!this.isPlaying) return
     if (source.kind === 'live') {
-      // What happens elsewhere waits for nobody.
+      // A live cluster always plays in real time.
       source.advance(this.t)
-      this.t = source.reach
+      this.t = source.endTime
       return
     }
-    const wanted = this.t + (Math.min(wallMs, 100) * 1000) / this.slowness
-    source.advance(wanted)
-    this.t = source.isOver ? Math.min(wanted, source.reach) : wanted
-    // At the end of all time it stands still.
-    if (source.isOver && this.t >= source.reach) this.isPlaying = false
+    const target = this.t + (Math.min(wallMs, 100) * 1000) / this.slowdown
+    source.advance(target)
+    this.t = source.isFinished ? Math.min(target, source.endTime) : target
+    if (source.isFinished && this.t >= source.endTime) this.isPlaying = false
   }
 
   seek(t: number, source: Source): void {
     source.advance(t)
-    this.t = Math.max(0, Math.min(t, source.reach))
+    this.t = Math.max(0, Math.min(t, source.endTime))
   }
 
-  /** To the next moment of which `next` knows; what is not known yet is waited for. */
+  /** Simulates ahead until `next` returns a time, then moves there. Returns false if it finds none. */
   stepTo(source: Source, next: (after: number) => number | null): boolean {
     const before = this.t
-    const limit = before + patience
-    for (let reach = before; ;) {
+    const limit = before + maxLookahead
+    for (let horizon = before; ;) {
       const found = next(before)
       if (found !== null) {
         this.t = found
         return true
       }
-      if (reach >= limit || source.isOver || source.kind === 'live') return false
-      reach = Math.max(reach, source.reach) + 1000
-      source.advance(reach)
+      if (horizon >= limit || source.isFinished || source.kind === 'live') return false
+      horizon = Math.max(horizon, source.endTime) + 1000
+      source.advance(horizon)
     }
   }
 
-  /** Twice as fast, or half. */
-  change(times: number): void {
-    this.slowness = Math.min(slowest, Math.max(fastest, this.slowness * times))
+  slowDownBy(factor: number): void {
+    this.slowdown = Math.min(maxSlowdown, Math.max(minSlowdown, this.slowdown * factor))
   }
 }
 
-/** `14× slower`. */
-export function speedText(slowness: number): string {
-  if (slowness > 1.05)
-    return `${slowness < 10 ? slowness.toFixed(1).replace('.0', '') : Math.round(slowness)}× slower`
-  return slowness < 0.95 ? `${(1 / slowness).toFixed(1).replace('.0', '')}× faster` : 'real time'
+/** Formats a speed, such as `14× slower`. */
+export function formatSpeed(slowdown: number): string {
+  if (slowdown > 1.05)
+    return `${slowdown < 10 ? slowdown.toFixed(1).replace('.0', '') : Math.round(slowdown)}× slower`
+  return slowdown < 0.95 ? `${(1 / slowdown).toFixed(1).replace('.0', '')}× faster` : 'real time'
 }

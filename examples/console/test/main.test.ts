@@ -125,11 +125,11 @@ function terminal(tickMs = 1) {
   onTestFinished(() => {
     input.end()
   })
-  return { session, input, end, seen: () => screen }
+  return { session, input, end, screen: () => screen }
 }
 
 test('ticks in real time and prints results as they arrive in interactive mode', async () => {
-  const { input, end, seen: screen } = terminal()
+  const { input, end, screen } = terminal()
   await vi.waitFor(() => {
     expect(screen()).toContain('node 1 leads term 1')
   })
@@ -146,7 +146,7 @@ test('ticks in real time and prints results as they arrive in interactive mode',
 })
 
 test('preserves partial input during output and recalls history with the up arrow', async () => {
-  const { input, end, seen: screen, session } = terminal(5)
+  const { input, end, screen, session } = terminal(5)
   input.write('sta')
   await vi.waitFor(() => {
     expect(screen()).toMatch(/leads term 1\n.*raft> sta/)

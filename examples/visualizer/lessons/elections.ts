@@ -1,67 +1,67 @@
-/** Lessons about who leads. */
+/** Lessons about leader election. */
 
 import { faultFreeConfig } from 'quorate/sim'
 import { leaderOf, termOf } from '../trace/view.ts'
-import { acted, left, type Lesson, scenario, step, submit, traced } from './lesson.ts'
+import { actionTaken, sent, type Lesson, scenario, step, submit, traced } from './lesson.ts'
 
 export const election: Lesson = {
   name: 'election',
   title: 'How a leader is elected',
-  intro:
-    'Five nodes, no leader. Each waits for a time of its own; whoever waits the shortest asks for votes.',
+  intro: 'Five nodes start without a leader. The first one to time out requests votes.',
   section: '§5.2',
   recording: scenario(7, {}, [[2.6, { kind: 'crash', node: 'leader' }]]),
   steps: [
     step(
-      'Everybody follows',
-      'All five nodes start as followers. The ring around each is its election timer: it runs out at a random time, so that mostly only one node stands for election.',
-      (fact) => fact.what === 'started' && fact.node === 5,
+      'All nodes start as followers',
+      'The outer ring of each node is its election timer. Timeouts are random, so usually only one node starts an election.',
+      (record) => record.type === 'started' && record.node === 5,
       200,
     ),
     step(
-      'A timer has run out',
-      'This node has heard of no leader. It begins a new term, votes for itself, and asks all others for their vote (orange triangles).',
+      'A timer expires',
+      'This node has received nothing from a leader. It increments its term, votes for itself and requests votes from its peers (orange triangles).',
       traced('electionStarted'),
       22,
     ),
     step(
-      'A vote',
-      'A node votes once in a term, for the first candidate whose log is at least as new as its own. The vote is written to disk before it is sent: it must survive a crash.',
+      'A follower votes',
+      'A node votes once per term, for the first candidate whose log is at least as up to date as its own. It persists the vote before responding, so the vote survives a crash.',
       traced('voteGranted'),
       14,
     ),
     step(
-      'A majority',
-      'Three of five are a majority: it leads. Two majorities always share a node, and nobody votes twice in a term, so there can be no second leader in this term.',
+      'The candidate wins',
+      'Three of five votes are a majority. Any two majorities overlap, and a node votes only once per term, so this term cannot have a second leader.',
       traced('leaderElected'),
       6,
     ),
     step(
       'Heartbeats',
-      'The leader sends heartbeats. With each that arrives the timer of its receiver starts again.',
-      left('MsgHeartbeat'),
+      'The leader sends heartbeats. Each one resets the election timer of the follower that receives it.',
+      sent('MsgHeartbeat'),
       20,
     ),
     step(
       'The leader crashes',
-      'No heartbeats any more. Nobody is told; the timers just run on.',
-      (fact) => fact.what === 'stopped',
+      'The heartbeats stop. The followers can detect the crash only by timing out.',
+      (record) => record.type === 'stopped',
       40,
     ),
     step(
-      'Another one leads',
-      'The next timer has run out, in a later term. Should the old leader come back, its messages are of an earlier term, and nobody follows them.',
+      'A new leader is elected',
+      'Another node has timed out and won a higher term. If the old leader restarts, it will adopt that term as a follower.',
       traced('leaderElected'),
       6,
     ),
   ],
-  ends: (view) => termOf(view) >= 2 && leaderOf(view) !== null,
+  checkFinalState: (view) => termOf(view) >= 2 && leaderOf(view) !== null,
 }
 
 export const partition: Lesson = {
   name: 'partition',
-  title: 'A network that comes apart',
-  intro: 'The leader and one other are cut off from the other three. Only one side can go on.',
+  title: 'A network partition',
+  intro:
+    'The leader and one follower are separated from the other three nodes. Only the majority can commit.',
   section: '§5.2, §5.3, thesis §6.2',
   recording: scenario(7, {}, [
     [2, { kind: 'partition', groups: [[4, 5]] }],
@@ -71,57 +71,59 @@ export const partition: Lesson = {
   ]),
   steps: [
     step(
-      'Cut in two',
-      'n4 leads, and only n5 still hears it. What is sent across is lost.',
-      acted('partition'),
+      'The network splits',
+      'The leader, n4, can reach only n5. Messages that cross the partition are lost.',
+      actionTaken('partition'),
       40,
     ),
     step(
-      'A command for the smaller side',
-      'n4 still takes commands. The entry is on two nodes of five: that is no majority, so it stays pale, and its client gets no answer.',
-      acted('submit'),
+      'The minority cannot commit',
+      'n4 still accepts commands, but the entry reaches only two of five nodes. It stays uncommitted (pale), and the client keeps waiting.',
+      actionTaken('submit'),
       120,
     ),
     step(
-      'The larger side elects',
-      'Three of five can elect a leader, in a later term.',
+      'The majority elects a leader',
+      'Three of five nodes are enough to elect a leader in a higher term.',
       traced('leaderElected'),
       6,
     ),
     step(
-      'It gives up',
-      'A leader that has not heard of a majority for an election timeout steps down, so that its clients look elsewhere.',
+      'The old leader steps down',
+      'A leader that gets no response from a majority for an election timeout steps down, so that its clients try another node.',
       traced('steppedDown'),
       6,
     ),
     step(
-      'And commits',
-      'What is proposed here is committed. At one and the same index the two sides now have different entries: one is committed, the other never will be.',
-      (fact) => fact.what === 'answered' && fact.reply.is === 'done',
+      'The majority commits',
+      'The new leader commits a command. The two sides now have different entries at index 3, and the minority’s entry will never commit.',
+      (record) => record.type === 'responded' && record.response.status === 'done',
       6,
     ),
     step(
-      'Whole again',
-      'The nodes of the smaller side hear of the later term and follow.',
-      acted('heal'),
+      'The network heals',
+      'Messages cross again, so the minority will learn about the newer log.',
+      actionTaken('heal'),
       30,
     ),
     step(
-      'What was never committed is cut off',
-      'The logs differ, so the follower throws its tail away and takes that of the leader. Nobody was promised anything about it.',
-      (fact) =>
-        fact.what === 'traced' && fact.event.type === 'entriesAppended' && fact.event.truncatedFrom !== null,
+      'The uncommitted entry is overwritten',
+      'The follower discards its conflicting entry and appends the leader’s entries. The discarded write was never acknowledged to the client.',
+      (record) =>
+        record.type === 'traced' &&
+        record.event.type === 'entriesAppended' &&
+        record.event.truncatedFrom !== null,
       10,
     ),
   ],
-  ends: (view) => view.links.length === 0 && termOf(view) >= 2,
+  checkFinalState: (view) => view.links.length === 0 && termOf(view) >= 2,
 }
 
 export const preVote: Lesson = {
   name: 'pre-vote',
-  title: 'PreVote: ask before you disturb',
+  title: 'Pre-vote prevents disruption',
   intro:
-    'A node that is cut off would raise its term again and again, and depose a healthy leader when it comes back. With PreVote it first asks whether it could win at all.',
+    'An isolated node would keep raising its term and then depose a healthy leader when it reconnects. With pre-vote, it first checks whether it could win.',
   section: 'thesis §9.6',
   recording: scenario(12, { voters: 3, raft: { ...faultFreeConfig(12).raft, preVote: true } }, [
     [2, { kind: 'partition', groups: [[1]] }],
@@ -129,26 +131,36 @@ export const preVote: Lesson = {
   ]),
   steps: [
     step(
-      'It asks around',
-      'With PreVote even the first election begins with a question: “would you vote for me?” Nobody changes its term or its vote by it.',
+      'A node requests pre-votes',
+      'Before starting an election, the node asks its peers whether they would vote for it. Granting a pre-vote changes neither term nor vote.',
       traced('electionStarted'),
       20,
     ),
-    step('A leader', 'A majority would, so it stood for election, and won.', traced('leaderElected'), 6),
-    step('n1 is cut off', 'It hears nobody. Its timer will run out again and again.', acted('partition'), 30),
     step(
-      'It asks, and nobody hears it',
-      'Without a majority of yeses there is no election: its term stays what it was. Without PreVote it would rise with each attempt.',
+      'A leader is elected',
+      'A majority granted the pre-vote, so the node started a real election and won.',
+      traced('leaderElected'),
+      6,
+    ),
+    step(
+      'n1 is isolated',
+      'n1 receives no heartbeats, so it will time out repeatedly.',
+      actionTaken('partition'),
+      30,
+    ),
+    step(
+      'The pre-vote fails',
+      'Without a majority of pre-votes, n1 starts no election and keeps its term. Without pre-vote, every attempt would raise the term.',
       traced('electionStarted', 1),
       20,
     ),
     step(
-      'Back again',
-      'It comes back with the same term as the others, and simply follows. The leader was never disturbed.',
-      acted('heal'),
+      'n1 reconnects',
+      'n1 has the same term as its peers and becomes a follower again. The leader is not disrupted.',
+      actionTaken('heal'),
       300,
     ),
   ],
-  ends: (view) =>
+  checkFinalState: (view) =>
     termOf(view) === 1 && leaderOf(view) !== null && view.nodes.every(({ status }) => status?.term === 1),
 }

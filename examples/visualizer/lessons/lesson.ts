@@ -1,19 +1,18 @@
-/** A lesson is a scenario: a run, and the moments of it at which something is said. The tests run them too. */
+/** A lesson is a scripted run with explanations attached to selected events. */
 
-import { type Action, faultFreeConfig, type Recording, Session, type Setup } from 'quorate/sim'
-import { keyOf, valueOf } from '../session/words.ts'
-import type { Fact } from '../trace/fact.ts'
+import { type Action, faultFreeConfig, type Recording, InteractiveSim, type SimConfig } from 'quorate/sim'
+import { encodeKey, encodeValue } from '../session/key-codec.ts'
+import type { TraceRecord } from '../trace/record.ts'
 import { Trace } from '../trace/trace.ts'
 import type { ClusterView } from '../trace/view.ts'
 
-/** A moment of a lesson. */
 export interface Step {
   readonly title: string
   readonly text: string
-  /** Is it this fact, after the moment before? */
-  readonly when: (fact: Fact, view: ClusterView) => boolean
-  /** Microseconds after it, so that it is seen happening. */
-  readonly after: number
+  /** Selects the step's trigger: the first matching record after the previous step's trigger. */
+  readonly when: (record: TraceRecord, view: ClusterView) => boolean
+  /** Microseconds from the trigger to the pause, so that its effect is visible. */
+  readonly delay: number
 }
 
 export interface Lesson {
@@ -21,73 +20,71 @@ export interface Lesson {
   readonly name: string
   readonly title: string
   readonly intro: string
-  /** Where to read on. */
+  /** The relevant sections of the paper or thesis. */
   readonly section: string
   readonly recording: Recording
   readonly steps: readonly Step[]
-  /** What is true at its end. */
-  readonly ends: (view: ClusterView) => boolean
+  /** Checks the final state. Used by the tests. */
+  readonly checkFinalState: (view: ClusterView) => boolean
 }
 
-/** A step: after `when`, and so many milliseconds. */
-export function step(title: string, text: string, when: Step['when'], ms: number): Step {
-  return { title, text, when, after: ms * 1000 }
+export function step(title: string, text: string, when: Step['when'], delayMs: number): Step {
+  return { title, text, when, delay: delayMs * 1000 }
 }
 
-/** Seconds and an action. */
-type Line = readonly [seconds: number, action: Action]
+type ScriptLine = readonly [seconds: number, action: Action]
 
-export function scenario(seed: number, setup: Partial<Setup>, lines: readonly Line[]): Recording {
+export function scenario(seed: number, config: Partial<SimConfig>, lines: readonly ScriptLine[]): Recording {
   return {
-    setup: { ...faultFreeConfig(seed), ...setup },
-    without: [],
+    config: { ...faultFreeConfig(seed), ...config },
+    excludedFaults: [],
     script: lines.map(([seconds, action]) => ({ at: Math.round(seconds * 1_000_000), action })),
-    judged: false,
+    checkRecovery: false,
   }
 }
 
-/** `x=5`, at the leader. */
+/** Returns the action that submits a command such as `x=5`. */
 export function submit(text: string, node: number | 'leader' = 'leader'): Action {
   const [name = '', word = ''] = text.split('=')
-  return { kind: 'submit', node, key: keyOf(name) ?? 0, value: valueOf(word) ?? 1 }
+  return { kind: 'submit', node, key: encodeKey(name) ?? 0, value: encodeValue(word) ?? 1 }
 }
 
-/** The core told this of itself. */
+/** Matches a core trace event, optionally on one node. */
 export function traced(type: string, node: number | null = null): Step['when'] {
-  return (fact) => fact.what === 'traced' && fact.event.type === type && (node === null || fact.node === node)
+  return (record) =>
+    record.type === 'traced' && record.event.type === type && (node === null || record.node === node)
 }
 
-export function acted(kind: Action['kind']): Step['when'] {
-  return (fact) => fact.what === 'acted' && fact.action.kind === kind && fact.refused === null
+export function actionTaken(kind: Action['kind']): Step['when'] {
+  return (record) => record.type === 'action' && record.action.kind === kind && record.refused === null
 }
 
-/** A message of this type leaves. */
-export function left(type: string): Step['when'] {
-  return (fact) => fact.what === 'left' && fact.message.type === type
+/** Matches the sending of a message of this type. */
+export function sent(type: string): Step['when'] {
+  return (record) => record.type === 'sent' && record.message.type === type
 }
 
-/** Longest that a lesson may be, in microseconds of its own time. */
-const longest = 20_000_000
+const maxDuration = 20_000_000
 
-/** When each step comes; up to the first that never does. */
-export function momentsOf({ recording, steps }: Lesson): {
-  readonly moments: readonly number[]
+/** Runs a lesson and returns the pause time of each step, stopping at a step that never triggers. */
+export function runLesson({ recording, steps }: Lesson): {
+  readonly pauseTimes: readonly number[]
   readonly trace: Trace
 } {
   const trace = new Trace()
-  const session = new Session(recording, (fact) => {
-    trace.push(fact)
+  const session = new InteractiveSim(recording, (record) => {
+    trace.push(record)
   })
-  const moments: number[] = []
-  let looked = 0
-  while (moments.length < steps.length && session.now < longest && !session.isOver) {
+  const pauseTimes: number[] = []
+  let scanned = 0
+  while (pauseTimes.length < steps.length && session.now < maxDuration && !session.isFinished) {
     session.run(session.now + 20_000)
-    for (; looked < trace.facts.length && moments.length < steps.length; looked++) {
-      const fact = trace.facts[looked] as Fact
-      const next = steps[moments.length] as Step
-      if (next.when(fact, trace.viewAfter(looked + 1))) moments.push(fact.at + next.after)
+    for (; scanned < trace.records.length && pauseTimes.length < steps.length; scanned++) {
+      const record = trace.records[scanned] as TraceRecord
+      const next = steps[pauseTimes.length] as Step
+      if (next.when(record, trace.viewAfter(scanned + 1))) pauseTimes.push(record.at + next.delay)
     }
   }
-  session.run(Math.max(session.now, (moments.at(-1) ?? 0) + 400_000))
-  return { moments, trace }
+  session.run(Math.max(session.now, (pauseTimes.at(-1) ?? 0) + 400_000))
+  return { pauseTimes, trace }
 }

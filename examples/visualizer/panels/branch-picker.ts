@@ -1,42 +1,42 @@
-/** All branches of time, as a tree in a list: to choose one is to go on there. */
+/** A drop-down that shows the branch tree and switches between branches. */
 
-import type { App, Moment, Panel } from '../app.ts'
-import type { Placed } from '../session/branches.ts'
-import { clockText } from './deck.ts'
-import { h, set } from './dom.ts'
+import type { App, Frame, Panel } from '../app.ts'
+import type { BranchRow } from '../session/branches.ts'
+import { formatTime } from './controls.ts'
+import { h, setAttr } from './dom.ts'
 
 export class BranchPicker implements Panel {
   readonly element = h('select', {
     id: 'branches',
-    'aria-label': 'Branch of time',
+    'aria-label': 'Timeline branch',
     hidden: true,
   }) as HTMLSelectElement
   readonly #app: App
-  #key = ''
+  #renderKey = ''
 
   constructor(app: App) {
     this.#app = app
     this.element.addEventListener('change', () => {
-      app.select(Number(this.element.value))
+      app.selectBranch(Number(this.element.value))
     })
   }
 
-  draw({ source }: Moment): void {
+  draw({ source }: Frame): void {
     const { branches } = this.#app
-    const key = `${source.kind} ${branches.all.length} ${branches.active.id} ${branches.all[0]?.value.recording.setup.seed}`
-    if (key === this.#key) return
-    this.#key = key
+    const key = `${source.kind} ${branches.all.length} ${branches.active.id} ${branches.all[0]?.value.recording.config.seed}`
+    if (key === this.#renderKey) return
+    this.#renderKey = key
     this.element.hidden = source.kind === 'live' || branches.all.length < 2
-    this.element.replaceChildren(...branches.placed().map((placed) => this.#option(placed)))
+    this.element.replaceChildren(...branches.rows().map((placed) => this.#option(placed)))
     this.element.value = String(branches.active.id)
-    set(this.element, 'title', `${branches.all.length} branches of time; each is kept`)
+    setAttr(this.element, 'title', `${branches.all.length} branches`)
   }
 
-  #option({ branch }: Placed<unknown>): HTMLElement {
+  #option({ branch }: BranchRow<unknown>): HTMLElement {
     const { all } = this.#app.branches
     let depth = 0
-    for (let at = branch.parent; at !== null; at = all[at]?.parent ?? null) depth++
-    const text = branch.parent === null ? 'first branch' : `${clockText(branch.from)} ${branch.label}`
+    for (let ancestor = branch.parent; ancestor !== null; ancestor = all[ancestor]?.parent ?? null) depth++
+    const text = branch.parent === null ? 'first branch' : `${formatTime(branch.forkedAt)} ${branch.label}`
     return h(
       'option',
       { value: branch.id },

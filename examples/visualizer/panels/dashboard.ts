@@ -1,37 +1,36 @@
-/** The cluster in numbers: who leads, terms, elections, messages, and how far each node is. */
+/** The Dashboard tab: summary figures, charts and replication lag. */
 
-import type { Moment } from '../app.ts'
-import { bucket } from '../trace/chronicle.ts'
+import type { Frame } from '../app.ts'
+import { bucketDuration, type Sample } from '../trace/time-series.ts'
 import { commitOf, leaderOf, termOf } from '../trace/view.ts'
-import { barChart, stepChart } from './charts.ts'
-import { h } from './dom.ts'
+import { h, s } from './dom.ts'
 
-/** Microseconds that the charts show. */
-const window = 20_000_000
+/** The time range of the charts. */
+const windowDuration = 20_000_000
 const minute = 60_000_000
-const pace = 250
+const redrawIntervalMs = 250
 
 export class Dashboard {
   readonly element = h('div', { class: 'dashboard' })
-  #drawn = -Infinity
+  #lastDrawMs = -Infinity
   #drawnAt = -1
 
-  draw(moment: Moment): void {
+  draw(frame: Frame): void {
     const now = performance.now()
-    if (moment.t === this.#drawnAt || now - this.#drawn < pace) return
-    this.#drawn = now
-    this.#drawnAt = moment.t
-    this.element.replaceChildren(...tiles(moment), ...charts(moment), ...replication(moment))
+    if (frame.t === this.#drawnAt || now - this.#lastDrawMs < redrawIntervalMs) return
+    this.#lastDrawMs = now
+    this.#drawnAt = frame.t
+    this.element.replaceChildren(...tiles(frame), ...charts(frame), ...replication(frame))
   }
 }
 
-function tiles({ view, source, t }: Moment): HTMLElement[] {
-  const { elections, messages } = source.trace.chronicle
+function tiles({ view, source, t }: Frame): HTMLElement[] {
+  const { elections, messages } = source.trace.series
   const recent = elections.filter((at) => at <= t && at > t - minute).length
-  const slot = Math.floor(t / bucket)
-  const second = Math.round(1_000_000 / bucket)
+  const bucketIndex = Math.floor(t / bucketDuration)
+  const bucketsPerSecond = Math.round(1_000_000 / bucketDuration)
   let sent = 0
-  for (let at = Math.max(0, slot - second); at < slot; at++) sent += messages[at] ?? 0
+  for (let at = Math.max(0, bucketIndex - bucketsPerSecond); at < bucketIndex; at++) sent += messages[at] ?? 0
   const leader = leaderOf(view)
   const tile = (name: string, value: string, kind = ''): HTMLElement =>
     h('div', { class: `tile ${kind}` }, h('span', {}, name), h('b', {}, value))
@@ -47,20 +46,21 @@ function tiles({ view, source, t }: Moment): HTMLElement[] {
   ]
 }
 
-function charts({ source, t }: Moment): HTMLElement[] {
-  const { terms, commits, messages } = source.trace.chronicle
-  const span = { from: Math.max(0, t - window), to: Math.max(t, window) }
-  const first = Math.floor(span.from / bucket)
-  const amounts = Array.from({ length: Math.floor(window / bucket / 2) }, (_, at) => {
-    const slot = first + 2 * at
-    return slot * bucket > t ? 0 : (messages[slot] ?? 0) + (messages[slot + 1] ?? 0)
+function charts({ source, t }: Frame): HTMLElement[] {
+  const { terms, commits, messages } = source.trace.series
+  const span = { from: Math.max(0, t - windowDuration), to: Math.max(t, windowDuration) }
+  const first = Math.floor(span.from / bucketDuration)
+  const amounts = Array.from({ length: Math.floor(windowDuration / bucketDuration / 2) }, (_, at) => {
+    const bucketIndex = first + 2 * at
+    return bucketIndex * bucketDuration > t
+      ? 0
+      : (messages[bucketIndex] ?? 0) + (messages[bucketIndex + 1] ?? 0)
   })
-  const known = { from: span.from, to: t > window ? t : window }
   const upTo = (steps: typeof terms): typeof terms => steps.filter(({ at }) => at <= t)
   return [
-    figure('Term', stepChart(upTo(terms), known, t, 'var(--m-vote)')),
-    figure('Committed', stepChart(upTo(commits), known, t, 'var(--leader)')),
-    figure('Messages', barChart(amounts, 'var(--m-other)')),
+    figure('Term', stepChart(upTo(terms), span, t, 'var(--msg-vote)')),
+    figure('Committed', stepChart(upTo(commits), span, t, 'var(--leader)')),
+    figure('Messages', barChart(amounts, 'var(--msg-other)')),
   ]
 }
 
@@ -68,34 +68,80 @@ function figure(name: string, chart: SVGElement): HTMLElement {
   return h('figure', {}, h('figcaption', {}, name, h('small', {}, 'the last 20 s')), chart)
 }
 
-function replication({ view }: Moment): HTMLElement[] {
+function replication({ view }: Frame): HTMLElement[] {
   const last = Math.max(1, ...view.nodes.map(({ log }) => log.last))
   const commit = commitOf(view)
-  const part = (index: number): string => `${((100 * Math.min(index, last)) / last).toFixed(1)}%`
+  const percent = (index: number): string => `${((100 * Math.min(index, last)) / last).toFixed(1)}%`
   return [
     h('h3', {}, 'Replication', h('small', {}, `up to entry ${last}, committed ${commit}`)),
     h(
       'div',
       { class: 'bars' },
-      ...view.nodes.map(({ id, log, durable, commit: own, isUp }) =>
+      ...view.nodes.map(({ id, log, durable, commit: nodeCommit, isUp }) =>
         h(
           'div',
           {
             class: isUp ? 'bar' : 'bar down',
-            title: `n${id}: log ${log.last}, durable ${durable}, committed ${own}`,
+            title: `n${id}: log ${log.last}, durable ${durable}, committed ${nodeCommit}`,
           },
           h('span', {}, `n${id}`),
           h(
             'i',
             {},
-            h('em', { class: 'log', style: `width: ${part(log.last)}` }),
-            h('em', { class: 'durable', style: `width: ${part(durable)}` }),
-            h('em', { class: 'commit', style: `width: ${part(own)}` }),
+            h('em', { class: 'log', style: `width: ${percent(log.last)}` }),
+            h('em', { class: 'durable', style: `width: ${percent(durable)}` }),
+            h('em', { class: 'commit', style: `width: ${percent(nodeCommit)}` }),
           ),
-          h('small', {}, isUp ? (log.last === last ? 'level' : `−${last - log.last}`) : 'down'),
+          h('small', {}, isUp ? (log.last === last ? 'no lag' : `−${last - log.last}`) : 'down'),
         ),
       ),
     ),
-    h('p', { class: 'note' }, 'Full: committed. Medium: durable. Light: in its log.'),
+    h('p', { class: 'note' }, 'Solid: committed. Medium: durable. Light: appended.'),
   ]
+}
+
+/** A time range. */
+interface Span {
+  readonly from: number
+  readonly to: number
+}
+
+const [width, height] = [320, 54]
+
+/** Draws a step function up to `now`. */
+function stepChart(samples: readonly Sample[], span: Span, now: number, color: string): SVGElement {
+  const shown = samples.filter(({ at }) => at <= span.to)
+  const inside = shown.filter(({ at }) => at >= span.from)
+  const before = shown.findLast(({ at }) => at < span.from)?.value ?? 0
+  const values = [before, ...inside.map(({ value }) => value)]
+  const [low, high] = [Math.min(...values), Math.max(...values)]
+  const y = (value: number): number => height - 5 - ((value - low) / Math.max(1, high - low)) * (height - 12)
+  const x = (at: number): number => ((at - span.from) / (span.to - span.from)) * width
+  let d = `M0 ${y(before).toFixed(1)}`
+  for (const { at, value } of inside) d += `H${x(at).toFixed(1)}V${y(value).toFixed(1)}`
+  d += `H${x(Math.min(span.to, now)).toFixed(1)}`
+  return chartSvg(
+    s('path', { d, fill: 'none', stroke: color, 'stroke-width': 2, 'stroke-linejoin': 'round' }),
+  )
+}
+
+function barChart(amounts: readonly number[], color: string): SVGElement {
+  const max = Math.max(1, ...amounts)
+  const barWidth = width / Math.max(1, amounts.length)
+  let d = ''
+  for (const [index, amount] of amounts.entries()) {
+    if (amount === 0) continue
+    const barHeight = (amount / max) * (height - 8)
+    d += `M${(index * barWidth + barWidth / 2).toFixed(1)} ${height}v${(-barHeight).toFixed(1)}`
+  }
+  return chartSvg(s('path', { d, stroke: color, 'stroke-width': Math.max(1, barWidth - 1).toFixed(1) }))
+}
+
+function chartSvg(content: SVGElement): SVGElement {
+  return s(
+    'svg',
+    { class: 'chart', viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+    s('path', { d: `M0 ${height - 0.5}H${width}`, stroke: 'var(--line)' }),
+    content,
+  )
 }

@@ -1,40 +1,45 @@
-/** Two sheets: help, and a link to what is shown. */
+/** The help and share dialogs. */
 
 import { keyTable } from '../keys.ts'
-import { legend } from '../stage/kinds.ts'
+import { legend } from '../stage/message-style.ts'
 import { h } from './dom.ts'
 
-/** What each key does, what each sign means, and how it is known that this is the library itself. */
+/** Opens the legend and the list of shortcuts. */
 export function helpDialog(): HTMLDialogElement {
   return dialog(
-    'How to read this',
+    'Help',
     h(
       'p',
       {},
-      'Every node is the quorate library itself, running in this page over a simulated network and simulated disks. Everything follows from a seed and from what you do: the same link shows the same run, everywhere.',
+      'Each node runs the quorate library in this page, on a simulated network and disk. A run is determined by its seed and your actions, so a link reproduces it exactly.',
     ),
-    wayIn(),
+    introLink(),
     h(
       'ul',
       { class: 'legend' },
-      ...legend.map(({ look, text }) =>
+      ...legend.map(({ style, text }) =>
         h(
           'li',
           {},
           h('i', {
-            class: `sign ${look.shape} ${look.isReply ? 'reply' : ''}`,
-            style: `--hue: var(${look.hue})`,
+            class: `swatch ${style.shape} ${style.isResponse ? 'reply' : ''}`,
+            style: `--hue: var(${style.hue})`,
           }),
           text,
         ),
       ),
-      h('li', {}, h('i', { class: 'sign ring leader' }), 'leader: double ring, star'),
-      h('li', {}, h('i', { class: 'sign ring candidate' }), 'candidate: dashed ring'),
-      h('li', {}, h('i', { class: 'sign ring follower' }), 'follower; its outer ring is the election timer'),
-      h('li', {}, h('i', { class: 'sign hatch' }), 'hatched: not synced to disk yet'),
-      h('li', {}, h('i', { class: 'sign pale' }), 'pale: not known to be committed'),
-      h('li', {}, '✓ 2 ▸ 3: committed up to 2, the log ends at 3'),
-      h('li', {}, '■ 5: a snapshot, in place of the log up to 5'),
+      h('li', {}, h('i', { class: 'swatch ring leader' }), 'leader: double ring, star'),
+      h('li', {}, h('i', { class: 'swatch ring candidate' }), 'candidate: dashed ring'),
+      h(
+        'li',
+        {},
+        h('i', { class: 'swatch ring follower' }),
+        'follower; its outer ring is the election timer',
+      ),
+      h('li', {}, h('i', { class: 'swatch hatch' }), 'hatched: not synced to disk yet'),
+      h('li', {}, h('i', { class: 'swatch pale' }), 'pale: not known to be committed'),
+      h('li', {}, '✓ 2 ▸ 3: commit index 2, last index 3'),
+      h('li', {}, '■ 5: a snapshot that covers the log up to index 5'),
     ),
     h(
       'table',
@@ -46,7 +51,7 @@ export function helpDialog(): HTMLDialogElement {
           h(
             'tr',
             {},
-            h('th', { scope: 'row' }, ...key.split(' ').map((one) => h('kbd', {}, one))),
+            h('th', { scope: 'row' }, ...key.split(' ').map((item) => h('kbd', {}, item))),
             h('td', {}, text),
           ),
         ),
@@ -55,19 +60,18 @@ export function helpDialog(): HTMLDialogElement {
   )
 }
 
-/** For who has never seen any of this. */
-export function wayIn(): HTMLElement {
-  return h('p', {}, h('a', { href: '#lesson=election' }, 'New to Raft? The first lesson is about elections.'))
+export function introLink(): HTMLElement {
+  return h('p', {}, h('a', { href: '#lesson=election' }, 'New to Raft? Start with the first lesson.'))
 }
 
-/** A link; and the line that runs the same in Node, if there is one. */
+/** Opens a dialog with the link and, if there is one, the equivalent command line. */
 export function linkDialog(url: string, command: string | null): HTMLDialogElement {
   const copy = async (text: string, target: EventTarget | null): Promise<void> => {
     const copied = await navigator.clipboard.writeText(text).then(
       () => true,
       () => false,
     )
-    if (target instanceof HTMLElement) target.textContent = copied ? 'Copied' : 'Select it, and copy'
+    if (target instanceof HTMLElement) target.textContent = copied ? 'Copied' : 'Copy manually'
   }
   const row = (label: string, text: string): HTMLElement =>
     h(
@@ -88,20 +92,20 @@ export function linkDialog(url: string, command: string | null): HTMLDialogEleme
       h('button', { onclick: ({ target }: Event) => void copy(text, target) }, 'Copy'),
     )
   return dialog(
-    'A link to this moment',
+    'Share this run',
     h(
       'p',
       {},
-      `It holds the seed and everything that was done, in ${url.length.toLocaleString('en')} characters; whoever opens it sees the same run, at this moment.`,
+      `This link (${url.length.toLocaleString('en')} characters) contains the seed and your actions. It opens the same run at the same time.`,
     ),
     row('Link', url),
-    command === null ? null : row('The same in Node', command),
+    command === null ? null : row('Command line', command),
   )
 }
 
 function dialog(title: string, ...content: (HTMLElement | null)[]): HTMLDialogElement {
-  const sheet = h('dialog', { 'aria-label': title }) as HTMLDialogElement
-  sheet.append(
+  const element = h('dialog', { 'aria-label': title }) as HTMLDialogElement
+  element.append(
     h(
       'header',
       {},
@@ -112,7 +116,7 @@ function dialog(title: string, ...content: (HTMLElement | null)[]): HTMLDialogEl
           class: 'plain',
           'aria-label': 'Close',
           onclick: () => {
-            sheet.close()
+            element.close()
           },
         },
         '✕',
@@ -120,14 +124,14 @@ function dialog(title: string, ...content: (HTMLElement | null)[]): HTMLDialogEl
     ),
     ...content.filter((part) => part !== null),
   )
-  sheet.addEventListener('click', ({ target }) => {
-    // Beside it, or on a way to somewhere else.
-    if (target === sheet || target instanceof HTMLAnchorElement) sheet.close()
+  element.addEventListener('click', ({ target }) => {
+    // Close when the backdrop or a link is clicked.
+    if (target === element || target instanceof HTMLAnchorElement) element.close()
   })
-  sheet.addEventListener('close', () => {
-    sheet.remove()
+  element.addEventListener('close', () => {
+    element.remove()
   })
-  document.body.append(sheet)
-  sheet.showModal()
-  return sheet
+  document.body.append(element)
+  element.showModal()
+  return element
 }

@@ -1,4 +1,4 @@
-/** The few pictures on buttons. */
+/** Button icons. */
 
 import { s } from './dom.ts'
 

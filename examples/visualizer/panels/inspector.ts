@@ -1,29 +1,30 @@
-/** What is chosen, from the inside: a node with its Ready, its progress table and its status; a message; a property. */
+/** The Inspect tab: details of the selected node, message or safety property. */
 
-import type { App, Moment } from '../app.ts'
-import { lookOf } from '../stage/kinds.ts'
-import { standingOf } from '../stage/node-glyph.ts'
-import { messageFields, messageLine } from '../stage/words.ts'
+import type { Entry, ProgressStatus, Status } from 'quorate'
+import type { App, Frame } from '../app.ts'
+import { styleOf } from '../stage/message-style.ts'
+import { nodeStateOf } from '../stage/node-glyph.ts'
+import { formatEntries, messageFields, formatMessage } from '../stage/format-message.ts'
+import { slotOf } from '../trace/log.ts'
 import { type FlightView, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
-import { clockText } from './deck.ts'
-import { wayIn } from './dialogs.ts'
-import { h, say } from './dom.ts'
-import { paper, type Property } from './lamps.ts'
+import { formatTime } from './controls.ts'
+import { introLink } from './dialogs.ts'
+import { h, setText } from './dom.ts'
+import { paperUrl, type SafetyProperty } from './indicators.ts'
 import { nodeActions } from './node-actions.ts'
-import { progressOf, readyOf, readyWords, statusOf, table } from './node-parts.ts'
 
 export class Inspector {
   readonly element = h('div', { class: 'inspector' })
   readonly #app: App
-  #key: string | null = null
-  /** The actions keep their elements, so that the focus stays where it is while the facts around change. */
-  #actionsOf = ''
+  #renderKey: string | null = null
+  /** The action buttons are rebuilt only when this key changes, so they keep the focus. */
+  #actionsKey = ''
   #actions: HTMLElement = h('div', {})
 
-  /** Parts of a node, each with what it shows. */
-  readonly #parts = new Map<string, { readonly shown: string; readonly element: HTMLElement }>()
-  readonly #wayIn = wayIn()
-  /** It stays as open as it is. */
+  /** The rendered sections by name, each with the serialized data that it shows. */
+  readonly #sections = new Map<string, { readonly cacheKey: string; readonly element: HTMLElement }>()
+  readonly #introLink = introLink()
+  /** Reused across redraws to preserve the expanded state. */
   readonly #statusName = h('summary', {}, 'Status')
   readonly #status = h('details', { open: true }, this.#statusName)
 
@@ -31,132 +32,131 @@ export class Inspector {
     this.#app = app
   }
 
-  draw(moment: Moment): void {
-    const { choice, view } = moment
-    const flight = choice.flight === null ? null : this.#flightOf(moment, choice.flight)
-    const node = nodeOf(view, choice.node ?? leaderOf(view)?.id ?? view.nodes[0]?.id ?? 0)
-    const property = choice.property
+  draw(frame: Frame): void {
+    const { selection, view } = frame
+    const flight = selection.flight === null ? null : this.#findMessage(frame, selection.flight)
+    const node = nodeOf(view, selection.node ?? leaderOf(view)?.id ?? view.nodes[0]?.id ?? 0)
+    const property = selection.property
     const key =
       property !== null
-        ? `${property.name} ${moment.source.kind} ${view.breach?.at}`
+        ? `${property.name} ${frame.source.kind} ${view.violation?.at}`
         : flight !== null
           ? `${flight.flight.id} ${flight.state}`
           : null
-    if (key !== null && key === this.#key) return
-    this.#key = key
-    if (property !== null) this.element.replaceChildren(...this.#property(property, moment))
+    if (key !== null && key === this.#renderKey) return
+    this.#renderKey = key
+    if (property !== null) this.element.replaceChildren(...this.#property(property, frame))
     else if (flight !== null)
-      this.element.replaceChildren(...this.#message(flight.flight, flight.state, moment))
-    else if (node === undefined)
-      this.element.replaceChildren(h('p', { class: 'empty' }, 'There is no node yet.'))
-    else this.#drawNode(node, moment)
+      this.element.replaceChildren(...this.#message(flight.flight, flight.state, frame))
+    else if (node === undefined) this.element.replaceChildren(h('p', { class: 'empty' }, 'No nodes yet.'))
+    else this.#drawNode(node, frame)
   }
 
-  #drawNode(node: NodeView, moment: Moment): void {
-    const { view, source } = moment
-    const standing = standingOf(node, view)
+  #drawNode(node: NodeView, frame: Frame): void {
+    const { view, source } = frame
+    const nodeState = nodeStateOf(node, view)
     const before = this.#actions
-    const actionsKey = `${node.id} ${standing} ${node.isLying} ${source.kind}`
-    if (actionsKey !== this.#actionsOf) {
-      const isSame = this.#actionsOf.startsWith(`${node.id} `)
-      this.#actionsOf = actionsKey
-      this.#actions = source.kind === 'live' ? h('div', {}) : nodeActions(this.#app, node, standing)
-      keepForm(before, this.#actions, isSame)
+    const actionsKey = `${node.id} ${nodeState} ${node.ignoresFsync} ${source.kind}`
+    if (actionsKey !== this.#actionsKey) {
+      const isSameNode = this.#actionsKey.startsWith(`${node.id} `)
+      this.#actionsKey = actionsKey
+      this.#actions = source.kind === 'live' ? h('div', {}) : nodeActions(this.#app, node, nodeState)
+      copyFormState(before, this.#actions, isSameNode)
     }
     const { activeElement } = document
     const wasFocused = before !== this.#actions && before.contains(activeElement) ? activeElement : null
     const { status } = node
-    const words = readyWords(node)
-    const head = this.#part('head', [node.id, standing], () => [
+    const ready = summarizeReady(node)
+    const head = this.#section('head', [node.id, nodeState], () => [
       h(
         'h2',
         {},
-        h('span', { class: 'dot', 'data-standing': standing }),
+        h('span', { class: 'dot', 'data-state': nodeState }),
         `Node n${node.id}`,
-        h('small', {}, standing),
+        h('small', {}, nodeState),
       ),
     ])
-    const facts = this.#part('status', [status, node.applied, node.durable], () =>
-      status === null ? [] : [statusOf(node, status)],
+    const statusTable = this.#section('status', [status, node.applied, node.durable], () =>
+      status === null ? [] : [renderStatus(node, status)],
     )
-    if (facts.parentElement !== this.#status) this.#status.append(facts)
-    say(this.#statusName, node.isUp ? 'Status' : 'Status, before it went down')
-    // Of those that it led a node that is down knows nothing any more.
+    if (statusTable.parentElement !== this.#status) this.#status.append(statusTable)
+    setText(this.#statusName, node.isUp ? 'Status' : 'Last known status')
+    // Progress is volatile state, so a crashed leader has none.
     const progress = node.isUp ? (status?.progress ?? []) : []
     this.#status.hidden = status === null
     this.#show([
-      ...(this.#isNew(moment) ? [this.#wayIn] : []),
+      ...(this.#showsIntro(frame) ? [this.#introLink] : []),
       head,
       this.#actions,
-      this.#part('ready', words, () => readyOf(words)),
-      this.#part('progress', progress, () => progressOf(progress)),
+      this.#section('ready', ready, () => renderReady(ready)),
+      this.#section('progress', progress, () => renderProgress(progress)),
       this.#status,
-      this.#queueOf(node, moment),
+      this.#renderIncoming(node, frame),
     ])
-    if (wasFocused !== null) focusLike(wasFocused, this.#actions)
+    if (wasFocused !== null) restoreFocus(wasFocused, this.#actions)
   }
 
-  /** Whoever has chosen or done something has found a way in. */
-  #isNew({ choice }: Moment): boolean {
+  /** Returns true until the user selects a node or performs an action. */
+  #showsIntro({ selection }: Frame): boolean {
     const recording = this.#app.simulated?.recording
-    return choice.node === null && recording?.judged === false && recording.script.length === 0
+    return selection.node === null && recording?.checkRecovery === false && recording.script.length === 0
   }
 
-  /** Made anew only if it shows something else: to lay out all of them takes longer than everything else in a frame. */
-  #part(name: string, what: unknown, make: () => readonly HTMLElement[]): HTMLElement {
-    const shown = JSON.stringify(what, plainValue)
-    const before = this.#parts.get(name)
-    if (before?.shown === shown) return before.element
+  /** Returns a section, rendering it again only if its data changed. Layout dominates the frame time. */
+  #section(name: string, data: unknown, render: () => readonly HTMLElement[]): HTMLElement {
+    const cacheKey = JSON.stringify(data, omitTimer)
+    const before = this.#sections.get(name)
+    if (before?.cacheKey === cacheKey) return before.element
     const element = before?.element ?? h('section', {})
-    element.replaceChildren(...make())
-    this.#parts.set(name, { shown, element })
+    element.replaceChildren(...render())
+    this.#sections.set(name, { cacheKey, element })
     return element
   }
 
   #show(parts: readonly HTMLElement[]): void {
     const { children } = this.element
-    if (children.length === parts.length && parts.every((part, at) => part === children[at])) return
+    if (children.length === parts.length && parts.every((part, index) => part === children[index])) return
     this.element.replaceChildren(...parts)
   }
 
-  #flightOf({ view, source, t }: Moment, id: number): { flight: FlightView; state: string } | null {
-    const flying = view.flights.find((flight) => flight.id === id)
-    if (flying !== undefined) return { flight: flying, state: 'on its way' }
+  #findMessage({ view, source, t }: Frame, id: number): { flight: FlightView; state: string } | null {
+    const inFlight = view.flights.find((flight) => flight.id === id)
+    if (inFlight !== undefined) return { flight: inFlight, state: 'in flight' }
     for (const node of view.nodes) {
       const waiting = node.inbox.find((flight) => flight.id === id)
-      if (waiting !== undefined) return { flight: waiting, state: `waits at n${node.id}` }
+      if (waiting !== undefined) return { flight: waiting, state: `queued at n${node.id}` }
     }
-    // It has come to its end: what it said is still in the trace.
+    // The message is no longer in the view, so look it up in the trace.
     const { trace } = source
-    for (let at = trace.countAt(t) - 1; at >= 0; at--) {
-      const fact = trace.facts[at]
-      if (fact?.what !== 'left' || fact.id !== id) continue
-      const { node, message, arrival } = fact
+    for (let index = trace.countAt(t) - 1; index >= 0; index--) {
+      const record = trace.records[index]
+      if (record?.type !== 'sent' || record.id !== id) continue
+      const { node, message, arrival } = record
       return {
-        flight: { id, from: node, to: message.to, message, left: fact.at, arrival },
-        state: 'has come to its end',
+        flight: { id, from: node, to: message.to, message, sentAt: record.at, arrival },
+        state: 'delivered or lost',
       }
     }
     return null
   }
 
-  #message(flight: FlightView, state: string, { source }: Moment): HTMLElement[] {
-    const { id, from, to, message, left, arrival } = flight
-    const act = (what: 'drop' | 'delay' | 'repeat', by: number) => (): void => {
-      this.#app.act({ kind: 'message', id, what, by })
-      this.#key = null
+  #message(flight: FlightView, state: string, { source }: Frame): HTMLElement[] {
+    const { id, from, to, message, sentAt, arrival } = flight
+    const act = (operation: 'drop' | 'delay' | 'repeat', delay: number) => (): void => {
+      this.#app.act({ kind: 'message', id, operation, delay })
+      this.#renderKey = null
     }
-    const flies = state === 'on its way' && source.kind === 'simulated'
+    const canModify = state === 'in flight' && source.kind === 'simulated'
     return [
       h(
         'h2',
         {},
-        h('span', { class: 'message-dot', style: `background: var(${lookOf(message).hue})` }),
+        h('span', { class: 'message-dot', style: `background: var(${styleOf(message).hue})` }),
         message.type,
         h('small', {}, state),
       ),
-      h('p', { class: 'says' }, `n${from} → n${to}: “${messageLine(message)}”`),
-      flies
+      h('p', { class: 'description' }, `n${from} → n${to}, ${formatMessage(message)}`),
+      canModify
         ? h(
             'div',
             { class: 'actions' },
@@ -165,13 +165,13 @@ export class Inspector {
             h('button', { class: 'danger', onclick: act('drop', 0) }, 'Drop'),
           )
         : h('div', {}),
-      table([['left', clockText(left)], ['arrives', clockText(arrival)], ...messageFields(message)]),
+      table([['sent', formatTime(sentAt)], ['arrival', formatTime(arrival)], ...messageFields(message)]),
       h(
         'button',
         {
           class: 'plain',
           onclick: () => {
-            this.#app.choose({ flight: null })
+            this.#app.select({ flight: null })
           },
         },
         '← back to the node',
@@ -179,21 +179,21 @@ export class Inspector {
     ]
   }
 
-  #property(property: Property, { view, source: { kind } }: Moment): HTMLElement[] {
-    const { name, says, section, source, invariant } = property
-    const { breach } = view
-    const isBroken = breach !== null && (invariant === '' || breach.invariant === invariant)
+  #property(property: SafetyProperty, { view, source: { kind } }: Frame): HTMLElement[] {
+    const { name, description, section, source, invariant } = property
+    const { violation } = view
+    const isViolated = violation !== null && (invariant === '' || violation.invariant === invariant)
     return [
       h('h2', {}, name, h('small', {}, section)),
-      h('p', { class: 'says' }, says),
+      h('p', { class: 'description' }, description),
       h(
         'p',
         {},
-        isBroken
-          ? `✗ Broken at ${clockText(breach.at)}: ${breach.message} (${breach.invariant}). Time ends here.`
+        isViolated
+          ? `✗ Violated at ${formatTime(violation.at)}: ${violation.message} (${violation.invariant}). The run ends here.`
           : kind === 'live'
-            ? '– Not checked: a live cluster tells what its nodes do, and not what they hold.'
-            : '✓ Holds so far. It is looked at with every event of the run.',
+            ? '– Not checked in live mode.'
+            : '✓ No violation so far.',
       ),
       invariant === ''
         ? h('span', {})
@@ -202,21 +202,17 @@ export class Inspector {
             {},
             h(
               'a',
-              { href: paper, target: '_blank', rel: 'noreferrer' },
+              { href: paperUrl, target: '_blank', rel: 'noreferrer' },
               `The paper: figure 3, and ${section}`,
             ),
           ),
-      h(
-        'p',
-        {},
-        h('a', { href: source, target: '_blank', rel: 'noreferrer' }, 'Where this library sees to it'),
-      ),
+      h('p', {}, h('a', { href: source, target: '_blank', rel: 'noreferrer' }, 'View the source')),
       h(
         'button',
         {
           class: 'plain',
           onclick: () => {
-            this.#app.choose({ property: null })
+            this.#app.select({ property: null })
           },
         },
         '← back to the node',
@@ -224,57 +220,196 @@ export class Inspector {
     ]
   }
 
-  /** What waits at the node, and what is on its way there, by arrival: each may be looked at. */
-  #queueOf({ id, inbox }: NodeView, { view }: Moment): HTMLElement {
-    const coming = view.flights.filter(({ to }) => to === id).sort((a, b) => a.arrival - b.arrival)
+  /** Lists the node's queued messages, then its in-flight messages by arrival time. */
+  #renderIncoming({ id, inbox }: NodeView, { view }: Frame): HTMLElement {
+    const incoming = view.flights.filter(({ to }) => to === id).sort((a, b) => a.arrival - b.arrival)
     const all = [
-      ...inbox.map((flight) => ({ flight, waits: true })),
-      ...coming.map((flight) => ({ flight, waits: false })),
+      ...inbox.map((flight) => ({ flight, isQueued: true })),
+      ...incoming.map((flight) => ({ flight, isQueued: false })),
     ]
     const first = all.slice(0, 12)
-    const shown = [all.length, ...first.map(({ flight, waits }) => [flight.id, flight.arrival, waits])]
-    return this.#part('queue', shown, () => [
-      h('h3', {}, 'Messages for it', h('small', {}, String(all.length))),
+    const cacheKey = [
+      all.length,
+      ...first.map(({ flight, isQueued }) => [flight.id, flight.arrival, isQueued]),
+    ]
+    return this.#section('queue', cacheKey, () => [
+      h('h3', {}, 'Incoming messages', h('small', {}, String(all.length))),
       all.length === 0
-        ? h('p', { class: 'empty' }, 'None on the way.')
-        : h('div', { class: 'rows' }, ...first.map(({ flight, waits }) => this.#row(flight, waits))),
+        ? h('p', { class: 'empty' }, 'None.')
+        : h('div', { class: 'rows' }, ...first.map(({ flight, isQueued }) => this.#row(flight, isQueued))),
     ])
   }
 
-  #row({ id, message, arrival }: FlightView, waits: boolean): HTMLElement {
+  #row({ id, message, arrival }: FlightView, isQueued: boolean): HTMLElement {
     return h(
       'button',
       {
         class: 'row',
         onclick: () => {
-          this.#app.choose({ flight: id })
+          this.#app.select({ flight: id })
         },
       },
-      h('span', { class: 'message-dot', style: `background: var(${lookOf(message).hue})` }),
-      `${message.type} of n${message.from}`,
-      h('small', {}, waits ? 'waits' : `arrives ${clockText(arrival)}`),
+      h('span', { class: 'message-dot', style: `background: var(${styleOf(message).hue})` }),
+      `${message.type} from n${message.from}`,
+      h('small', {}, isQueued ? 'queued' : `arrives ${formatTime(arrival)}`),
     )
   }
 }
 
-/** What was opened stays open for all nodes; what was typed stays for the one that it was typed for, whatever its role is. */
-function keepForm(before: HTMLElement, after: HTMLElement, isSame: boolean): void {
+/** Carries the expanded state over to a rebuilt form. Field values carry over only for the same node. */
+function copyFormState(before: HTMLElement, after: HTMLElement, isSameNode: boolean): void {
   if (before.querySelector('details')?.open === true) after.querySelector('details')?.setAttribute('open', '')
-  if (!isSame) return
+  if (!isSameNode) return
   const fields = 'input, select'
   const old = [...before.querySelectorAll<HTMLInputElement | HTMLSelectElement>(fields)]
-  const now = [...after.querySelectorAll<HTMLInputElement | HTMLSelectElement>(fields)]
-  for (const [at, field] of now.entries()) field.value = old[at]?.value ?? field.value
+  const current = [...after.querySelectorAll<HTMLInputElement | HTMLSelectElement>(fields)]
+  for (const [index, field] of current.entries()) field.value = old[index]?.value ?? field.value
 }
 
-/** The focus goes to what is called the same; if there is nothing of that name any more, to the first button. */
-function focusLike(gone: Element, parent: HTMLElement): void {
+/** Focuses the control with the same label as `previous`, or else the first control. */
+function restoreFocus(previous: Element, parent: HTMLElement): void {
   const nameOf = (element: Element): string => element.getAttribute('aria-label') ?? element.textContent
   const all = [...parent.querySelectorAll<HTMLElement>('button, input, select, summary')]
-  ;(all.find((one) => nameOf(one) === nameOf(gone)) ?? all[0])?.focus()
+  ;(all.find((item) => nameOf(item) === nameOf(previous)) ?? all[0])?.focus()
 }
 
-/** Timers run on by themselves: they are no reason to draw anew. */
-function plainValue(name: string, value: unknown): unknown {
+/** A JSON replacer that ignores the election timer, so that ticks do not cause a redraw. */
+function omitTimer(name: string, value: unknown): unknown {
   return name === 'electionElapsed' ? 0 : value
+}
+
+/** A node's pending work as text. An empty string means that the step has no work. */
+interface ReadySummary {
+  readonly persist: string
+  readonly send: string
+  readonly apply: string
+  readonly note: string
+}
+
+function summarizeReady({ pendingIo, isUp, durable, log }: NodeView): ReadySummary | null {
+  if (!isUp) return null
+  const entries = pendingIo.writes.flatMap((write) => write.entries)
+  const hard = pendingIo.writes.findLast(({ hardState }) => hardState !== null)?.hardState ?? null
+  const snapshot = pendingIo.writes.find((write) => write.snapshot !== null)?.snapshot ?? null
+  const persist = [
+    entries.length > 0 ? formatEntries(entries) : '',
+    hard === null ? '' : `term ${hard.term}, vote ${hard.vote === null ? '–' : `n${hard.vote}`}`,
+    snapshot === null ? '' : `snapshot ${snapshot.index}`,
+  ].filter((text) => text !== '')
+  return {
+    persist: persist.join('; '),
+    send: pendingIo.held.map(({ type, to }) => `${type} → n${to}`).join(', '),
+    apply: pendingIo.toApply.length === 0 ? '' : applyText(pendingIo.toApply),
+    note:
+      log.last > durable
+        ? `${log.last === durable + 1 ? `Entry ${log.last}` : `Entries ${durable + 1}–${log.last}`} would not survive a power cut.`
+        : 'The entire log is durable.',
+  }
+}
+
+function renderReady(summary: ReadySummary | null): HTMLElement[] {
+  if (summary === null) return []
+  const { persist, send, apply, note } = summary
+  return [
+    h('h3', {}, 'Ready', h('small', {}, 'pending work')),
+    h(
+      'ol',
+      { class: 'ready' },
+      readyStep('Persist', persist, 'Must be durable before dependent messages are sent (figure 2).'),
+      readyStep('Send after write', send, 'These messages wait for the pending write.'),
+      readyStep('Apply', apply, 'Committed entries for the state machine, in order.'),
+    ),
+    h('p', { class: 'note' }, note),
+  ]
+}
+
+function readyStep(name: string, text: string, tooltip: string): HTMLElement {
+  return h(
+    'li',
+    { class: text === '' ? 'idle' : 'busy', title: tooltip },
+    h('b', {}, name),
+    h('span', {}, text === '' ? 'nothing' : text),
+  )
+}
+
+function applyText(entries: readonly Entry[]): string {
+  return (
+    entries
+      .slice(0, 4)
+      .map((entry) => `${entry.index} ${slotOf(entry).text}`)
+      .join(', ') + (entries.length > 4 ? ', …' : '')
+  )
+}
+
+function renderProgress(progress: readonly ProgressStatus[]): HTMLElement[] {
+  if (progress.length === 0) return []
+  const head = ['', 'match', 'next', 'state', 'in flight']
+  return [
+    h('h3', {}, 'Progress', h('small', {}, 'the leader’s view of each node')),
+    h(
+      'table',
+      { class: 'progress' },
+      h('thead', {}, h('tr', {}, ...head.map((name) => h('th', { scope: 'col' }, name)))),
+      h('tbody', {}, ...progress.map(progressRow)),
+    ),
+  ]
+}
+
+function progressRow({
+  id,
+  match,
+  next,
+  state,
+  inflight,
+  isLearner,
+  pendingSnapshot,
+  recentActive,
+}: ProgressStatus): HTMLElement {
+  const text =
+    state === 'StateSnapshot' ? `snapshot ${pendingSnapshot ?? ''}` : state.replace('State', '').toLowerCase()
+  return h(
+    'tr',
+    { class: recentActive ? '' : 'inactive' },
+    h('th', { scope: 'row' }, `n${id}${isLearner ? ' ○' : ''}`),
+    h('td', {}, String(match)),
+    h('td', {}, String(next)),
+    h('td', {}, text),
+    h('td', {}, String(inflight.count)),
+  )
+}
+
+function renderStatus({ applied, durable }: NodeView, status: Status): HTMLElement {
+  const { confState } = status
+  const list = (ids: readonly number[]): string =>
+    ids.length === 0 ? '–' : ids.map((id) => `n${id}`).join(' ')
+  return table([
+    ['role', status.role],
+    ['term', String(status.term)],
+    ['vote', status.vote === null ? '–' : `n${status.vote}`],
+    ['leader', status.leader === null ? '–' : `n${status.leader}`],
+    ['commit / applied', `${status.commit} / ${applied}`],
+    [
+      'log',
+      status.lastIndex < status.firstIndex
+        ? `compacted up to ${status.lastIndex}`
+        : `${status.firstIndex}–${status.lastIndex}, durable ${durable}`,
+    ],
+    ['election timeout', `${status.randomizedElectionTimeout} ticks`],
+    ['voters', list(confState.voters)],
+    ...(confState.votersOutgoing.length > 0 ? [['outgoing', list(confState.votersOutgoing)] as const] : []),
+    ['learners', list(confState.learners)],
+    ...(status.transferee === null ? [] : [['transferee', `n${status.transferee}`] as const]),
+  ])
+}
+
+function table(rows: readonly (readonly [string, string])[]): HTMLElement {
+  return h(
+    'table',
+    { class: 'fields' },
+    h(
+      'tbody',
+      {},
+      ...rows.map(([name, value]) => h('tr', {}, h('th', { scope: 'row' }, name), h('td', {}, value))),
+    ),
+  )
 }

@@ -1,93 +1,93 @@
-/** Lessons: the run plays to the next moment of note, stands still, and says what is to be seen. */
+/** The Lessons tab: plays a lesson and pauses at each step to explain it. */
 
-import type { App, Moment } from '../app.ts'
-import { lessons } from '../lessons/all.ts'
-import { type Lesson, momentsOf, type Step } from '../lessons/lesson.ts'
+import type { App, Frame } from '../app.ts'
+import { lessons } from '../lessons/index.ts'
+import { type Lesson, runLesson, type Step } from '../lessons/lesson.ts'
 import { h } from './dom.ts'
 
-/** How many times slower than it happens a lesson is shown, mostly. */
-const usual = 12
-/** Nobody waits longer than so many microseconds for the next step. */
-const patience = 6_000_000
+const defaultSlowdown = 12
+/** The longest real time to play between two steps. */
+const maxStepWait = 6_000_000
 
-interface Taken {
+interface ActiveLesson {
   readonly lesson: Lesson
-  readonly moments: readonly number[]
-  /** The step that is shown; -1 before the first. */
+  readonly pauseTimes: readonly number[]
+  /** The current step, or -1 before the first. */
   step: number
 }
 
 export class LessonPanel {
   readonly element = h('div', { class: 'lessons' })
   readonly #app: App
-  #taken: Taken | null = null
-  #key = ''
-  /** A lesson is being opened by this panel: the run that comes is its own. */
+  #active: ActiveLesson | null = null
+  #renderKey = ''
+  /** Set while this panel opens a run, so that it ignores its own `onSwitch` callback. */
   #isOpening = false
 
   constructor(app: App) {
     this.#app = app
     app.onSwitch(() => {
-      // Another run was opened by somebody else.
-      if (!this.#isOpening && app.simulated?.recording.setup !== this.#taken?.lesson.recording.setup)
-        this.#taken = null
+      // Opening another run ends the lesson.
+      if (!this.#isOpening && app.simulated?.recording.config !== this.#active?.lesson.recording.config)
+        this.#active = null
     })
   }
 
-  /** Begins a lesson, by its name. Answers whether there is one. */
-  take(name: string): boolean {
-    const lesson = lessons.find((one) => one.name === name)
+  /** Starts a lesson. Returns false if the name is unknown. */
+  start(name: string): boolean {
+    const lesson = lessons.find((item) => item.name === name)
     if (lesson === undefined) return false
     this.#isOpening = true
     this.#app.open(lesson.recording, 0)
     this.#isOpening = false
-    this.#taken = { lesson, moments: momentsOf(lesson).moments, step: -1 }
-    this.#app.player.slowness = usual
+    this.#active = { lesson, pauseTimes: runLesson(lesson).pauseTimes, step: -1 }
+    this.#app.player.slowdown = defaultSlowdown
     this.#goTo(0, true)
     return true
   }
 
-  /** Time has passed: stands still where there is something to say. */
-  watch({ t }: Moment): void {
-    const taken = this.#taken
-    if (taken === null || !this.#app.player.isPlaying || this.#hasLeft()) return
-    const next = taken.moments[taken.step + 1]
+  /** Pauses playback when it reaches the next step. Called every frame. */
+  pauseAtStep({ t }: Frame): void {
+    const active = this.#active
+    if (active === null || !this.#app.player.isPlaying || this.#hasBranched()) return
+    const next = active.pauseTimes[active.step + 1]
     if (next === undefined || t < next) return
-    taken.step++
+    active.step++
     this.#app.player.isPlaying = false
     this.#app.seek(next)
   }
 
-  draw({ t }: Moment): void {
-    const taken = this.#taken
-    const key = `${taken?.lesson.name} ${taken?.step} ${this.#hasLeft()} ${this.#app.player.isPlaying} ${taken === null ? 0 : (taken.moments[taken.step] ?? 0) > t}`
-    if (key === this.#key) return
-    this.#key = key
+  draw({ t }: Frame): void {
+    const active = this.#active
+    const key = `${active?.lesson.name} ${active?.step} ${this.#hasBranched()} ${this.#app.player.isPlaying} ${active === null ? 0 : (active.pauseTimes[active.step] ?? 0) > t}`
+    if (key === this.#renderKey) return
+    this.#renderKey = key
     const wasFocused = this.element.contains(document.activeElement)
-    this.element.replaceChildren(...(taken === null ? this.#list() : this.#lesson(taken)))
+    this.element.replaceChildren(...(active === null ? this.#list() : this.#lesson(active)))
     if (wasFocused) {
-      const onward = this.element.querySelector<HTMLElement>('#continue')
-      ;(onward ?? this.element.querySelector('button'))?.focus()
+      const continueButton = this.element.querySelector<HTMLElement>('#continue')
+      ;(continueButton ?? this.element.querySelector('button'))?.focus()
     }
     this.#scroll()
   }
 
-  /** What is to be read comes into sight, however low the panel is. */
+  /** Scrolls the current step into view. */
   #scroll(): void {
-    const now = this.element.querySelector<HTMLElement>('.now')
-    const isLow = now !== null && now.offsetTop + now.offsetHeight > this.element.clientHeight
-    this.element.scrollTop = isLow ? now.offsetTop - 6 : 0
+    const current = this.element.querySelector<HTMLElement>('.now')
+    const isBelowFold =
+      current !== null && current.offsetTop + current.offsetHeight > this.element.clientHeight
+    this.element.scrollTop = isBelowFold ? current.offsetTop - 6 : 0
   }
 
-  /** Whoever acts in the middle of a lesson is on a branch of his own. */
-  #hasLeft(): boolean {
+  /** Returns whether the user has left the lesson's branch. */
+  #hasBranched(): boolean {
     return this.#app.simulated === null || this.#app.branches.active.id !== 0
   }
 
   #list(): HTMLElement[] {
     return [
       h('h2', {}, 'Eight short lessons'),
-      h('p', {}, 'Each is a run of the library. Stop anywhere, look into any node, and change what happens.'),
+      h('p', {}, 'Each lesson is a real run. You can pause, inspect any node and change what happens.'),
       h(
         'ol',
         { class: 'lesson-list' },
@@ -97,7 +97,7 @@ export class LessonPanel {
             {},
             h(
               'button',
-              { onclick: () => void this.take(name), 'data-lesson': name },
+              { onclick: () => void this.start(name), 'data-lesson': name },
               h('b', {}, title),
               h('span', {}, intro),
               h('small', {}, section),
@@ -108,51 +108,54 @@ export class LessonPanel {
     ]
   }
 
-  #lesson(taken: Taken): HTMLElement[] {
-    const { lesson, step } = taken
+  #lesson(active: ActiveLesson): HTMLElement[] {
+    const { lesson, step } = active
     const isLast = step >= lesson.steps.length - 1
     const leave = (): void => {
-      this.#taken = null
-      this.#key = ''
+      this.#active = null
+      this.#renderKey = ''
       this.#app.redraw()
     }
     return [
       h('button', { class: 'plain', onclick: leave }, '← all lessons'),
       h('h2', {}, lesson.title),
       h('p', {}, lesson.intro),
-      h('ol', { class: 'steps' }, ...lesson.steps.map((one, at) => this.#step(one, at, step))),
-      this.#hasLeft() ? this.#wayBack(step) : this.#buttons(lesson, step, isLast),
+      h('ol', { class: 'steps' }, ...lesson.steps.map((item, at) => this.#step(item, at, step))),
+      this.#hasBranched() ? this.#returnPrompt(step) : this.#buttons(lesson, step, isLast),
       isLast
         ? h(
             'p',
             {},
-            'That was it. Now try for yourself: crash a node, cut a link, go back and act otherwise.',
+            'Lesson complete. Now experiment: crash a node, cut a link, or rewind and try something else.',
           )
         : h('span', {}),
     ]
   }
 
-  #step({ title, text }: Step, at: number, now: number): HTMLElement {
+  #step({ title, text }: Step, index: number, current: number): HTMLElement {
     const go = (): void => {
-      this.#goTo(at, false)
+      this.#goTo(index, false)
     }
     return h(
       'li',
-      { class: at === now ? 'now' : at < now ? 'past' : '', 'aria-current': at === now ? 'step' : null },
+      {
+        class: index === current ? 'now' : index < current ? 'past' : '',
+        'aria-current': index === current ? 'step' : null,
+      },
       h('button', { class: 'plain', onclick: go }, title),
-      at === now ? h('p', {}, text) : null,
+      index === current ? h('p', {}, text) : null,
     )
   }
 
-  #wayBack(step: number): HTMLElement {
+  #returnPrompt(step: number): HTMLElement {
     const back = (): void => {
-      this.#app.select(0)
+      this.#app.selectBranch(0)
       this.#goTo(Math.max(0, step), false)
     }
     return h(
       'p',
-      { class: 'left' },
-      'You have taken another way: what happens now is up to you. ',
+      {},
+      'You have branched off from the lesson. ',
       h('button', { onclick: back }, 'Back to the lesson'),
     )
   }
@@ -161,40 +164,41 @@ export class LessonPanel {
     const back = (): void => {
       this.#goTo(step - 1, false)
     }
-    const on = (): void => {
+    const forward = (): void => {
       if (isLast) return this.#next(lesson)
-      this.#playOn()
+      this.#playToNextStep()
     }
     return h(
       'div',
       { class: 'actions' },
       h('button', { disabled: step <= 0, onclick: back }, 'Back'),
-      h('button', { class: 'main', id: 'continue', onclick: on }, isLast ? 'Next lesson' : 'Continue'),
+      h('button', { class: 'main', id: 'continue', onclick: forward }, isLast ? 'Next lesson' : 'Continue'),
     )
   }
 
-  /** To the next step: faster where little happens for long, unless somebody wants it slower than usual. */
-  #playOn(): void {
+  /** Plays to the next step. Speeds up over long gaps unless the user has slowed playback down. */
+  #playToNextStep(): void {
     const { player } = this.#app
-    const next = this.#taken?.moments[this.#taken.step + 1] ?? player.t
-    if (player.slowness <= usual) player.slowness = Math.min(usual, patience / (next - player.t))
+    const next = this.#active?.pauseTimes[this.#active.step + 1] ?? player.t
+    if (player.slowdown <= defaultSlowdown)
+      player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next - player.t))
     player.isPlaying = true
     this.#app.redraw()
   }
 
   #next({ name }: Lesson): void {
-    const at = lessons.findIndex((lesson) => lesson.name === name)
-    this.take(lessons[(at + 1) % lessons.length]?.name ?? '')
+    const index = lessons.findIndex((lesson) => lesson.name === name)
+    this.start(lessons[(index + 1) % lessons.length]?.name ?? '')
   }
 
   #goTo(step: number, isPlaying: boolean): void {
-    const taken = this.#taken
-    if (taken === null) return
-    const at = taken.moments[step] ?? 0
-    // The first one is played to.
-    taken.step = isPlaying ? step - 1 : step
+    const active = this.#active
+    if (active === null) return
+    const at = active.pauseTimes[step] ?? 0
+    // When playing, start shortly before the step and let playback reach it.
+    active.step = isPlaying ? step - 1 : step
     this.#app.player.isPlaying = isPlaying
     this.#app.seek(isPlaying ? Math.max(0, at - 300_000) : at)
-    this.#key = ''
+    this.#renderKey = ''
   }
 }

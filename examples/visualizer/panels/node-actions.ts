@@ -1,86 +1,97 @@
-/** What may be done to one node. Each control says its effect. */
+/** The inspector's controls for a node. */
 
 import type { Action } from 'quorate/sim'
 import type { App } from '../app.ts'
-import type { Standing } from '../stage/node-glyph.ts'
+import type { NodeState } from '../stage/node-glyph.ts'
 import type { NodeView } from '../trace/view.ts'
 import { h } from './dom.ts'
 
-/** The buttons for a node that stands like this. */
-export function nodeActions(app: App, { id, isLying }: NodeView, standing: Standing): HTMLElement {
-  const button = (text: string, why: string, action: Action, kind = ''): HTMLElement =>
+export function nodeActions(app: App, { id, ignoresFsync }: NodeView, nodeState: NodeState): HTMLElement {
+  const button = (text: string, tooltip: string, action: Action, kind = ''): HTMLElement =>
     h(
       'button',
       {
         class: kind,
-        title: why,
+        title: tooltip,
         onclick: () => {
           app.act(action)
         },
       },
       text,
     )
-  const isDown = standing === 'down' || standing === 'unreadable'
-  const process = isDown
-    ? [button('Restart', 'It starts again with what its disk holds', { kind: 'restart', node: id }, 'main')]
+  const isDown = nodeState === 'down' || nodeState === 'unreadable'
+  const processButtons = isDown
+    ? [button('Restart', 'Restart from the contents of the disk', { kind: 'restart', node: id }, 'main')]
     : [
         button(
           'Crash',
-          'The power goes: what was not synced may be gone',
+          'Simulate a power failure; unsynced writes may be lost',
           { kind: 'crash', node: id },
           'danger',
         ),
-        standing === 'paused'
+        nodeState === 'paused'
           ? button(
               'Resume',
-              'It goes on, and takes in what has piled up',
+              'Resume the process and handle the queued messages',
               { kind: 'resume', node: id },
               'main',
             )
-          : button('Pause', 'The process stands still; messages pile up before it', {
+          : button('Pause', 'Suspend the process; incoming messages are queued', {
               kind: 'pause',
               node: id,
             }),
-        standing === 'leader' || standing === 'paused'
+        nodeState === 'leader' || nodeState === 'paused'
           ? null
-          : button('Stand for election', 'Its election timer runs out now (§5.2)', {
+          : button('Start election', 'Campaign without waiting for the timeout (§5.2)', {
               kind: 'campaign',
               node: id,
             }),
-        standing === 'leader' || standing === 'paused'
+        nodeState === 'leader' || nodeState === 'paused'
           ? null
-          : button('Make leader', 'The leader hands over to it (thesis §3.10)', { kind: 'transfer', to: id }),
-      ].filter((one) => one !== null)
-  return h('div', { class: 'actions' }, ...process, more(app, { id, isLying }, standing))
+          : button('Make leader', 'Transfer leadership to this node (thesis §3.10)', {
+              kind: 'transfer',
+              to: id,
+            }),
+      ].filter((item) => item !== null)
+  return h(
+    'div',
+    { class: 'actions' },
+    ...processButtons,
+    advancedActions(app, { id, ignoresFsync }, nodeState),
+  )
 }
 
-function more(app: App, { id, isLying }: Pick<NodeView, 'id' | 'isLying'>, standing: Standing): HTMLElement {
+function advancedActions(
+  app: App,
+  { id, ignoresFsync }: Pick<NodeView, 'id' | 'ignoresFsync'>,
+  nodeState: NodeState,
+): HTMLElement {
   const change = (type: 'AddNode' | 'RemoveNode' | 'AddLearnerNode'): Action => ({
     kind: 'change',
     changes: [{ type, nodeId: id }],
     transition: 'auto',
   })
-  const disk = (trick: 'stall' | 'fail' | 'lie' | 'honest' | 'rot'): Action => ({
+  const disk = (fault: 'stall' | 'fail' | 'dropFsync' | 'restoreFsync' | 'bitRot'): Action => ({
     kind: 'disk',
     node: id,
-    trick,
-    for: 400_000,
+    fault,
+    duration: 400_000,
   })
   const entries: readonly (readonly [string, string, Action])[] = [
-    ...(standing === 'learner' || standing === 'outsider'
-      ? [['Promote', 'It gets a vote (thesis §4.2.1)', change('AddNode')] as const]
-      : [['Demote', 'It keeps its log and loses its vote', change('AddLearnerNode')] as const]),
-    ['Remove', 'It is no member any more (§6)', change('RemoveNode')],
-    ['Slow disk', 'No sync is done for 400 ms', disk('stall')],
-    ['Failing sync', 'The next sync fails: the process ends, and starts again', disk('fail')],
-    isLying
-      ? ['Honest disk', 'What it says is synced will be so again', disk('honest')]
+    ...(nodeState === 'learner' || nodeState === 'non-member'
+      ? [['Promote', 'Make this node a voter (thesis §4.2.1)', change('AddNode')] as const]
+      : [['Demote', 'Make this node a learner', change('AddLearnerNode')] as const]),
+    ['Remove', 'Remove this node from the configuration (§6)', change('RemoveNode')],
+    ['Slow disk', 'Stall fsync for 400 ms', disk('stall')],
+    ['Fail fsync', 'The next fsync fails, and the process restarts', disk('fail')],
+    ignoresFsync
+      ? ['Restore fsync', 'Make fsync persist data again', disk('restoreFsync')]
       : [
-          'Lying disk',
-          'It says it has synced, and keeps nothing. No Raft survives that: a lamp will go red',
-          disk('lie'),
+          'Ignore fsync',
+          'Report success without persisting. Raft assumes a working fsync, so this can violate an invariant.',
+          disk('dropFsync'),
         ],
-    ['Rotten record', 'A record turns bad: after a crash it refuses to start', disk('rot')],
+    ['Corrupt record', 'Corrupt a stored record, which can prevent the next restart', disk('bitRot')],
   ]
   return h(
     'details',
@@ -92,18 +103,18 @@ function more(app: App, { id, isLying }: Pick<NodeView, 'id' | 'isLying'>, stand
       h(
         'button',
         {
-          title: 'Nobody hears it, and it hears nobody',
+          title: 'Disconnect this node from all peers',
           onclick: () => {
             app.isolate(id)
           },
         },
-        'Cut off',
+        'Isolate',
       ),
-      ...entries.map(([text, why, action]) =>
+      ...entries.map(([text, tooltip, action]) =>
         h(
           'button',
           {
-            title: why,
+            title: tooltip,
             onclick: () => {
               app.act(action)
             },
@@ -116,9 +127,9 @@ function more(app: App, { id, isLying }: Pick<NodeView, 'id' | 'isLying'>, stand
   )
 }
 
-/** One direction of one link: how much is lost, and how much later the rest arrives. */
+/** Creates the form that sets loss and delay on an outgoing link. */
 function linkForm(app: App, from: number): HTMLElement {
-  const to = h('select', { 'aria-label': 'To which node' }) as HTMLSelectElement
+  const to = h('select', { 'aria-label': 'Destination node' }) as HTMLSelectElement
   for (const { id } of app.view.nodes) if (id !== from) to.append(h('option', { value: id }, `n${id}`))
   const number = (label: string, max: number): HTMLInputElement =>
     h('input', { type: 'number', min: 0, max, value: 0, 'aria-label': label }) as HTMLInputElement
@@ -128,9 +139,9 @@ function linkForm(app: App, from: number): HTMLElement {
     event.preventDefault()
     const [percent, ms] = [Number(loss.value), Number(delay.value)]
     if (!(percent >= 0 && percent <= 100))
-      return void app.tell(`Loss is from 0 to 100 percent, and not ${loss.value}`)
+      return void app.announce(`Loss must be from 0 to 100 percent, got ${loss.value}`)
     if (!(ms >= 0 && ms <= 10_000))
-      return void app.tell(`Delay is from 0 to 10,000 ms, and not ${delay.value}`)
+      return void app.announce(`Delay must be from 0 to 10,000 ms, got ${delay.value}`)
     app.act({
       kind: 'link',
       from,
@@ -139,7 +150,7 @@ function linkForm(app: App, from: number): HTMLElement {
       delay: Math.round(ms * 1000),
     })
   }
-  const cut = (kind: 'cut' | 'mend') => (): void => {
+  const cut = (kind: 'cut' | 'reconnect') => (): void => {
     app.act({ kind, from, to: Number(to.value) })
   }
   return h(
@@ -148,11 +159,11 @@ function linkForm(app: App, from: number): HTMLElement {
     h('span', {}, `n${from} →`),
     to,
     loss,
-    h('span', {}, '% lost'),
+    h('span', {}, '% loss'),
     delay,
-    h('span', {}, 'ms late'),
+    h('span', {}, 'ms delay'),
     h('button', { type: 'submit' }, 'Set'),
     h('button', { type: 'button', class: 'danger', onclick: cut('cut') }, 'Cut'),
-    h('button', { type: 'button', onclick: cut('mend') }, 'Mend'),
+    h('button', { type: 'button', onclick: cut('reconnect') }, 'Reconnect'),
   )
 }

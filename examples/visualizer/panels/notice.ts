@@ -1,8 +1,8 @@
-/** What went wrong, said plainly at the top of the page; the page behind it goes on. */
+/** A dismissible error banner. */
 
 import { byId, h } from './dom.ts'
 
-export function notice(text: string): void {
+export function showNotice(text: string): void {
   const box = byId('notice')
   box.replaceChildren(
     h('span', {}, text),
@@ -20,6 +20,6 @@ export function notice(text: string): void {
   box.hidden = false
 }
 
-export function unnotice(): void {
+export function hideNotice(): void {
   byId('notice').hidden = true
 }

@@ -1,30 +1,30 @@
-/** The line between the stage and the inspector: it may be moved. */
+/** The draggable divider that resizes the sidebar. */
 
 import { byId } from './dom.ts'
 
-const [narrowest, widest] = [280, 720]
+const [minWidth, maxWidth] = [280, 720]
 
-export function splitter(): void {
+export function initSplitter(): void {
   const line = byId('splitter')
   let width = 380
-  const to = (wanted: number): void => {
-    width = Math.min(widest, Math.max(narrowest, wanted))
+  const resize = (target: number): void => {
+    width = Math.min(maxWidth, Math.max(minWidth, target))
     document.documentElement.style.setProperty('--side', `${width}px`)
     line.setAttribute('aria-valuenow', String(width))
   }
-  line.setAttribute('aria-valuemin', String(narrowest))
-  line.setAttribute('aria-valuemax', String(widest))
-  to(width)
+  line.setAttribute('aria-valuemin', String(minWidth))
+  line.setAttribute('aria-valuemax', String(maxWidth))
+  resize(width)
   line.addEventListener('pointerdown', ({ pointerId }) => {
     line.setPointerCapture(pointerId)
   })
   line.addEventListener('pointermove', ({ clientX, buttons }) => {
-    if (buttons > 0) to(innerWidth - clientX)
+    if (buttons > 0) resize(innerWidth - clientX)
   })
   line.addEventListener('keydown', (event) => {
-    const by = { ArrowLeft: 20, ArrowRight: -20 }[event.key]
-    if (by === undefined) return
+    const delta = { ArrowLeft: 20, ArrowRight: -20 }[event.key]
+    if (delta === undefined) return
     event.stopPropagation()
-    to(width + by)
+    resize(width + delta)
   })
 }

@@ -1,49 +1,47 @@
-/** Dark or light: as the system has it, until somebody says otherwise. */
-
 type Theme = 'dark' | 'light'
 
 const key = 'quorate-theme'
 
-/** What was chosen last time; until something is, what the system has, and what it changes to. */
+/** Applies the saved theme, or follows the system theme if none is saved. */
 export function restoreTheme(): void {
-  show(chosen() ?? ofSystem())
+  applyTheme(savedTheme() ?? systemTheme())
   prefersDark().addEventListener('change', () => {
-    if (chosen() === null) show(ofSystem())
+    if (savedTheme() === null) applyTheme(systemTheme())
   })
 }
 
-/** The other one. */
+/** Toggles between dark and light, and saves the preference. */
 export function switchTheme(): void {
   const theme = document.documentElement.dataset['theme'] === 'dark' ? 'light' : 'dark'
-  show(theme)
+  applyTheme(theme)
   try {
     localStorage.setItem(key, theme)
   } catch {
-    // A page that may store nothing forgets it.
+    // Storage is disabled, so the preference lasts only until the next reload.
   }
 }
 
-export function onThemeChange(listen: () => void): void {
-  new MutationObserver(listen).observe(document.documentElement, { attributeFilter: ['data-theme'] })
+export function onThemeChange(listener: () => void): void {
+  new MutationObserver(listener).observe(document.documentElement, { attributeFilter: ['data-theme'] })
 }
 
 function prefersDark(): MediaQueryList {
   return matchMedia('(prefers-color-scheme: dark)')
 }
 
-function ofSystem(): Theme {
+function systemTheme(): Theme {
   return prefersDark().matches ? 'dark' : 'light'
 }
 
-function chosen(): Theme | null {
+function savedTheme(): Theme | null {
   try {
-    const told = localStorage.getItem(key)
-    return told === 'dark' || told === 'light' ? told : null
+    const saved = localStorage.getItem(key)
+    return saved === 'dark' || saved === 'light' ? saved : null
   } catch {
     return null
   }
 }
 
-function show(theme: Theme): void {
+function applyTheme(theme: Theme): void {
   document.documentElement.dataset['theme'] = theme
 }

@@ -1,23 +1,22 @@
-/** Time as a strip: terms as bands, events as marks, branches as lines. To drag is to travel, to turn the wheel to zoom. */
+/** The timeline of terms, events and branches. Drag to seek; use the wheel to zoom. */
 
-import type { App, Moment } from '../app.ts'
-import { readPalette, termColour, type Palette, type Colour } from '../stage/palette.ts'
-import type { MarkKind } from '../trace/chronicle.ts'
+import type { App, Frame } from '../app.ts'
+import { readPalette, termColor, type Palette, type Color } from '../stage/palette.ts'
+import type { MarkKind } from '../trace/time-series.ts'
 import { h } from './dom.ts'
 
 const height = 64
 const branchRow = 7
 
-/** Row, colour and shape of each kind of mark. */
-const looks: Readonly<Record<MarkKind, { readonly glyph: string; readonly colour: Colour }>> = {
-  election: { glyph: '▴', colour: '--m-vote' },
-  leader: { glyph: '★', colour: '--leader' },
-  crash: { glyph: '✕', colour: '--warn' },
-  start: { glyph: '↑', colour: '--ink-2' },
-  action: { glyph: '◆', colour: '--ink' },
-  change: { glyph: '○', colour: '--m-snap' },
-  snapshot: { glyph: '■', colour: '--m-snap' },
-  breach: { glyph: '!', colour: '--warn' },
+const styles: Readonly<Record<MarkKind, { readonly glyph: string; readonly color: Color }>> = {
+  election: { glyph: '▴', color: '--msg-vote' },
+  leader: { glyph: '★', color: '--leader' },
+  crash: { glyph: '✕', color: '--warn' },
+  start: { glyph: '↑', color: '--text-2' },
+  action: { glyph: '◆', color: '--text' },
+  change: { glyph: '○', color: '--msg-snap' },
+  snapshot: { glyph: '■', color: '--msg-snap' },
+  violation: { glyph: '!', color: '--warn' },
 }
 
 export class Timeline {
@@ -53,11 +52,11 @@ export class Timeline {
     })
   }
 
-  recolour(): void {
+  reloadPalette(): void {
     this.#palette = readPalette()
   }
 
-  draw({ t, source }: Moment): void {
+  draw({ t, source }: Frame): void {
     const { width } = this.#canvas.getBoundingClientRect()
     const ratio = Math.min(2, devicePixelRatio)
     if (this.#canvas.width !== Math.round(width * ratio)) {
@@ -70,13 +69,13 @@ export class Timeline {
       this.#start = Math.max(0, t - 0.7 * this.#span)
     context.setTransform(ratio, 0, 0, ratio, 0, 0)
     context.clearRect(0, 0, width, height)
-    this.#drawTerms(context, width, source.reach)
+    this.#drawTerms(context, width, source.endTime)
     this.#drawScale(context, width)
     this.#drawMarks(context, width)
     this.#drawBranches(context, width)
-    this.#drawHead(context, width, t)
+    this.#drawCursor(context, width, t)
     this.#canvas.setAttribute('aria-valuenow', String(Math.round(t / 1000)))
-    this.#canvas.setAttribute('aria-valuemax', String(Math.round(source.reach / 1000)))
+    this.#canvas.setAttribute('aria-valuemax', String(Math.round(source.endTime / 1000)))
     this.#canvas.setAttribute('aria-valuetext', `${(t / 1_000_000).toFixed(2)} seconds`)
   }
 
@@ -84,20 +83,20 @@ export class Timeline {
     return ((at - this.#start) / this.#span) * width
   }
 
-  #drawTerms(context: CanvasRenderingContext2D, width: number, reach: number): void {
-    const { terms } = this.#app.source.trace.chronicle
+  #drawTerms(context: CanvasRenderingContext2D, width: number, endTime: number): void {
+    const { terms } = this.#app.source.trace.series
     context.font = `600 11px ${this.#palette['--font']}`
     context.textBaseline = 'middle'
     context.textAlign = 'left'
-    for (const [at, step] of terms.entries()) {
+    for (const [index, step] of terms.entries()) {
       const from = Math.max(0, this.#x(step.at, width))
-      const to = Math.min(width, this.#x(terms[at + 1]?.at ?? reach, width))
+      const to = Math.min(width, this.#x(terms[index + 1]?.at ?? endTime, width))
       if (to <= from) continue
       context.globalAlpha = 0.32
-      context.fillStyle = this.#palette[termColour(step.value)]
+      context.fillStyle = this.#palette[termColor(step.value)]
       context.fillRect(from, 16, to - from, 24)
       context.globalAlpha = 1
-      context.fillStyle = this.#palette['--ink-2']
+      context.fillStyle = this.#palette['--text-2']
       if (to - from > 20)
         context.fillText(
           to - from > 56 ? `term ${step.value}` : String(step.value),
@@ -110,11 +109,11 @@ export class Timeline {
 
   #drawScale(context: CanvasRenderingContext2D, width: number): void {
     const steps = [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7, 3e7, 6e7, 3e8]
-    const step = steps.find((one) => (one / this.#span) * width >= 76) ?? 1e9
+    const step = steps.find((item) => (item / this.#span) * width >= 76) ?? 1e9
     context.font = `500 10.5px ${this.#palette['--font']}`
     context.textAlign = 'center'
     context.strokeStyle = this.#palette['--line']
-    context.fillStyle = this.#palette['--ink-3']
+    context.fillStyle = this.#palette['--text-3']
     context.lineWidth = 1
     for (let at = Math.ceil(this.#start / step) * step; at < this.#start + this.#span; at += step) {
       const x = this.#x(at, width)
@@ -127,27 +126,27 @@ export class Timeline {
   }
 
   #drawMarks(context: CanvasRenderingContext2D, width: number): void {
-    const { marks } = this.#app.source.trace.chronicle
+    const { marks } = this.#app.source.trace.series
     context.font = `600 11px ${this.#palette['--font']}`
     context.textAlign = 'center'
-    const taken = new Map<MarkKind, number>()
+    const lastX = new Map<MarkKind, number>()
     for (const { at, kind } of marks) {
       if (at < this.#start || at > this.#start + this.#span) continue
       const x = this.#x(at, width)
-      // Where many stand on one spot, one is enough.
-      if (x - (taken.get(kind) ?? -9) < 6) continue
-      taken.set(kind, x)
-      context.fillStyle = this.#palette[looks[kind].colour]
-      // What was done stands below what came of it.
-      context.fillText(looks[kind].glyph, x, kind === 'action' ? 45 : 22)
+      // Skip overlapping marks of the same kind.
+      if (x - (lastX.get(kind) ?? -9) < 6) continue
+      lastX.set(kind, x)
+      context.fillStyle = this.#palette[styles[kind].color]
+      // User actions have their own row.
+      context.fillText(styles[kind].glyph, x, kind === 'action' ? 45 : 22)
     }
   }
 
-  /** Each branch from where it leaves its parent to as far as it was seen. */
+  /** Draws each branch from its fork point to its end. */
   #drawBranches(context: CanvasRenderingContext2D, width: number): void {
     if (this.#app.source.kind === 'live') return
     const { branches } = this.#app
-    const placed = branches.placed()
+    const placed = branches.rows()
     if (placed.length < 2) return
     const rows = Math.min(placed.length, 3)
     const lineOf = (id: number | null): number =>
@@ -155,21 +154,21 @@ export class Timeline {
     for (const { branch } of placed) {
       const y = lineOf(branch.id)
       const isActive = branch.id === branches.active.id
-      context.strokeStyle = this.#palette[isActive ? '--ink' : '--ink-3']
+      context.strokeStyle = this.#palette[isActive ? '--text' : '--text-3']
       context.globalAlpha = isActive ? 1 : 0.5
       context.lineWidth = isActive ? 2.5 : 1.5
       context.beginPath()
-      context.moveTo(this.#x(branch.from, width), branch.parent === null ? y : lineOf(branch.parent))
-      context.lineTo(this.#x(branch.from, width), y)
-      context.lineTo(this.#x(branch.value.reach, width), y)
+      context.moveTo(this.#x(branch.forkedAt, width), branch.parent === null ? y : lineOf(branch.parent))
+      context.lineTo(this.#x(branch.forkedAt, width), y)
+      context.lineTo(this.#x(branch.value.endTime, width), y)
       context.stroke()
     }
     context.globalAlpha = 1
   }
 
-  #drawHead(context: CanvasRenderingContext2D, width: number, t: number): void {
+  #drawCursor(context: CanvasRenderingContext2D, width: number, t: number): void {
     const x = this.#x(t, width)
-    context.fillStyle = this.#palette['--ink']
+    context.fillStyle = this.#palette['--text']
     context.fillRect(x - 1, 12, 2, height - 12)
     context.beginPath()
     context.moveTo(x - 5, 10)
@@ -181,7 +180,7 @@ export class Timeline {
   #scrub({ clientX }: PointerEvent): void {
     const { left, width } = this.#canvas.getBoundingClientRect()
     const t = this.#start + ((clientX - left) / width) * this.#span
-    this.#app.seek(Math.max(0, Math.min(t, this.#app.source.reach)))
+    this.#app.seek(Math.max(0, Math.min(t, this.#app.source.endTime)))
   }
 
   #zoom({ deltaY, clientX, deltaX }: WheelEvent): void {
@@ -189,10 +188,10 @@ export class Timeline {
     if (Math.abs(deltaX) > Math.abs(deltaY))
       this.#start = Math.max(0, this.#start + (deltaX / width) * this.#span)
     else {
-      const under = this.#start + ((clientX - left) / width) * this.#span
-      const times = deltaY > 0 ? 1.2 : 1 / 1.2
-      this.#span = Math.min(3.6e9, Math.max(20_000, this.#span * times))
-      this.#start = Math.max(0, under - ((clientX - left) / width) * this.#span)
+      const pointerTime = this.#start + ((clientX - left) / width) * this.#span
+      const factor = deltaY > 0 ? 1.2 : 1 / 1.2
+      this.#span = Math.min(3.6e9, Math.max(20_000, this.#span * factor))
+      this.#start = Math.max(0, pointerTime - ((clientX - left) / width) * this.#span)
     }
     this.#app.redraw()
   }

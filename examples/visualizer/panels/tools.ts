@@ -1,11 +1,10 @@
-/** What is done to the cluster as a whole: the tools on the left of the stage. */
+/** The toolbar of cluster-wide actions. */
 
-import type { App, Moment, Panel } from '../app.ts'
+import type { App, Frame, Panel } from '../app.ts'
 import type { StagePointer } from '../stage/pointer.ts'
-import { byId, h, set } from './dom.ts'
+import { byId, h, setAttr } from './dom.ts'
 import { icon } from './icons.ts'
 
-/** As many as there may be. */
 const maxNodes = 9
 
 export class Tools implements Panel {
@@ -15,68 +14,73 @@ export class Tools implements Panel {
 
   constructor(app: App, pointer: StagePointer) {
     this.#app = app
-    const button = (name: string, word: string, title: string, press: () => void): HTMLElement =>
+    const button = (name: string, label: string, title: string, onClick: () => void): HTMLElement =>
       h(
         'button',
-        { class: 'icon', title, 'aria-label': title, onclick: press },
+        { class: 'icon', title, 'aria-label': title, onclick: onClick },
         icon(name),
-        h('span', {}, word),
+        h('span', {}, label),
       )
     this.#lasso = button('lasso', 'Partition', 'Partition: draw around some nodes', () => {
       pointer.isLasso = !pointer.isLasso
-      this.#mark(pointer)
-      if (pointer.isLasso) app.tell('Draw around the nodes that are to be cut off from the rest')
+      this.#updateLassoButton(pointer)
+      if (pointer.isLasso) app.announce('Draw around the nodes to separate from the rest')
     })
     pointer.onLassoEnd = () => {
-      this.#mark(pointer)
+      this.#updateLassoButton(pointer)
     }
     this.#box.append(
       this.#lasso,
       button('heal', 'Heal', 'Heal the network (h)', () => {
         app.act({ kind: 'heal' })
       }),
-      button('add', 'Add', 'Add a node (a): first as a learner, until it has the log', () => {
+      button('add', 'Add', 'Add a learner (a)', () => {
         this.add()
       }),
-      button('swap', 'Replace', 'Replace two members at once, through joint consensus (thesis §4.3)', () => {
-        this.replace()
-      }),
+      button(
+        'swap',
+        'Replace',
+        'Replace a voter with a new node through joint consensus (thesis §4.3)',
+        () => {
+          this.replace()
+        },
+      ),
     )
-    this.#mark(pointer)
+    this.#updateLassoButton(pointer)
   }
 
-  /** A new node, which learns first. */
+  /** Adds a learner. */
   add(): void {
     const nodeId = this.#app.view.nodes.length + 1
-    if (nodeId > maxNodes) return void this.#app.tell(`There can be no more than ${maxNodes} nodes here`)
+    if (nodeId > maxNodes) return void this.#app.announce(`The visualizer supports at most ${maxNodes} nodes`)
     this.#app.act({ kind: 'change', changes: [{ type: 'AddLearnerNode', nodeId }], transition: 'auto' })
   }
 
-  /** One comes and one goes, in a single step: both majorities have to agree meanwhile. */
+  /** Replaces the first voter with a new node. The user leaves the joint configuration explicitly. */
   replace(): void {
     const { config, nodes } = this.#app.view
-    const [gone] = config.voters
+    const [removed] = config.voters
     const nodeId = nodes.length + 1
-    if (gone === undefined || nodeId > maxNodes)
-      return void this.#app.tell(`There can be no more than ${maxNodes} nodes here`)
+    if (removed === undefined || nodeId > maxNodes)
+      return void this.#app.announce(`The visualizer supports at most ${maxNodes} nodes`)
     this.#app.act({
       kind: 'change',
       changes: [
         { type: 'AddNode', nodeId },
-        { type: 'RemoveNode', nodeId: gone },
+        { type: 'RemoveNode', nodeId: removed },
       ],
       transition: 'explicit',
     })
-    this.#app.tell(
-      `n${nodeId} comes and n${gone} goes: until “leave” is committed, both the old and the new majority must agree`,
+    this.#app.announce(
+      `n${nodeId} replaces n${removed}. Decisions need both majorities until you choose “Leave joint”.`,
     )
   }
 
-  draw({ source, view }: Moment): void {
+  draw({ source, view }: Frame): void {
     this.#box.hidden = source.kind === 'live'
     const isJoint = view.config.votersOutgoing.length > 0 && !view.config.autoLeave
-    const there = this.#box.querySelector('.leave')
-    if (isJoint && there === null)
+    const leaveButton = this.#box.querySelector('.leave')
+    if (isJoint && leaveButton === null)
       this.#box.append(
         h(
           'button',
@@ -89,11 +93,11 @@ export class Tools implements Panel {
           'Leave joint',
         ),
       )
-    else if (!isJoint) there?.remove()
+    else if (!isJoint) leaveButton?.remove()
   }
 
-  #mark({ isLasso }: StagePointer): void {
-    set(this.#lasso, 'aria-pressed', isLasso ? 'true' : 'false')
+  #updateLassoButton({ isLasso }: StagePointer): void {
+    setAttr(this.#lasso, 'aria-pressed', isLasso ? 'true' : 'false')
     this.#app.stage.element.style.cursor = isLasso ? 'crosshair' : ''
   }
 }

@@ -1,102 +1,97 @@
 /**
- * A recording as text, short enough for an issue: what differs from a setup that follows from the seed, compressed.
- * `#1.` and the version come first, so that a page that is too old can say so.
+ * URL fragments. A shared run is `#<version>.<payload>`, where the payload is JSON, deflated and encoded as
+ * base64url. To keep links short, the config is stored as a diff against one derived from the seed.
  */
 
-import { randomConfig, flawOfRecording, faultFreeConfig, type Recording, type Setup } from 'quorate/sim'
-
-/** Bytes into bytes: raw deflate, or its reverse. A page and Node have different ones. */
-export type Transform = (bytes: Uint8Array) => Uint8Array | Promise<Uint8Array>
+import { faultFreeConfig, randomConfig, type Recording, type SimConfig, validateRecording } from 'quorate/sim'
 
 const version = 1
-/** A link that unfolds to more than this is none of ours. */
-const longest = 4_000_000
 
-/** What a link opens. */
-export interface Linked {
+export interface SharedRun {
   readonly recording: Recording
-  /** The moment to show; null for where it fails, or the beginning. */
+  /** The time to show. With `null`, a simulator run opens at its end and any other run at its start. */
   readonly at: number | null
 }
 
-/** What is wrong with a link, for people. */
+/** An invalid link. The message is shown to the user. */
 export class LinkError extends Error {
   override readonly name = 'LinkError'
 }
 
 type Json = Readonly<Record<string, unknown>>
 
-/** What goes into a link, before it is compressed. */
-export function packed({ recording, at }: Linked): Uint8Array {
-  const { setup, without, script, judged } = recording
-  const [quiet, drawn] = [diff(faultFreeConfig(setup.seed), setup), diff(randomConfig(setup.seed), setup)]
-  const isQuiet = JSON.stringify(quiet).length <= JSON.stringify(drawn).length
-  const text = {
-    s: setup.seed,
-    b: isQuiet ? 'q' : 'd',
-    d: isQuiet ? quiet : drawn,
-    ...(without.length > 0 ? { w: without } : {}),
-    ...(script.length > 0 ? { a: script.map((line) => [line.at, line.action]) } : {}),
-    ...(judged ? { j: 1 } : {}),
-    ...(at === null ? {} : { t: Math.floor(at) }),
+/** Serializes a run as the uncompressed payload. */
+export function serializeRun({ recording, at }: SharedRun): Uint8Array {
+  const { config, excludedFaults, script, checkRecovery } = recording
+  const [faultFreeDiff, randomDiff] = [
+    diff(faultFreeConfig(config.seed), config),
+    diff(randomConfig(config.seed), config),
+  ]
+  const useFaultFree = JSON.stringify(faultFreeDiff).length <= JSON.stringify(randomDiff).length
+  const payload = {
+    seed: config.seed,
+    base: useFaultFree ? 'faultFree' : 'random',
+    overrides: useFaultFree ? faultFreeDiff : randomDiff,
+    ...(excludedFaults.length > 0 ? { excludedFaults } : {}),
+    ...(script.length > 0 ? { script: script.map((line) => [line.at, line.action]) } : {}),
+    ...(checkRecovery ? { checkRecovery: true } : {}),
+    ...(at === null ? {} : { at: Math.floor(at) }),
   }
-  return new TextEncoder().encode(JSON.stringify(text))
+  return new TextEncoder().encode(JSON.stringify(payload))
 }
 
-/** What goes behind the `#` of an address, of bytes that are compressed. */
-export function hashOf(compressed: Uint8Array): string {
+/** Returns the fragment, without `#`, for a compressed payload. */
+export function toFragment(compressed: Uint8Array): string {
   return `${version}.${toBase64Url(compressed)}`
 }
 
-/**
- * What a link says.
- * @throws LinkError
- */
-export async function readLink(hash: string, inflate: Transform): Promise<Linked> {
-  const [, told = '', body = ''] = /^(\d{1,6})\.([\w-]*)$/.exec(hash) ?? []
-  if (told === '') throw new LinkError('This is not a link to a run: it should begin with "#1."')
-  if (Number(told) !== version)
-    throw new LinkError(`This link is of version ${told}; this page understands version ${version}`)
+/** Decodes and validates a fragment. @throws LinkError if it is invalid */
+export async function readLink(hash: string): Promise<SharedRun> {
+  const [, linkVersion = '', body = ''] = /^(\d{1,6})\.([\w-]*)$/.exec(hash) ?? []
+  if (linkVersion === '') throw new LinkError('This is not a link to a run: it should begin with "#1."')
+  if (Number(linkVersion) !== version)
+    throw new LinkError(`This link has version ${linkVersion}; this page supports version ${version}`)
   let value: unknown
   try {
     const bytes = await inflate(fromBase64Url(body))
-    if (bytes.length > longest) throw new LinkError('too long')
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes))
   } catch (error) {
-    throw new LinkError('This link is damaged: some of it is missing, or was changed on its way', {
+    throw new LinkError('This link is damaged: it may have been truncated or altered', {
       cause: error,
     })
   }
-  return unpacked(value)
+  return parseRun(value)
 }
 
-function unpacked(value: unknown): Linked {
-  if (typeof value !== 'object' || value === null) throw new LinkError('This link holds no run')
-  const { s: seed, b, d, w = [], a = [], j, t = null } = value as Json
-  if (!Number.isSafeInteger(seed) || (b !== 'q' && b !== 'd')) throw new LinkError('This link holds no seed')
-  const base: Setup = b === 'q' ? faultFreeConfig(seed as number) : randomConfig(seed as number)
-  const setup = typeof d === 'object' && d !== null ? merge(base as unknown as Json, d as Json) : base
-  const script = Array.isArray(a)
-    ? a.map((line: unknown) =>
-        Array.isArray(line) ? { at: line[0] as unknown, action: line[1] as unknown } : line,
-      )
-    : a
-  const recording = { setup, without: w, script, judged: j === 1 }
-  const flaw = flawOfRecording(recording)
-  if (flaw !== null) throw new LinkError(`This link asks for what cannot be: ${flaw}`)
-  const at = typeof t === 'number' && t >= 0 && t < 1e13 ? t : null
-  return { recording: recording as Recording, at }
+function parseRun(value: unknown): SharedRun {
+  if (typeof value !== 'object' || value === null) throw new LinkError('This link contains no run')
+  const { seed, base, overrides, excludedFaults = [], script = [], checkRecovery, at } = value as Json
+  if (!Number.isSafeInteger(seed) || (base !== 'faultFree' && base !== 'random'))
+    throw new LinkError('This link has no seed or no base config')
+  const config: SimConfig = (base === 'faultFree' ? faultFreeConfig : randomConfig)(seed as number)
+  const toAction = (line: unknown) =>
+    Array.isArray(line) ? { at: line[0] as unknown, action: line[1] as unknown } : line
+  const recording = {
+    config: isObject(overrides) ? merge({ ...config }, overrides) : config,
+    excludedFaults,
+    script: Array.isArray(script) ? script.map(toAction) : script,
+    checkRecovery: checkRecovery === true,
+  }
+  const error = validateRecording(recording)
+  if (error !== null) throw new LinkError(`This link contains an invalid run: ${error}`)
+  return { recording: recording as Recording, at: typeof at === 'number' && at >= 0 && at < 1e13 ? at : null }
 }
 
-/** Of an object what is different, down to its leaves. `Infinity` is not JSON. */
+/** Returns the fields of `value` that differ from `base`, recursively. */
 function diff(base: object, value: object): Record<string, unknown> {
   const changed: Record<string, unknown> = {}
-  for (const [name, now] of Object.entries(value)) {
+  for (const [name, current] of Object.entries(value)) {
     const before = (base as Json)[name]
-    if (isObject(now) && isObject(before)) {
-      const part = diff(before, now)
+    if (isObject(current) && isObject(before)) {
+      const part = diff(before, current)
       if (Object.keys(part).length > 0) changed[name] = part
-    } else if (JSON.stringify(plain(now)) !== JSON.stringify(plain(before))) changed[name] = plain(now)
+    } else if (JSON.stringify(encodeInfinity(current)) !== JSON.stringify(encodeInfinity(before)))
+      changed[name] = encodeInfinity(current)
   }
   return changed
 }
@@ -112,7 +107,7 @@ function merge(base: Json, changes: Json): Json {
   return merged
 }
 
-function plain(value: unknown): unknown {
+function encodeInfinity(value: unknown): unknown {
   return value === Infinity ? '∞' : value
 }
 
@@ -129,4 +124,80 @@ function toBase64Url(bytes: Uint8Array): string {
 function fromBase64Url(text: string): Uint8Array {
   const raw = atob(text.replaceAll('-', '+').replaceAll('_', '/'))
   return Uint8Array.from(raw, (letter) => letter.charCodeAt(0))
+}
+
+/** The parsed URL fragment. */
+export type Route =
+  | { readonly kind: 'default' }
+  | { readonly kind: 'seed'; readonly seed: number }
+  | { readonly kind: 'run'; readonly run: SharedRun }
+  | { readonly kind: 'lesson'; readonly name: string }
+  /** Addresses of nodes, as `host:port`. */
+  | { readonly kind: 'live'; readonly hosts: readonly string[] }
+
+/** Parses `location.hash`. @throws LinkError if it is invalid */
+export async function parseRoute(hash: string): Promise<Route> {
+  const text = decodeURIComponent(hash.replace(/^#/, ''))
+  if (text === '') return { kind: 'default' }
+  const [, name = '', value = ''] = /^(seed|lesson|live)=(.*)$/.exec(text) ?? []
+  if (name === 'seed' && /^\d{1,10}$/.test(value)) return { kind: 'seed', seed: Number(value) % 2 ** 32 }
+  if (name === 'seed') throw new LinkError('The seed must be an integer of up to ten digits, as in #seed=42')
+  if (name === 'lesson') return { kind: 'lesson', name: value }
+  if (name === 'live') return { kind: 'live', hosts: hostsOf(value) }
+  return { kind: 'run', run: await readLink(text) }
+}
+
+/** Parses a comma-separated list of hosts, ignoring any scheme or trailing slash. */
+function hostsOf(text: string): readonly string[] {
+  return text
+    .split(',')
+    .map((host) => host.trim().replace(/^\w*:\/\/|\/$/g, ''))
+    .filter((host) => host !== '')
+}
+
+/** Returns a URL that opens the recording at time `at`. */
+export async function shareUrl(page: string, recording: Recording, at: number): Promise<string> {
+  return `${page}#${toFragment(await deflate(serializeRun({ recording, at })))}`
+}
+
+/** Limits decompression of untrusted links. */
+const maxOutputBytes = 4_000_000
+
+/** Compresses with raw DEFLATE. */
+export function deflate(bytes: Uint8Array): Promise<Uint8Array> {
+  return transform(bytes, new CompressionStream('deflate-raw'))
+}
+
+/** Decompresses raw DEFLATE. Rejects if the input is invalid or the output is too large. */
+function inflate(bytes: Uint8Array): Promise<Uint8Array> {
+  return transform(bytes, new DecompressionStream('deflate-raw'))
+}
+
+async function transform(
+  bytes: Uint8Array,
+  { readable, writable }: CompressionStream | DecompressionStream,
+): Promise<Uint8Array> {
+  const writer = writable.getWriter()
+  // Write errors also surface on the reader.
+  const written = Promise.allSettled([writer.write(new Uint8Array(bytes)), writer.close()])
+  const reader = (readable as ReadableStream<Uint8Array>).getReader()
+  const chunks: Uint8Array[] = []
+  let length = 0
+  for (;;) {
+    const { done, value } = await reader.read()
+    if (done) break
+    chunks.push(value)
+    length += value.length
+    if (length <= maxOutputBytes) continue
+    await reader.cancel()
+    throw new Error(`Output exceeds ${maxOutputBytes} bytes`)
+  }
+  await written
+  const output = new Uint8Array(length)
+  let offset = 0
+  for (const chunk of chunks) {
+    output.set(chunk, offset)
+    offset += chunk.length
+  }
+  return output
 }

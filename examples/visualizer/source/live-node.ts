@@ -1,33 +1,30 @@
-/** One node of a live cluster: lines of its feed (docs/reference/events.md) into facts. */
+/** Converts one live node's event feed (docs/reference/events.md) to trace records. */
 
 import type { Entry, PeerMessage, Status } from 'quorate'
-import type { FeedLine, FeedState } from 'quorate/events'
-import type { Fact } from '../trace/fact.ts'
-import { entryOf } from './live-entry.ts'
+import type { FeedJson, FeedLine, FeedState } from 'quorate/events'
+import type { TraceRecord } from '../trace/record.ts'
+import { registerSlot } from '../trace/log.ts'
 
-/** Where facts go. */
 export interface LiveSink {
-  /** Of now. */
-  tell(fact: Untimed): void
-  /** A message has left, or has come in. */
+  /** Appends a record with the current time. */
+  emit(record: Untimed): void
   sent(message: PeerMessage): void
   received(message: PeerMessage): void
 }
 
-export type Untimed = Fact extends infer F ? (F extends Fact ? Omit<F, 'at'> : never) : never
+export type Untimed = TraceRecord extends infer F ? (F extends TraceRecord ? Omit<F, 'at'> : never) : never
 
 type NodeLine = Exclude<FeedLine, { readonly type: 'hello' | 'state' | 'summary' }>
-type LineOf<Type> = Extract<NodeLine, { readonly type: Type }>
 
-const nothing = { writes: [], held: [], toApply: [] }
-const calm = { paused: false, stalled: false }
+const noPendingIo = { writes: [], held: [], toApply: [] }
+const healthy = { paused: false, stalled: false }
 
 export class LiveNode {
   readonly id: number
   readonly #sink: LiveSink
   #status: Status
-  #isKnown = false
-  life: string | null = null
+  #hasState = false
+  incarnation: string | null = null
   sequence: number | null = null
 
   constructor(id: number, sink: LiveSink) {
@@ -36,98 +33,77 @@ export class LiveNode {
     this.#status = unknownStatus(id)
   }
 
-  /** Takes one line in. */
-  take(line: FeedLine): void {
+  handleLine(line: FeedLine): void {
     if (line.type === 'hello') {
-      if (this.life !== null && this.life !== line.life) this.#isKnown = false
-      this.life = line.life
-      // It is heard again, and goes on where it was.
-      if (line.resumed && this.#isKnown) this.#tellStatus({})
+      if (this.incarnation !== null && this.incarnation !== line.incarnation) this.#hasState = false
+      this.incarnation = line.incarnation
+      // A resumed feed sends no state, so emit the last status to mark the node as up.
+      if (line.resumed && this.#hasState) this.#updateStatus({})
     } else if (line.type === 'state') {
       this.sequence = line.sequence
-      this.#state(line)
+      this.#handleState(line)
     } else if (line.type === 'summary') {
       this.sequence = line.to
-      const text = `n${this.id}: events ${line.from} to ${line.to} are left out, this page was too slow`
-      this.#sink.tell({ what: 'raw', node: this.id, text })
+      const text = `n${this.id}: events ${line.from} to ${line.to} were skipped because this page fell behind`
+      this.#sink.emit({ type: 'raw', node: this.id, text })
     } else {
       this.sequence = line.sequence
-      this.#event(line)
+      this.#handleEvent(line)
     }
   }
 
-  /** It is not heard any more. */
-  gone(): void {
-    if (this.#isKnown) this.#sink.tell({ what: 'stopped', node: this.id })
+  /** Shows the node as down when its feed disconnects. */
+  disconnected(): void {
+    if (this.#hasState) this.#sink.emit({ type: 'stopped', node: this.id })
   }
 
-  #state({ status, log }: FeedState): void {
+  #handleState({ status, log }: FeedState): void {
     const node = this.id
-    const entries = (log?.entries ?? []).map(entryOf)
-    if (!this.#isKnown) {
+    const entries = (log?.entries ?? []).map(decodeEntry)
+    if (!this.#hasState) {
       const firstIndex = entries[0]?.index ?? (log?.lastIndex ?? 0) + 1
       const snapshot = log === null ? null : log.compacted
       const applied = status?.applied ?? 0
-      this.#sink.tell({
-        what: 'started',
+      this.#sink.emit({
+        type: 'started',
         node,
         applied,
         recovery: 'intact',
         log: { firstIndex, entries, snapshot },
       })
-      this.#isKnown = true
+      this.#hasState = true
     } else this.#appended(entries, null)
     if (status === null) return
-    this.#tellStatus(status)
-    this.#sink.tell({
-      what: 'traced',
+    this.#updateStatus(status)
+    this.#sink.emit({
+      type: 'traced',
       node,
       event: { node, term: status.term, type: 'committed', from: 0, to: status.commit },
     })
   }
 
-  #event(event: NodeLine): void {
-    switch (event.type) {
-      case 'termChanged':
-      case 'roleChanged':
-      case 'electionStarted':
-      case 'voteGranted':
-      case 'leaderElected':
-        return this.#election(event)
-      case 'messageSent':
-        return this.#sent(messageOf(event.message))
-      case 'messageReceived':
-        return this.#received(messageOf(event.message))
-      case 'fatal':
-        this.#sink.tell({
-          what: 'raw',
-          node: this.id,
-          text: `n${this.id} has stopped itself: ${event.error.message}`,
-        })
-        return this.#sink.tell({ what: 'stopped', node: this.id })
-      case 'logAppended':
-      case 'logCommitted':
-      case 'applied':
-      case 'snapshotTaken':
-      case 'snapshotInstalled':
-      case 'membershipChanged':
-        return this.#log(event)
-    }
-  }
-
-  #election(
-    event: LineOf<'termChanged' | 'roleChanged' | 'electionStarted' | 'voteGranted' | 'leaderElected'>,
-  ): void {
+  #handleEvent(event: NodeLine): void {
     const { id: node } = this
     switch (event.type) {
+      case 'messageSent':
+        return this.#sent(decodeMessage(event.message))
+      case 'messageReceived':
+        return this.#received(decodeMessage(event.message))
+      case 'fatal':
+        this.#sink.emit({
+          type: 'raw',
+          node: this.id,
+          text: `n${this.id} stopped after a fatal error: ${event.error.message}`,
+        })
+        return this.#sink.emit({ type: 'stopped', node: this.id })
       case 'termChanged':
-        this.#tellStatus({ term: event.term, vote: null })
+        this.#updateStatus({ term: event.term, vote: null })
         return this.#trace({ type: 'termChanged', from: event.from })
       case 'roleChanged':
-        this.#tellStatus({
+        this.#updateStatus({
           role: event.to,
           term: event.term,
-          // Who stands for election votes for himself.
+          // A candidate votes for itself.
           ...(event.to === 'candidate' ? { vote: node } : {}),
           votes: [],
           progress: event.to === 'leader' ? this.#freshProgress() : [],
@@ -136,7 +112,7 @@ export class LiveNode {
       case 'electionStarted':
         return this.#trace({ type: 'electionStarted', reason: 'timeout', preVote: event.preVote })
       case 'voteGranted':
-        if (!event.preVote) this.#tellStatus({ vote: event.to, electionElapsed: 0 })
+        if (!event.preVote) this.#updateStatus({ vote: event.to, electionElapsed: 0 })
         return this.#trace({
           type: 'voteGranted',
           candidate: event.to,
@@ -144,108 +120,88 @@ export class LiveNode {
           voteTerm: event.term,
         })
       case 'leaderElected':
-        this.#tellStatus({ leader: event.leader, term: event.term })
+        this.#updateStatus({ leader: event.leader, term: event.term })
         return this.#trace(
           event.leader === node ? { type: 'leaderElected' } : { type: 'leaderChanged', leader: event.leader },
         )
-    }
-  }
-
-  #log(
-    event: LineOf<
-      'logAppended' | 'logCommitted' | 'applied' | 'snapshotTaken' | 'snapshotInstalled' | 'membershipChanged'
-    >,
-  ): void {
-    const { id: node } = this
-    const { term } = this.#status
-    switch (event.type) {
       case 'logAppended':
         return this.#appended(
-          (event as unknown as { entries?: readonly never[] }).entries?.map(entryOf) ?? [],
+          (event as unknown as { entries?: readonly never[] }).entries?.map(decodeEntry) ?? [],
           event.truncatedFrom,
         )
       case 'logCommitted':
         this.#trace({ type: 'committed', from: this.#status.commit, to: event.index })
-        return this.#tellStatus({ commit: event.index })
+        return this.#updateStatus({ commit: event.index })
       case 'applied':
-        this.#sink.tell({ what: 'synced', node, lastIndex: event.index })
-        return this.#sink.tell({ what: 'applied', node, index: event.index, digest: 0 })
+        this.#sink.emit({ type: 'synced', node, lastIndex: event.index })
+        return this.#sink.emit({ type: 'applied', node, index: event.index, digest: 0 })
       case 'snapshotTaken':
-        return this.#sink.tell({ what: 'snapshotted', node, index: event.index })
+        return this.#sink.emit({ type: 'snapshotted', node, index: event.index })
       case 'snapshotInstalled':
-        this.#sink.tell({
-          what: 'traced',
-          node,
-          event: { node, term, type: 'snapshotRestored', index: event.index },
-        })
-        return this.#sink.tell({
-          what: 'restored',
+        this.#trace({ type: 'snapshotRestored', index: event.index })
+        return this.#sink.emit({
+          type: 'restored',
           node,
           index: event.index,
           confState: this.#status.confState,
         })
       case 'membershipChanged': {
         const confState = event.confState
-        this.#tellStatus({ confState })
-        return this.#sink.tell({ what: 'configured', node, index: event.index, confState })
+        this.#updateStatus({ confState })
+        return this.#sink.emit({ type: 'configured', node, index: event.index, confState })
       }
     }
   }
 
-  #trace(told: object): void {
-    const event = { node: this.id, term: this.#status.term, ...told }
-    this.#sink.tell({ what: 'traced', node: this.id, event: event as never })
+  #trace(fields: object): void {
+    const event = { node: this.id, term: this.#status.term, ...fields }
+    this.#sink.emit({ type: 'traced', node: this.id, event: event as never })
   }
 
   #sent(message: PeerMessage): void {
-    // Its answer says what is on its disk.
+    // The feed has no fsync events, but an acknowledgment implies that the entries are durable.
     if (message.type === 'MsgAppResp' && !message.reject)
-      this.#sink.tell({ what: 'synced', node: this.id, lastIndex: message.match })
+      this.#sink.emit({ type: 'synced', node: this.id, lastIndex: message.match })
     this.#sink.sent(message)
   }
 
   #received(message: PeerMessage): void {
     this.#sink.received(message)
     if (message.type === 'MsgHeartbeat' || message.type === 'MsgApp' || message.type === 'MsgSnap')
-      return this.#tellStatus({ electionElapsed: 0 })
+      return this.#updateStatus({ electionElapsed: 0 })
     if (message.type === 'MsgVoteResp' && this.#status.role === 'candidate')
-      return this.#tellStatus({
+      return this.#updateStatus({
         votes: [
           ...this.#status.votes.filter(({ id }) => id !== message.from),
           { id: message.from, granted: !message.reject },
         ],
       })
-    if (message.type === 'MsgAppResp' && !message.reject) this.#holds(message.from, message.match)
+    if (message.type === 'MsgAppResp' && !message.reject) this.#updateMatch(message.from, message.match)
   }
 
-  /** A leader hears how far a log equals its own, or has written so far itself. */
-  #holds(id: number, match: number): void {
+  /** Updates the leader's progress for node `id`. */
+  #updateMatch(id: number, match: number): void {
     if (this.#status.role !== 'leader') return
-    const progress = this.#status.progress.map((one) =>
-      one.id === id
+    const progress = this.#status.progress.map((item) =>
+      item.id === id
         ? {
-            ...one,
+            ...item,
             state: 'StateReplicate' as const,
-            match: Math.max(one.match, match),
-            next: Math.max(one.next, match + 1),
+            match: Math.max(item.match, match),
+            next: Math.max(item.next, match + 1),
             recentActive: true,
           }
-        : one,
+        : item,
     )
-    this.#tellStatus({ progress })
+    this.#updateStatus({ progress })
   }
 
   #appended(entries: readonly Entry[], truncatedFrom: number | null): void {
     const last = entries.at(-1)
     if (last === undefined) return
-    const { term } = this.#status
-    this.#sink.tell({
-      what: 'traced',
-      node: this.id,
-      event: { node: this.id, term, type: 'entriesAppended', entries, truncatedFrom },
-    })
-    this.#tellStatus({ lastIndex: last.index })
-    this.#holds(this.id, last.index)
+    this.#trace({ type: 'entriesAppended', entries, truncatedFrom })
+    this.#updateStatus({ lastIndex: last.index })
+    this.#updateMatch(this.id, last.index)
   }
 
   #freshProgress(): Status['progress'] {
@@ -264,21 +220,27 @@ export class LiveNode {
     }))
   }
 
-  #tellStatus(part: Partial<Status>): void {
-    this.#status = { ...this.#status, ...part }
-    this.#sink.tell({ what: 'status', node: this.id, status: this.#status, inHand: nothing, condition: calm })
+  #updateStatus(changes: Partial<Status>): void {
+    this.#status = { ...this.#status, ...changes }
+    this.#sink.emit({
+      type: 'status',
+      node: this.id,
+      status: this.#status,
+      pendingIo: noPendingIo,
+      condition: healthy,
+    })
   }
 }
 
-/** A message of the feed with its entries put right. */
-function messageOf(message: { readonly type: string }): PeerMessage {
-  // With leases every heartbeat has a number: that is no sign of a read.
+/** Decodes a message from the feed. */
+function decodeMessage(message: { readonly type: string }): PeerMessage {
+  // With leases, every heartbeat has a context. Clear it so that the heartbeat is not drawn as a read.
   if (message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp')
     return { ...message, context: null } as unknown as PeerMessage
   const { entries } = message as { readonly entries?: readonly never[] }
   return (entries === undefined || message.type === 'MsgProp'
     ? message
-    : { ...message, entries: entries.map(entryOf) }) as unknown as PeerMessage
+    : { ...message, entries: entries.map(decodeEntry) }) as unknown as PeerMessage
 }
 
 function unknownStatus(id: number): Status {
@@ -301,4 +263,35 @@ function unknownStatus(id: number): Status {
     transferee: null,
     uncommittedSize: 0,
   }
+}
+
+/** Decodes an entry from the feed and registers its display label. */
+function decodeEntry(json: FeedJson<Entry>): Entry {
+  if (json.type !== 'EntryNormal') return json as unknown as Entry
+  const bytes = json.data === null ? null : fromBase64(json.data.base64)
+  const entry: Entry = { type: 'EntryNormal', index: json.index, term: json.term, data: bytes }
+  if (bytes !== null && bytes.length > 0) {
+    const text = formatCommand(bytes) ?? `${json.data?.length ?? 0} B`
+    registerSlot(entry, { index: json.index, term: json.term, kind: 'command', text })
+  }
+  return entry
+}
+
+/** Formats a command of examples/kv that was proposed without a session. Returns `null` for other data. */
+function formatCommand(bytes: Uint8Array): string | null {
+  const [envelope, type, condition, high = 0, low = 0] = bytes
+  if (envelope !== 0 || type === undefined || type > 2 || condition === undefined) return null
+  const length = 256 * high + low
+  const key = printableText(bytes.subarray(5, 5 + length))
+  if (type === 1) return `−${key}`
+  if (type === 2) return `@${key}`
+  return condition === 0 ? `${key}=${printableText(bytes.subarray(5 + length))}` : `${key}=…`
+}
+
+function printableText(bytes: Uint8Array): string {
+  return new TextDecoder().decode(bytes.subarray(0, 24)).replaceAll(/[^\p{L}\p{N}\p{P}\p{S} ]/gu, '·')
+}
+
+function fromBase64(base64: string): Uint8Array {
+  return Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0))
 }

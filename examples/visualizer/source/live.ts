@@ -1,78 +1,77 @@
-/** A cluster that runs somewhere else, over the event feeds of its nodes. It is looked at, and nothing else. */
+/** A read-only source that follows a running cluster over WebSocket event feeds. */
 
-import { readFeedLine } from 'quorate/events'
+import { parseFeedLine } from 'quorate/events'
 import { Trace } from '../trace/trace.ts'
-import { Crossings } from './crossings.ts'
-import { isWhole } from './line-shape.ts'
+import { MessageTracker } from './message-tracker.ts'
+import { isValidLine } from './validate-line.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
 import type { Badge, Source } from './source.ts'
 
-/** Milliseconds until a lost connection is tried again: at first, and at most. */
-const [soon, late] = [400, 5000]
-/** Facts after which the past is forgotten: a page may be open for days. */
-const most = 150_000
-/** Microseconds: a node that is well hears a heartbeat, or asks for votes, far more often than that. */
-const quiet = 3_000_000
+/** Reconnection backoff. */
+const [minRetryMs, maxRetryMs] = [400, 5000]
+/** The trace is reset at this size, to bound memory. */
+const maxRecords = 150_000
+/** A healthy node reports heartbeats or vote requests much more often than this. */
+const silenceTimeout = 3_000_000
 
 interface Feed {
   readonly host: string
   socket: WebSocket | null
   node: LiveNode | null
-  /** When it was lost; null while it is there. */
-  lostAt: number | null
-  /** When it has said something last. */
-  heardAt: number
-  wait: number
+  /** `null` while connected. */
+  disconnectedAt: number | null
+  lastLineAt: number
+  retryMs: number
   timer: ReturnType<typeof setTimeout> | null
 }
 
-export class Live implements Source {
+export class LiveSource implements Source {
   readonly kind = 'live'
-  readonly isOver = false
+  readonly isFinished = false
   trace = new Trace()
-  readonly #began = performance.now()
+  readonly #startMs = performance.now()
   readonly #feeds: readonly Feed[]
   readonly #onNotice: (text: string) => void
-  readonly #crossings: Crossings
+  readonly #messages: MessageTracker
   #isClosed = false
   #isWarned = false
 
-  /** @param hosts - as `127.0.0.1:8001`, one for each node */
+  /** @param hosts - One `host:port` per node. */
   constructor(hosts: readonly string[], onNotice: (text: string) => void) {
     this.#onNotice = onNotice
-    this.#crossings = new Crossings({
-      left: (id, message, arrival) => {
-        this.#tell({ what: 'left', id, node: message.from, message, arrival })
+    this.#messages = new MessageTracker({
+      sent: (id, message, arrival) => {
+        this.#emit({ type: 'sent', id, node: message.from, message, arrival })
       },
       arrived: (id, message) => {
-        this.#tell({ what: 'arrived', id, node: message.to })
-        this.#tell({ what: 'received', id, node: message.to, message })
+        this.#emit({ type: 'arrived', id, node: message.to })
+        this.#emit({ type: 'received', id, node: message.to, message })
       },
       lost: (id, message) => {
-        this.#tell({ what: 'lost', id, node: message.from, message })
+        this.#emit({ type: 'lost', id, node: message.from, message })
       },
     })
     this.#feeds = hosts.map((host) => ({
       host,
       socket: null,
       node: null,
-      lostAt: 0,
-      heardAt: 0,
-      wait: soon,
+      disconnectedAt: 0,
+      lastLineAt: 0,
+      retryMs: minRetryMs,
       timer: null,
     }))
     for (const feed of this.#feeds) this.#connect(feed)
   }
 
-  get reach(): number {
-    return Math.floor((performance.now() - this.#began) * 1000)
+  get endTime(): number {
+    return Math.floor((performance.now() - this.#startMs) * 1000)
   }
 
   advance(): void {
-    const isHeard = (id: number): boolean =>
+    const isOnline = (id: number): boolean =>
       this.#feeds.some((feed) => feed.node?.id === id && this.#silentSince(feed) === null)
-    this.#crossings.settle(this.reach, isHeard)
-    if (this.trace.facts.length > most) this.#forget()
+    this.#messages.settle(this.endTime, isOnline)
+    if (this.trace.records.length > maxRecords) this.#resetTrace()
   }
 
   badge(): Badge {
@@ -82,17 +81,20 @@ export class Live implements Source {
     })
     const all = this.#feeds.length
     if (silent.length === 0) return { text: `live, ${all} ${all === 1 ? 'node' : 'nodes'}`, state: 'live' }
-    const since = Math.round((this.reach - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
-    if (silent.length === all) return { text: `stale for ${since} s, trying again`, state: 'stale' }
+    const since = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
+    if (silent.length === all) return { text: `stale for ${since} s, reconnecting`, state: 'stale' }
     const names = silent.map(({ node, host }) => (node === null ? host : `n${node.id}`)).join(', ')
     return { text: `live, ${names} silent for ${since} s`, state: 'stale' }
   }
 
-  /** A process that hangs, or a cable that is out, leaves its connection open: then it is the others that tell. */
-  #silentSince({ lostAt, heardAt }: Feed): number | null {
-    if (lostAt !== null) return lostAt
-    const isAlone = this.#feeds.every((other) => this.reach - other.heardAt > quiet / 3)
-    return !isAlone && this.reach - heardAt > quiet ? heardAt : null
+  /**
+   * Returns when a feed went silent, or `null` if it is healthy. A hung process keeps its connection open,
+   * so a connected feed also counts as silent if it is idle while another feed is active.
+   */
+  #silentSince({ disconnectedAt, lastLineAt }: Feed): number | null {
+    if (disconnectedAt !== null) return disconnectedAt
+    const allIdle = this.#feeds.every((other) => this.endTime - other.lastLineAt > silenceTimeout / 3)
+    return !allIdle && this.endTime - lastLineAt > silenceTimeout ? lastLineAt : null
   }
 
   close(): void {
@@ -106,87 +108,90 @@ export class Live implements Source {
   #connect(feed: Feed): void {
     const { node } = feed
     const after =
-      node?.life === null || node?.sequence === null || node === null
+      node?.incarnation === null || node?.sequence === null || node === null
         ? ''
-        : `?life=${encodeURIComponent(node.life)}&after=${node.sequence}`
+        : `?incarnation=${encodeURIComponent(node.incarnation)}&after=${node.sequence}`
     let socket: WebSocket
     try {
       socket = new WebSocket(`ws://${feed.host}/events${after}`)
     } catch {
-      this.#onNotice(`"${feed.host}" is no address of a node: it should be like 127.0.0.1:8001`)
+      this.#onNotice(`Invalid node address "${feed.host}": expected host:port, such as 127.0.0.1:8001`)
       return
     }
     feed.socket = socket
     socket.addEventListener('message', ({ data }) => {
-      this.#line(feed, typeof data === 'string' ? data : '')
+      this.#handleLine(feed, typeof data === 'string' ? data : '')
     })
     socket.addEventListener('close', () => {
-      this.#lost(feed)
+      this.#handleClose(feed)
     })
   }
 
-  #lost(feed: Feed): void {
+  #handleClose(feed: Feed): void {
     if (this.#isClosed) return
-    if (feed.lostAt === null) {
-      feed.lostAt = this.reach
-      feed.node?.gone()
+    if (feed.disconnectedAt === null) {
+      feed.disconnectedAt = this.endTime
+      feed.node?.disconnected()
     }
     feed.timer = setTimeout(() => {
       this.#connect(feed)
-    }, feed.wait)
-    feed.wait = Math.min(late, 2 * feed.wait)
+    }, feed.retryMs)
+    feed.retryMs = Math.min(maxRetryMs, 2 * feed.retryMs)
   }
 
-  #line(feed: Feed, text: string): void {
-    const read = readFeedLine(text)
-    if (read.kind === 'line') {
-      feed.lostAt = null
-      feed.heardAt = this.reach
-      feed.wait = soon
-      const { line } = read
-      // What is not as it should be is shown, and does no harm.
-      if (!isWhole(line)) return this.#raw(line.node, text)
+  #handleLine(feed: Feed, text: string): void {
+    const parsed = parseFeedLine(text)
+    if (parsed.kind === 'line') {
+      feed.disconnectedAt = null
+      feed.lastLineAt = this.endTime
+      feed.retryMs = minRetryMs
+      const { line } = parsed
+      // Show a malformed line as raw text.
+      if (!isValidLine(line)) return this.#emitRaw(line.node, text)
       if (feed.node?.id !== line.node) feed.node = new LiveNode(line.node, this.#sink())
       try {
-        feed.node.take(line)
+        feed.node.handleLine(line)
       } catch {
-        this.#raw(line.node, text)
+        this.#emitRaw(line.node, text)
       }
       return
     }
-    if (read.kind === 'newer' && !this.#isWarned) {
+    if (parsed.kind === 'newer' && !this.#isWarned) {
       this.#isWarned = true
       this.#onNotice(
-        `${feed.host} speaks version ${read.version} of the feed, which is newer than this page: what it says is shown as it is`,
+        `${feed.host} uses feed version ${parsed.version}, which this page does not support. Its events are shown as raw text.`,
       )
     }
-    this.#raw(feed.node?.id ?? null, read.kind === 'broken' ? `${feed.host}: ${read.why}: ${text}` : text)
+    this.#emitRaw(
+      feed.node?.id ?? null,
+      parsed.kind === 'invalid' ? `${feed.host}: ${parsed.reason}: ${text}` : text,
+    )
   }
 
-  #raw(node: number | null, text: string): void {
-    this.#tell({ what: 'raw', node, text: text.slice(0, 400) })
+  #emitRaw(node: number | null, text: string): void {
+    this.#emit({ type: 'raw', node, text: text.slice(0, 400) })
   }
 
   #sink(): LiveSink {
     return {
-      tell: (fact) => {
-        this.#tell(fact)
+      emit: (record) => {
+        this.#emit(record)
       },
       sent: (message) => {
-        this.#crossings.sent(message, this.reach)
+        this.#messages.sent(message, this.endTime)
       },
       received: (message) => {
-        this.#crossings.received(message, this.reach)
+        this.#messages.received(message, this.endTime)
       },
     }
   }
 
-  #tell(fact: Untimed): void {
-    this.trace.push({ ...fact, at: Math.max(this.trace.end, this.reach) })
+  #emit(record: Untimed): void {
+    this.trace.push({ ...record, at: Math.max(this.trace.end, this.endTime) })
   }
 
-  /** Begins a new trace with what is so now: each feed is asked for it again. */
-  #forget(): void {
+  /** Discards the trace and reconnects, which makes each node send its full state again. */
+  #resetTrace(): void {
     this.trace = new Trace()
     for (const feed of this.#feeds) {
       feed.node = null

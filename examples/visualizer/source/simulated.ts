@@ -1,25 +1,23 @@
-/** The library itself, in this page: a session of the simulator, and the trace that it writes. */
-
-import { type Action, type Recording, Session } from 'quorate/sim'
+import { type Action, type Recording, InteractiveSim } from 'quorate/sim'
 import { Trace } from '../trace/trace.ts'
 import type { Badge, Source } from './source.ts'
 
-/** So many milliseconds somebody waits for a moment that is far away; in stretches of so many microseconds it is gone to. */
-const patience = 4000
-const stretch = 1_000_000
+/** `advance` simulates in slices and blocks the page for at most about this long. */
+const advanceBudgetMs = 4000
+const sliceDuration = 1_000_000
 
-/** A branch of time: what it follows from, and how far it was seen. */
-export class Simulated implements Source {
+/** A source that runs the simulator in the page. Each branch has its own instance. */
+export class SimSource implements Source {
   readonly kind = 'simulated'
   readonly trace = new Trace()
-  readonly #session: Session
-  /** The latest moment that was shown. */
-  #seen = 0
+  readonly #session: InteractiveSim
+  /** The latest time that has been displayed. */
+  #displayedUntil = 0
 
-  /** @throws OptionsError if the setup asks for what no node can be */
+  /** @throws OptionsError if the recording's Raft options are invalid */
   constructor(recording: Recording) {
-    this.#session = new Session(recording, (fact) => {
-      this.trace.push(fact)
+    this.#session = new InteractiveSim(recording, (record) => {
+      this.trace.push(record)
     })
   }
 
@@ -27,51 +25,57 @@ export class Simulated implements Source {
     return this.#session.recording
   }
 
-  get reach(): number {
+  get endTime(): number {
     return this.#session.now
   }
 
-  get isOver(): boolean {
-    return this.#session.isOver
+  get isFinished(): boolean {
+    return this.#session.isFinished
   }
 
-  /** Goes up to there, or as far as it gets before the page seems to hang. */
+  /** Simulates up to `until`, or until the real-time budget runs out. */
   advance(until: number): void {
     const goal = Math.floor(until)
-    const deadline = performance.now() + patience
-    while (this.reach < goal && !this.isOver && performance.now() < deadline)
-      this.#session.run(Math.min(goal, this.reach + stretch))
+    const deadline = performance.now() + advanceBudgetMs
+    while (this.endTime < goal && !this.isFinished && performance.now() < deadline)
+      this.#session.run(Math.min(goal, this.endTime + sliceDuration))
   }
 
   badge(): Badge {
-    return { text: `seed ${this.recording.setup.seed}`, state: 'simulated' }
+    return { text: `seed ${this.recording.config.seed}`, state: 'simulated' }
   }
 
-  see(t: number): void {
-    this.#seen = Math.max(this.#seen, t)
+  markDisplayed(t: number): void {
+    this.#displayedUntil = Math.max(this.#displayedUntil, t)
   }
 
-  /** Has what comes after `t` only been looked for, and never shown? Then it is nobody's past. */
-  isForeseen(t: number): boolean {
-    const { judged, script } = this.recording
-    return !judged && !this.isPresent(t) && t >= this.#seen && script.every(({ at }) => at <= t)
+  /** Returns whether the records after `t` are undisplayed lookahead, which can be discarded without branching. */
+  isLookahead(t: number): boolean {
+    const { checkRecovery, script } = this.recording
+    return (
+      !checkRecovery && !this.isAtEnd(t) && t >= this.#displayedUntil && script.every(({ at }) => at <= t)
+    )
   }
 
-  /** Is `t` the present of this branch: has nothing happened after it? */
-  isPresent(t: number): boolean {
-    return this.trace.countAt(t) === this.trace.facts.length
+  /** Returns whether there are no records after `t`. */
+  isAtEnd(t: number): boolean {
+    return this.trace.countAt(t) === this.trace.records.length
   }
 
-  /** Does something now, which is where the session has got to. Answers why not, or null. */
+  /** Performs an action at the simulator's current time. Returns the rejection reason, or `null`. */
   act(action: Action): string | null {
     return this.#session.act(action)
   }
 
-  /** Another branch that is the same up to `t`, and has gone no further. */
-  fork(t: number): Simulated {
+  /** Replays the recording up to `t` in a new simulator. */
+  fork(t: number): SimSource {
     const { script, ...rest } = this.recording
     const at = Math.floor(t)
-    const branch = new Simulated({ ...rest, judged: false, script: script.filter((done) => done.at <= at) })
+    const branch = new SimSource({
+      ...rest,
+      checkRecovery: false,
+      script: script.filter((scheduled) => scheduled.at <= at),
+    })
     branch.advance(at)
     return branch
   }

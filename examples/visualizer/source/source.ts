@@ -1,22 +1,20 @@
-/** Where facts come from. */
-
 import type { Trace } from '../trace/trace.ts'
 
-/** A trace that grows. */
+/** Produces the trace that the page displays. */
 export interface Source {
   readonly kind: 'simulated' | 'live'
   readonly trace: Trace
-  /** Up to when it is known what happens. */
-  readonly reach: number
-  /** Nothing will come any more. */
-  readonly isOver: boolean
-  /** Lets it go on until then, if that is in this page's hands. */
+  /** The time up to which the trace is complete. */
+  readonly endTime: number
+  /** Whether the run has ended. */
+  readonly isFinished: boolean
+  /** Extends the trace up to `until`. A live source follows real time instead. */
   advance(until: number): void
-  /** What it is, and how it is, in a few words. */
+  /** Returns the status label for the header. */
   badge(t: number): Badge
 }
 
-/** `stale`: it has not been heard from. */
+/** `stale` means that at least one live feed is silent. */
 export interface Badge {
   readonly text: string
   readonly state: 'simulated' | 'live' | 'stale'

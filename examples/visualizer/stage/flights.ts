@@ -1,45 +1,44 @@
-/** Messages, on a canvas: there may be hundreds, each of them somewhere else in every frame. */
+/** Draws in-flight messages. It uses a canvas because hundreds of them can move in each frame. */
 
 import type { ClusterView, FlightView } from '../trace/view.ts'
-import { lossShown } from '../trace/reduce.ts'
-import { ease, headingOn, pointOn, type Point, type Way, wayBetween } from './geometry.ts'
-import { type Look, lookOf, type Shape } from './kinds.ts'
+import { lossDuration } from '../trace/reduce.ts'
+import { ease, headingOn, pointOn, type Point, type Curve, curveBetween } from './geometry.ts'
+import { type MessageStyle, styleOf, type Shape } from './message-style.ts'
 import type { Palette } from './palette.ts'
 
-/** Microseconds that a message that was lost at once is shown to travel. */
-const usualFlight = 37_000
-/** Where what is lost breaks apart. */
-const breakAt = 0.6
-/** Of its breaking apart, the part that is shown to whoever wants less motion. */
-const stillAge = 0.45
+/** The assumed flight time of a message that was dropped when it was sent. */
+const nominalFlightTime = 37_000
+/** The fraction of the path that such a message travels before it bursts. */
+const burstFraction = 0.6
+/** The point at which the loss animation is frozen when motion is reduced. */
+const frozenAge = 0.45
 
-interface Spot extends Point {
+interface Marker extends Point {
   readonly flight: FlightView
 }
 
-/** What to draw by. */
 export interface FlightScene {
-  readonly places: ReadonlyMap<number, Point>
-  /** Of the nodes. */
+  readonly positions: ReadonlyMap<number, Point>
+  /** The scale factor of the nodes. */
   readonly scale: number
   readonly palette: Palette
-  readonly isStill: boolean
-  readonly pinned: number | null
+  readonly reducedMotion: boolean
+  readonly selected: number | null
   readonly hovered: number | null
-  /** A message that somebody holds, and where. */
-  readonly held: (Point & { readonly id: number }) | null
+  /** The message being dragged, and its position. */
+  readonly dragged: (Point & { readonly id: number }) | null
 }
 
-/** Draws them, and remembers where they were. */
+/** Draws messages and keeps their positions for hit testing. */
 export class FlightLayer {
   readonly #context: CanvasRenderingContext2D
-  readonly #ways = new Map<number, Way>()
-  #spots: Spot[] = []
+  readonly #curves = new Map<number, Curve>()
+  #markers: Marker[] = []
   #size = { width: 0, height: 0, ratio: 1 }
 
   constructor(canvas: HTMLCanvasElement) {
     const context = canvas.getContext('2d')
-    if (context === null) throw new Error('this browser has no canvas')
+    if (context === null) throw new Error('Canvas 2D is not supported')
     this.#context = context
   }
 
@@ -47,12 +46,12 @@ export class FlightLayer {
     this.#size = { width, height, ratio }
     this.#context.canvas.width = Math.round(width * ratio)
     this.#context.canvas.height = Math.round(height * ratio)
-    this.forget()
+    this.clearCurves()
   }
 
-  /** The nodes are somewhere else now. */
-  forget(): void {
-    this.#ways.clear()
+  /** Must be called when the nodes move. */
+  clearCurves(): void {
+    this.#curves.clear()
   }
 
   draw(view: ClusterView, t: number, scene: FlightScene): void {
@@ -60,66 +59,64 @@ export class FlightLayer {
     const { width, height, ratio } = this.#size
     context.setTransform(ratio, 0, 0, ratio, 0, 0)
     context.clearRect(0, 0, width, height)
-    this.#spots = []
+    this.#markers = []
     this.#drawTrails(view, t, scene)
     this.#drawFlights(view.flights, t, scene)
     for (const loss of view.losses) {
-      const age = (t - loss.at) / lossShown
+      const age = (t - loss.at) / lossDuration
       if (age < 0 || age > 1) continue
-      const way = this.#way(loss.from, loss.to, scene)
-      if (way !== null)
+      const curve = this.#curve(loss.from, loss.to, scene)
+      if (curve !== null)
         this.#drawLoss(
-          way,
-          loss.left === loss.at,
-          scene.isStill ? stillAge : age,
-          scene.palette[lookOf(loss.message).hue],
+          curve,
+          loss.sentAt === loss.at,
+          scene.reducedMotion ? frozenAge : age,
+          scene.palette[styleOf(loss.message).hue],
         )
     }
   }
 
-  /** The message nearest to a point, if one is near. */
+  /** Returns the closest message within `within` pixels of a point. */
   at({ x, y }: Point, within: number): FlightView | null {
-    let near: Spot | null = null
+    let nearest: Marker | null = null
     let distance = within
-    for (const spot of this.#spots) {
-      const far = Math.hypot(spot.x - x, spot.y - y)
-      if (far > distance) continue
-      distance = far
-      near = spot
+    for (const marker of this.#markers) {
+      const markerDistance = Math.hypot(marker.x - x, marker.y - y)
+      if (markerDistance > distance) continue
+      distance = markerDistance
+      nearest = marker
     }
-    return near?.flight ?? null
+    return nearest?.flight ?? null
   }
 
-  /** Where a message is drawn. */
-  spotOf(id: number): Point | null {
-    return this.#spots.find(({ flight }) => flight.id === id) ?? null
+  positionOf(id: number): Point | null {
+    return this.#markers.find(({ flight }) => flight.id === id) ?? null
   }
 
-  /** The whole way of each, faint; one path for all of a kind. */
-  #drawTrails(view: ClusterView, t: number, { palette, isStill, ...scene }: FlightScene): void {
+  /** Draws a faint trail behind each message, unless the stage is crowded. */
+  #drawTrails(view: ClusterView, t: number, { palette, reducedMotion, ...scene }: FlightScene): void {
     const context = this.#context
     if (view.flights.length > 120) return
-    for (const isReply of [false, true]) {
-      context.setLineDash(isReply ? [1, 5] : [])
+    for (const isResponse of [false, true]) {
+      context.setLineDash(isResponse ? [1, 5] : [])
       context.lineCap = 'round'
       for (const flight of view.flights) {
-        const look = lookOf(flight.message)
-        if (look.isReply !== isReply || flight.left > t) continue
-        const way = this.#way(flight.from, flight.to, scene)
-        if (way === null) continue
-        // Whoever wants less motion sees the whole way at once.
-        const part = isStill ? 1 : progress(flight, t)
-        context.globalAlpha = flight.id === scene.pinned || flight.id === scene.hovered ? 0.9 : 0.3
-        context.strokeStyle = palette[look.hue]
-        context.lineWidth = look.shape === 'small' ? 1 : 1.75
+        const style = styleOf(flight.message)
+        if (style.isResponse !== isResponse || flight.sentAt > t) continue
+        const curve = this.#curve(flight.from, flight.to, scene)
+        if (curve === null) continue
+        const fraction = reducedMotion ? 1 : progress(flight, t)
+        context.globalAlpha = flight.id === scene.selected || flight.id === scene.hovered ? 0.9 : 0.3
+        context.strokeStyle = palette[style.hue]
+        context.lineWidth = style.shape === 'small' ? 1 : 1.75
         context.beginPath()
-        context.moveTo(way.from.x, way.from.y)
-        const end = pointOn(way, part)
-        const bend = {
-          x: way.from.x + (way.bend.x - way.from.x) * part,
-          y: way.from.y + (way.bend.y - way.from.y) * part,
+        context.moveTo(curve.from.x, curve.from.y)
+        const end = pointOn(curve, fraction)
+        const control = {
+          x: curve.from.x + (curve.control.x - curve.from.x) * fraction,
+          y: curve.from.y + (curve.control.y - curve.from.y) * fraction,
         }
-        context.quadraticCurveTo(bend.x, bend.y, end.x, end.y)
+        context.quadraticCurveTo(control.x, control.y, end.x, end.y)
         context.stroke()
       }
     }
@@ -127,45 +124,44 @@ export class FlightLayer {
     context.globalAlpha = 1
   }
 
-  /** All of one look at once: a path for each of them would cost more than the whole rest of a frame. */
+  /** Batches messages of the same style into one path. A path per message would dominate the frame time. */
   #drawFlights(flights: readonly FlightView[], t: number, scene: FlightScene): void {
-    const groups = new Map<string, { readonly look: Look; readonly spots: (Spot & Pose)[] }>()
+    const groups = new Map<string, { readonly style: MessageStyle; readonly markers: (Marker & Pose)[] }>()
     for (const flight of flights) {
-      if (flight.left > t) continue
-      const way = this.#way(flight.from, flight.to, scene)
-      if (way === null) continue
-      // Whoever wants less motion sees it stand where it goes.
-      const part = scene.isStill ? 0.72 : progress(flight, t)
-      const { x, y } = scene.held?.id === flight.id ? scene.held : pointOn(way, part)
-      const look = lookOf(flight.message)
-      const isMarked = flight.id === scene.pinned || flight.id === scene.hovered
-      // Only what has a tip points anywhere: a square that is turned would be a diamond.
-      const angle = look.shape === 'triangle' ? headingOn(way, part) : 0
+      if (flight.sentAt > t) continue
+      const curve = this.#curve(flight.from, flight.to, scene)
+      if (curve === null) continue
+      const fraction = scene.reducedMotion ? 0.72 : progress(flight, t)
+      const { x, y } = scene.dragged?.id === flight.id ? scene.dragged : pointOn(curve, fraction)
+      const style = styleOf(flight.message)
+      const isMarked = flight.id === scene.selected || flight.id === scene.hovered
+      // Rotate only triangles. A rotated square would look like a diamond.
+      const angle = style.shape === 'triangle' ? headingOn(curve, fraction) : 0
       const size = sizeOf(flight) * (isMarked ? 1.5 : 1) * (0.5 + 0.5 * scene.scale)
-      const spot = { x, y, flight, angle, size }
-      this.#spots.push(spot)
-      const key = `${look.shape}${look.hue}${look.isReply}`
+      const marker = { x, y, flight, angle, size }
+      this.#markers.push(marker)
+      const key = `${style.shape}${style.hue}${style.isResponse}`
       const group = groups.get(key)
-      if (group === undefined) groups.set(key, { look, spots: [spot] })
-      else group.spots.push(spot)
+      if (group === undefined) groups.set(key, { style, markers: [marker] })
+      else group.markers.push(marker)
     }
     const context = this.#context
-    for (const { look, spots } of groups.values()) {
-      context.fillStyle = look.isReply ? scene.palette['--surface'] : scene.palette[look.hue]
-      context.strokeStyle = scene.palette[look.hue]
-      context.lineWidth = look.shape === 'small' ? 1.5 : 2
+    for (const { style, markers } of groups.values()) {
+      context.fillStyle = style.isResponse ? scene.palette['--surface'] : scene.palette[style.hue]
+      context.strokeStyle = scene.palette[style.hue]
+      context.lineWidth = style.shape === 'small' ? 1.5 : 2
       context.beginPath()
-      for (const spot of spots) outline(context, look.shape, spot)
+      for (const marker of markers) outline(context, style.shape, marker)
       context.fill()
       context.stroke()
     }
   }
 
-  #drawLoss(way: Way, isAtOnce: boolean, age: number, colour: string): void {
+  #drawLoss(curve: Curve, droppedOnSend: boolean, age: number, color: string): void {
     const context = this.#context
-    const travel = isAtOnce ? Math.min(1, (age * lossShown) / (usualFlight * breakAt)) : 1
-    const { x, y } = pointOn(way, isAtOnce ? breakAt * ease(travel) : 0.94)
-    context.strokeStyle = colour
+    const travel = droppedOnSend ? Math.min(1, (age * lossDuration) / (nominalFlightTime * burstFraction)) : 1
+    const { x, y } = pointOn(curve, droppedOnSend ? burstFraction * ease(travel) : 0.94)
+    context.strokeStyle = color
     context.lineWidth = 1.75
     if (travel < 1) {
       context.beginPath()
@@ -173,7 +169,7 @@ export class FlightLayer {
       context.stroke()
       return
     }
-    const burst = isAtOnce ? Math.max(0, age - (usualFlight * breakAt) / lossShown) : age
+    const burst = droppedOnSend ? Math.max(0, age - (nominalFlightTime * burstFraction) / lossDuration) : age
     context.globalAlpha = Math.max(0, 1 - 1.4 * burst)
     context.beginPath()
     for (let ray = 0; ray < 6; ray++) {
@@ -186,20 +182,24 @@ export class FlightLayer {
     context.globalAlpha = 1
   }
 
-  #way(from: number, to: number, { places, scale }: Pick<FlightScene, 'places' | 'scale'>): Way | null {
+  #curve(
+    from: number,
+    to: number,
+    { positions, scale }: Pick<FlightScene, 'positions' | 'scale'>,
+  ): Curve | null {
     const key = 64 * from + to
-    const known = this.#ways.get(key)
-    if (known !== undefined) return known
-    const [a, b] = [places.get(from), places.get(to)]
+    const cached = this.#curves.get(key)
+    if (cached !== undefined) return cached
+    const [a, b] = [positions.get(from), positions.get(to)]
     if (a === undefined || b === undefined || from === to) return null
-    const way = wayBetween(a, b, scale)
-    this.#ways.set(key, way)
-    return way
+    const curve = curveBetween(a, b, scale)
+    this.#curves.set(key, curve)
+    return curve
   }
 }
 
-function progress({ left, arrival }: FlightView, t: number): number {
-  return arrival <= left ? 1 : ease((t - left) / (arrival - left))
+function progress({ sentAt, arrival }: FlightView, t: number): number {
+  return arrival <= sentAt ? 1 : ease((t - sentAt) / (arrival - sentAt))
 }
 
 function sizeOf({ message }: FlightView): number {
@@ -208,7 +208,6 @@ function sizeOf({ message }: FlightView): number {
   return message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp' ? 3.2 : 5
 }
 
-/** Where a shape is, how it is turned, how large it is. */
 interface Pose extends Point {
   readonly angle: number
   readonly size: number
@@ -221,11 +220,11 @@ function outline(context: CanvasRenderingContext2D, shape: Shape, { x, y, angle,
     return
   }
   const corners = shape === 'triangle' ? 3 : 4
-  const turn = shape === 'square' ? angle + Math.PI / 4 : angle
-  const long = shape === 'triangle' ? 1.5 : shape === 'square' ? 1.25 : 1.35
+  const rotation = shape === 'square' ? angle + Math.PI / 4 : angle
+  const stretch = shape === 'triangle' ? 1.5 : shape === 'square' ? 1.25 : 1.35
   for (let corner = 0; corner < corners; corner++) {
-    const at = turn + (2 * Math.PI * corner) / corners
-    const [px, py] = [x + long * size * Math.cos(at), y + long * size * Math.sin(at)]
+    const cornerAngle = rotation + (2 * Math.PI * corner) / corners
+    const [px, py] = [x + stretch * size * Math.cos(cornerAngle), y + stretch * size * Math.sin(cornerAngle)]
     if (corner === 0) context.moveTo(px, py)
     else context.lineTo(px, py)
   }

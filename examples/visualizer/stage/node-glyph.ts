@@ -1,17 +1,16 @@
-/** One node, drawn: role by ring, glyph and colour; the election timer as a ring that runs out; votes on the rim. */
+/** The SVG drawing of a node: role, election timer, votes, disk and message queue. */
 
 import type { ClusterView, NodeView } from '../trace/view.ts'
-import { s, say, set } from '../panels/dom.ts'
+import { s, setText, setAttr } from '../panels/dom.ts'
 import { type Point, radius } from './geometry.ts'
 
 const timerRadius = radius + 7
 const voteRadius = radius + 17
-/** Messages of the queue that are drawn one by one. */
-const queueShown = 6
-/** Smaller than this part of their full size words do not get. */
-const legible = 0.84
+const maxQueueBars = 6
+/** Text never shrinks below this fraction of its full size. */
+const minTextScale = 0.84
 
-export type Standing =
+export type NodeState =
   | 'down'
   | 'unreadable'
   | 'paused'
@@ -20,10 +19,10 @@ export type Standing =
   | 'pre-candidate'
   | 'learner'
   | 'follower'
-  | 'outsider'
+  | 'non-member'
 
-/** What a node is, for the eye and for the ear. */
-export function standingOf(node: NodeView, { config }: ClusterView): Standing {
+/** Combines a node's process state, role and membership into the state to display. */
+export function nodeStateOf(node: NodeView, { config }: ClusterView): NodeState {
   if (node.isUnreadable) return 'unreadable'
   if (!node.isUp) return 'down'
   if (node.condition.paused) return 'paused'
@@ -31,10 +30,10 @@ export function standingOf(node: NodeView, { config }: ClusterView): Standing {
   if (role !== 'follower') return role
   if (config.learners.includes(node.id) || config.learnersNext.includes(node.id)) return 'learner'
   const isVoter = config.voters.includes(node.id) || config.votersOutgoing.includes(node.id)
-  return isVoter || config.voters.length === 0 ? 'follower' : 'outsider'
+  return isVoter || config.voters.length === 0 ? 'follower' : 'non-member'
 }
 
-/** Which part of its election timeout is left: 1 when it has just been reset. */
+/** Returns the remaining fraction of the election timeout, or `null` if the timer is not shown. */
 function timerLeft(node: NodeView, t: number, tickMicros: number): number | null {
   const { status } = node
   if (!node.isUp || status === null || status.role === 'leader') return null
@@ -43,7 +42,6 @@ function timerLeft(node: NodeView, t: number, tickMicros: number): number | null
   return Math.min(1, Math.max(0, 1 - elapsed / status.randomizedElectionTimeout))
 }
 
-/** The drawing of one node. */
 export class NodeGlyph {
   readonly element: SVGElement
   readonly id: number
@@ -57,6 +55,8 @@ export class NodeGlyph {
   readonly #votes = s('g', { class: 'votes' })
   #votesKey = ''
   #queueKey = ''
+  #labeledAt = -Infinity
+  #nodeState: NodeState | null = null
 
   constructor(id: number) {
     this.id = id
@@ -89,58 +89,61 @@ export class NodeGlyph {
       this.#votes,
       this.#foot,
     )
-    say(this.#name, `n${id}`)
+    setText(this.#name, `n${id}`)
   }
 
   place({ x, y }: Point, scale: number): void {
-    set(this.element, 'transform', `translate(${x.toFixed(1)} ${y.toFixed(1)}) scale(${scale.toFixed(2)})`)
-    // Words shrink less than what is around them: they are to be read.
-    set(this.element, 'style', `--words: ${Math.max(1, legible / scale).toFixed(2)}`)
+    setAttr(
+      this.element,
+      'transform',
+      `translate(${x.toFixed(1)} ${y.toFixed(1)}) scale(${scale.toFixed(2)})`,
+    )
+    setAttr(this.element, 'style', `--text-scale: ${Math.max(1, minTextScale / scale).toFixed(2)}`)
   }
 
-  /** Draws the node as it is at `t`. */
   draw(
     node: NodeView,
     view: ClusterView,
     t: number,
-    scene: { tickMicros: number; places: ReadonlyMap<number, Point> },
+    scene: { tickMicros: number; positions: ReadonlyMap<number, Point> },
   ): void {
-    const standing = standingOf(node, view)
+    const nodeState = nodeStateOf(node, view)
     const { status, log } = node
-    set(this.element, 'data-standing', standing)
-    const left = timerLeft(node, t, scene.tickMicros)
-    set(this.#timer, 'stroke-dasharray', left === null ? '0 100' : `${(100 * left).toFixed(1)} 100`)
-    set(this.#timer, 'data-low', left !== null && left < 0.25 ? 'yes' : 'no')
-    say(this.#term, status === null ? '' : `term ${status.term}`)
-    say(this.#badge, badges[standing])
-    say(this.#foot, node.isUp ? `✓ ${node.commit}  ▸ ${log.last}` : '')
-    set(this.#disk, 'data-disk', diskOf(node))
-    this.#drawVotes(node, scene.places)
+    setAttr(this.element, 'data-state', nodeState)
+    const remaining = timerLeft(node, t, scene.tickMicros)
+    setAttr(
+      this.#timer,
+      'stroke-dasharray',
+      remaining === null ? '0 100' : `${(100 * remaining).toFixed(1)} 100`,
+    )
+    setAttr(this.#timer, 'data-low', remaining !== null && remaining < 0.25 ? 'yes' : 'no')
+    setText(this.#term, status === null ? '' : `term ${status.term}`)
+    setText(this.#badge, badges[nodeState])
+    setText(this.#foot, node.isUp ? `✓ ${node.commit}  ▸ ${log.last}` : '')
+    setAttr(this.#disk, 'data-disk', diskState(node))
+    this.#drawVotes(node, scene.positions)
     this.#drawQueue(node)
-    const label = `n${node.id}, ${standing}, term ${status?.term ?? 0}, log ends at ${log.last}, committed ${node.commit}`
-    if (t - this.#labelledAt > 500_000 || t < this.#labelledAt || this.#standing !== standing) {
-      set(this.element, 'aria-label', label)
-      this.#labelledAt = t
-      this.#standing = standing
+    const label = `n${node.id}, ${nodeState}, term ${status?.term ?? 0}, log ends at ${log.last}, committed ${node.commit}`
+    if (t - this.#labeledAt > 500_000 || t < this.#labeledAt || this.#nodeState !== nodeState) {
+      setAttr(this.element, 'aria-label', label)
+      this.#labeledAt = t
+      this.#nodeState = nodeState
     }
   }
 
-  #labelledAt = -Infinity
-  #standing: Standing | null = null
-
-  #drawVotes(node: NodeView, places: ReadonlyMap<number, Point>): void {
+  #drawVotes(node: NodeView, positions: ReadonlyMap<number, Point>): void {
     const votes = node.isUp && node.status !== null ? node.status.votes : []
-    const here = places.get(node.id)
-    const key = `${votes.map(({ id, granted }) => `${id}${granted}`).join()} ${here?.x} ${here?.y}`
+    const position = positions.get(node.id)
+    const key = `${votes.map(({ id, granted }) => `${id}${granted}`).join()} ${position?.x} ${position?.y}`
     if (key === this.#votesKey) return
     this.#votesKey = key
     this.#votes.replaceChildren(
       ...votes.map(({ id, granted }) => {
-        const there = places.get(id)
+        const voterPosition = positions.get(id)
         const angle =
-          there === undefined || here === undefined || id === node.id
+          voterPosition === undefined || position === undefined || id === node.id
             ? -Math.PI / 2 - 0.7
-            : Math.atan2(there.y - here.y, there.x - here.x)
+            : Math.atan2(voterPosition.y - position.y, voterPosition.x - position.x)
         const [x, y] = [voteRadius * Math.cos(angle), voteRadius * Math.sin(angle)]
         return granted
           ? s(
@@ -163,32 +166,33 @@ export class NodeGlyph {
     const key = inbox.map(({ id }) => id).join()
     if (key === this.#queueKey) return
     this.#queueKey = key
-    const shown = inbox.slice(0, queueShown)
+    const shown = inbox.slice(0, maxQueueBars)
     this.#queue.replaceChildren(
-      ...shown.map((_, at) => s('rect', { x: -5, y: radius - 10 - 8 * at, width: 10, height: 6, rx: 1.5 })),
+      ...shown.map((_, index) =>
+        s('rect', { x: -5, y: radius - 10 - 8 * index, width: 10, height: 6, rx: 1.5 }),
+      ),
     )
     if (inbox.length === 0) return
     const count = s('text', { 'aria-hidden': 'true', y: radius - 14 - 8 * (shown.length - 1) })
-    say(count, String(inbox.length))
+    setText(count, String(inbox.length))
     this.#queue.append(count)
   }
 }
 
-/** How its disk is drawn. */
-function diskOf({ isUnreadable, condition, isLying, isUp, log, durable }: NodeView): string {
-  if (isUnreadable) return 'rotten'
+function diskState({ isUnreadable, condition, ignoresFsync, isUp, log, durable }: NodeView): string {
+  if (isUnreadable) return 'corrupt'
   if (condition.stalled) return 'stalled'
-  if (isLying) return 'lying'
+  if (ignoresFsync) return 'ignores-fsync'
   return isUp && log.last > durable ? 'unsynced' : 'clean'
 }
 
-const badges: Readonly<Record<Standing, string>> = {
+const badges: Readonly<Record<NodeState, string>> = {
   leader: '★',
   candidate: '?',
   'pre-candidate': '¿',
   learner: 'L',
   follower: '',
-  outsider: '–',
+  'non-member': '–',
   paused: 'II',
   down: '',
   unreadable: '!',

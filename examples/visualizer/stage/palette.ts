@@ -1,42 +1,41 @@
-/** The colours of the page, for what is drawn on a canvas. They are said once, in the style sheet. */
+/** Reads the theme's CSS custom properties for use on a canvas. */
 
 const names = [
-  '--ink',
-  '--ink-2',
-  '--ink-3',
+  '--text',
+  '--text-2',
+  '--text-3',
   '--line',
-  '--paper',
+  '--background',
   '--surface',
   '--warn',
   '--follower',
   '--candidate',
   '--leader',
-  '--m-vote',
-  '--m-append',
-  '--m-beat',
-  '--m-snap',
-  '--m-read',
-  '--m-other',
+  '--msg-vote',
+  '--msg-append',
+  '--msg-heartbeat',
+  '--msg-snap',
+  '--msg-read',
+  '--msg-other',
   '--term-0',
   '--term-1',
   '--term-2',
   '--term-3',
   '--term-4',
   '--term-5',
-  '--term-ink',
+  '--term-text',
   '--font',
 ] as const
 
-export type Colour = (typeof names)[number]
-export type Palette = Readonly<Record<Colour, string>>
+export type Color = (typeof names)[number]
+export type Palette = Readonly<Record<Color, string>>
 
-/** As the style sheet has them now. */
 export function readPalette(): Palette {
   const style = getComputedStyle(document.documentElement)
   return Object.fromEntries(names.map((name) => [name, style.getPropertyValue(name).trim()])) as Palette
 }
 
-/** Six hues of equal lightness, over and over. */
-export function termColour(term: number): Colour {
-  return `--term-${term % 6}` as Colour
+/** Cycles through six hues of equal lightness. */
+export function termColor(term: number): Color {
+  return `--term-${term % 6}` as Color
 }

@@ -1,18 +1,17 @@
-/** What a pointer does on the stage: choose, pin, drag a message, draw a lasso. A finger is a pointer too. */
+/** Mouse and touch input on the stage: selection, tooltips, message dragging and the partition lasso. */
 
 import type { App } from '../app.ts'
 import { byId, h, s } from '../panels/dom.ts'
 import { slotAt } from '../trace/log.ts'
 import { nodeOf, type NodeView } from '../trace/view.ts'
 import type { Point } from './geometry.ts'
-import { lookOf } from './kinds.ts'
-import { standingOf } from './node-glyph.ts'
-import { messageLine } from './words.ts'
+import { styleOf } from './message-style.ts'
+import { nodeStateOf } from './node-glyph.ts'
+import { formatMessage } from './format-message.ts'
 
-/** How far a pointer moves before it drags. */
-const slack = 6
-/** How near a pointer has to be to a message: a finger covers what it points at. */
-const reach = { mouse: 14, finger: 26 }
+const dragThreshold = 6
+/** The hit radius of a message, in pixels. */
+const hitRadius = { mouse: 14, finger: 26 }
 
 const zones = [
   { what: 'delay', text: 'Delay 100 ms', by: 100_000 },
@@ -49,14 +48,14 @@ export class StagePointer {
       this.#end()
     })
     element.addEventListener('pointerleave', () => {
-      app.stage.untip()
+      app.stage.hideTooltip()
     })
     const logs = byId('log-canvas')
     logs.addEventListener('pointermove', (event) => {
-      this.#overLogs(event)
+      this.#hoverLogs(event)
     })
     logs.addEventListener('pointerleave', () => {
-      app.stage.untip()
+      app.stage.hideTooltip()
     })
     logs.addEventListener('wheel', (event) => {
       event.preventDefault()
@@ -78,17 +77,17 @@ export class StagePointer {
       return
     }
     const { stage } = this.#app
-    // Who taps a node means the node, whatever has just left it.
-    const isFine = event.pointerType === 'mouse' || stage.nodeAt(point, 0) !== null
-    const flight = stage.flightAt(point, isFine ? reach.mouse : reach.finger)
+    // Use the small radius on a node, so that a tap does not select a nearby message instead.
+    const isPrecise = event.pointerType === 'mouse' || stage.nodeAt(point, 0) !== null
+    const flight = stage.flightAt(point, isPrecise ? hitRadius.mouse : hitRadius.finger)
     if (flight === null) return
-    // Away from where it is: it is let go of only where somebody wants it.
+    // Put the drop zones in the opposite half of the stage, to avoid accidental drops.
     byId('zones').classList.toggle('above', point.y > stage.element.clientHeight / 2)
-    // It is caught: time stands still while somebody holds it.
+    // Pause during the drag.
     this.#wasPlaying = this.#app.player.isPlaying
     this.#app.player.isPlaying = false
     this.#dragged = flight.id
-    this.#app.choose({ flight: flight.id, property: null })
+    this.#app.select({ flight: flight.id, property: null })
     stage.element.setPointerCapture(event.pointerId)
   }
 
@@ -101,14 +100,14 @@ export class StagePointer {
       return
     }
     if (this.#dragged !== null && this.#from !== null) {
-      if (Math.hypot(point.x - this.#from.x, point.y - this.#from.y) < slack) return
-      const isReal = this.#app.source.kind === 'simulated'
-      byId('zones').hidden = !isReal
-      if (isReal) stage.held = { id: this.#dragged, ...point }
-      stage.untip()
+      if (Math.hypot(point.x - this.#from.x, point.y - this.#from.y) < dragThreshold) return
+      const isSimulated = this.#app.source.kind === 'simulated'
+      byId('zones').hidden = !isSimulated
+      if (isSimulated) stage.dragged = { id: this.#dragged, ...point }
+      stage.hideTooltip()
       const over = this.#zoneAt(event)
-      for (const [at, zone] of [...byId('zones').children].entries())
-        zone.classList.toggle('over', at === over)
+      for (const [index, zone] of [...byId('zones').children].entries())
+        zone.classList.toggle('over', index === over)
       return
     }
     this.#hover(point)
@@ -117,16 +116,16 @@ export class StagePointer {
   #up(event: PointerEvent): void {
     const { stage } = this.#app
     const point = stage.pointOf(event)
-    if (this.#lasso !== null) this.#close(this.#lasso)
+    if (this.#lasso !== null) this.#finishLasso(this.#lasso)
     else if (this.#dragged !== null) {
       const zone = zones[this.#zoneAt(event)]
       const isDrag = !byId('zones').hidden
       if (zone !== undefined && isDrag)
-        this.#app.act({ kind: 'message', id: this.#dragged, what: zone.what, by: zone.by })
+        this.#app.act({ kind: 'message', id: this.#dragged, operation: zone.what, delay: zone.by })
       if (isDrag) this.#app.player.isPlaying = this.#wasPlaying
     } else if (this.#from !== null) {
       const node = stage.nodeAt(point, 10)
-      this.#app.choose(
+      this.#app.select(
         node === null ? { flight: null, property: null } : { node, flight: null, property: null },
       )
     }
@@ -136,7 +135,7 @@ export class StagePointer {
   #end(): void {
     this.#from = null
     this.#dragged = null
-    this.#app.stage.held = null
+    this.#app.stage.dragged = null
     this.#lasso = null
     this.#outline.setAttribute('d', '')
     byId('zones').hidden = true
@@ -149,87 +148,89 @@ export class StagePointer {
     })
   }
 
-  /** Who is inside hears only those who are. */
-  #close(lasso: readonly Point[]): void {
-    const inside = [...this.#app.stage.places].filter(([, point]) => isInside(point, lasso)).map(([id]) => id)
+  /** Partitions the nodes inside the lasso from the rest. */
+  #finishLasso(lasso: readonly Point[]): void {
+    const inside = [...this.#app.stage.positions]
+      .filter(([, point]) => isInside(point, lasso))
+      .map(([id]) => id)
     this.isLasso = false
     this.onLassoEnd()
     const all = this.#app.view.nodes.length
     if (inside.length === 0 || inside.length === all)
-      return void this.#app.tell('Draw around some of the nodes, and not all: they are cut off from the rest')
+      return void this.#app.announce('Draw around at least one node, but not all of them')
     this.#app.act({ kind: 'partition', groups: [inside] })
   }
 
   #hover(point: Point): void {
     const { stage, view } = this.#app
-    const flight = stage.flightAt(point, reach.mouse)
+    const flight = stage.flightAt(point, hitRadius.mouse)
     stage.hovered = flight?.id ?? null
     if (flight !== null)
-      return stage.tip(
+      return stage.showTooltip(
         [
-          `${lookOf(flight.message).name}, n${flight.from} → n${flight.to}`,
-          messageLine(flight.message),
+          `${styleOf(flight.message).name}, n${flight.from} → n${flight.to}`,
+          formatMessage(flight.message),
           ...(this.#app.source.kind === 'simulated' ? ['Drag it to delay, duplicate or drop it.'] : []),
         ],
         point,
       )
     const id = stage.nodeAt(point, 6)
     const node = id === null ? undefined : nodeOf(view, id)
-    if (node === undefined) return stage.untip()
+    if (node === undefined) return stage.hideTooltip()
     const { status } = node
-    const standing = standingOf(node, view)
-    const why =
+    const nodeState = nodeStateOf(node, view)
+    const hint =
       status?.role === 'leader'
-        ? 'It sends heartbeats; as long as the others hear them, their timers start again.'
-        : standing === 'follower'
-          ? 'The ring is its election timer: if it runs out, this node stands for election.'
+        ? 'Its heartbeats reset the followers’ election timers.'
+        : nodeState === 'follower'
+          ? 'The outer ring is its election timer. When it expires, the node starts an election.'
           : ''
-    stage.tip(
+    stage.showTooltip(
       [
-        `n${node.id}: ${standing}`,
-        `term ${status?.term ?? 0}, log up to ${node.log.last}, committed ${node.commit}. ${why}`,
+        `n${node.id}: ${nodeState}`,
+        `term ${status?.term ?? 0}, log up to ${node.log.last}, committed ${node.commit}. ${hint}`,
       ],
       point,
     )
   }
 
-  #overLogs(event: PointerEvent): void {
+  #hoverLogs(event: PointerEvent): void {
     const { stage, view } = this.#app
     const { left, top } = byId('log-canvas').getBoundingClientRect()
-    const spot = stage.logs.at(event.clientX - left, event.clientY - top)
-    const node = spot === null ? undefined : nodeOf(view, spot.node)
-    const lines = node === undefined || spot === null ? null : slotLines(node, spot.index)
-    if (lines === null) return stage.untip()
+    const position = stage.logs.at(event.clientX - left, event.clientY - top)
+    const node = position === null ? undefined : nodeOf(view, position.node)
+    const lines = node === undefined || position === null ? null : entryTooltip(node, position.index)
+    if (lines === null) return stage.hideTooltip()
     const point = stage.pointOf(event)
-    stage.tip(lines, { x: point.x, y: Math.min(point.y - 84, stage.element.clientHeight - 90) })
+    stage.showTooltip(lines, { x: point.x, y: Math.min(point.y - 84, stage.element.clientHeight - 90) })
   }
 
-  #scroll(by: number): void {
+  #scroll(columns: number): void {
     const { logs } = this.#app.stage
-    logs.back = Math.max(0, logs.back + by)
+    logs.scrollOffset = Math.max(0, logs.scrollOffset + columns)
     this.#app.redraw()
   }
 }
 
-/** What is at this place of a log; null if nothing is. */
-function slotLines({ id, log, commit, durable }: NodeView, index: number): string[] | null {
+/** Returns the tooltip for a log index, or `null` if the log ends before it. */
+function entryTooltip({ id, log, commit, durable }: NodeView, index: number): string[] | null {
   if (index <= log.base)
     return [
-      `n${id}: a snapshot, in place of the log up to ${log.base}`,
-      'It holds the state and the members.',
+      `n${id}: a snapshot covers the log up to index ${log.base}`,
+      'It contains the state machine and the configuration.',
     ]
   const slot = slotAt(log, index)
   if (slot === undefined) return null
-  const what = slot.kind === 'empty' ? 'empty, the first of its leader' : slot.text
+  const label = slot.kind === 'empty' ? 'no-op' : slot.text
   const state = index <= commit ? 'committed' : 'not known to be committed here'
   const disk = index <= durable ? 'durable' : 'not synced yet'
-  return [`n${id}, entry ${index} of term ${slot.term}: ${what}`, `${state}, ${disk}`]
+  return [`n${id}, entry ${index} of term ${slot.term}: ${label}`, `${state}, ${disk}`]
 }
 
 function isInside({ x, y }: Point, outline: readonly Point[]): boolean {
   let inside = false
-  for (const [at, a] of outline.entries()) {
-    const b = outline[(at + 1) % outline.length] as Point
+  for (const [index, a] of outline.entries()) {
+    const b = outline[(index + 1) % outline.length] as Point
     if (a.y > y !== b.y > y && x < ((b.x - a.x) * (y - a.y)) / (b.y - a.y) + a.x) inside = !inside
   }
   return inside

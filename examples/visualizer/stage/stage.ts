@@ -1,7 +1,7 @@
-/** The stage: nodes, what goes between them, and whatever is pointed at. */
+/** The main drawing area. Composes the node, message and log layers. */
 
-import type { Property } from '../panels/lamps.ts'
-import { byId, h, s, set } from '../panels/dom.ts'
+import type { SafetyProperty } from '../panels/indicators.ts'
+import { byId, h, s, setAttr } from '../panels/dom.ts'
 import { slotAt } from '../trace/log.ts'
 import type { ClusterView, FlightView } from '../trace/view.ts'
 import { Backdrop } from './backdrop.ts'
@@ -11,11 +11,11 @@ import { LogLayer } from './logs.ts'
 import { NodeGlyph } from './node-glyph.ts'
 import { type Palette, readPalette } from './palette.ts'
 
-/** What is chosen on the page. */
-export interface Choice {
+/** The selected node, message and safety property. */
+export interface Selection {
   readonly node: number | null
   readonly flight: number | null
-  readonly property: Property | null
+  readonly property: SafetyProperty | null
 }
 
 export class Stage {
@@ -28,13 +28,13 @@ export class Stage {
   readonly #nodes = s('g', {})
   readonly #glyphs = new Map<number, NodeGlyph>()
   #palette: Palette = readPalette()
-  #places = new Map<number, Point>()
+  #positions = new Map<number, Point>()
   #scale = 1
   #size = { width: 0, height: 0 }
   #logHeight = 0
   hovered: number | null = null
-  held: (Point & { readonly id: number }) | null = null
-  readonly #still = matchMedia('(prefers-reduced-motion: reduce)')
+  dragged: (Point & { readonly id: number }) | null = null
+  readonly #reducedMotion = matchMedia('(prefers-reduced-motion: reduce)')
 
   constructor() {
     this.scene.append(this.#backdrop.element, this.#nodes)
@@ -44,12 +44,12 @@ export class Stage {
     this.measure()
   }
 
-  get places(): ReadonlyMap<number, Point> {
-    return this.#places
+  get positions(): ReadonlyMap<number, Point> {
+    return this.#positions
   }
 
-  /** The theme is another. */
-  recolour(): void {
+  /** Reloads the colors after a theme change. */
+  reloadPalette(): void {
     this.#palette = readPalette()
   }
 
@@ -64,70 +64,70 @@ export class Stage {
     this.#arrange([...this.#glyphs.keys()])
   }
 
-  draw(view: ClusterView, t: number, tickMicros: number, choice: Choice): void {
-    this.#meet(view)
+  draw(view: ClusterView, t: number, tickMicros: number, selection: Selection): void {
+    this.#syncGlyphs(view)
     for (const node of view.nodes) {
       const glyph = this.#glyphs.get(node.id)
-      glyph?.draw(node, view, t, { tickMicros, places: this.#places })
-      glyph?.element.classList.toggle('selected', choice.node === node.id)
+      glyph?.draw(node, view, t, { tickMicros, positions: this.#positions })
+      glyph?.element.classList.toggle('selected', selection.node === node.id)
     }
-    this.#backdrop.draw(view, this.#places, this.#scale)
+    this.#backdrop.draw(view, this.#positions, this.#scale)
     this.flights.draw(view, t, {
-      places: this.#places,
+      positions: this.#positions,
       scale: this.#scale,
       palette: this.#palette,
-      isStill: this.#still.matches,
-      pinned: choice.flight,
+      reducedMotion: this.#reducedMotion.matches,
+      selected: selection.flight,
       hovered: this.hovered,
-      held: this.held,
+      dragged: this.dragged,
     })
     this.logs.draw(view, t, this.#palette)
   }
 
-  /** The ends of all logs in words, for whoever does not see them. */
+  /** Describes the last entries of each log for screen readers. */
   describeLogs({ nodes }: ClusterView): void {
-    const ends = nodes.map(({ id, log, commit, isUp }) => {
+    const summaries = nodes.map(({ id, log, commit, isUp }) => {
       const last = [log.last - 2, log.last - 1, log.last].flatMap((index) => slotAt(log, index)?.text ?? [])
       return `n${id}${isUp ? '' : ' (down)'}: … ${last.join(', ')}, up to ${log.last}, committed ${commit}`
     })
-    set(byId('log-canvas'), 'aria-label', `Logs; the arrow keys scroll. ${ends.join('; ')}`)
+    setAttr(byId('log-canvas'), 'aria-label', `Logs; the arrow keys scroll. ${summaries.join('; ')}`)
   }
 
-  /** Which node is drawn at a point, or nearest to it; null if none is near. */
+  /** Returns the closest node whose edge is within `margin` pixels of a point. */
   nodeAt({ x, y }: Point, margin: number): number | null {
-    let [near, distance] = [null as number | null, this.#scale * radius + margin]
-    for (const [id, place] of this.#places) {
-      const far = Math.hypot(place.x - x, place.y - y)
-      if (far <= distance) [near, distance] = [id, far]
+    let [nearest, distance] = [null as number | null, this.#scale * radius + margin]
+    for (const [id, place] of this.#positions) {
+      const nodeDistance = Math.hypot(place.x - x, place.y - y)
+      if (nodeDistance <= distance) [nearest, distance] = [id, nodeDistance]
     }
-    return near
+    return nearest
   }
 
   flightAt(point: Point, within: number): FlightView | null {
     return this.flights.at(point, within)
   }
 
-  /** A point of the page as one of the stage. */
+  /** Converts a pointer position to stage coordinates. */
   pointOf({ clientX, clientY }: MouseEvent): Point {
     const { left, top } = this.element.getBoundingClientRect()
     return { x: clientX - left, y: clientY - top }
   }
 
-  tip(lines: readonly string[], at: Point): void {
-    const tip = byId('tip')
+  showTooltip(lines: readonly string[], at: Point): void {
+    const showTooltip = byId('tip')
     const [title = '', ...rest] = lines
-    tip.replaceChildren(h('b', {}, title), ...rest.map((line) => h('span', {}, line)))
-    tip.hidden = false
+    showTooltip.replaceChildren(h('b', {}, title), ...rest.map((line) => h('span', {}, line)))
+    showTooltip.hidden = false
     const { width, height } = this.#size
-    tip.style.left = `${Math.max(8, Math.min(at.x + 16, width - 350))}px`
-    tip.style.top = at.y > height - 110 ? `${at.y - 84}px` : `${at.y + 16}px`
+    showTooltip.style.left = `${Math.max(8, Math.min(at.x + 16, width - 350))}px`
+    showTooltip.style.top = at.y > height - 110 ? `${at.y - 84}px` : `${at.y + 16}px`
   }
 
-  untip(): void {
+  hideTooltip(): void {
     byId('tip').hidden = true
   }
 
-  #meet({ nodes }: ClusterView): void {
+  #syncGlyphs({ nodes }: ClusterView): void {
     if (nodes.length === this.#glyphs.size && nodes.every(({ id }) => this.#glyphs.has(id))) return
     for (const { id } of nodes) {
       if (this.#glyphs.has(id)) continue
@@ -145,24 +145,25 @@ export class Stage {
 
   #arrange(ids: readonly number[]): void {
     const { width, height } = this.#size
-    // The caption keeps its room at the bottom; on a telephone it has two lines, and the tools stand in a row above the nodes.
-    const [roof, floor] = width < 600 ? [38, 44] : [0, 30]
-    const { points, scale } = layout(ids.length, width, height - floor - roof)
-    this.#places = new Map(
-      ids.map((id, at) => [id, { x: points[at]?.x ?? 0, y: (points[at]?.y ?? 0) + roof }]),
+    // Reserve space for the caption. On narrow screens it takes two lines, and the toolbar moves to the top.
+    const [topInset, bottomInset] = width < 600 ? [38, 44] : [0, 30]
+    const { points, scale } = layout(ids.length, width, height - bottomInset - topInset)
+    this.#positions = new Map(
+      ids.map((id, index) => [id, { x: points[index]?.x ?? 0, y: (points[index]?.y ?? 0) + topInset }]),
     )
     this.#scale = scale
-    for (const [id, place] of this.#places) this.#glyphs.get(id)?.place(place, scale)
-    this.flights.forget()
-    const wanted = innerWidth <= 900 ? lowLogs(ids.length) : 50 + 34 * Math.max(3, Math.min(6, ids.length))
-    if (wanted === this.#logHeight) return
-    this.#logHeight = wanted
-    this.#logBox.style.setProperty('--logs', `${wanted}px`)
+    for (const [id, place] of this.#positions) this.#glyphs.get(id)?.place(place, scale)
+    this.flights.clearCurves()
+    const target =
+      innerWidth <= 900 ? compactLogHeight(ids.length) : 50 + 34 * Math.max(3, Math.min(6, ids.length))
+    if (target === this.#logHeight) return
+    this.#logHeight = target
+    this.#logBox.style.setProperty('--logs', `${target}px`)
     this.measure()
   }
 }
 
-/** On a telephone: nine rows can be read too, and three leave their room to the stage. */
-function lowLogs(rows: number): number {
+/** Returns the height of the log area on narrow screens. */
+function compactLogHeight(rows: number): number {
   return Math.max(Math.min(132, 32 + 20 * rows), 30 + 15 * rows)
 }

@@ -1,24 +1,24 @@
 import { describe, expect, test } from 'vitest'
-import { lessons } from '../lessons/all.ts'
-import { momentsOf } from '../lessons/lesson.ts'
+import { lessons } from '../lessons/index.ts'
+import { runLesson } from '../lessons/lesson.ts'
 
 describe('the lessons', () => {
-  test('are eight, each with a name of its own', () => {
+  test('has eight lessons with unique names', () => {
     expect(new Set(lessons.map(({ name }) => name)).size).toBe(8)
   })
 
   test.each(lessons.map((lesson) => [lesson.name, lesson] as const))(
-    '%s: every step comes, and in the end it is as it says',
+    '%s triggers every step in order and reaches its expected state',
     (_, lesson) => {
-      const { moments, trace } = momentsOf(lesson)
-      const missing = lesson.steps[moments.length]?.title ?? null
+      const { pauseTimes, trace } = runLesson(lesson)
+      const missing = lesson.steps[pauseTimes.length]?.title ?? null
       expect(missing).toBeNull()
-      expect([...moments].sort((a, b) => a - b)).toEqual(moments)
-      const refused = trace.facts.filter((fact) => fact.what === 'acted' && fact.refused !== null)
+      expect([...pauseTimes].sort((a, b) => a - b)).toEqual(pauseTimes)
+      const refused = trace.records.filter((record) => record.type === 'action' && record.refused !== null)
       expect(refused).toEqual([])
       const end = trace.view(Infinity)
-      expect(end.breach).toBeNull()
-      expect(lesson.ends(end)).toBe(true)
+      expect(end.violation).toBeNull()
+      expect(lesson.checkFinalState(end)).toBe(true)
     },
   )
 })

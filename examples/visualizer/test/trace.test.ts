@@ -1,21 +1,20 @@
 import { describe, expect, test } from 'vitest'
-import { Session } from 'quorate/sim'
-import { firstMoment, firstRecording } from '../session/first.ts'
-import { Simulated } from '../source/simulated.ts'
-import { tell } from '../trace/narrate.ts'
+import { InteractiveSim } from 'quorate/sim'
+import { firstElectionTime, defaultRecording } from '../session/default-run.ts'
+import { SimSource } from '../source/simulated.ts'
+import { describeRecord } from '../trace/describe.ts'
 import { spaceTime } from '../trace/space-time.ts'
-import { stateHash } from '../trace/state-hash.ts'
+import { leaderOf, stateHash } from '../trace/view.ts'
 import { Trace } from '../trace/trace.ts'
-import { leaderOf } from '../trace/view.ts'
 
 const second = 1_000_000
 
-function busy(): Simulated {
-  const run = new Simulated(firstRecording(7))
+function runWithFaults(): SimSource {
+  const run = new SimSource(defaultRecording(7))
   run.advance(3 * second)
   for (let value = 1; value <= 12; value++) {
     run.act({ kind: 'submit', node: 'leader', key: 4, value })
-    run.advance(run.reach + 100_000)
+    run.advance(run.endTime + 100_000)
   }
   run.act({ kind: 'crash', node: 'leader' })
   run.advance(8 * second)
@@ -25,19 +24,21 @@ function busy(): Simulated {
 }
 
 describe('view(t)', () => {
-  const run = busy()
+  const run = runWithFaults()
   const times = Array.from({ length: 60 }, (_, at) => Math.floor((at * 11 * second) / 59))
 
-  test('is the same, whichever way time is gone through', () => {
+  test('returns the same views in any access order', () => {
     const forwards = times.map((t) => stateHash(run.trace.view(t)))
     const backwards = times.toReversed().map((t) => stateHash(run.trace.view(t)))
     expect(backwards.toReversed()).toEqual(forwards)
-    const odd = times.map((_, at) => times[(at * 37) % times.length] as number)
-    expect(odd.map((t) => stateHash(run.trace.view(t)))).toEqual(odd.map((t) => forwards[times.indexOf(t)]))
+    const shuffled = times.map((_, at) => times[(at * 37) % times.length] as number)
+    expect(shuffled.map((t) => stateHash(run.trace.view(t)))).toEqual(
+      shuffled.map((t) => forwards[times.indexOf(t)]),
+    )
     expect(new Set(forwards).size).toBeGreaterThan(30)
   })
 
-  test('is what the nodes themselves say', () => {
+  test('agrees with the status of each node', () => {
     const view = run.trace.view(11 * second)
     for (const { isUp, status, log, commit, applied } of view.nodes) {
       if (!isUp) continue
@@ -49,55 +50,55 @@ describe('view(t)', () => {
     expect(view.links.length).toBe(12)
   })
 
-  test('equals that of the same recording, run elsewhere', () => {
+  test('matches a replay of the serialized recording', () => {
     const trace = new Trace()
-    const session = new Session(
-      JSON.parse(JSON.stringify(run.recording, infinite), finite) as typeof run.recording,
-      (fact) => {
-        trace.push(fact)
+    const session = new InteractiveSim(
+      JSON.parse(JSON.stringify(run.recording, encodeInfinity), decodeInfinity) as typeof run.recording,
+      (record) => {
+        trace.push(record)
       },
     )
     session.run(11 * second)
     expect(times.map((t) => stateHash(trace.view(t)))).toEqual(times.map((t) => stateHash(run.trace.view(t))))
   })
 
-  test('the past can be forked, and is as it was up to there', () => {
+  test('forks an identical past that can then diverge', () => {
     const t = 4 * second
     const fork = run.fork(t)
     expect(stateHash(fork.trace.view(t))).toBe(stateHash(run.trace.view(t)))
-    const led = leaderOf(fork.trace.view(t))?.id
+    const leaderId = leaderOf(fork.trace.view(t))?.id
     fork.act({ kind: 'pause', node: 'leader' })
     fork.advance(8 * second)
-    expect(leaderOf(fork.trace.view(8 * second))?.id).not.toBe(led)
+    expect(leaderOf(fork.trace.view(8 * second))?.id).not.toBe(leaderId)
   })
 
-  test('the first frame is an election', () => {
-    const recording = firstRecording(7)
-    const first = new Simulated(recording)
-    const at = firstMoment(recording)
+  test('starts the default run during an election', () => {
+    const recording = defaultRecording(7)
+    const first = new SimSource(recording)
+    const at = firstElectionTime(recording)
     first.advance(at)
     const view = first.trace.view(at)
     expect(view.flights.some(({ message }) => message.type === 'MsgVote')).toBe(true)
     expect(view.nodes.some(({ status }) => status?.role === 'candidate')).toBe(true)
   })
 
-  test('all that happens can be told', () => {
-    const told = run.trace.facts.map((fact) => tell(fact)?.text ?? '')
-    expect(told.some((text) => text.includes('leads term 1'))).toBe(true)
-    expect(told.filter((text) => /undefined|\[object|NaN/.test(text))).toEqual([])
+  test('describes every record without missing values', () => {
+    const descriptions = run.trace.records.map((record) => describeRecord(record)?.text ?? '')
+    expect(descriptions.some((text) => text.includes('leads term 1'))).toBe(true)
+    expect(descriptions.filter((text) => /undefined|\[object|NaN/.test(text))).toEqual([])
   })
 })
 
-function infinite(_: string, value: unknown): unknown {
+function encodeInfinity(_: string, value: unknown): unknown {
   return value === Infinity ? '∞' : value
 }
 
-function finite(_: string, value: unknown): unknown {
+function decodeInfinity(_: string, value: unknown): unknown {
   return value === '∞' ? Infinity : value
 }
 
-test('a space-time diagram keeps to its lanes, whenever a message left or arrives', () => {
-  const run = busy()
+test('clips messages to the time range of the space-time diagram', () => {
+  const run = runWithFaults()
   const width = 1000
   for (let from = 2.9 * second; from < 3.1 * second; from += 10_000) {
     const svg = spaceTime(run.trace, {
@@ -106,7 +107,7 @@ test('a space-time diagram keeps to its lanes, whenever a message left or arrive
       width,
       height: 300,
       now: from,
-      colour: () => '#000000',
+      color: () => '#000000',
     })
     const ends = [...svg.matchAll(/<\/title><path d="M(\S+) \S+L(\S+) /g)].flatMap(([, a, b]) => [
       Number(a),

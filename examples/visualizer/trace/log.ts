@@ -1,34 +1,36 @@
 /**
- * A log that is never changed: what is appended makes a new one, which shares the array of the old one as long as it only
- * goes on where that ended. So to remember the logs of all nodes at all moments costs no more than the entries themselves.
+ * An immutable log. Successive versions share one array for as long as the log only grows, so keeping
+ * every version costs little more than keeping the entries.
  */
 
-/** One entry, as far as it is shown. */
+import type { Entry } from 'quorate'
+import { type Command, readCommand } from 'quorate/sim'
+import { decodeKey, decodeValue } from '../session/key-codec.ts'
+
+/** The displayed form of a log entry. */
 export interface Slot {
   readonly index: number
   readonly term: number
   readonly kind: 'command' | 'empty' | 'change'
-  /** Short enough for a cell. */
+  /** A short label. */
   readonly text: string
 }
 
-/** The log of one node at one moment. */
 export interface LogView {
-  /** The entry before the first one that is held: what is up to there is in a snapshot. */
+  /** The last compacted index. */
   readonly base: number
   readonly last: number
-  /** What is at `index` is at `index - origin - 1`; behind `last` it belongs to somebody else. */
+  /** Entry `index` is at `slots[index - origin - 1]`. Elements after `last` belong to other versions. */
   readonly origin: number
   readonly slots: readonly Slot[]
 }
 
-/** Nothing, behind a snapshot of `base`. */
+/** Returns a log that is compacted up to `base` and has no entries. */
 export function emptyLog(base: number): LogView {
   return { base, last: base, origin: base, slots: [] }
 }
 
-/** What a node holds when it starts. */
-export function logOf(base: number, slots: readonly Slot[]): LogView {
+export function createLog(base: number, slots: readonly Slot[]): LogView {
   return { base, last: base + slots.length, origin: base, slots }
 }
 
@@ -37,16 +39,16 @@ export function slotAt(log: LogView, index: number): Slot | undefined {
   return log.slots[index - log.origin - 1]
 }
 
-/** With these in place of whatever is there from the first of them on. */
+/** Appends entries, replacing any existing entries from the first new index onward. */
 export function append(log: LogView, added: readonly Slot[]): LogView {
   const [first] = added
   if (first === undefined) return log
-  // A gap can only be what nobody has told: what was before it is not known any more.
-  if (first.index > log.last + 1) return logOf(first.index - 1, added)
+  // A gap means that a live feed skipped events, so the earlier entries may be out of date.
+  if (first.index > log.last + 1) return createLog(first.index - 1, added)
   const length = Math.max(0, first.index - log.origin - 1)
-  const isShared = added.every((slot, at) => {
-    const there = log.slots[length + at]
-    return there === undefined ? length + at >= log.slots.length : there === slot
+  const isShared = added.every((slot, i) => {
+    const existing = log.slots[length + i]
+    return existing === undefined ? length + i >= log.slots.length : existing === slot
   })
   const last = first.index + added.length - 1
   if (!isShared || first.index <= log.origin) {
@@ -54,18 +56,71 @@ export function append(log: LogView, added: readonly Slot[]): LogView {
     const origin = first.index <= log.origin ? first.index - 1 : log.origin
     return { base: Math.min(log.base, first.index - 1), last, origin, slots: [...kept, ...added] }
   }
-  // The array grows in place: whoever holds an older log sees it only up to its own end.
+  // Growing in place is safe, because older versions never read past their own `last`.
   const slots = log.slots as Slot[]
-  for (let at = slots.length - length; at < added.length; at++) slots.push(added[at] as Slot)
+  for (let i = slots.length - length; i < added.length; i++) slots.push(added[i] as Slot)
   return { ...log, last }
 }
 
-/** Without what is from `index` on. */
+/** Removes the entries from `index` onward. */
 export function truncate(log: LogView, index: number): LogView {
   return index > log.last ? log : { ...log, last: Math.max(log.base, index - 1) }
 }
 
-/** Without what is up to `index`, which is in a snapshot. */
+/** Removes the entries up to and including `index`. */
 export function compact(log: LogView, index: number): LogView {
   return index <= log.base ? log : index >= log.last ? emptyLog(index) : { ...log, base: index }
+}
+
+/** Client IDs above this belong to interactive commands, whose keys and values encode text. */
+const interactiveClientBase = 1_000_000
+const slotCache = new WeakMap<Entry, Slot>()
+
+/** Returns the displayed form of an entry. It is cached, so that `append` can compare by identity. */
+export function slotOf(entry: Entry): Slot {
+  let slot = slotCache.get(entry)
+  if (slot === undefined) slotCache.set(entry, (slot = makeSlot(entry)))
+  return slot
+}
+
+/** Sets the displayed form of an entry that does not come from the simulator. */
+export function registerSlot(entry: Entry, slot: Slot): void {
+  slotCache.set(entry, slot)
+}
+
+function makeSlot(entry: Entry): Slot {
+  const { index, term } = entry
+  if (entry.type !== 'EntryNormal') return { index, term, kind: 'change', text: formatChange(entry) }
+  if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: '·' }
+  const command = readCommand(entry.data)
+  return {
+    index,
+    term,
+    kind: 'command',
+    text: command === null ? `${entry.data.length} B` : formatCommand(command),
+  }
+}
+
+/** Formats a command, such as `x=5`. */
+function formatCommand({ kind, client, key, value, expected }: Command): string {
+  if (client > interactiveClientBase) return `${decodeKey(key)}=${decodeValue(value)}`
+  const name = `r${key}`
+  return kind === 'append'
+    ? `${name}+${value}`
+    : kind === 'cas'
+      ? `${name}:${expected}→${value}`
+      : `${name}=${value}`
+}
+
+function formatChange(entry: Exclude<Entry, { type: 'EntryNormal' }>): string {
+  const { change } = entry
+  if (change === null) return 'leave'
+  const singles = change.version === 1 ? [change] : change.changes
+  if (singles.length === 0) return 'leave'
+  return singles
+    .map(({ type, nodeId }) => {
+      const sign = type === 'RemoveNode' ? '−' : type === 'AddLearnerNode' ? '+○' : '+'
+      return `${sign}n${nodeId}`
+    })
+    .join(' ')
 }

@@ -1,76 +1,78 @@
-/** One fact after the other: the view before it, the view after it. */
+/** The pure reducer from trace records to cluster views. */
 
 import type { Action } from 'quorate/sim'
-import type { Fact } from './fact.ts'
-import { connect } from './connect.ts'
-import { append, compact, emptyLog, logOf, truncate } from './log.ts'
-import { slotOf } from './slot-of.ts'
-import type { ClusterView, FlightView, LossView, NodeView } from './view.ts'
+import type { TraceRecord } from './record.ts'
+import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
+import type { ClusterView, FlightView, LinkView, LossView, NodeView } from './view.ts'
 
-/** Microseconds that a lost message is shown for. */
-export const lossShown = 60_000
+/** How long a lost message stays visible. */
+export const lossDuration = 60_000
 
-type Of<What extends Fact['what']> = Extract<Fact, { what: What }>
+type RecordOf<Type extends TraceRecord['type']> = Extract<TraceRecord, { type: Type }>
 
-/** The view after `fact`. */
-export function reduce(view: ClusterView, fact: Fact): ClusterView {
-  switch (fact.what) {
+export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
+  switch (record.type) {
     case 'started':
-      return started(view, fact)
+      return onStarted(view, record)
     case 'stopped':
-      return withNode(view, fact.node, (node) => ({ ...node, isUp: false, inbox: [], inHand: nothing }))
+      return withNode(view, record.node, (node) => ({
+        ...node,
+        isUp: false,
+        inbox: [],
+        pendingIo: noPendingIo,
+      }))
     case 'unreadable':
-      return withNode(view, fact.node, (node) => ({ ...node, isUp: false, isUnreadable: true }))
+      return withNode(view, record.node, (node) => ({ ...node, isUp: false, isUnreadable: true }))
     case 'traced':
-      return traced(view, fact)
-    case 'left':
-      return { ...view, flights: [...view.flights, flightOf(fact)] }
-    case 'moved':
+      return onTraced(view, record)
+    case 'sent':
+      return { ...view, flights: [...view.flights, flightOf(record)] }
+    case 'delayed':
       return {
         ...view,
         flights: view.flights.map((flight) =>
-          flight.id === fact.id ? { ...flight, arrival: fact.arrival } : flight,
+          flight.id === record.id ? { ...flight, arrival: record.arrival } : flight,
         ),
       }
     case 'arrived':
-      return arrived(view, fact)
+      return onArrived(view, record)
     case 'lost':
-      return lost(view, fact)
+      return onLost(view, record)
     case 'received':
-      if (fact.id === null) return view
-      return withNode(view, fact.node, (node) => ({
+      if (record.id === null) return view
+      return withNode(view, record.node, (node) => ({
         ...node,
-        inbox: node.inbox.filter(({ id }) => id !== fact.id),
+        inbox: node.inbox.filter(({ id }) => id !== record.id),
       }))
     case 'synced':
-      return withNode(view, fact.node, (node) => ({ ...node, durable: fact.lastIndex }))
+      return withNode(view, record.node, (node) => ({ ...node, durable: record.lastIndex }))
     case 'applied':
-      return withNode(view, fact.node, (node) => ({ ...node, applied: fact.index }))
+      return withNode(view, record.node, (node) => ({ ...node, applied: record.index }))
     case 'configured':
-      return { ...view, config: fact.confState }
+      return { ...view, config: record.confState }
     case 'snapshotted':
-      return withNode(view, fact.node, (node) => ({ ...node, snapshot: fact.index }))
+      return withNode(view, record.node, (node) => ({ ...node, snapshot: record.index }))
     case 'restored':
-      return withNode(view, fact.node, (node) => ({
+      return withNode(view, record.node, (node) => ({
         ...node,
-        snapshot: fact.index,
-        applied: fact.index,
-        durable: Math.max(node.durable, fact.index),
+        snapshot: record.index,
+        applied: record.index,
+        durable: Math.max(node.durable, record.index),
       }))
     case 'status':
-      return withStatus(view, fact)
-    case 'acted':
-      return fact.refused === null ? acted(view, fact.action) : view
+      return onStatus(view, record)
+    case 'action':
+      return record.refused === null ? onAction(view, record.action) : view
     case 'failed':
-      return { ...view, breach: { invariant: fact.invariant, message: fact.message, at: fact.at } }
+      return { ...view, violation: { invariant: record.invariant, message: record.message, at: record.at } }
     case 'raw':
     case 'refused':
-    case 'answered':
+    case 'responded':
       return view
   }
 }
 
-const nothing: NodeView['inHand'] = { writes: [], held: [], toApply: [] }
+const noPendingIo: NodeView['pendingIo'] = { writes: [], held: [], toApply: [] }
 
 function newNode(id: number): NodeView {
   return {
@@ -79,39 +81,39 @@ function newNode(id: number): NodeView {
     isUnreadable: false,
     status: null,
     statusAt: 0,
-    inHand: nothing,
+    pendingIo: noPendingIo,
     condition: { paused: false, stalled: false },
-    isLying: false,
+    ignoresFsync: false,
     log: emptyLog(0),
     durable: 0,
     commit: 0,
     applied: 0,
     snapshot: 0,
     inbox: [],
-    cutAt: -Infinity,
-    cutFrom: 0,
+    truncatedAt: -Infinity,
+    truncatedFrom: 0,
   }
 }
 
-/** With one node changed; it is there from the first time on that it is heard of. */
+/** Updates one node, adding it to the view if it is new. */
 function withNode(view: ClusterView, id: number, change: (node: NodeView) => NodeView): ClusterView {
-  const at = view.nodes.findIndex((node) => node.id === id)
-  if (at < 0) return { ...view, nodes: [...view.nodes, change(newNode(id))].sort((a, b) => a.id - b.id) }
+  const index = view.nodes.findIndex((node) => node.id === id)
+  if (index < 0) return { ...view, nodes: [...view.nodes, change(newNode(id))].sort((a, b) => a.id - b.id) }
   const nodes = view.nodes.slice()
-  nodes[at] = change(nodes[at] as NodeView)
+  nodes[index] = change(nodes[index] as NodeView)
   return { ...view, nodes }
 }
 
-function started(view: ClusterView, { node: id, applied, log }: Of<'started'>): ClusterView {
+function onStarted(view: ClusterView, { node: id, applied, log }: RecordOf<'started'>): ClusterView {
   return withNode(view, id, (node) => {
     const base = log.firstIndex - 1
     const slots = log.entries.map(slotOf)
     return {
       ...newNode(id),
       isUp: true,
-      isLying: node.isLying,
+      ignoresFsync: node.ignoresFsync,
       status: node.status,
-      log: logOf(base, slots),
+      log: createLog(base, slots),
       durable: base + slots.length,
       commit: Math.max(applied, log.snapshot?.index ?? 0),
       applied,
@@ -120,12 +122,12 @@ function started(view: ClusterView, { node: id, applied, log }: Of<'started'>): 
   })
 }
 
-function traced(view: ClusterView, { at, node: id, event }: Of<'traced'>): ClusterView {
+function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>): ClusterView {
   if (event.type === 'entriesAppended')
     return withNode(view, id, (node) => {
       const { truncatedFrom } = event
       const kept = truncatedFrom === null ? node.log : truncate(node.log, truncatedFrom)
-      const cut = truncatedFrom === null ? {} : { cutAt: at, cutFrom: truncatedFrom }
+      const cut = truncatedFrom === null ? {} : { truncatedAt: at, cutFrom: truncatedFrom }
       const durable = truncatedFrom === null ? node.durable : Math.min(node.durable, truncatedFrom - 1)
       return { ...node, ...cut, durable, log: append(kept, event.entries.map(slotOf)) }
     })
@@ -137,49 +139,98 @@ function traced(view: ClusterView, { at, node: id, event }: Of<'traced'>): Clust
   return view
 }
 
-function acted(view: ClusterView, action: Action): ClusterView {
-  if (action.kind !== 'disk' || (action.trick !== 'lie' && action.trick !== 'honest'))
-    return connect(view, action)
-  return withNode(view, action.node, (node) => ({ ...node, isLying: action.trick === 'lie' }))
+function onAction(view: ClusterView, action: Action): ClusterView {
+  if (action.kind !== 'disk' || (action.fault !== 'dropFsync' && action.fault !== 'restoreFsync'))
+    return updateLinks(view, action)
+  return withNode(view, action.node, (node) => ({ ...node, ignoresFsync: action.fault === 'dropFsync' }))
 }
 
-function flightOf({ id, node, message, at, arrival }: Of<'left'>): FlightView {
-  return { id, from: node, to: message.to, message, left: at, arrival }
+function flightOf({ id, node, message, at, arrival }: RecordOf<'sent'>): FlightView {
+  return { id, from: node, to: message.to, message, sentAt: at, arrival }
 }
 
-function arrived(view: ClusterView, { id, node }: Of<'arrived'>): ClusterView {
-  const flight = view.flights.find((one) => one.id === id)
-  const flights = view.flights.filter((one) => one.id !== id)
+function onArrived(view: ClusterView, { id, node }: RecordOf<'arrived'>): ClusterView {
+  const flight = view.flights.find((item) => item.id === id)
+  const flights = view.flights.filter((item) => item.id !== id)
   if (flight === undefined) return view
-  return withNode({ ...view, flights }, node, (at) => ({ ...at, inbox: [...at.inbox, flight] }))
+  return withNode({ ...view, flights }, node, (receiver) => ({
+    ...receiver,
+    inbox: [...receiver.inbox, flight],
+  }))
 }
 
-function lost(view: ClusterView, { id, node, message, at }: Of<'lost'>): ClusterView {
-  const flight = view.flights.find((one) => one.id === id)
-  const left = flight?.left ?? at
-  const loss: LossView = { id, from: node, to: message.to, message, left, at }
+function onLost(view: ClusterView, { id, node, message, at }: RecordOf<'lost'>): ClusterView {
+  const flight = view.flights.find((item) => item.id === id)
+  const sentAt = flight?.sentAt ?? at
+  const loss: LossView = { id, from: node, to: message.to, message, sentAt, at }
   return {
     ...view,
-    flights: flight === undefined ? view.flights : view.flights.filter((one) => one !== flight),
-    losses: [...view.losses.filter((one) => at - one.at < lossShown), loss],
+    flights: flight === undefined ? view.flights : view.flights.filter((item) => item !== flight),
+    losses: [...view.losses.filter((item) => at - item.at < lossDuration), loss],
   }
 }
 
-function withStatus(
+function onStatus(
   view: ClusterView,
-  { at, node: id, status, inHand, condition }: Of<'status'>,
+  { at, node: id, status, pendingIo, condition }: RecordOf<'status'>,
 ): ClusterView {
   const changed = withNode(view, id, (node) => ({
     ...node,
     isUp: true,
     status,
     statusAt: at,
-    inHand,
+    pendingIo,
     condition,
     commit: Math.max(node.commit, status.commit),
-    // A log that is compacted begins later than before.
     log: compact(node.log, status.firstIndex - 1),
   }))
-  const isNews = status.role === 'leader' || view.config.voters.length === 0
-  return isNews && status.confState.voters.length > 0 ? { ...changed, config: status.confState } : changed
+  const isAuthoritative = status.role === 'leader' || view.config.voters.length === 0
+  return isAuthoritative && status.confState.voters.length > 0
+    ? { ...changed, config: status.confState }
+    : changed
+}
+
+/** Updates the links for a network action. */
+function updateLinks(view: ClusterView, action: Action): ClusterView {
+  switch (action.kind) {
+    case 'cut':
+    case 'reconnect':
+      return withLink(view, action.from, action.to, { isCut: action.kind === 'cut' })
+    case 'link':
+      return withLink(view, action.from, action.to, { loss: action.loss, delay: action.delay })
+    case 'heal':
+      return { ...view, links: [] }
+    case 'partition': {
+      const ids = view.nodes.map(({ id }) => id)
+      const group = (id: number): number => action.groups.findIndex((members) => members.includes(id))
+      let next: ClusterView = { ...view, links: view.links.map((link) => ({ ...link, isCut: false })) }
+      for (const from of ids)
+        for (const to of ids)
+          if (from !== to && group(from) !== group(to)) next = withLink(next, from, to, { isCut: true })
+      return { ...next, links: next.links.filter(isFaulty) }
+    }
+    case 'submit':
+    case 'read':
+    case 'crash':
+    case 'restart':
+    case 'pause':
+    case 'resume':
+    case 'campaign':
+    case 'transfer':
+    case 'change':
+    case 'message':
+    case 'disk':
+      return view
+  }
+}
+
+function withLink(view: ClusterView, from: number, to: number, changes: Partial<LinkView>): ClusterView {
+  const existing = view.links.find((link) => link.from === from && link.to === to)
+  const link = { ...(existing ?? { from, to, isCut: false, loss: 0, delay: 0 }), ...changes }
+  const others = view.links.filter((item) => item !== existing)
+  return { ...view, links: isFaulty(link) ? [...others, link] : others }
+}
+
+function isFaulty({ isCut, loss, delay }: LinkView): boolean {
+  return isCut || loss > 0 || delay > 0
 }

@@ -1,62 +1,61 @@
-/** All facts so far, and the view at any moment: `view(t)` is a function of the facts up to `t` and of nothing else. */
-
-import type { Fact } from './fact.ts'
-import { Chronicle } from './chronicle.ts'
+import type { TraceRecord } from './record.ts'
+import { TimeSeries } from './time-series.ts'
 import { reduce } from './reduce.ts'
 import { type ClusterView, emptyView } from './view.ts'
 
-/** Facts between two views that are kept: the way from one to any moment is no longer than this. */
-const stride = 256
+/** The number of records between cached views. It bounds the cost of a seek. */
+const checkpointInterval = 256
 
-/** Grows at its end. */
+/** An append-only list of records. `view(t)` is a pure function of the records up to time `t`. */
 export class Trace {
-  readonly #facts: Fact[] = []
-  readonly #kept: ClusterView[] = [emptyView]
-  readonly chronicle = new Chronicle()
+  readonly #records: TraceRecord[] = []
+  readonly #checkpoints: ClusterView[] = [emptyView]
+  readonly series = new TimeSeries()
   #head: ClusterView = emptyView
-  /** The last answer: what is asked next is mostly a little later. */
+  /** The last computed view. During playback, the next request is usually just after it. */
   #cursor: { readonly count: number; readonly view: ClusterView } = { count: 0, view: emptyView }
 
-  get facts(): readonly Fact[] {
-    return this.#facts
+  get records(): readonly TraceRecord[] {
+    return this.#records
   }
 
-  /** The time of the last fact. */
+  /** The time of the last record. */
   get end(): number {
-    return this.#facts.at(-1)?.at ?? 0
+    return this.#records.at(-1)?.at ?? 0
   }
 
-  push(fact: Fact): void {
-    this.#facts.push(fact)
-    this.chronicle.note(fact, this.#facts.length - 1)
-    this.#head = reduce(this.#head, fact)
-    if (this.#facts.length % stride === 0) this.#kept.push(this.#head)
+  push(record: TraceRecord): void {
+    this.#records.push(record)
+    this.series.add(record)
+    this.#head = reduce(this.#head, record)
+    if (this.#records.length % checkpointInterval === 0) this.#checkpoints.push(this.#head)
   }
 
-  /** How many facts there are up to and with `t`. */
+  /** Returns the number of records at or before `t`. */
   countAt(t: number): number {
-    let [low, high] = [0, this.#facts.length]
+    let [low, high] = [0, this.#records.length]
     while (low < high) {
       const middle = (low + high) >> 1
-      if ((this.#facts[middle] as Fact).at <= t) low = middle + 1
+      if ((this.#records[middle] as TraceRecord).at <= t) low = middle + 1
       else high = middle
     }
     return low
   }
 
-  /** The cluster at `t`. */
+  /** Returns the cluster state at time `t`. */
   view(t: number): ClusterView {
     return this.viewAfter(this.countAt(t))
   }
 
-  /** The cluster after so many facts. */
+  /** Returns the cluster state after the first `count` records. */
   viewAfter(count: number): ClusterView {
-    if (count >= this.#facts.length) return this.#head
-    const kept = Math.floor(count / stride)
-    let from = { count: kept * stride, view: this.#kept[kept] as ClusterView }
+    if (count >= this.#records.length) return this.#head
+    const checkpoint = Math.floor(count / checkpointInterval)
+    let from = { count: checkpoint * checkpointInterval, view: this.#checkpoints[checkpoint] as ClusterView }
     if (this.#cursor.count <= count && this.#cursor.count > from.count) from = this.#cursor
     let { view } = from
-    for (let at = from.count; at < count; at++) view = reduce(view, this.#facts[at] as Fact)
+    for (let index = from.count; index < count; index++)
+      view = reduce(view, this.#records[index] as TraceRecord)
     this.#cursor = { count, view }
     return view
   }

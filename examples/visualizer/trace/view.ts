@@ -1,84 +1,82 @@
-/** The cluster at one moment: all that is drawn follows from this and the time. Nothing in it is ever changed. */
+/** The immutable state of the cluster at one point in time. */
 
 import type { ConfState, PeerMessage, Status } from 'quorate'
-import type { Condition, InHand } from 'quorate/sim'
+import type { NodeCondition, PendingIo } from 'quorate/sim'
 import type { LogView } from './log.ts'
 
-/** A message on its way, or waiting at its receiver. */
+/** A message that is in flight or queued at its receiver. */
 export interface FlightView {
   readonly id: number
   readonly from: number
   readonly to: number
   readonly message: PeerMessage
-  readonly left: number
+  readonly sentAt: number
   readonly arrival: number
 }
 
-/** A message that came to nothing, shown for a moment. */
+/** A recently lost message. */
 export interface LossView {
   readonly id: number | null
   readonly from: number
   readonly to: number
   readonly message: PeerMessage
-  readonly left: number
+  readonly sentAt: number
   readonly at: number
 }
 
-/** One node. */
 export interface NodeView {
   readonly id: number
   readonly isUp: boolean
-  /** Its disk is damaged: it does not start any more. */
+  /** The node cannot start because its disk is corrupt. */
   readonly isUnreadable: boolean
-  /** What it said of itself last, and when; null before it ever did. */
+  /** The last reported status, or `null` before the first report. */
   readonly status: Status | null
   readonly statusAt: number
-  readonly inHand: InHand
-  readonly condition: Condition
-  /** Its disk says that it has synced, and keeps nothing. */
-  readonly isLying: boolean
+  readonly pendingIo: PendingIo
+  readonly condition: NodeCondition
+  /** The disk acknowledges fsync without persisting. */
+  readonly ignoresFsync: boolean
   readonly log: LogView
-  /** The last entry that a power cut would leave. */
+  /** The last index that would survive a power failure. */
   readonly durable: number
   readonly commit: number
   readonly applied: number
   /** The index of its newest snapshot. */
   readonly snapshot: number
-  /** Messages that have arrived and are not taken in. */
+  /** Messages that have arrived but have not been processed. */
   readonly inbox: readonly FlightView[]
-  /** When something was last cut off its log, and from where. */
-  readonly cutAt: number
-  readonly cutFrom: number
+  /** The time and first index of the last log truncation. */
+  readonly truncatedAt: number
+  readonly truncatedFrom: number
 }
 
-/** A direction between two nodes that is not as it should be. */
+/** One direction of a faulty link. */
 export interface LinkView {
   readonly from: number
   readonly to: number
   readonly isCut: boolean
-  /** Per million. */
+  /** The loss rate in parts per million. */
   readonly loss: number
-  /** Microseconds on top of the usual. */
+  /** Extra latency in microseconds. */
   readonly delay: number
 }
 
-/** What was found to be broken. */
-interface Breach {
+/** An invariant violation. */
+interface Violation {
   readonly invariant: string
   readonly message: string
   readonly at: number
 }
 
-/** The whole. */
 export interface ClusterView {
-  /** By id, without gaps in the list. */
+  /** Sorted by ID. */
   readonly nodes: readonly NodeView[]
   readonly flights: readonly FlightView[]
   readonly losses: readonly LossView[]
   readonly links: readonly LinkView[]
-  /** The membership that the leader goes by, or the newest that anybody has. */
+  /** The configuration most recently reported by a leader or applied by any node. */
   readonly config: ConfState
-  readonly breach: Breach | null
+  readonly violation: Violation | null
 }
 
 const noConfig: ConfState = {
@@ -89,21 +87,20 @@ const noConfig: ConfState = {
   autoLeave: false,
 }
 
-/** Before anything has happened. */
 export const emptyView: ClusterView = {
   nodes: [],
   flights: [],
   losses: [],
   links: [],
   config: noConfig,
-  breach: null,
+  violation: null,
 }
 
 export function nodeOf(view: ClusterView, id: number): NodeView | undefined {
   return view.nodes.find((node) => node.id === id)
 }
 
-/** Who leads: of several, the one of the latest term. */
+/** Returns the running leader with the highest term. */
 export function leaderOf(view: ClusterView): NodeView | null {
   let leader: NodeView | null = null
   for (const node of view.nodes) {
@@ -113,7 +110,7 @@ export function leaderOf(view: ClusterView): NodeView | null {
   return leader
 }
 
-/** The term of who leads; if nobody does, the latest that anybody is in. */
+/** Returns the leader's term, or the highest term if there is no leader. */
 export function termOf(view: ClusterView): number {
   return (
     leaderOf(view)?.status?.term ??
@@ -121,7 +118,29 @@ export function termOf(view: ClusterView): number {
   )
 }
 
-/** The highest index that anybody knows to be committed. */
+/** Returns the highest commit index of any node. */
 export function commitOf(view: ClusterView): number {
   return view.nodes.reduce((commit, node) => Math.max(commit, node.commit), 0)
+}
+
+/** Returns an FNV-1a hash of the view as eight hex digits, for comparing replays. */
+export function stateHash(view: ClusterView): string {
+  let hash = 0x811c9dc5
+  const mix = (value: unknown): void => {
+    const text = `${String(value)};`
+    for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+  }
+  for (const node of view.nodes) {
+    const { id, isUp, status, log, durable, commit, applied, snapshot, inbox } = node
+    for (const value of [id, isUp, status?.role, status?.term, status?.vote, status?.leader]) mix(value)
+    for (const value of [log.base, log.last, durable, commit, applied, snapshot, inbox.length]) mix(value)
+    for (let index = log.base + 1; index <= log.last; index++) {
+      const slot = log.slots[index - log.origin - 1]
+      mix(`${slot?.term} ${slot?.text}`)
+    }
+  }
+  for (const { id, from, to, arrival, message } of view.flights) mix([id, from, to, arrival, message.type])
+  for (const { from, to, isCut, loss, delay } of view.links) mix([from, to, isCut, loss, delay])
+  mix(view.violation?.invariant)
+  return (hash >>> 0).toString(16).padStart(8, '0')
 }

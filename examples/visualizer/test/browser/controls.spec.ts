@@ -1,8 +1,8 @@
-/** What is done to the cluster, with mouse, finger and keys; and that the page shows it. */
+/** Mouse, touch and keyboard controls. */
 
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { bar, hurry, leader, Site, stateOf } from './site.ts'
+import { readHeader, speedUp, leader, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -12,58 +12,58 @@ afterAll(async () => {
   await site.stop()
 })
 afterEach(() => {
-  expect(site.complaints.splice(0)).toEqual([])
+  expect(site.errors.splice(0)).toEqual([])
 })
 
-describe('a message on its way', () => {
+describe('in-flight messages', () => {
   test.each([
     ['Delay', /Message \d+ is delayed by 100 ms/],
     ['Duplicate', /Message \d+ arrives twice/],
     ['Drop', /Message \d+ is lost/],
-  ])('is dragged with the mouse: it goes with the pointer, to %s', async (where, said) => {
+  ])('drags a message onto %s with the mouse', async (zoneName, expected) => {
     const page = await site.open()
     await leader(page)
-    await stateOf(page)
-    const { x, y } = await flying(page)
+    await pauseAndHash(page)
+    const { x, y } = await messagePosition(page)
     await page.mouse.move(x, y)
     await expect.poll(() => page.locator('#tip b').innerText()).toMatch(/n\d → n\d/)
     await page.mouse.down()
     await page.mouse.move(x + 30, y + 30, { steps: 3 })
-    await expect.poll(() => flying(page)).not.toEqual({ x, y })
-    const zone = await middleOf(page, '.zone', where)
+    await expect.poll(() => messagePosition(page)).not.toEqual({ x, y })
+    const zone = await centerOf(page, '.zone', zoneName)
     await page.mouse.move(zone.x, zone.y, { steps: 3 })
-    await expect.poll(() => page.locator('.zone.over').innerText()).toContain(where)
+    await expect.poll(() => page.locator('.zone.over').innerText()).toContain(zoneName)
     await page.mouse.up()
-    await expect.poll(() => caption(page)).toMatch(said)
+    await expect.poll(() => caption(page)).toMatch(expected)
     await page.context().close()
   })
 
-  test('is dragged with a finger that does not quite hit it', async () => {
+  test('drags a message with an imprecise touch', async () => {
     const page = await site.open('', {
       viewport: { width: 390, height: 844 },
       hasTouch: true,
       isMobile: true,
     })
     await leader(page)
-    await stateOf(page)
-    const { x, y } = await flying(page)
+    await pauseAndHash(page)
+    const { x, y } = await messagePosition(page)
     const finger = await page.context().newCDPSession(page)
     const touch = (type: string, ...touchPoints: { x: number; y: number }[]): Promise<unknown> =>
       finger.send('Input.dispatchTouchEvent', { type: type as 'touchStart', touchPoints })
     await touch('touchStart', { x: x + 12, y: y + 12 })
     await touch('touchMove', { x: x + 30, y: y + 30 })
-    await touch('touchMove', await middleOf(page, '.zone', 'Drop'))
+    await touch('touchMove', await centerOf(page, '.zone', 'Drop'))
     await expect.poll(() => page.locator('.zone.over').innerText()).toBe('Drop')
     await touch('touchEnd')
     await expect.poll(() => caption(page)).toMatch(/Message \d+ is lost/)
     await page.context().close()
   })
 
-  test('is reached with keys', async () => {
+  test('duplicates a message with the keyboard', async () => {
     const page = await site.open()
     await leader(page)
     await page.keyboard.press('m')
-    await expect.poll(() => page.locator('#side h2').innerText()).toMatch(/^Msg.*on its way/s)
+    await expect.poll(() => page.locator('#side h2').innerText()).toMatch(/^Msg.*in flight/s)
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
     await expect.poll(() => caption(page)).toMatch(/Message \d+ arrives twice/)
@@ -71,68 +71,68 @@ describe('a message on its way', () => {
   })
 })
 
-test('leadership is handed over, and the page shows from whom to whom', async () => {
+test('transfers leadership and lists the transfer as an event', async () => {
   const page = await site.open()
-  await hurry(page)
+  await speedUp(page)
   const before = await leader(page)
   const next = before === 'n2' ? 3 : 2
   await page.locator(`.node[data-node="${next}"]`).click()
   await page.getByRole('button', { name: 'Make leader' }).click()
   expect(await leader(page, before)).toBe(`n${next}`)
-  await expect.poll(() => standing(page, next)).toBe('leader')
-  await expect.poll(() => standing(page, Number(before.slice(1)))).toBe('follower')
+  await expect.poll(() => nodeState(page, next)).toBe('leader')
+  await expect.poll(() => nodeState(page, Number(before.slice(1)))).toBe('follower')
   await page.getByRole('button', { name: 'Events' }).click()
   await expect
     .poll(() => page.locator('.event-list').innerText())
-    .toContain(`${before} hands leadership to n${next}`)
+    .toContain(`${before} transfers leadership to n${next}`)
   await page.context().close()
 })
 
-test('what cannot be done is refused in words, and not in codes', async () => {
+test('explains why an action was rejected', async () => {
   const page = await site.open()
-  await hurry(page)
+  await speedUp(page)
   await leader(page)
   await page.keyboard.press('a')
-  await page.locator('.node[data-node="6"][data-standing="learner"]').click()
+  await page.locator('.node[data-node="6"][data-state="learner"]').click()
   await page.getByRole('button', { name: 'Make leader' }).click()
-  await expect.poll(() => caption(page)).toBe('That cannot be done: only a voter can lead')
+  await expect.poll(() => caption(page)).toBe('Action rejected: only a voter can lead')
   await page.context().close()
 })
 
-test('a direction that is cut has an arrow, and a disk that lies is seen and can be made honest', async () => {
+test('shows a one-way cut as an arrow and marks a disk that ignores fsync', async () => {
   const page = await site.open()
   await leader(page)
   await page.locator('.node[data-node="3"]').click()
   await page.getByText('Membership, network, disk').click()
   await page.getByRole('button', { name: 'Cut', exact: true }).click()
   await expect.poll(() => page.locator('.link-head.cut').count()).toBe(1)
-  await page.getByRole('button', { name: 'Lying disk' }).click()
+  await page.getByRole('button', { name: 'Ignore fsync' }).click()
   const disk = page.locator('.node[data-node="3"] .disk')
-  await expect.poll(() => disk.getAttribute('data-disk')).toBe('lying')
-  await page.getByRole('button', { name: 'Honest disk' }).click()
-  await expect.poll(() => disk.getAttribute('data-disk')).not.toBe('lying')
+  await expect.poll(() => disk.getAttribute('data-disk')).toBe('ignores-fsync')
+  await page.getByRole('button', { name: 'Restore fsync' }).click()
+  await expect.poll(() => disk.getAttribute('data-disk')).not.toBe('ignores-fsync')
   await page.context().close()
 })
 
-test('the next interesting event after a command is that it is committed, and no branch comes of having looked for it', async () => {
+test('skips to the commit and response of a command without creating a branch', async () => {
   const page = await site.open()
   await leader(page)
-  await stateOf(page)
-  const skipTo = async (said: RegExp): Promise<void> => {
+  await pauseAndHash(page)
+  const skipTo = async (expected: RegExp): Promise<void> => {
     await expect
       .poll(async () => {
         await page.keyboard.press('n')
-        // What it says is there with the next frame.
+        // The caption updates in the next frame.
         await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
         return caption(page)
       })
-      .toMatch(said)
+      .toMatch(expected)
   }
-  await skipTo(/Nothing of note happens/)
+  await skipTo(/No notable event ahead/)
   await page.getByRole('button', { name: 'Submit' }).click()
   await page.locator('#play').focus()
-  await skipTo(/everything up to 3 is committed/)
-  await skipTo(/The client hears: x is set/)
+  await skipTo(/advances its commit index to 3/)
+  await skipTo(/The write of x succeeded/)
   await page.getByRole('button', { name: 'Read' }).click()
   await page.locator('#play').focus()
   await skipTo(/The client reads x: 1/)
@@ -140,18 +140,18 @@ test('the next interesting event after a command is that it is committed, and no
   await page.context().close()
 })
 
-test('the term at the top is that of the leader, and not of whoever stands for election behind a cut', async () => {
+test('shows the term of the leader, not that of an isolated candidate', async () => {
   const page = await site.open()
-  await hurry(page)
+  await speedUp(page)
   await leader(page)
   await page.keyboard.press('1')
   await page.keyboard.press('x')
-  await page.locator('.node[data-node="1"][data-standing="candidate"]').waitFor()
-  expect((await bar(page)).term).toBe(1)
+  await page.locator('.node[data-node="1"][data-state="candidate"]').waitFor()
+  expect((await readHeader(page)).term).toBe(1)
   await page.context().close()
 })
 
-test('who is cut off stays so when another one is', async () => {
+test('keeps a node isolated when a second node is isolated', async () => {
   const page = await site.open()
   await leader(page)
   for (const key of ['2', 'x', '3', 'x']) await page.keyboard.press(key)
@@ -159,7 +159,7 @@ test('who is cut off stays so when another one is', async () => {
   await page.context().close()
 })
 
-test('to choose a node shows it, whichever tab is open and however far down it is', async () => {
+test('opens the inspector and scrolls to its top when a node is selected', async () => {
   const page = await site.open('', { viewport: { width: 1280, height: 600 } })
   await leader(page)
   await page.locator('#panel-0').evaluate((panel) => {
@@ -173,13 +173,13 @@ test('to choose a node shows it, whichever tab is open and however far down it i
   await page.context().close()
 })
 
-test('each lamp names the section of the paper that its property is from', async () => {
+test('links each safety property to its section of the paper', async () => {
   const page = await site.open()
   const sections = []
-  for (const lamp of await page.locator('.lamp').all()) {
-    await lamp.click()
-    // what was asked for is drawn with the next frame: until then the property before is still there
-    const name = (await lamp.getAttribute('title'))!.split(' (')[0]!
+  for (const indicator of await page.locator('.indicator').all()) {
+    await indicator.click()
+    // Wait for the next frame to replace the previous property.
+    const name = (await indicator.getAttribute('title'))!.split(' (')[0]!
     await page.locator('.inspector h2', { hasText: name }).waitFor()
     const link = page.getByRole('link', { name: /The paper/ })
     if ((await link.count()) === 0) continue
@@ -196,18 +196,18 @@ test('each lamp names the section of the paper that its property is from', async
   await page.context().close()
 })
 
-test('whoever wants less motion sees messages that stand, with their whole way', async () => {
+test('does not animate messages when reduced motion is preferred', async () => {
   const page = await site.open('', { reducedMotion: 'reduce' })
   await leader(page)
-  await stateOf(page)
-  // the picture of messages at two moments between which none leaves or arrives
+  await pauseAndHash(page)
+  // Capture the canvas at two times with no send or arrival between them.
   const pictures = await page.evaluate(`(() => {
     const { trace } = visualizer.source
-    const at = trace.facts.findIndex(({ at }, next, all) => {
+    const at = trace.records.findIndex(({ at }, next, all) => {
       const { flights, losses } = trace.view(at)
       return flights.length > 1 && losses.length === 0 && (all[next + 1]?.at ?? 0) > at + 1000
     })
-    const from = trace.facts[at].at
+    const from = trace.records[at].at
     return [from, from + 900].map((t) => {
       visualizer.seek(t)
       visualizer.draw(performance.now())
@@ -223,26 +223,26 @@ function caption(page: Page): Promise<string> {
   return page.locator('#caption').innerText()
 }
 
-function standing(page: Page, node: number): Promise<string | null> {
-  return page.locator(`.node[data-node="${node}"]`).getAttribute('data-standing')
+function nodeState(page: Page, node: number): Promise<string | null> {
+  return page.locator(`.node[data-node="${node}"]`).getAttribute('data-state')
 }
 
-async function middleOf(page: Page, selector: string, hasText: string): Promise<{ x: number; y: number }> {
-  const there = page.locator(selector, { hasText })
-  await there.waitFor()
-  const box = await there.boundingBox()
-  if (box === null) throw new Error(`there is no ${hasText}`)
+async function centerOf(page: Page, selector: string, hasText: string): Promise<{ x: number; y: number }> {
+  const original = page.locator(selector, { hasText })
+  await original.waitFor()
+  const box = await original.boundingBox()
+  if (box === null) throw new Error(`${hasText} is not visible`)
   return { x: box.x + box.width / 2, y: box.y + box.height / 2 }
 }
 
-/** Where a message is on the page; time stands still. */
-async function flying(page: Page): Promise<{ x: number; y: number }> {
+/** Returns the page position of an in-flight message. Playback must be paused. */
+async function messagePosition(page: Page): Promise<{ x: number; y: number }> {
   const found = await page.evaluate(`(() => {
     const { view, stage } = visualizer
     const { left, top } = document.getElementById('stage').getBoundingClientRect()
-    const spots = view.flights.map(({ id }) => stage.flights.spotOf(id)).filter((spot) => spot !== null)
+    const spots = view.flights.map(({ id }) => stage.flights.positionOf(id)).filter((spot) => spot !== null)
     return spots.map(({ x, y }) => ({ x: x + left, y: y + top }))[0] ?? null
   })()`)
-  if (found === null) throw new Error('there is no message on its way')
+  if (found === null) throw new Error('there is no message in flight')
   return found as { x: number; y: number }
 }

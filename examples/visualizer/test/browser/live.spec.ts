@@ -1,8 +1,8 @@
-/** The page on a cluster of real processes: examples/kv, over its event feed. */
+/** Live mode against real examples/kv processes. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { Processes } from '../../../kv/test/processes.ts'
-import { bar, leader, logs, Site } from './site.ts'
+import { readHeader, leader, logs, Site } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -12,21 +12,21 @@ afterAll(async () => {
   await site.stop()
 })
 
-test('a live cluster of three processes is followed: a write, a leader that hangs, is killed, and returns', async () => {
+test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
   const cluster = await Processes.start(3)
   const page = await site.open(`#live=${cluster.at}`)
   const first = await leader(page)
   expect(first).toBe(`n${await cluster.leader(1)}`)
   await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
-  // nobody judges what is only looked at
-  expect(await page.locator('.lamp[data-lit="off"]').count()).toBe(6)
-  // when a client writes
-  const put = await cluster.ask(1, 'PUT', '/kv/colour', 'blue')
+  // Live mode checks no invariants.
+  expect(await page.locator('.indicator[data-color="off"]').count()).toBe(6)
+  // A write appears in every log.
+  const put = await cluster.ask(1, 'PUT', '/kv/color', 'blue')
   expect(put.status).toBeLessThan(300)
   await expect
     .poll(() => logs(page), { timeout: 10_000 })
-    .toEqual(Array.from({ length: 3 }, (): unknown => expect.stringContaining('colour=blue')))
-  // of whom the leader knows that they have it
+    .toEqual(Array.from({ length: 3 }, (): unknown => expect.stringContaining('color=blue')))
+  // The leader's progress table shows all nodes caught up.
   await expect
     .poll(async () => {
       const rows = await page.locator('.progress tbody tr').allInnerTexts()
@@ -35,7 +35,7 @@ test('a live cluster of three processes is followed: a write, a leader that hang
       )
     })
     .toBe(true)
-  // and the leader hangs, with its connections open
+  // Suspend the leader, which leaves its connections open.
   const id = Number(first.slice(1))
   cluster.process(id).child.kill('SIGSTOP')
   await expect
@@ -43,20 +43,18 @@ test('a live cluster of three processes is followed: a write, a leader that hang
     .toMatch(new RegExp(`n${id} silent for`))
   cluster.process(id).child.kill('SIGCONT')
   await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
-  // and is killed
   await cluster.process(id).kill()
   await expect
-    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-standing'), { timeout: 10_000 })
+    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-state'), { timeout: 10_000 })
     .toBe('down')
   await expect.poll(() => page.locator('.source').innerText()).toMatch(new RegExp(`n${id} silent`))
   const second = await leader(page, first)
   expect(second).not.toBe(first)
-  // and comes back
   cluster.startNode(id)
   await expect
-    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-standing'), { timeout: 20_000 })
+    .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-state'), { timeout: 20_000 })
     .not.toBe('down')
   await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
-  expect((await bar(page)).term).toBeGreaterThan(1)
+  expect((await readHeader(page)).term).toBeGreaterThan(1)
   await page.context().close()
 })

@@ -1,4 +1,4 @@
-/** The page in a real browser: what somebody does, and what he sees. */
+/** End-to-end tests of playback, links, lessons and accessibility. */
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,8 +7,8 @@ import { deflateRawSync, gzipSync } from 'node:zlib'
 import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { hashOf, packed } from '../../session/link.ts'
-import { bar, hurry, leader, logs, Site, stateOf } from './site.ts'
+import { toFragment, serializeRun } from '../../session/link.ts'
+import { readHeader, speedUp, leader, logs, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -18,13 +18,13 @@ afterAll(async () => {
   await site.stop()
 })
 afterEach(() => {
-  expect(site.complaints.splice(0)).toEqual([])
+  expect(site.errors.splice(0)).toEqual([])
 })
 
 const axe = readFileSync(new URL('../../../../node_modules/axe-core/axe.min.js', import.meta.url), 'utf8')
 
 describe('the page', () => {
-  test('is alive in its first frame: an election is under way', async () => {
+  test('shows an election in the first frame', async () => {
     const page = await site.open()
     await expect.poll(() => page.locator('.node').count()).toBe(5)
     const painted = await page.evaluate(
@@ -37,20 +37,20 @@ describe('the page', () => {
     )
     process.stdout.write(`first contentful paint after ${Math.round(painted)} ms\n`)
     expect(await leader(page)).toBe('n4')
-    // A test that looks from outside may come too late to see the first frame: the page notes it.
+    // Polling could miss the first frame, so record it from inside the page.
     await page.addInitScript(`requestAnimationFrame(function look() {
-      const standings = [...document.querySelectorAll('.node')].map((node) => node.dataset.standing)
-      if (standings.length === 0) requestAnimationFrame(look)
-      else globalThis.first = standings
+      const states = [...document.querySelectorAll('.node')].map((node) => node.dataset.state)
+      if (states.length === 0) requestAnimationFrame(look)
+      else globalThis.first = states
     })`)
     await page.reload()
     await expect.poll(() => page.evaluate('first')).toContain('candidate')
     await page.context().close()
   })
 
-  test('a submitted command shows on all logs, and a crash of the leader leads to another one', async () => {
+  test('replicates a command and elects a new leader after a crash', async () => {
     const page = await site.open()
-    await hurry(page)
+    await speedUp(page)
     const first = await leader(page)
     await page.getByLabel('Command, as in x=1').fill('pet=cat')
     await page.getByRole('button', { name: 'Submit' }).click()
@@ -65,49 +65,47 @@ describe('the page', () => {
     await page.getByRole('button', { name: 'Crash' }).click()
     const second = await leader(page, first)
     expect(second).not.toBe(first)
-    expect((await bar(page)).term).toBe(2)
+    expect((await readHeader(page)).term).toBe(2)
     await page.context().close()
   })
 
-  test('time travel and a link show the same state; to act in the past makes a branch', async () => {
+  test('reproduces a state by seeking or from a link, and branches on an action in the past', async () => {
     const page = await site.open()
-    await hurry(page)
+    await speedUp(page)
     await leader(page)
     await page.keyboard.press('h')
-    const there = await stateOf(page)
-    const moment = await page.locator('.clock').innerText()
-    // when time is gone back, and forth again
-    await page.getByLabel('A link to this moment').click()
+    const original = await pauseAndHash(page)
+    const frame = await page.locator('.clock').innerText()
+    // Rewind, then return to the same time.
+    await page.getByLabel('Share this run').click()
     const link = await page.getByRole('textbox', { name: 'Link', exact: true }).inputValue()
     await page.getByRole('button', { name: 'Close' }).click()
     await page.locator('#timeline').focus()
     await page.keyboard.press('Home')
     await expect.poll(() => page.locator('.clock').innerText()).toBe('0.000 s')
-    await expect.poll(() => stateOf(page)).not.toBe(there)
+    await expect.poll(() => pauseAndHash(page)).not.toBe(original)
     await page.keyboard.press('End')
-    await expect.poll(() => stateOf(page)).toBe(there)
-    // and when somebody else opens the link
+    await expect.poll(() => pauseAndHash(page)).toBe(original)
+    // Open the link in another page.
     const other = await site.open(link.slice(link.indexOf('#')))
-    await expect.poll(() => other.locator('.clock').innerText()).toBe(moment)
-    await expect.poll(() => stateOf(other)).toBe(there)
+    await expect.poll(() => other.locator('.clock').innerText()).toBe(frame)
+    await expect.poll(() => pauseAndHash(other)).toBe(original)
     await other.context().close()
-    // and when something else is done at an earlier moment
+    // Act at an earlier time.
     await page.keyboard.press('Home')
     await page.keyboard.press('Shift+ArrowRight')
     await page.keyboard.press('1')
     await page.keyboard.press('c')
-    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/A new branch: n1 crashes/)
+    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/New branch: n1 crashes/)
     await page.keyboard.press('Space')
-    await expect.poll(() => page.locator('.node[data-node="1"]').getAttribute('data-standing')).toBe('down')
-    // and both futures are kept
-    await page.getByLabel('Branch of time').selectOption({ label: 'first branch' })
-    await expect
-      .poll(() => page.locator('.node[data-node="1"]').getAttribute('data-standing'))
-      .not.toBe('down')
+    await expect.poll(() => page.locator('.node[data-node="1"]').getAttribute('data-state')).toBe('down')
+    // The original branch is still available.
+    await page.getByLabel('Timeline branch').selectOption({ label: 'first branch' })
+    await expect.poll(() => page.locator('.node[data-node="1"]').getAttribute('data-state')).not.toBe('down')
     await page.context().close()
   })
 
-  test.each([1440, 1100, 700])('nothing of the bar is out of sight, %i wide', async (width) => {
+  test.each([1440, 1100, 700])('keeps the header buttons visible at width %i', async (width) => {
     const page = await site.open('', { viewport: { width, height: 800 } })
     const box = await page.getByRole('button', { name: 'Help (?)' }).boundingBox()
     expect((box?.x ?? Infinity) + (box?.width ?? 0)).toBeLessThanOrEqual(width)
@@ -116,24 +114,24 @@ describe('the page', () => {
 
   test('the controls stay on one line on a small screen', async () => {
     const page = await site.open('', { viewport: { width: 1024, height: 700 } })
-    await stateOf(page)
+    await pauseAndHash(page)
     const rows = await page
-      .locator('.transport > *')
-      .evaluateAll((all) => all.map((one) => one.getBoundingClientRect()).filter(({ width }) => width > 0))
+      .locator('.playback > *')
+      .evaluateAll((all) => all.map((item) => item.getBoundingClientRect()).filter(({ width }) => width > 0))
     expect(Math.max(...rows.map(({ top }) => top))).toBeLessThan(
       Math.min(...rows.map(({ bottom }) => bottom)),
     )
     await page.context().close()
   })
 
-  test('is used with the keyboard alone', async () => {
+  test('supports keyboard-only operation', async () => {
     const page = await site.open()
-    await hurry(page)
+    await speedUp(page)
     await leader(page)
-    // the slider has the focus, and takes no letters
+    // Shortcuts still work while the speed slider has focus.
     await page.keyboard.press('Space')
     await expect.poll(() => page.locator('#play').getAttribute('aria-label')).toBe('Play')
-    // the next event may be less than what the clock shows away
+    // Read `t` directly, because the step may be below the clock's resolution.
     const before = (await page.evaluate('visualizer.player.t')) as number
     await page.keyboard.press('.')
     expect(await page.evaluate('visualizer.player.t')).toBeGreaterThan(before)
@@ -146,7 +144,7 @@ describe('the page', () => {
     await expect
       .poll(async () => (await logs(page)).every((log) => log.includes('k=7')), { timeout: 15_000 })
       .toBe(true)
-    // a node is reached by Tab, and its actions behind it
+    // Enter selects the focused node.
     await page.locator('.node').first().focus()
     await page.keyboard.press('Enter')
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('Node n1')
@@ -156,7 +154,7 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('the way past the head leads to the controls, and is no link to a run', async () => {
+  test('focuses the controls from the skip link without changing the route', async () => {
     const page = await site.open()
     await leader(page)
     await page.keyboard.press('Tab')
@@ -166,33 +164,33 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('what is open or typed for a node stays when its role changes; what was refused is not said for ever', async () => {
+  test('preserves form state across a role change and clears an old error', async () => {
     const page = await site.open()
-    await hurry(page)
+    await speedUp(page)
     await leader(page)
     await page.locator('.node[data-node="1"]').click()
     await page.getByText('Membership, network, disk').click()
     await page.getByLabel('Delay in milliseconds').fill('-3')
     await page.getByRole('button', { name: 'Set' }).click()
-    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/and not -3/)
+    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/got -3/)
     await page.getByLabel('Delay in milliseconds').fill('77')
     await page.getByRole('button', { name: 'Set' }).click()
     await expect
       .poll(() => page.locator('#caption').innerText(), { timeout: 2000 })
-      .toMatch(/77 ms more|^(?!.*and not -3)/)
-    await page.getByRole('button', { name: 'Cut off' }).click()
-    await page.locator('.node[data-node="1"][data-standing="candidate"]').waitFor()
+      .toMatch(/77 ms extra delay|^(?!.*got -3)/)
+    await page.getByRole('button', { name: 'Isolate' }).click()
+    await page.locator('.node[data-node="1"][data-state="candidate"]').waitFor()
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('candidate')
-    expect(await page.getByRole('button', { name: 'Rotten record' }).isVisible()).toBe(true)
+    expect(await page.getByRole('button', { name: 'Corrupt record' }).isVisible()).toBe(true)
     expect(await page.getByLabel('Delay in milliseconds').inputValue()).toBe('77')
-    // and is open for another node too, but with nothing of what was meant for the first
+    // For another node, the form stays expanded but its values reset.
     await page.locator('.node[data-node="2"]').click()
     await expect.poll(() => page.getByLabel('Delay in milliseconds').inputValue()).toBe('0')
-    expect(await page.getByRole('button', { name: 'Rotten record' }).isVisible()).toBe(true)
+    expect(await page.getByRole('button', { name: 'Corrupt record' }).isVisible()).toBe(true)
     await page.context().close()
   })
 
-  test('a diagram is saved in colours that every program knows', async () => {
+  test('exports the diagram as SVG with hex colors', async () => {
     const page = await site.open()
     await leader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
@@ -202,15 +200,15 @@ describe('the page', () => {
     ])
     const svg = readFileSync(await saved.path(), 'utf8')
     expect(svg).toMatch(/^<svg .*<\/svg>$/s)
-    const colours = [...svg.matchAll(/(?:fill|stroke)="([^"]+)"/g)].map(([, colour]) => colour)
-    expect(colours.filter((colour) => !/^(#[0-9a-f]{6}|none)$/.test(colour ?? ''))).toEqual([])
-    expect(colours.length).toBeGreaterThan(10)
+    const colors = [...svg.matchAll(/(?:fill|stroke)="([^"]+)"/g)].map(([, color]) => color)
+    expect(colors.filter((color) => !/^(#[0-9a-f]{6}|none)$/.test(color ?? ''))).toEqual([])
+    expect(colors.length).toBeGreaterThan(10)
     await page.context().close()
   })
 
-  test('leads who is new to Raft to the first lesson, from the help as often as he likes', async () => {
+  test('opens the first lesson from the help dialog, even if the URL is unchanged', async () => {
     const page = await site.open()
-    for (const _ of ['at first', 'and again, though the address is the same']) {
+    for (let attempt = 0; attempt < 2; attempt++) {
       await page.keyboard.press('?')
       await page.getByRole('dialog').getByRole('link', { name: 'New to Raft?' }).click()
       await expect.poll(() => page.locator('.lessons h2').innerText()).toBe('How a leader is elected')
@@ -221,7 +219,7 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('shows who is new to Raft where to begin, until he has chosen something', async () => {
+  test('shows the first-lesson link until a node is selected', async () => {
     const page = await site.open()
     const begin = page.locator('#side').getByRole('link', { name: 'New to Raft?' })
     await begin.waitFor()
@@ -233,37 +231,37 @@ describe('the page', () => {
   test('shows a lesson, step by step', async () => {
     const page = await site.open('#lesson=replication')
     const now = page.locator('.steps .now button')
-    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('The leader appends it')
+    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('The leader appends an entry')
     await page.locator('#continue').click()
-    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('It goes to all others')
+    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('The leader sends the entry')
     await page.context().close()
   })
 
-  test('nobody waits long for the next step of a lesson, however little happens until then', async () => {
+  test('speeds through a long gap between lesson steps', async () => {
     const page = await site.open('#lesson=pre-vote')
     const now = page.locator('.steps .now button')
-    await page.getByRole('button', { name: 'It asks, and nobody hears it' }).click()
-    await expect.poll(() => now.innerText()).toBe('It asks, and nobody hears it')
+    await page.getByRole('button', { name: 'The pre-vote fails' }).click()
+    await expect.poll(() => now.innerText()).toBe('The pre-vote fails')
     await page.locator('#continue').click()
-    await expect.poll(() => now.innerText(), { timeout: 15_000 }).not.toBe('It asks, and nobody hears it')
+    await expect.poll(() => now.innerText(), { timeout: 15_000 }).not.toBe('The pre-vote fails')
     await page.context().close()
   })
 
-  test('a run that fails opens where it fails, with a red lamp, and time ends there', async () => {
+  test('opens a failing run at the violation and does not step past it', async () => {
     const script = [1, 2, 3, 4, 5].map((node) => ({
       at: 2_000_000,
-      action: { kind: 'disk', node, trick: 'lie', for: 0 } as const,
+      action: { kind: 'disk', node, fault: 'dropFsync', duration: 0 } as const,
     }))
     const submit = { at: 2_500_000, action: { kind: 'submit', node: 'leader', key: 4, value: 1 } } as const
     const recording = {
-      setup: { ...faultFreeConfig(7), faultyMs: 4_000 },
-      without: [],
+      config: { ...faultFreeConfig(7), faultPhaseMs: 4_000 },
+      excludedFaults: [],
       script: [...script, submit],
-      judged: true,
+      checkRecovery: true,
     }
-    const page = await site.open(`#${hashOf(deflateRawSync(packed({ recording, at: null })))}`)
-    await expect.poll(() => page.locator('.lamp[data-lit="red"]').count()).toBe(1)
-    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/I8/)
+    const page = await site.open(`#${toFragment(deflateRawSync(serializeRun({ recording, at: null })))}`)
+    await expect.poll(() => page.locator('.indicator[data-color="red"]').count()).toBe(1)
+    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/PersistBeforeSend/)
     expect(await page.locator('#notice').isVisible()).toBe(false)
     const before = await page.locator('.clock').innerText()
     await page.keyboard.press('.')
@@ -271,48 +269,51 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('a run that failed once, and does not any more, says so', async () => {
+  test('reports when a linked failure no longer reproduces', async () => {
     const recording = {
-      setup: { ...faultFreeConfig(7), faultyMs: 1_000 },
-      without: [],
+      config: { ...faultFreeConfig(7), faultPhaseMs: 1_000 },
+      excludedFaults: [],
       script: [],
-      judged: true,
+      checkRecovery: true,
     }
-    const page = await site.open(`#${hashOf(deflateRawSync(packed({ recording, at: null })))}`)
-    await expect.poll(() => page.locator('#notice').innerText()).toMatch(/Nothing fails in this run any more/)
-    expect(await page.locator('.lamp[data-lit="green"]').count()).toBe(6)
+    const page = await site.open(`#${toFragment(deflateRawSync(serializeRun({ recording, at: null })))}`)
+    await expect.poll(() => page.locator('#notice').innerText()).toMatch(/failure no longer reproduces/)
+    expect(await page.locator('.indicator[data-color="green"]').count()).toBe(6)
     await page.context().close()
   })
 })
 
-test('the page weighs less than 150 kB as it travels', () => {
+test('keeps the compressed page under 150 kB', () => {
   const folder = fileURLToPath(new URL('../../../../dist-visualizer/', import.meta.url))
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((file) => file.isFile())
-  // A font is compressed already.
-  const weight = (path: string): number => {
+  // WOFF2 is already compressed.
+  const compressedSize = (path: string): number => {
     const bytes = readFileSync(path)
     return path.endsWith('.woff2') ? bytes.length : gzipSync(bytes, { level: 9 }).length
   }
-  const total = files.reduce((sum, { parentPath, name }) => sum + weight(join(parentPath, name)), 0)
+  const total = files.reduce((sum, { parentPath, name }) => sum + compressedSize(join(parentPath, name)), 0)
   process.stdout.write(`the page: ${total} bytes in ${files.length} files\n`)
   expect(total).toBeLessThan(150_000)
 })
 
-describe('for everybody', () => {
-  test.each(['light', 'dark'] as const)('axe finds nothing serious, %s', async (colorScheme) => {
-    const page = await site.open('', { colorScheme })
-    await leader(page)
-    await stateOf(page)
-    for (const tab of ['Inspect', 'Dashboard', 'Lessons']) {
-      await page.getByRole('tab', { name: tab }).click()
+describe('accessibility', () => {
+  test.each(['light', 'dark'] as const)(
+    'has no serious axe violations in the %s theme',
+    async (colorScheme) => {
+      const page = await site.open('', { colorScheme })
+      await leader(page)
+      await pauseAndHash(page)
+      for (const tab of ['Inspect', 'Dashboard', 'Lessons']) {
+        await page.getByRole('tab', { name: tab }).click()
+        expect(await violations(page)).toEqual([])
+      }
+      await page.getByRole('button', { name: 'Events' }).click()
       expect(await violations(page)).toEqual([])
-    }
-    await page.getByRole('button', { name: 'Events' }).click()
-    expect(await violations(page)).toEqual([])
-    await page.context().close()
-  })
+      await page.context().close()
+    },
+  )
 
-  test('fits a telephone, and may stand still', async () => {
+  test('fits a phone and supports touch with reduced motion', async () => {
     const page = await site.open('', {
       viewport: { width: 390, height: 844 },
       reducedMotion: 'reduce',
@@ -327,12 +328,12 @@ describe('for everybody', () => {
   })
 })
 
-/** Serious and critical ones, by rule and element. */
+/** Returns the serious and critical axe violations. */
 async function violations(page: Page): Promise<readonly string[]> {
   await page.evaluate(axe)
-  // A button that is just pressed passes through colours that are not those of the style.
+  // Wait for transitions, whose intermediate colors could fail the contrast check.
   await expect
-    .poll(() => page.evaluate(() => document.getAnimations().some((one) => one instanceof CSSTransition)))
+    .poll(() => page.evaluate(() => document.getAnimations().some((item) => item instanceof CSSTransition)))
     .toBe(false)
   const found = (await page.evaluate('axe.run()')) as {
     violations: readonly {

@@ -1,5 +1,3 @@
-/** The page as it is built, on a local address, and a browser that looks at it. */
-
 import { existsSync } from 'node:fs'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { preview, type PreviewServer } from 'vite'
@@ -7,13 +5,13 @@ import { chromiumPath, launch } from '../../../../test/support/chromium.ts'
 
 const root = new URL('../../../../', import.meta.url).pathname
 
-/** Serves what `vite build` has made, and starts a browser. */
+/** Serves the output of `vite build` and opens it in Chromium. */
 export class Site {
   readonly #server: PreviewServer
   readonly #browser: Browser
   readonly address: string
-  /** Everything that a page has complained about. */
-  readonly complaints: string[] = []
+  /** Console errors, warnings and uncaught exceptions from all pages. */
+  readonly errors: string[] = []
 
   private constructor(server: PreviewServer, browser: Browser) {
     this.#server = server
@@ -25,9 +23,9 @@ export class Site {
 
   static async start(): Promise<Site> {
     if (!existsSync(`${root}dist-visualizer/index.html`))
-      throw new Error('npm run visualizer:test builds the page first')
+      throw new Error('The visualizer is not built; run `npm run visualizer:test`')
     const path = chromiumPath()
-    if (path === null) throw new Error('no Chromium: npm run visualizer:test says so')
+    if (path === null) throw new Error('Chromium not found; install it or set CHROMIUM_PATH')
     const server = await preview({
       root: `${root}examples/visualizer`,
       configFile: `${root}vite.config.ts`,
@@ -41,10 +39,10 @@ export class Site {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
     const page = await context.newPage()
     page.on('console', (message) => {
-      if (message.type() === 'error' || message.type() === 'warning') this.complaints.push(message.text())
+      if (message.type() === 'error' || message.type() === 'warning') this.errors.push(message.text())
     })
     page.on('pageerror', (error) => {
-      this.complaints.push(String(error))
+      this.errors.push(String(error))
     })
     await page.goto(`${this.address}${hash}`)
     return page
@@ -56,39 +54,38 @@ export class Site {
   }
 }
 
-/** What the bar says: term, leader, committed. */
-export async function bar(page: Page): Promise<{ term: number; leader: string; committed: number }> {
-  const [term = '', led = '', committed = ''] = await page.locator('#bar dd').allInnerTexts()
-  return { term: Number(term), leader: led, committed: Number(committed) }
+export async function readHeader(page: Page): Promise<{ term: number; leader: string; committed: number }> {
+  const [term = '', leaderId = '', committed = ''] = await page.locator('#bar dd').allInnerTexts()
+  return { term: Number(term), leader: leaderId, committed: Number(committed) }
 }
 
-/** As fast as it goes. */
-export async function hurry(page: Page): Promise<void> {
+/** Sets playback to slightly faster than real time. */
+export async function speedUp(page: Page): Promise<void> {
   await page.getByLabel('Speed').fill('88')
 }
 
-/** Waits until somebody leads, other than `not`. */
-export async function leader(page: Page, not = '–'): Promise<string> {
+/** Waits for a leader other than `previous` and returns its name. */
+export async function leader(page: Page, previous = '–'): Promise<string> {
   await page.waitForFunction(
     (other) => {
       const text = document.querySelectorAll('#bar dd')[1]?.textContent ?? '–'
       return text !== '–' && text !== other
     },
-    not,
+    previous,
     { timeout: 20_000 },
   )
-  return (await bar(page)).leader
+  return (await readHeader(page)).leader
 }
 
-/** Lets time stand still, and says which state that is. */
-export async function stateOf(page: Page): Promise<string> {
+/** Pauses playback and returns the state hash. */
+export async function pauseAndHash(page: Page): Promise<string> {
   const button = page.locator('#play')
   if ((await button.getAttribute('aria-label')) === 'Pause') await button.click()
   await page.waitForFunction(() => (document.getElementById('state')?.textContent ?? '') !== '')
   return page.locator('#state').innerText()
 }
 
-/** The logs in words. */
+/** Returns the accessible description of each log. */
 export async function logs(page: Page): Promise<readonly string[]> {
   const label = (await page.locator('#log-canvas').getAttribute('aria-label')) ?? ''
   return label.replace(/^.*?scroll\. /, '').split('; ')

@@ -1,47 +1,47 @@
-/** The bar at the top: who leads, which term, how far, and whether all is well. */
+/** The header: term, leader, commit index and invariant indicators. */
 
-import type { App, Moment, Panel } from '../app.ts'
+import type { App, Frame, Panel } from '../app.ts'
 import { commitOf, leaderOf, termOf } from '../trace/view.ts'
-import { byId, h, s, say, set } from './dom.ts'
-import { Lamps } from './lamps.ts'
+import { byId, h, s, setText, setAttr } from './dom.ts'
+import { Indicators } from './indicators.ts'
 
-export class Bar implements Panel {
+export class Header implements Panel {
   readonly #term = h('b', {})
   readonly #leader = h('b', {})
   readonly #commit = h('b', {})
   readonly #source = h('span', { class: 'source' })
-  readonly #lamps: Lamps
+  readonly #indicators: Indicators
 
   constructor(app: App, buttons: readonly HTMLElement[]) {
-    this.#lamps = new Lamps(app)
+    this.#indicators = new Indicators(app)
     byId('bar').append(
-      h('h1', {}, mark(), 'quorate'),
+      h('h1', {}, logo(), 'quorate'),
       h(
         'dl',
-        { class: 'facts' },
+        { class: 'summary' },
         h('div', {}, h('dt', {}, 'Term'), h('dd', {}, this.#term)),
         h('div', {}, h('dt', {}, 'Leader'), h('dd', {}, this.#leader)),
         h('div', {}, h('dt', {}, 'Committed'), h('dd', {}, this.#commit)),
       ),
-      this.#lamps.element,
+      this.#indicators.element,
       h('div', { class: 'end' }, this.#source, ...buttons),
     )
   }
 
-  draw({ view, source, t }: Moment): void {
-    say(this.#term, String(termOf(view)))
+  draw({ view, source, t }: Frame): void {
+    setText(this.#term, String(termOf(view)))
     const leader = leaderOf(view)
-    say(this.#leader, leader === null ? '–' : `n${leader.id}`)
-    set(this.#leader, 'class', leader === null ? 'none' : 'leads')
-    say(this.#commit, String(commitOf(view)))
-    this.#lamps.draw(view, source.kind === 'simulated')
-    const told = source.badge(t)
-    say(this.#source, told.text)
-    set(this.#source, 'data-state', told.state)
+    setText(this.#leader, leader === null ? '–' : `n${leader.id}`)
+    setAttr(this.#leader, 'class', leader === null ? 'none' : 'leads')
+    setText(this.#commit, String(commitOf(view)))
+    this.#indicators.draw(view, source.kind === 'simulated')
+    const badge = source.badge(t)
+    setText(this.#source, badge.text)
+    setAttr(this.#source, 'data-state', badge.state)
   }
 }
 
-function mark(): SVGElement {
+function logo(): SVGElement {
   return s(
     'svg',
     { viewBox: '0 0 32 22', width: 30, height: 20, 'aria-hidden': 'true' },

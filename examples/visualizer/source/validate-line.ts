@@ -1,8 +1,8 @@
-/** Whether a line of a feed holds what its type promises: it comes from elsewhere, and one odd field must not stop the page. */
+/** Validates feed lines, so that malformed network input cannot break rendering. */
 
 import type { FeedLine } from 'quorate/events'
 
-/** `0` is a number, `''` a text, `true` yes or no; `[a]` is a list of these, and `[a, null]` one or none. */
+/** `0` matches a non-negative integer, `''` a string, `true` a boolean, `[s]` an array, and `[s, null]` a nullable value. */
 type Shape = 0 | '' | true | readonly [Shape] | readonly [Shape, null] | { readonly [name: string]: Shape }
 
 const entryId = { term: 0, index: 0 } as const
@@ -32,7 +32,7 @@ const status = {
 const message = { message: { type: '', from: 0, to: 0 } } as const
 
 const shapes: Readonly<Record<FeedLine['type'], Shape>> = {
-  hello: { life: '', resumed: true },
+  hello: { incarnation: '', resumed: true },
   state: {
     sequence: [0, null],
     status: [status, null],
@@ -55,28 +55,31 @@ const shapes: Readonly<Record<FeedLine['type'], Shape>> = {
   fatal: { error: { message: '' } },
 }
 
-/** What messages have beside who says them to whom. */
+/** Additional required fields by message type. */
 const messages: Readonly<Record<string, Shape>> = {
   MsgApp: { term: 0, prevLogIndex: 0, prevLogTerm: 0, commit: 0, entries },
   MsgSnap: { term: 0, snapshot: { ...entryId, confState } },
 }
 
-/** Answers whether the page can go by it. */
-export function isWhole(line: FeedLine): boolean {
-  if (!fits(line, shapes[line.type]) || !fits('sequence' in line ? (line.sequence ?? 0) : 0, 0)) return false
+/** Returns whether a line has the fields that the page needs for its type. */
+export function isValidLine(line: FeedLine): boolean {
+  if (!matches(line, shapes[line.type]) || !matches('sequence' in line ? (line.sequence ?? 0) : 0, 0))
+    return false
   if (line.type !== 'messageSent' && line.type !== 'messageReceived') return true
-  return fits(line.message, messages[line.message.type] ?? {})
+  return matches(line.message, messages[line.message.type] ?? {})
 }
 
-function fits(value: unknown, shape: Shape): boolean {
+function matches(value: unknown, shape: Shape): boolean {
   if (shape === 0) return Number.isSafeInteger(value) && (value as number) >= 0
   if (typeof shape !== 'object') return typeof value === typeof shape
   if (isList(shape)) {
-    if (shape.length === 2) return value === null || fits(value, shape[0])
-    return Array.isArray(value) && value.every((one) => fits(one, shape[0]))
+    if (shape.length === 2) return value === null || matches(value, shape[0])
+    return Array.isArray(value) && value.every((item) => matches(item, shape[0]))
   }
   if (typeof value !== 'object' || value === null) return false
-  return Object.entries(shape).every(([name, part]) => fits((value as Record<string, unknown>)[name], part))
+  return Object.entries(shape).every(([name, part]) =>
+    matches((value as Record<string, unknown>)[name], part),
+  )
 }
 
 function isList(shape: object): shape is readonly [Shape] | readonly [Shape, null] {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { layout, radius } from '../stage/geometry.ts'
 
-/** The timer ring is the outermost thing that always stands around a node. */
+/** The outer radius of the timer ring. */
 const timer = radius + 9
 
 test.each([
@@ -10,7 +10,7 @@ test.each([
   [5, 1055, 470],
   [9, 720, 300],
   [9, 1055, 420],
-] as const)('%i nodes on a stage of %i by %i stand clear of each other', (count, width, height) => {
+] as const)('keeps %i nodes apart on a stage of %i by %i', (count, width, height) => {
   const { points, scale } = layout(count, width, height)
   for (const [at, { x, y }] of points.entries()) {
     expect(x - scale * timer).toBeGreaterThanOrEqual(0)
@@ -21,7 +21,7 @@ test.each([
   }
 })
 
-test('where there is room nodes have their full size', () => {
+test('does not shrink nodes on a large stage', () => {
   expect(layout(5, 1055, 470).scale).toBe(1)
 })
 
@@ -29,19 +29,16 @@ test.each([
   [5, 637, 190],
   [5, 390, 200],
   [9, 637, 200],
-] as const)(
-  '%i nodes on a low stage, %i by %i, stay inside with the words below them',
-  (count, width, height) => {
-    const { points, scale } = layout(count, width, height)
-    const words = radius + 28
-    for (const { y } of points) {
-      expect(y - scale * timer).toBeGreaterThanOrEqual(0)
-      expect(y + scale * words).toBeLessThanOrEqual(height)
-    }
-  },
-)
+] as const)('keeps %i nodes and their labels inside a short stage of %i by %i', (count, width, height) => {
+  const { points, scale } = layout(count, width, height)
+  const labelOffset = radius + 28
+  for (const { y } of points) {
+    expect(y - scale * timer).toBeGreaterThanOrEqual(0)
+    expect(y + scale * labelOffset).toBeLessThanOrEqual(height)
+  }
+})
 
-/** What is left of a stage for nodes: at 320, 390, 768 and 1280 pixels of width. */
+/** The area available for nodes at viewport widths of 320, 390, 768 and 1280 pixels. */
 const stages = [
   [320, 218],
   [390, 218],
@@ -50,7 +47,7 @@ const stages = [
 ] as const
 
 describe.each(stages)('on a stage of %i by %i', (width, height) => {
-  test.each([1, 3, 5, 7, 9])('%i nodes overlap neither each other nor the words below them', (count) => {
+  test.each([1, 3, 5, 7, 9])('places %i nodes and their labels without overlap', (count) => {
     const { points, scale } = layout(count, width, height)
     const boxes = points.map(({ x, y }) => ({
       left: x - scale * timer,

@@ -1,9 +1,9 @@
-/** The lessons, in the order in which they are best taken. */
+/** All lessons, in the recommended order. */
 
 import { election, partition, preVote } from './elections.ts'
 import type { Lesson } from './lesson.ts'
-import { figure8, replication, snapshot } from './logs.ts'
-import { joint, read } from './members.ts'
+import { figure8, replication, snapshot } from './replication.ts'
+import { joint, read } from './membership-and-reads.ts'
 
 export const lessons: readonly Lesson[] = [
   election,

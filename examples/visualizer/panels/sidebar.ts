@@ -1,0 +1,73 @@
+/** The tabbed sidebar. */
+
+import type { App, Frame, Panel } from '../app.ts'
+import { byId, h, setAttr } from './dom.ts'
+
+export interface Tab {
+  readonly name: string
+  readonly element: HTMLElement
+  draw(frame: Frame): void
+}
+
+export class Sidebar implements Panel {
+  readonly #tabs: readonly Tab[]
+  readonly #buttons: readonly HTMLElement[]
+  readonly #app: App
+  #activeIndex = 0
+
+  constructor(app: App, tabs: readonly Tab[]) {
+    this.#app = app
+    this.#tabs = tabs
+    this.#buttons = tabs.map(({ name }, tabIndex) =>
+      h(
+        'button',
+        {
+          class: 'tab plain',
+          role: 'tab',
+          id: `tab-${tabIndex}`,
+          'aria-controls': `panel-${tabIndex}`,
+          onclick: () => {
+            this.show(tabIndex)
+          },
+        },
+        name,
+      ),
+    )
+    const bar = h('div', { class: 'tabs', role: 'tablist', 'aria-label': 'Panels' }, ...this.#buttons)
+    bar.addEventListener('keydown', (event) => {
+      const delta = event.key === 'ArrowRight' ? 1 : event.key === 'ArrowLeft' ? -1 : 0
+      if (delta === 0) return
+      event.stopPropagation()
+      this.show((this.#activeIndex + delta + tabs.length) % tabs.length)
+      this.#buttons[this.#activeIndex]?.focus()
+    })
+    byId('side').append(
+      bar,
+      ...tabs.map(({ element }, tabIndex) => {
+        element.classList.add('panel')
+        element.id = `panel-${tabIndex}`
+        element.setAttribute('role', 'tabpanel')
+        element.setAttribute('aria-labelledby', `tab-${tabIndex}`)
+        element.tabIndex = 0
+        return element
+      }),
+    )
+    this.show(0)
+  }
+
+  show(tabIndex: number): void {
+    this.#activeIndex = tabIndex
+    for (const [index, { element }] of this.#tabs.entries()) {
+      element.hidden = index !== tabIndex
+      const button = this.#buttons[index]
+      if (button === undefined) continue
+      setAttr(button, 'aria-selected', index === tabIndex ? 'true' : 'false')
+      button.tabIndex = index === tabIndex ? 0 : -1
+    }
+    this.#app.redraw()
+  }
+
+  draw(frame: Frame): void {
+    this.#tabs[this.#activeIndex]?.draw(frame)
+  }
+}

@@ -1,0 +1,18 @@
+/** The run that the page opens with. */
+
+import { faultFreeConfig, type Recording, InteractiveSim } from 'quorate/sim'
+
+export function defaultRecording(seed: number): Recording {
+  return { config: faultFreeConfig(seed), excludedFaults: [], script: [], checkRecovery: false }
+}
+
+/** Returns a time at which the first vote requests are in flight, so that the page opens mid-election. */
+export function firstElectionTime(recording: Recording): number {
+  const found: number[] = []
+  const session = new InteractiveSim(recording, (record) => {
+    if (record.type === 'traced' && record.event.type === 'electionStarted') found.push(record.at)
+  })
+  for (let at = 0; found.length === 0 && at < 10_000_000 && !session.isFinished; at += 50_000) session.run(at)
+  const [first] = found
+  return first === undefined ? 0 : first + 24_000
+}

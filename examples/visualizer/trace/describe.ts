@@ -1,0 +1,333 @@
+/** Describes trace records and actions in one sentence, for the caption and the event list. */
+
+import type { TraceEvent } from 'quorate'
+import type { Action } from 'quorate/sim'
+import { decodeKey, decodeValue } from '../session/key-codec.ts'
+import { formatEntries, formatMessage } from '../stage/format-message.ts'
+import type { TraceRecord } from './record.ts'
+
+/** A filter category of the event list. */
+export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'
+
+export const topics: readonly Topic[] = ['election', 'log', 'message', 'node', 'member', 'action', 'other']
+
+export interface Description {
+  readonly topic: Topic
+  readonly node: number | null
+  readonly text: string
+  /** Whether to show the text in the caption. */
+  readonly isNotable: boolean
+}
+
+function notable(topic: Topic, node: number | null, text: string): Description {
+  return { topic, node, text, isNotable: true }
+}
+
+function routine(topic: Topic, node: number | null, text: string): Description {
+  return { topic, node, text, isNotable: false }
+}
+
+/** Formats a configuration, such as `voters n1 n2 n3`. */
+function formatConfig(config: {
+  readonly voters: readonly number[]
+  readonly votersOutgoing: readonly number[]
+  readonly learners: readonly number[]
+}): string {
+  const { voters, votersOutgoing, learners } = config
+  const list = (ids: readonly number[]): string => ids.map((id) => `n${id}`).join(' ')
+  const voterText =
+    votersOutgoing.length > 0
+      ? `joint: ${list(voters)} and ${list(votersOutgoing)}`
+      : `voters ${list(voters)}`
+  return learners.length > 0 ? `${voterText}, learners ${list(learners)}` : voterText
+}
+
+type RecordFormatters = {
+  readonly [Type in TraceRecord['type']]: (
+    record: Extract<TraceRecord, { readonly type: Type }>,
+  ) => Description | null
+}
+
+const recordFormatters: RecordFormatters = {
+  traced: (record) => describeTraceEvent(record.event),
+  started: (record) =>
+    notable(
+      'node',
+      record.node,
+      record.at === 0
+        ? `n${record.node} starts with an empty log`
+        : `n${record.node} restarts from its disk, with last index ${record.log.firstIndex - 1 + record.log.entries.length}`,
+    ),
+  stopped: (record) => notable('node', record.node, `n${record.node} is down`),
+  unreadable: (record) =>
+    notable(
+      'node',
+      record.node,
+      `n${record.node} cannot start: its log is corrupt, and it may have lost acknowledged entries`,
+    ),
+  sent: ({ node, message }) =>
+    routine('message', node, `n${node} → n${message.to} ${message.type}: ${formatMessage(message)}`),
+  lost: ({ node, message }) =>
+    routine('message', node, `${message.type} from n${node} to n${message.to} is lost`),
+  refused: (record) =>
+    routine('message', record.node, `n${record.node} rejects a ${record.message.type}: ${record.code}`),
+  synced: (record) =>
+    routine('log', record.node, `n${record.node} has synced: its log is durable up to ${record.lastIndex}`),
+  applied: (record) => routine('log', record.node, `n${record.node} applies entry ${record.index}`),
+  configured: (record) =>
+    notable(
+      'member',
+      record.node,
+      `n${record.node} applies the configuration at index ${record.index}: ${formatConfig(record.confState)}`,
+    ),
+  snapshotted: (record) =>
+    notable(
+      'log',
+      record.node,
+      `n${record.node} takes a snapshot at index ${record.index} and compacts its log (§7)`,
+    ),
+  restored: (record) =>
+    notable('log', record.node, `n${record.node} installs the snapshot at index ${record.index} (§7)`),
+  action: (record) => ({
+    topic: 'action',
+    node: null,
+    isNotable: true,
+    text:
+      record.refused === null
+        ? formatAction(record.action)
+        : `${formatAction(record.action)} (rejected: ${formatReason(record.refused)})`,
+  }),
+  responded: (record) => notable('action', record.node, formatResponse(record)),
+  failed: (record) => notable('other', null, `✗ ${record.invariant}: ${record.message}`),
+  raw: ({ node, text }) => notable('other', node, text),
+  delayed: () => null,
+  arrived: () => null,
+  received: () => null,
+  status: () => null,
+}
+
+/** Describes a record. Returns `null` for records that only update the view. */
+export function describeRecord(record: TraceRecord): Description | null {
+  return (recordFormatters[record.type] as (record: TraceRecord) => Description | null)(record)
+}
+
+function formatResponse({ request, key, response }: Extract<TraceRecord, { type: 'responded' }>): string {
+  const name = decodeKey(key)
+  if (response.status === 'lost')
+    return `The ${request === 'read' ? 'read' : 'write'} of ${name} failed and can be retried`
+  if (response.status === 'unknown') return `The outcome of the request for ${name} is unknown`
+  if (request === 'submit') return `The write of ${name} succeeded at index ${response.index ?? '?'}`
+  const value =
+    typeof response.value === 'number' && response.value > 0 ? decodeValue(response.value) : 'nothing'
+  return `The client reads ${name}: ${value}, as of entry ${response.index ?? '?'}`
+}
+
+type EventFormatters = {
+  readonly [Type in TraceEvent['type']]?: (event: Extract<TraceEvent, { readonly type: Type }>) => Description
+}
+
+const voteRejections = {
+  'stale-term': 'the candidate’s term is stale',
+  'already-voted': 'it has already voted in this term (§5.2)',
+  'leader-known': 'it already has a leader (thesis §4.2.3)',
+  'stale-log': 'its own log is more up to date (§5.4.1)',
+  'lower-priority': 'its own priority is higher',
+} as const
+
+const transferFailures = {
+  timeout: 'it timed out (thesis §3.10)',
+  replaced: 'another transfer replaced it',
+  removed: 'the target is no longer a voter',
+} as const
+
+const eventFormatters: EventFormatters = {
+  electionStarted: ({ node, term, preVote, reason }) => {
+    const cause = {
+      timeout: 'after a timeout',
+      campaign: 'on request',
+      transfer: 'for a leadership transfer',
+    }[reason]
+    const text = preVote ? `a pre-vote ${cause} (thesis §9.6)` : `an election in term ${term} ${cause} (§5.2)`
+    return notable('election', node, `n${node} starts ${text}`)
+  },
+  electionSkipped: (event) =>
+    notable('election', event.node, `n${event.node} cannot start an election: ${formatReason(event.reason)}`),
+  voteGranted: (event) =>
+    notable(
+      'election',
+      event.node,
+      `n${event.node} grants n${event.candidate} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm}: the candidate’s log is up to date (§5.4.1)`,
+    ),
+  voteRejected: (event) =>
+    notable(
+      'election',
+      event.node,
+      `n${event.node} rejects the ${event.preVote ? 'pre-vote' : 'vote'} request from n${event.candidate}: ${voteRejections[event.reason]}`,
+    ),
+  voteIgnored: (event) =>
+    notable(
+      'election',
+      event.node,
+      `n${event.node} has an active leader and ignores the vote request from n${event.candidate} (thesis §4.2.3)`,
+    ),
+  voteCounted: (event) =>
+    routine(
+      'election',
+      event.node,
+      `n${event.node} counts a ${event.granted ? 'vote' : 'rejection'} from n${event.voter}`,
+    ),
+  electionLost: (event) => notable('election', event.node, `n${event.node} loses the election`),
+  leaderElected: (event) =>
+    notable('election', event.node, `n${event.node} has a majority and leads term ${event.term} (§5.2)`),
+  steppedDown: (event) =>
+    notable(
+      'election',
+      event.node,
+      event.reason === 'removed'
+        ? `n${event.node} steps down: it is no longer a voter`
+        : `n${event.node} steps down: it has lost contact with a majority (thesis §6.2)`,
+    ),
+  roleChanged: (event) => routine('election', event.node, `n${event.node}: ${event.from} → ${event.to}`),
+  termChanged: (event) => routine('election', event.node, `n${event.node} enters term ${event.term}`),
+  leaderChanged: (event) =>
+    routine(
+      'election',
+      event.node,
+      event.leader === null ? `n${event.node} has no leader` : `n${event.node} follows n${event.leader}`,
+    ),
+  entriesAppended: (event) =>
+    event.truncatedFrom === null
+      ? routine('log', event.node, `n${event.node} appends ${formatEntries(event.entries)}`)
+      : notable(
+          'log',
+          event.node,
+          `n${event.node} discards conflicting entries from index ${event.truncatedFrom} and appends ${formatEntries(event.entries)} (§5.3)`,
+        ),
+  appendRejected: (event) =>
+    notable(
+      'log',
+      event.node,
+      `n${event.node} rejects an append: no matching entry at index ${event.prevLogIndex} (§5.3)`,
+    ),
+  committed: (event) =>
+    notable('log', event.node, `n${event.node} advances its commit index to ${event.to} (§5.4.2)`),
+  configChanged: (event) => routine('member', event.node, `n${event.node}: ${formatConfig(event.confState)}`),
+  confChangeRefused: (event) =>
+    notable(
+      'member',
+      event.node,
+      `n${event.node} rejects the membership change: ${formatReason(event.reason)}`,
+    ),
+  snapshotSent: (event) =>
+    notable(
+      'log',
+      event.node,
+      `n${event.node} sends n${event.to} the snapshot at index ${event.index}: the missing entries are compacted (§7)`,
+    ),
+  transferStarted: (event) =>
+    notable('election', event.node, `n${event.node} transfers leadership to n${event.target} (thesis §3.10)`),
+  transferAborted: (event) =>
+    notable(
+      'election',
+      event.node,
+      `n${event.node} aborts the transfer to n${event.target}: ${transferFailures[event.reason]}`,
+    ),
+  proposalDropped: (event) =>
+    notable('log', event.node, `n${event.node} drops a proposal: ${formatReason(event.reason)}`),
+}
+
+function describeTraceEvent(event: TraceEvent): Description {
+  const formatter = eventFormatters[event.type] as ((event: TraceEvent) => Description) | undefined
+  return formatter?.(event) ?? routine('other', event.node, `n${event.node}: ${event.type}`)
+}
+
+export function formatAction(action: Action): string {
+  switch (action.kind) {
+    case 'submit':
+      return `A client sets ${decodeKey(action.key)}=${decodeValue(action.value)} at ${formatTarget(action.node)}`
+    case 'read':
+      return `A client reads ${decodeKey(action.key)} at ${formatTarget(action.node)}`
+    case 'crash':
+    case 'restart':
+    case 'pause':
+    case 'resume':
+      return `${formatTarget(action.node)} ${processVerbs[action.kind]}`
+    case 'campaign':
+      return `${formatTarget(action.node)} is asked to start an election`
+    case 'transfer':
+      return `Transfer leadership to n${action.to}`
+    case 'change':
+      return action.changes.length === 0
+        ? 'Leave the joint configuration'
+        : `Membership: ${action.changes.map(({ type, nodeId }) => `${changeLabels[type]} n${nodeId}`).join(', ')}`
+    case 'cut':
+      return `The link n${action.from} → n${action.to} is cut`
+    case 'reconnect':
+      return `The link n${action.from} → n${action.to} is reconnected`
+    case 'partition':
+      return `Partition: ${action.groups.map((ids) => ids.map((id) => `n${id}`).join(' ')).join(' | ')} | the rest`
+    case 'heal':
+      return 'The network is healed'
+    case 'link':
+      return `n${action.from} → n${action.to}: ${action.loss / 10_000} % loss, ${action.delay / 1000} ms extra delay`
+    case 'message':
+      return `Message ${action.id} ${messageVerbs[action.operation]}${action.operation === 'delay' ? ` by ${action.delay / 1000} ms` : ''}`
+    case 'disk':
+      return `Disk of n${action.node}: ${diskFaultLabels[action.fault]}`
+  }
+}
+
+const processVerbs = {
+  crash: 'crashes',
+  restart: 'restarts',
+  pause: 'pauses',
+  resume: 'resumes',
+} as const
+const messageVerbs = { drop: 'is lost', delay: 'is delayed', repeat: 'arrives twice' } as const
+const changeLabels = {
+  AddNode: 'voter',
+  RemoveNode: 'remove',
+  AddLearnerNode: 'learner',
+  UpdateNode: 'update',
+} as const
+const diskFaultLabels = {
+  stall: 'stalled',
+  fail: 'the next fsync fails',
+  dropFsync: 'fsync is ignored',
+  restoreFsync: 'fsync works again',
+  bitRot: 'a record is corrupted',
+} as const
+
+function formatTarget(target: number | 'leader'): string {
+  return target === 'leader' ? 'the leader' : `n${target}`
+}
+
+const reasonLabels: Readonly<Record<string, string>> = {
+  // Elections
+  'not-promotable': 'it is not a voter, or is installing a snapshot',
+  'in-lease': 'the leader’s lease has not expired (thesis §6.4.1)',
+  'unapplied-conf-change': 'it has to apply a membership change first',
+  // Leadership transfers
+  'not-a-voter': 'only a voter can lead',
+  'already-leader': 'it is already the leader',
+  'in-progress': 'the transfer is already in progress',
+  // Proposals and reads
+  'no-leader': 'there is no leader',
+  'forwarding-disabled': 'it is not the leader, and forwarding is disabled',
+  transferring: 'a leadership transfer is in progress',
+  overloaded: 'too many entries are uncommitted',
+  removed: 'it is no longer a member',
+  'leadership-lost': 'it is no longer the leader',
+  // Membership changes
+  'conf-change-in-progress': 'another change is not applied yet',
+  'still-joint': 'the cluster must leave the joint configuration first (§6)',
+  'not-joint': 'the configuration is not joint',
+  'invalid-conf-change': 'the resulting configuration would be invalid',
+  // Simulator
+  'the run is over': 'the run has ended; rewind to create a branch',
+}
+
+/** Explains a reason code. Other text is returned unchanged. */
+export function formatReason(code: string): string {
+  return reasonLabels[code] ?? code
+}
