@@ -1,49 +1,47 @@
-/** Questions about one configuration (thesis §4.2, thesis §4.3). */
+/** Queries on a cluster configuration (thesis §4.2, thesis §4.3). */
 
-import { none } from './list-parts.ts'
-import type { ConfState, NodeId } from './types.ts'
+import { type ConfState, emptyArray, type NodeId } from './types.ts'
 
-/** Nobody is a member: what a node that waits to be added knows. */
+/** The configuration of a node that has not yet joined a cluster. */
 export const emptyConfState: ConfState = Object.freeze({
-  voters: none,
-  votersOutgoing: none,
-  learners: none,
-  learnersNext: none,
+  voters: emptyArray,
+  votersOutgoing: emptyArray,
+  learners: emptyArray,
+  learnersNext: emptyArray,
   autoLeave: false,
 })
 
-/** Is it in transition between two sets of voters (thesis §4.3)? */
+/** Returns whether the configuration is joint (thesis §4.3). */
 export function isJoint(config: ConfState): boolean {
   return config.votersOutgoing.length > 0
 }
 
-/** Does `id` have a vote, in either half? */
+/** Returns whether `id` is an incoming or outgoing voter. */
 export function isVoter(config: ConfState, id: NodeId): boolean {
   return config.voters.includes(id) || config.votersOutgoing.includes(id)
 }
 
-/** Does `id` receive the log, as a voter of either half or as a learner? */
+/** Returns whether `id` is a voter or a learner. */
 export function isMember(config: ConfState, id: NodeId): boolean {
   return isVoter(config, id) || config.learners.includes(id)
 }
 
-/** All voters of both halves, ascending. */
+/** Returns the incoming and outgoing voters in ascending order. */
 export function voterIds(config: ConfState): readonly NodeId[] {
   return isJoint(config) ? sortedIds([...config.voters, ...config.votersOutgoing]) : config.voters
 }
 
-/** Everybody who receives the log, ascending. */
+/** Returns all voters and learners in ascending order. */
 export function memberIds(config: ConfState): readonly NodeId[] {
   if (config.learners.length === 0) return voterIds(config)
   return sortedIds([...config.voters, ...config.votersOutgoing, ...config.learners])
 }
 
-/** The ids once each, ascending: every list of a configuration is in this form. */
 function sortedIds(ids: Iterable<NodeId>): readonly NodeId[] {
   return Object.freeze([...new Set(ids)].sort((a, b) => a - b))
 }
 
-/** The same configuration in canonical form: sorted lists, frozen. It must have no flaw (see `validateConfState`). */
+/** Returns a frozen copy of a valid configuration, with sorted lists. */
 export function canonicalConfState(
   config: Record<Exclude<keyof ConfState, 'autoLeave'>, Iterable<NodeId>> & Pick<ConfState, 'autoLeave'>,
 ): ConfState {

@@ -1,11 +1,11 @@
 /**
- * Everything this library throws. Each error has a stable `code`, says what was expected and what came, and how to mend it.
- * Outcomes that are to be expected (a proposal without a leader, a compacted index) are values, not errors.
+ * The base error class, the core's errors, and assertions. Expected outcomes, such as a proposal without a leader or
+ * a read of a compacted index, are return values instead.
  */
 
 import type { LogIndex } from './types.ts'
 
-/** The stable codes, for `switch (error.code)`: they survive minification and a second copy of the package. */
+/** Stable error codes. Unlike `instanceof`, they work across multiple copies of the package. */
 export type RaftErrorCode =
   | 'ERR_INVALID_OPTION'
   | 'ERR_INVALID_ARGUMENT'
@@ -27,7 +27,7 @@ export type RaftErrorCode =
   | 'ERR_REFUSED'
   | 'ERR_OUTCOME_UNKNOWN'
   | 'ERR_CHANGE_INCOMPLETE'
-  | 'ERR_WRITE_UNFINISHED'
+  | 'ERR_SHUTDOWN_TIMEOUT'
   | 'ERR_STATE_MACHINE'
   | 'ERR_TRANSPORT_LISTEN'
   | 'ERR_TRANSPORT_INSECURE'
@@ -46,19 +46,19 @@ export type RaftErrorCode =
   | 'ERR_WAL_CLOSED'
   | 'ERR_WAL_BUSY'
 
-/** What every error of this library is. */
+/** The base class of this library's errors. */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'
   declare readonly name: string
-  /** Stable and documented; tell errors apart by it. */
+  /** A stable identifier for the kind of error. */
   declare readonly code: RaftErrorCode
-  /** What to do about it, in a sentence. It is the end of the message too. */
+  /** The suggested remedy, which is also the last sentence of `message`. */
   declare readonly fix: string
-  /** The value that was refused, where there is one. */
+  /** The rejected value, if any. */
   declare readonly value: unknown
 
-  constructor(code: RaftErrorCode, what: string, fix: string, value?: unknown, cause?: unknown) {
-    super(`${what}. ${fix}`, cause === undefined ? undefined : { cause })
+  constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown) {
+    super(`${summary}. ${fix}`, cause === undefined ? undefined : { cause })
     this.name = new.target.name
     this.code = code
     this.fix = fix
@@ -66,46 +66,46 @@ export class RaftError extends Error {
   }
 }
 
-/** An option is unknown, out of range, or contradicts another (`ERR_INVALID_OPTION`). */
+/** An option is unknown, out of range, or conflicts with another (`ERR_INVALID_OPTION`). */
 export class OptionsError extends RaftError {
   static override readonly name = 'OptionsError'
   /** The option's name. */
   declare readonly option: string
 
   constructor(option: string, expected: string, value: unknown, fix?: string) {
-    const what = `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
-    super('ERR_INVALID_OPTION', what, fix ?? `Pass another \`${option}\``, value)
+    const summary = `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
+    super('ERR_INVALID_OPTION', summary, fix ?? `Correct the \`${option}\` option`, value)
     this.option = option
   }
 }
 
-/** A call was made with an argument, or at a time, that it does not allow. Nothing has changed. */
+/** A method was called with an invalid argument or in an invalid state. The call had no effect. */
 export class UsageError extends RaftError {
   static override readonly name = 'UsageError'
 }
 
 /**
- * A message that is not to be taken in; nothing has changed. `ERR_UNKNOWN_PEER` is part of life, a late answer of a member that
- * was removed: drop it. `ERR_INVALID_MESSAGE`, `ERR_LOCAL_MESSAGE` and `ERR_EMPTY_PROPOSAL` no correct peer sends.
+ * A message was rejected and had no effect. `ERR_UNKNOWN_PEER` is normal for a late response from a removed member.
+ * `ERR_INVALID_MESSAGE`, `ERR_LOCAL_MESSAGE` and `ERR_EMPTY_PROPOSAL` indicate a faulty peer or transport.
  */
 export class MessageError extends RaftError {
   static override readonly name = 'MessageError'
 }
 
-/** A membership change that cannot be made from the present configuration (`ERR_CONF_CHANGE`). Nothing has changed. */
+/** A change is invalid in the current configuration (`ERR_CONF_CHANGE`). It had no effect. */
 export class ConfChangeError extends RaftError {
   static override readonly name = 'ConfChangeError'
-  /** Which rule forbids it. */
+  /** The rule that the change violates. */
   declare readonly rule: ConfChangeRule
 
   constructor(rule: ConfChangeRule, value: unknown) {
-    const [what, fix] = confChangeRules[rule]
-    super('ERR_CONF_CHANGE', what, fix, value)
+    const [summary, fix] = confChangeRules[rule]
+    super('ERR_CONF_CHANGE', summary, fix, value)
     this.rule = rule
   }
 }
 
-/** Why a membership change is impossible. */
+/** The reason a configuration change is invalid. */
 export type ConfChangeRule =
   | 'already-joint'
   | 'not-joint'
@@ -114,30 +114,30 @@ export type ConfChangeRule =
   | 'simple-in-joint'
   | 'more-than-one-voter'
 
-const confChangeRules: Readonly<Record<ConfChangeRule, [what: string, fix: string]>> = {
-  'already-joint': ['The configuration is joint already', 'Leave it first: propose a change without changes'],
-  'not-joint': ['There is no joint configuration to leave', 'There is nothing to do'],
-  'no-voters-before': ['A configuration without voters cannot become joint', 'Pass a voter'],
+const confChangeRules: Readonly<Record<ConfChangeRule, [summary: string, fix: string]>> = {
+  'already-joint': ['The configuration is already joint', 'Propose an empty change to leave it first'],
+  'not-joint': ['There is no joint configuration to leave', 'No action is needed'],
+  'no-voters-before': ['A configuration without voters cannot become joint', 'Add a voter first'],
   'no-voters-left': ['The change removes every voter', 'Keep at least one voter'],
   'simple-in-joint': [
-    'The configuration is joint already',
-    'Leave it first: propose a change without changes',
+    'A simple change is not allowed in a joint configuration',
+    'Propose an empty change to leave it first',
   ],
   'more-than-one-voter': ['A simple change may add or remove one voter only', 'Use transition `implicit`'],
 }
 
-/** The order ready, append, send, apply, advance was not kept (`ERR_READY_MISUSE`). Nothing has changed. */
+/** The caller violated the Ready contract (`ERR_READY_MISUSE`). The call had no effect. */
 export class ReadyMisuseError extends RaftError {
   static override readonly name = 'ReadyMisuseError'
 
-  constructor(what: string, fix: string) {
-    super('ERR_READY_MISUSE', what, fix)
+  constructor(summary: string, fix: string) {
+    super('ERR_READY_MISUSE', summary, fix)
   }
 }
 
 /**
- * Fatal: the leader knows that this node held entries which it does not have any more (`ERR_LOG_LOST`).
- * Its disk lost durable data, so its votes and acknowledgements can no longer be believed; the node stops.
+ * Fatal: this node no longer has entries that it acknowledged to the leader (`ERR_LOG_LOST`). Its disk lost durable
+ * data, so its votes and acknowledgments cannot be trusted. The node stops.
  */
 export class LogLostError extends RaftError {
   static override readonly name = 'LogLostError'
@@ -147,8 +147,8 @@ export class LogLostError extends RaftError {
   constructor(commit: LogIndex, lastIndex: LogIndex) {
     super(
       'ERR_LOG_LOST',
-      `This node held entries up to ${commit}, but its log ends at ${lastIndex}`,
-      'Do not restart it: add it under a new id',
+      `This node acknowledged entries up to ${commit}, but its log ends at ${lastIndex}`,
+      'Do not restart it; remove it from the cluster and add it under a new ID',
       commit,
     )
     this.commit = commit
@@ -156,93 +156,95 @@ export class LogLostError extends RaftError {
   }
 }
 
-/** Fatal: storage failed, or answered what cannot be (`ERR_STORAGE`). The node stops; every later call throws this again. */
+/** Fatal: storage threw or violated its contract (`ERR_STORAGE`). The node stops, and later calls rethrow the error. */
 export class StorageError extends RaftError {
   static override readonly name = 'StorageError'
 
-  constructor(what: string, value?: unknown, cause?: unknown) {
-    super('ERR_STORAGE', what, 'Repair or replace the storage, then start a new node', value, cause)
+  constructor(summary: string, value?: unknown, cause?: unknown) {
+    super('ERR_STORAGE', summary, 'Repair or replace the storage, then start a new node', value, cause)
   }
 }
 
-/** Fatal: a property that Raft guarantees does not hold (`ERR_INVARIANT`). A bug in this library or data altered under it. */
+/** Fatal: an internal invariant is violated (`ERR_INVARIANT`), by a library bug, mutated data or a throwing callback. */
 export class InvariantError extends RaftError {
   static override readonly name = 'InvariantError'
 
   constructor(property: string, cause?: unknown) {
-    super('ERR_INVARIANT', `Invariant broken: ${property}`, 'Report it, with its trace', undefined, cause)
+    super(
+      'ERR_INVARIANT',
+      `Invariant violated: ${property}`,
+      'If your code did not cause this, report it with the stack trace',
+      undefined,
+      cause,
+    )
   }
 }
 
-/** A call with an argument that it does not allow. */
-export function argumentError(what: string, fix: string, value: unknown, cause?: unknown): UsageError {
-  return new UsageError('ERR_INVALID_ARGUMENT', what, fix, value, cause)
+/** Returns an `ERR_INVALID_ARGUMENT` error. */
+export function argumentError(summary: string, fix: string, value: unknown, cause?: unknown): UsageError {
+  return new UsageError('ERR_INVALID_ARGUMENT', summary, fix, value, cause)
 }
 
-/** The same, for an argument that is not what it has to be. */
-export function wrongArgument(name: string, expected: string, fix: string, value: unknown): UsageError {
+/** Returns an `ERR_INVALID_ARGUMENT` error that states the expected and actual values. */
+export function unexpectedArgumentError(
+  name: string,
+  expected: string,
+  fix: string,
+  value: unknown,
+): UsageError {
   return argumentError(`Expected \`${name}\` to be ${expected}, got ${describeValue(value)}`, fix, value)
 }
 
-/** Refuses an argument that has a flaw. */
-export function assertValid(flaw: string | null, what: string, fix: string, value: unknown): void {
-  if (flaw !== null) throw argumentError(`Expected ${what}, but ${flaw}`, fix, value)
+/** Throws `ERR_INVALID_ARGUMENT` if a `validate*` function reported a problem. */
+export function assertValid(problem: string | null, expected: string, fix: string, value: unknown): void {
+  if (problem !== null) throw argumentError(`Expected ${expected}, but ${problem}`, fix, value)
 }
 
-/** A value as it reads best in a message: `5 (number)`, `"x" (string)`, `null`. */
+/** Formats a value for an error message: `5 (number)`, `"x" (string)`, `null`. */
 export function describeValue(value: unknown): string {
   const type = typeof value
   if (value === null || value === undefined) return String(value)
-  if (type === 'object') return describeObject(value)
+  if (type === 'object') return Array.isArray(value) ? `an array of ${value.length}` : 'an object'
   if (type === 'function' || type === 'symbol') return `a ${type}`
-  const text = shortened(value as string | number | bigint | boolean)
+  const text = truncate(value as string | number | bigint | boolean)
   return `${type === 'string' ? JSON.stringify(text) : text} (${type})`
 }
 
-/** What was thrown, in words. Whatever it is: to look at it must not throw again. */
+/** Returns the message of a thrown value, which may be a non-Error or an Error from another realm. */
 export function describeCause(cause: unknown): string {
-  try {
-    // Errors of another realm have a message too.
-    const { message } = cause as { readonly message?: unknown }
-    if (typeof message === 'string') return message
-  } catch {
-    // A getter that throws, a proxy, or nothing at all.
-  }
-  return describeValue(cause)
+  const message = (cause as { readonly message?: unknown } | null | undefined)?.message
+  return typeof message === 'string' ? message : describeValue(cause)
 }
 
-/** Is it one of this library's own errors? */
+/** Returns whether `value` is one of this library's errors. */
 export function isRaftError(value: unknown): value is RaftError {
-  try {
-    return value instanceof RaftError
-  } catch {
-    return false // a proxy
-  }
+  return value instanceof RaftError
 }
 
 const fatalCodes: ReadonlySet<string> = new Set(['ERR_LOG_LOST', 'ERR_STORAGE', 'ERR_INVARIANT'])
 
-/** Is it the end of a node? After any other error the node is as it was. */
+/** Returns whether the error stops the node. All other errors leave it unchanged. */
 export function isFatal({ code }: RaftError): boolean {
   return fatalCodes.has(code)
 }
 
-/** What was thrown in the middle of a call: by the trace, the random function, or this library itself, if it is not one of ours. */
+/** Wraps an unexpected exception in a fatal error, since it may have interrupted a state transition. */
 export function asRaftError(error: unknown): RaftError {
   if (isRaftError(error)) return error
-  return new InvariantError(`a call threw in its middle: ${describeCause(error)}`, error)
+  return new InvariantError(`unexpected exception: ${describeCause(error)}`, error)
 }
 
-function describeObject(value: object): string {
-  try {
-    return Array.isArray(value) ? `an array of ${value.length}` : 'an object'
-  } catch {
-    return 'an object that cannot be read' // a proxy
-  }
-}
-
-/** A message is for people: of a value that is long its beginning tells enough, and `error.value` has all of it. */
-function shortened(value: string | number | bigint | boolean): string {
+function truncate(value: string | number | bigint | boolean): string {
   const text = String(value)
   return text.length > 60 ? `${text.slice(0, 60)}…` : text
+}
+
+/** Throws an {@link InvariantError} unless `condition` holds. Use it for internal assertions, not for input validation. */
+export function invariant(condition: boolean, property: string): asserts condition {
+  if (!condition) throw new InvariantError(property)
+}
+
+/** Asserts at compile time that a switch is exhaustive. */
+export function unreachable(value: never): never {
+  throw new InvariantError(`unreachable case: ${JSON.stringify(value)}`)
 }

@@ -1,7 +1,4 @@
-/**
- * Everything a node says to another (PeerMessage) and to its own storage threads (StorageMessage).
- * One type per message and one object shape per type, names as in etcd and raft-rs; each says what the paper calls it.
- */
+/** Messages between nodes, and between a node and its storage threads. The names follow etcd/raft and raft-rs. */
 
 import type {
   ConfChangeV1,
@@ -16,25 +13,25 @@ import type {
 } from './types.ts'
 
 /**
- * One tracking of one follower by one leader: begun when the leader comes to know the follower, ended when it forgets it.
- * The follower returns it, so that an answer from before a removal and re-addition in the same term is told apart.
- * `null` comes from a peer that does not know sessions, and is accepted.
+ * Identifies one generation of a leader's Progress for a follower. The follower echoes it, so that the leader can
+ * ignore responses from before the follower was removed and re-added in the same term. Peers that do not support
+ * sessions send `null`, which is accepted.
  */
 export type ReplicationSessionId = number | null
 
 /**
- * What a leader wants returned with the answer to a heartbeat: its count of read rounds, `null` where no read waits
- * (thesis §6.4). Bytes come from a leader of another implementation, and mean something to that leader only.
+ * A value that the follower echoes in its heartbeat response: the leader's read round, or `null` if no round needs
+ * confirming (thesis §6.4). Leaders of other implementations send opaque bytes.
  */
 export type HeartbeatContext = number | Uint8Array | null
 
-/** A proposal on its way to the log: it gets its index and term from the leader. */
+/** An entry to which the leader has not yet assigned an index and term. */
 export type ProposedEntry =
   | { readonly type: 'EntryNormal'; readonly data: Uint8Array | null }
   | { readonly type: 'EntryConfChange'; readonly change: ConfChangeV1 }
   | { readonly type: 'EntryConfChangeV2'; readonly change: ConfChangeV2 | null }
 
-/** A client's request that a follower passes on to its leader (§8). It belongs to no term. */
+/** A proposal that a follower forwards to its leader (§8). It carries no term. */
 export interface MsgProp {
   readonly type: 'MsgProp'
   readonly from: NodeId
@@ -42,7 +39,7 @@ export interface MsgProp {
   readonly entries: readonly ProposedEntry[]
 }
 
-/** AppendEntries RPC, request (§5.3). */
+/** AppendEntries request (§5.3). */
 export interface MsgApp {
   readonly type: 'MsgApp'
   readonly from: NodeId
@@ -52,11 +49,11 @@ export interface MsgApp {
   readonly prevLogIndex: LogIndex
   readonly prevLogTerm: Term
   readonly entries: readonly Entry[]
-  /** The leader's commit index; the receiver goes no further than the last entry it got (§5.3). */
+  /** The leader's commit index. The follower caps it at the last entry of this message (§5.3). */
   readonly commit: LogIndex
 }
 
-/** AppendEntries RPC, positive answer: the follower's log equals the leader's up to `match`, durably. */
+/** Successful AppendEntries response: the follower's durable log matches the leader's up to `match`. */
 export interface MsgAppRespAccept {
   readonly type: 'MsgAppResp'
   readonly from: NodeId
@@ -67,7 +64,7 @@ export interface MsgAppRespAccept {
   readonly match: LogIndex
 }
 
-/** AppendEntries RPC, negative answer: there is no entry `prevLogIndex` of that term here. */
+/** Failed AppendEntries response: the follower has no entry matching `prevLogIndex` and `prevLogTerm`. */
 export interface MsgAppRespReject {
   readonly type: 'MsgAppResp'
   readonly from: NodeId
@@ -75,16 +72,16 @@ export interface MsgAppRespReject {
   readonly term: Term
   readonly session: ReplicationSessionId
   readonly reject: true
-  /** The `prevLogIndex` of the request that is turned down. */
+  /** The `prevLogIndex` of the rejected request. */
   readonly rejected: LogIndex
-  /** The last place where both logs may agree; its term is 0 where it is not known. */
+  /** The last position at which the logs may match. Its term is 0 if unknown. */
   readonly hint: EntryId
 }
 
-/** AppendEntries RPC, answer (§5.3). */
+/** AppendEntries response (§5.3). */
 export type MsgAppResp = MsgAppRespAccept | MsgAppRespReject
 
-/** RequestVote RPC, request (§5.2, §5.4.1). */
+/** RequestVote request (§5.2, §5.4.1). */
 export interface MsgVote {
   readonly type: 'MsgVote'
   readonly from: NodeId
@@ -92,26 +89,26 @@ export interface MsgVote {
   readonly term: Term
   readonly lastLogIndex: LogIndex
   readonly lastLogTerm: Term
-  /** Asked for by the leader itself: the receiver does not hold on to that leader (thesis §3.10, thesis §4.2.3). */
+  /** Set for a leadership transfer, so that voters respond despite a live leader (thesis §3.10, thesis §4.2.3). */
   readonly transfer: boolean
-  /** A voter whose log is equal turns down a candidate of lower priority than its own. 0 by default. */
+  /** The candidate's priority. A voter with an equally up-to-date log and a higher priority rejects the request. */
   readonly priority: number
-  /** The last entry that the sender knows to be committed; `null` if it does not say. Who holds it commits up to it. */
+  /** The sender's last committed entry, or `null` if omitted. A receiver that has the entry commits up to it. */
   readonly committed: EntryId | null
 }
 
-/** RequestVote RPC, answer (§5.2). */
+/** RequestVote response (§5.2). */
 export interface MsgVoteResp {
   readonly type: 'MsgVoteResp'
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
   readonly reject: boolean
-  /** As in the request. */
+  /** See {@link MsgVote.committed}. */
   readonly committed: EntryId | null
 }
 
-/** "Would you vote for me in `term`?", one above the sender's own (thesis §9.6). Nobody's state changes by it. */
+/** Pre-vote request for `term`, the sender's term plus one (thesis §9.6). It changes no node's term or vote. */
 export interface MsgPreVote {
   readonly type: 'MsgPreVote'
   readonly from: NodeId
@@ -124,40 +121,40 @@ export interface MsgPreVote {
   readonly committed: EntryId | null
 }
 
-/** The answer to a MsgPreVote. A grant carries the term asked about, a rejection the sender's own. */
+/** Pre-vote response. A grant carries the requested term, and a rejection carries the voter's term. */
 export interface MsgPreVoteResp {
   readonly type: 'MsgPreVoteResp'
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
   readonly reject: boolean
-  /** As in the request. */
+  /** See {@link MsgVote.committed}. */
   readonly committed: EntryId | null
 }
 
-/** A sign of life of the leader (§5.2), apart from MsgApp so that it is never held up by flow control. */
+/** Leader heartbeat (§5.2). Unlike MsgApp, it is not subject to flow control. */
 export interface MsgHeartbeat {
   readonly type: 'MsgHeartbeat'
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  /** Never beyond what the leader knows this follower to hold. */
+  /** The leader's commit index, capped at the follower's match index. */
   readonly commit: LogIndex
-  /** To be returned as it is. */
+  /** Echoed in the response. */
   readonly context: HeartbeatContext
 }
 
-/** The answer to a heartbeat. */
+/** Heartbeat response. */
 export interface MsgHeartbeatResp {
   readonly type: 'MsgHeartbeatResp'
   readonly from: NodeId
   readonly to: NodeId
   readonly term: Term
-  /** As in the heartbeat. */
+  /** Copied from the heartbeat. */
   readonly context: HeartbeatContext
 }
 
-/** InstallSnapshot RPC, request (§7). It is answered by a MsgAppResp once the snapshot is durable. */
+/** InstallSnapshot request (§7). The follower responds with a MsgAppResp once the snapshot is durable. */
 export interface MsgSnap {
   readonly type: 'MsgSnap'
   readonly from: NodeId
@@ -167,7 +164,7 @@ export interface MsgSnap {
   readonly snapshot: Snapshot
 }
 
-/** A request to hand leadership to `from`, which a follower passes on (thesis §3.10). As etcd: `from` is the target. */
+/** A leadership transfer request forwarded by a follower (thesis §3.10). As in etcd, `from` is the transferee. */
 export interface MsgTransferLeader {
   readonly type: 'MsgTransferLeader'
   readonly from: NodeId
@@ -175,7 +172,7 @@ export interface MsgTransferLeader {
   readonly term: Term
 }
 
-/** TimeoutNow RPC: "start an election at once" (thesis §3.10). */
+/** TimeoutNow request, which makes the transferee start an election immediately (thesis §3.10). */
 export interface MsgTimeoutNow {
   readonly type: 'MsgTimeoutNow'
   readonly from: NodeId
@@ -183,17 +180,17 @@ export interface MsgTimeoutNow {
   readonly term: Term
 }
 
-/** A linearizable read that a follower passes on to its leader (thesis §6.4). It belongs to no term. */
+/** A read index request that a follower forwards to its leader (thesis §6.4). It carries no term. */
 export interface MsgReadIndex {
   readonly type: 'MsgReadIndex'
   readonly from: NodeId
   readonly to: NodeId
   readonly context: Uint8Array
-  /** A leader's lease does not do for it: a majority has to be asked. */
+  /** Requires confirmation by a quorum even if the leader holds a lease. */
   readonly requireQuorum?: boolean
 }
 
-/** The leader's answer: the read may be served once `index` is applied (thesis §6.4). */
+/** Read index response: the read may be served once `index` is applied (thesis §6.4). */
 export interface MsgReadIndexResp {
   readonly type: 'MsgReadIndexResp'
   readonly from: NodeId
@@ -203,7 +200,7 @@ export interface MsgReadIndexResp {
   readonly context: Uint8Array
 }
 
-/** All that travels between nodes. A transport carries these and nothing else. */
+/** Any message that a transport carries between nodes. */
 export type PeerMessage =
   | MsgProp
   | MsgApp
@@ -220,42 +217,39 @@ export type PeerMessage =
   | MsgReadIndex
   | MsgReadIndexResp
 
-/** The two queues of a node with `asyncStorageWrites`: each is worked off in order, and nothing in it is dropped. */
+/** The two work queues used with `asyncStorageWrites`. Each must be processed in order and without loss. */
 export type StorageThread = 'AppendThread' | 'ApplyThread'
 
-/** Write this to storage; when it is durable, deliver `responses` (thesis §10.2.1). */
+/** Request to persist state and then deliver `responses` (thesis §10.2.1). */
 export interface MsgStorageAppend {
   readonly type: 'MsgStorageAppend'
   readonly from: NodeId
   readonly to: 'AppendThread'
-  /** All of it or nothing; `null` where it has not changed. */
+  /** State to persist atomically with `entries`, or `null` if there is none. */
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   readonly snapshot: Snapshot | null
-  /** Must it be durable? If not, it is only a newer commit index, and there is nothing to deliver after it. */
+  /** Whether the write must be synced. If false, only the commit index changed and `responses` is empty. */
   readonly mustSync: boolean
-  /**
-   * To deliver after the write, in this order: to peers through the transport, to this node through `step`.
-   * Without any, the write need not be durable yet.
-   */
+  /** Messages to deliver in order after the write: to peers through the transport, and to this node through `step`. */
   readonly responses: readonly (PeerMessage | MsgStorageAppendResp)[]
 }
 
-/** "That write is durable": to be stepped into the node that asked for it. */
+/** Acknowledges that a MsgStorageAppend is durable. Pass it to `RawNode.step`. */
 export interface MsgStorageAppendResp {
   readonly type: 'MsgStorageAppendResp'
   readonly from: 'AppendThread'
   readonly to: NodeId
-  /** The node's term when it asked; an answer from an earlier term says nothing of the log any more. */
+  /** The node's term when it requested the write. `lastEntry` is ignored if the term has since changed. */
   readonly term: Term
-  /** The last entry that was not durable when the write was asked for; `null` if there was none. */
+  /** The last unstable entry when the write was requested, if any. */
   readonly lastEntry: EntryId | null
   readonly snapshot: Snapshot | null
-  /** The commit index of the last hard state that was to be written by then. */
+  /** The commit index when the write was requested. */
   readonly commit: LogIndex
 }
 
-/** Apply these entries to the state machine, then deliver `responses`. */
+/** Request to apply entries to the state machine and then deliver `responses`. */
 export interface MsgStorageApply {
   readonly type: 'MsgStorageApply'
   readonly from: NodeId
@@ -264,7 +258,7 @@ export interface MsgStorageApply {
   readonly responses: readonly MsgStorageApplyResp[]
 }
 
-/** "Those entries are applied": to be stepped into the node that asked for it. Bound to no term. */
+/** Acknowledges that entries have been applied. Pass it to `RawNode.step`. It is valid in any term. */
 export interface MsgStorageApplyResp {
   readonly type: 'MsgStorageApplyResp'
   readonly from: 'ApplyThread'
@@ -272,8 +266,8 @@ export interface MsgStorageApplyResp {
   readonly entries: readonly Entry[]
 }
 
-/** What a node's own storage threads report back to it. */
+/** A response from one of the node's storage threads. */
 export type StorageResponse = MsgStorageAppendResp | MsgStorageApplyResp
 
-/** Whatever `RawNode.step` takes. */
+/** Any message that `RawNode.step` accepts. */
 export type Message = PeerMessage | StorageResponse

@@ -1,155 +1,148 @@
-/**
- * A node's options: what each means, its unit, range and default, and how they are checked, once, at the start.
- * Nothing behind `resolveOptions` sees an option that is missing or out of range.
- */
+/** RawNode options, with their defaults and validation. */
 
-import { checkMethods, checkOwnId, assertInteger, withDefaults } from './check-option.ts'
+import { type Deviations, deviationsOf } from './deviations.ts'
+import { assertInteger, assertMethods, assertNodeId, isObject, withDefaults } from './validate.ts'
 import { InvariantError, OptionsError } from './errors.ts'
 import type { LogReader } from './log/log-reader.ts'
 import { type Random, seededRandom } from './random.ts'
 import type { Trace } from './trace.ts'
 import type { ByteCount, LogIndex, NodeId } from './types.ts'
-import { isObject } from './validity.ts'
 
 /** How linearizable reads are confirmed (thesis §6.4). */
 export type ReadOnlyOption = 'safe' | 'lease-based'
 
-/** Is handed the inside of a node once, and answers what is to be called after every call: it throws where the node is what none can be. */
+/** Receives a node's internal state once and returns a function that throws if an invariant is violated. */
 export type InvariantCheck = (node: object) => () => void
 
-/** What a node is made of. Only `id` and `storage` are required. Counts of ticks are whole numbers. */
+/** Options for `RawNode`. Only `id` and `storage` are required. Tick counts are integers. */
 export interface RaftOptions {
-  /** This node's identity: a safe integer >= 1, never reused. */
+  /** This node's ID: a safe integer >= 1 that is never reused. */
   readonly id: NodeId
-  /** Where the durable log is read from. A `MemStorage`, or your own. */
+  /** The storage from which the node reads its persisted state, such as a `MemStorage`. */
   readonly storage: LogReader
   /**
-   * The last index that the state machine had applied, durably, before a restart. Entries up to it are not handed out again.
-   * From `firstIndex - 1` to `lastIndex` of the storage.
+   * The last index that the state machine durably applied before a restart. Entries up to it are not returned again.
+   * Must be between the storage's `firstIndex() - 1` and `lastIndex()`.
    * @defaultValue the index of the stored snapshot
    */
   readonly applied?: LogIndex | undefined
   /**
-   * Ticks without a leader after which a follower stands for election; each time a number from `electionTick` to
-   * `2 * electionTick - 1` is drawn (§5.2). Greater than `heartbeatTick`, at most 2^31; ten times as many is usual.
+   * Minimum election timeout, in ticks. Each timeout is drawn from `[electionTick, 2 * electionTick)` (§5.2).
+   * Must be greater than `heartbeatTick`, typically by a factor of 10, and at most 2^31.
    * @defaultValue 10
    */
   readonly electionTick?: number | undefined
   /**
-   * Ticks between two heartbeats of a leader. >= 1.
+   * Heartbeat interval, in ticks. At least 1.
    * @defaultValue 1
    */
   readonly heartbeatTick?: number | undefined
   /**
-   * Ask whether an election could be won before starting it, so that a node that was cut off does not disturb the others
-   * with its higher term when it comes back (thesis §9.6). Together with `checkQuorum`: then who hears a leader says no.
+   * Runs a pre-vote before each election, so that a partitioned node does not disrupt the cluster with a higher term
+   * when it rejoins (thesis §9.6). Use it with `checkQuorum`, so that nodes with a live leader withhold their pre-vote.
    * @defaultValue true
    */
   readonly preVote?: boolean | undefined
   /**
-   * A leader that hears from no majority for an election timeout steps down, and a node that hears a leader ignores
-   * requests to vote it out (thesis §4.2.3, thesis §6.2).
+   * Makes a leader step down after an election timeout without contact with a quorum, and makes nodes with a live
+   * leader ignore vote requests (thesis §4.2.3, thesis §6.2).
    * @defaultValue true
    */
   readonly checkQuorum?: boolean | undefined
   /**
-   * How `readIndex` is confirmed. `safe`: by a round of heartbeats. `lease-based`: by the last round as long as it is
-   * younger than `electionTick - 1` ticks; that is without a message, but only right while the nodes' clocks run equally
-   * fast: a leader that is not ticked, because its process stands still, believes in its lease for ever (thesis §6.4.1).
-   * Requires `checkQuorum`, and all nodes of the group with this and with the same `electionTick`: to switch a running group
-   * over, start a new leader with it last.
+   * How the leader confirms `readIndex`.
+   * - `safe`: with a round of heartbeats.
+   * - `lease-based`: without messages, if the last acknowledged round is less than `electionTick - 1` ticks old. This
+   *   is correct only if all nodes tick at the same rate: a paused leader's lease never expires (thesis §6.4.1).
+   *
+   * Leases require `checkQuorum`, and the same `readOnly` and `electionTick` on every node. In a running cluster,
+   * enable them on the leader last.
    * @defaultValue 'safe'
    */
   readonly readOnly?: ReadOnlyOption | undefined
   /**
-   * Largest total size of the entries of one MsgApp, in bytes. An entry that is larger travels alone; 0 sends one at a time.
+   * Maximum total size of the entries in one MsgApp, in bytes. A larger entry is sent alone, so 0 disables batching.
    * @defaultValue 1 MiB
    */
   readonly maxSizePerMsg?: ByteCount | undefined
   /**
-   * Largest total size of committed entries that are handed out and not yet applied, in bytes. >= 1; one entry always passes.
+   * Maximum total size of committed entries returned by `ready` and not yet applied, in bytes. At least 1.
+   * A single entry may exceed it.
    * @defaultValue 16 MiB
    */
   readonly maxCommittedSizePerReady?: ByteCount | undefined
   /**
-   * A leader drops a proposal that would bring the payloads of what it has proposed and not applied beyond this, in bytes. >= 1.
-   * While there are none, one always passes, however large; and always one without payload.
+   * Maximum total payload of a leader's unapplied proposals, in bytes. At least 1. A proposal that would exceed it
+   * is dropped, unless its payload is empty or no other payload is pending.
    * @defaultValue Infinity
    */
   readonly maxUncommittedSize?: ByteCount | undefined
   /**
-   * MsgApps that may be on their way to one follower before one is acknowledged. >= 1.
+   * Maximum number of unacknowledged MsgApps per follower. At least 1.
    * @defaultValue 256
    */
   readonly maxInflightMsgs?: number | undefined
   /**
-   * Payload bytes that may be on their way to one follower; one message may go beyond. At least `maxSizePerMsg`.
+   * Maximum unacknowledged payload bytes per follower; one message may overshoot. At least `maxSizePerMsg`.
    * @defaultValue Infinity
    */
   readonly maxInflightBytes?: ByteCount | undefined
   /**
-   * Hand out writes and applies as messages to two queues instead of through `advance` (thesis §10.2.1).
+   * Replaces `advance` with messages to an append queue and an apply queue (thesis §10.2.1).
    * @defaultValue false
    */
   readonly asyncStorageWrites?: boolean | undefined
   /**
-   * With `asyncStorageWrites`: ask for votes before this node's own term and log are durable, as etcd does. It saves one
-   * write per election, and lets late grants elect a candidate that has lost the log it advertised in a crash.
+   * With `asyncStorageWrites`, sends vote requests before the candidate's term and log are durable, as etcd does.
+   * Saves one write latency per election, but delayed votes can elect a candidate that lost its advertised log in a crash.
    * @defaultValue false
    */
   readonly requestVotesBeforePersist?: boolean | undefined
   /**
-   * A follower drops proposals instead of passing them on to the leader.
+   * Makes followers drop proposals instead of forwarding them to the leader.
    * @defaultValue false
    */
   readonly disableProposalForwarding?: boolean | undefined
   /**
-   * A leader appends membership changes without looking whether they are possible now. For applications that check
-   * themselves; an impossible change then fails when it is applied, on every node.
+   * Makes the leader append configuration changes without validating them, for applications that do so themselves.
+   * An invalid change then fails on every node when it is applied.
    * @defaultValue false
    */
   readonly disableConfChangeValidation?: boolean | undefined
   /**
-   * A leader that has applied its own removal, or its demotion to a learner, steps down as soon as a majority of those who
-   * stay knows of it (thesis §4.2.2).
-   * Without, it leads on for ever: as a learner like any leader, as no member at all it drops every proposal.
+   * Makes a removed or demoted leader step down once a quorum of the remaining voters knows of the change
+   * (thesis §4.2.2). Otherwise it remains leader, and drops all proposals if it is no longer a member.
    * @defaultValue true
    */
   readonly stepDownOnRemoval?: boolean | undefined
   /**
-   * Send what is proposed between two Readys as one MsgApp per follower instead of one per proposal, and what is committed along
-   * with what is proposed when that is applied.
+   * Sends all proposals made between two Readys in one MsgApp per follower, and piggybacks commit index updates on
+   * proposals made while the committed entries are applied.
    * @defaultValue true
    */
   readonly coalesceAppends?: boolean | undefined
   /**
-   * A voter turns down candidates of lower priority unless their log is better than its own, or the leader itself has told
-   * them to stand (thesis §3.10). A safe integer.
+   * Election priority, a safe integer. A voter rejects a candidate of lower priority, unless the candidate's log is
+   * more up to date or the election is a leadership transfer (thesis §3.10).
    * @defaultValue 0
    */
   readonly priority?: number | undefined
   /**
-   * Do as etcd-io/raft does in the few places where quorate knowingly does better than it (docs/internals/adr/0009): for runs that are
-   * compared with it, message by message. Not for production.
-   * @defaultValue false
-   */
-  readonly etcdCompat?: boolean | undefined
-  /**
-   * Draws election timeouts: numbers in `[0, 1)`. Nodes of a cluster must draw differently, or they stand for election
-   * all at once, for ever. What lies outside counts as the nearest number inside, and what is no number as 0.
+   * Source of numbers in `[0, 1)` for election timeouts. Each node needs a different sequence, or split votes can
+   * repeat forever. Values out of range are clamped, and non-numbers count as 0.
    * @defaultValue a generator seeded with `id`
    */
   readonly random?: Random | undefined
-  /** Is told what happens inside the node, synchronously; what it answers does not matter. It costs nothing when it is absent. */
+  /** Receives protocol events synchronously. It must not throw or call the node. */
   readonly trace?: Trace | undefined
   /**
-   * Looks after the node's invariants, after every call and at some cost: `invariants` of `quorate/testing`.
-   * @defaultValue nobody does
+   * Checks the node's invariants after every call, which slows it down. Pass `invariants` from `quorate/testing`.
+   * @defaultValue no checks
    */
   readonly invariants?: InvariantCheck | undefined
 }
 
-/** The same with every default filled in. */
+/** Validated options with defaults applied. */
 export type ResolvedRaftOptions = {
   readonly [K in Exclude<keyof RaftOptions, 'applied' | 'trace' | 'invariants'>]-?: Exclude<
     RaftOptions[K],
@@ -159,13 +152,13 @@ export type ResolvedRaftOptions = {
   readonly applied: LogIndex | null
   readonly trace: Trace | null
   readonly invariants: InvariantCheck | null
+  readonly deviations: Deviations
 }
 
 const MIB = 1024 * 1024
-/** Twice that is still a safe integer by far. */
+/** Keeps `2 * electionTick` well within the safe integer range. */
 const maxTicks = 2 ** 31
 
-/** What counts where an option is left out. */
 const defaults = () => ({
   id: undefined,
   storage: undefined,
@@ -187,21 +180,19 @@ const defaults = () => ({
   stepDownOnRemoval: true,
   coalesceAppends: true,
   priority: 0,
-  etcdCompat: false,
   random: null,
   trace: null,
   invariants: null,
 })
 
-/** The least that a whole number may be. */
-const leastCounts = {
+const minCounts = {
   electionTick: 2,
   heartbeatTick: 1,
   maxInflightMsgs: 1,
   priority: Number.MIN_SAFE_INTEGER,
 }
-/** The same for sizes, which may be `Infinity` too. */
-const leastSizes = {
+/** Sizes may also be `Infinity`. */
+const minSizes = {
   maxSizePerMsg: 0,
   maxCommittedSizePerReady: 1,
   maxUncommittedSize: 1,
@@ -218,63 +209,67 @@ export const storageMethods = [
   'snapshot',
 ] as const
 
-/** Fills in defaults and checks each option, then the options against each other. Throws {@link OptionsError}. */
-export function resolveOptions(given: RaftOptions): ResolvedRaftOptions {
-  const options = withDefaults(given, defaults)
+/** Applies defaults and validates the options. Throws {@link OptionsError}. */
+export function resolveOptions(input: RaftOptions): ResolvedRaftOptions {
+  const options = withDefaults(input, defaults)
   checkEach(options)
-  checkTogether(options)
+  checkConsistency(options)
   const { id, trace, random } = options
-  // What throws in there, throws in the middle of a change.
+  // These callbacks run during state transitions, so any exception from them must be fatal.
   const guarded = {
-    trace: trace === null ? null : unthrowing('trace', trace),
-    random: unthrowing('random', random ?? seededRandom(id)),
+    trace: trace === null ? null : fatalOnThrow('trace', trace),
+    random: fatalOnThrow('random', random ?? seededRandom(id)),
   }
-  return Object.freeze(Object.assign(options, guarded))
+  return Object.freeze(Object.assign(options, guarded, { deviations: deviationsOf(input) }))
 }
 
-function unthrowing<A extends unknown[], R>(name: string, call: (...args: A) => R): (...args: A) => R {
+function fatalOnThrow<A extends unknown[], R>(name: string, callback: (...args: A) => R): (...args: A) => R {
   return (...args) => {
     try {
-      return call(...args)
+      return callback(...args)
     } catch (cause) {
       throw new InvariantError(`option \`${name}\` does not throw`, cause)
     }
   }
 }
 
-/** The types say so already; callers in plain JavaScript have not read them. */
-function checkEach(o: Readonly<Record<keyof RaftOptions, unknown>>): void {
-  checkOwnId(o.id)
-  for (const [name, least] of Object.entries(leastCounts))
-    assertInteger(name, o[name as keyof RaftOptions], least)
-  for (const [name, least] of Object.entries(leastSizes)) {
-    const size = o[name as keyof RaftOptions]
-    if (size !== Infinity) assertInteger(name, size, least)
+function checkEach(options: Readonly<Record<keyof RaftOptions, unknown>>): void {
+  assertNodeId(options.id)
+  for (const [name, min] of Object.entries(minCounts))
+    assertInteger(name, options[name as keyof RaftOptions], min)
+  for (const [name, min] of Object.entries(minSizes)) {
+    const size = options[name as keyof RaftOptions]
+    if (size !== Infinity) assertInteger(name, size, min)
   }
-  if (!isObject(o.storage))
-    throw new OptionsError('storage', 'a storage', o.storage, 'Pass a WalStorage or a MemStorage')
-  checkMethods('storage', o.storage, storageMethods)
-  if (o.applied !== null) assertInteger('applied', o.applied, 0)
-  if ((o.electionTick as number) > maxTicks)
-    throw new OptionsError('electionTick', `at most ${maxTicks}`, o.electionTick)
-  if (o.readOnly !== 'safe' && o.readOnly !== 'lease-based')
-    throw new OptionsError('readOnly', '"safe" or "lease-based"', o.readOnly)
+  if (!isObject(options.storage))
+    throw new OptionsError('storage', 'a storage', options.storage, 'Pass a WalStorage or a MemStorage')
+  assertMethods('storage', options.storage, storageMethods)
+  if (options.applied !== null) assertInteger('applied', options.applied, 0)
+  if ((options.electionTick as number) > maxTicks)
+    throw new OptionsError('electionTick', `at most ${maxTicks}`, options.electionTick)
+  if (options.readOnly !== 'safe' && options.readOnly !== 'lease-based')
+    throw new OptionsError('readOnly', '"safe" or "lease-based"', options.readOnly)
   for (const name of ['random', 'trace', 'invariants'] as const)
-    if (o[name] !== null && typeof o[name] !== 'function') throw new OptionsError(name, 'a function', o[name])
+    if (options[name] !== null && typeof options[name] !== 'function')
+      throw new OptionsError(name, 'a function', options[name])
 }
 
-function checkTogether(o: Omit<ResolvedRaftOptions, 'random'>): void {
-  if (o.electionTick <= o.heartbeatTick)
-    throw new OptionsError('electionTick', `greater than heartbeatTick (${o.heartbeatTick})`, o.electionTick)
-  // A lease is only as good as the promise that the others will not elect somebody else meanwhile (thesis §6.4.1).
-  if (o.readOnly === 'lease-based' && !o.checkQuorum)
-    throw new OptionsError('readOnly', '"safe" while checkQuorum is off', o.readOnly)
-  if (o.maxInflightBytes < o.maxSizePerMsg)
+function checkConsistency(options: Omit<ResolvedRaftOptions, 'random'>): void {
+  if (options.electionTick <= options.heartbeatTick)
+    throw new OptionsError(
+      'electionTick',
+      `greater than heartbeatTick (${options.heartbeatTick})`,
+      options.electionTick,
+    )
+  // A lease relies on followers ignoring vote requests while their leader is live (thesis §6.4.1).
+  if (options.readOnly === 'lease-based' && !options.checkQuorum)
+    throw new OptionsError('readOnly', '"safe" while checkQuorum is off', options.readOnly)
+  if (options.maxInflightBytes < options.maxSizePerMsg)
     throw new OptionsError(
       'maxInflightBytes',
-      `at least maxSizePerMsg (${o.maxSizePerMsg})`,
-      o.maxInflightBytes,
+      `at least maxSizePerMsg (${options.maxSizePerMsg})`,
+      options.maxInflightBytes,
     )
-  if (o.requestVotesBeforePersist && !o.asyncStorageWrites)
+  if (options.requestVotesBeforePersist && !options.asyncStorageWrites)
     throw new OptionsError('requestVotesBeforePersist', 'false unless asyncStorageWrites is on', true)
 }

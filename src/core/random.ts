@@ -1,21 +1,22 @@
 /**
- * The seeded generator behind election timeouts (§5.2) where the caller injects none of its own.
- * Same seed, same sequence, in every engine: 32-bit integer arithmetic only.
+ * The default generator for election timeouts (§5.2). It uses only 32-bit integer arithmetic, so a seed produces the
+ * same sequence in every JavaScript engine.
  */
 
-import { wrongArgument } from './errors.ts'
+import { unexpectedArgumentError } from './errors.ts'
 
-/** A source of randomness: each call gives a number in `[0, 1)`. `Math.random` is one. */
+/** A function that returns a number in `[0, 1)`, like `Math.random`. */
 export type Random = () => number
 
 /**
- * A deterministic source of randomness.
- * @param seed - any safe integer; neighbouring seeds give unrelated sequences
- * @throws UsageError (`ERR_INVALID_ARGUMENT`) if it is none
+ * Returns a deterministic random number generator.
+ * @param seed - any safe integer; adjacent seeds produce unrelated sequences
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `seed` is not a safe integer
  */
 export function seededRandom(seed: number): Random {
-  if (!Number.isSafeInteger(seed)) throw wrongArgument('seed', 'a safe integer', 'Pass a whole number', seed)
-  // splitmix32: one 32-bit counter and a finaliser whose output bits all depend on all input bits.
+  if (!Number.isSafeInteger(seed))
+    throw unexpectedArgumentError('seed', 'a safe integer', 'Pass an integer', seed)
+  // splitmix32
   let state = (Math.imul(seed | 0, 0x85ebca6b) ^ Math.imul(Math.floor(seed / 0x1_0000_0000), 0xc2b2ae35)) | 0
   return () => {
     state = (state + 0x9e3779b9) | 0

@@ -1,82 +1,161 @@
-/**
- * RawNode: one Raft node without clock, network or disk. Whoever owns it calls `tick` as time passes, `step` as messages
- * arrive, and works off what `ready` answers. Everything is synchronous; nothing happens by itself.
- */
+/** The public interface of the Raft core. */
 
+import { checkMessage } from './validate-message.ts'
 import {
   argumentError,
-  checkBoolean,
-  checkBytes,
-  checkId,
-  checkInteger,
-  checkOutcome,
-  copyConfChange,
-  copyPeers,
-  entriesOfBatch,
-  readConfChangeEntry,
-} from './check-argument.ts'
-import { checkMessage } from './check-message.ts'
-import { asRaftError, isFatal, type RaftError, StorageError, UsageError } from './errors.ts'
-import { lastOf } from './list-parts.ts'
-import type { Message } from './messages.ts'
+  asRaftError,
+  isFatal,
+  type RaftError,
+  StorageError,
+  unexpectedArgumentError,
+  UsageError,
+} from './errors.ts'
+import type { Message, ProposedEntry } from './messages.ts'
 import { type RaftOptions, resolveOptions } from './options.ts'
-import type {
-  CampaignResult,
-  ConfChangeResult,
-  Dropped,
-  ProposeResult,
-  ReadIndexResult,
-  TransferResult,
-} from './outcomes.ts'
 import { bootstrap, type BootstrapPeer } from './raft/bootstrap.ts'
 import { hup } from './raft/election.ts'
 import { applyConfChange, skipConfChange } from './raft/membership.ts'
-import { proposeAll, proposeOne } from './propose.ts'
+import { proposeCommand, proposeOnLeader } from './raft/proposal.ts'
 import { handleSnapshotStatus, handleUnreachable, type SnapshotOutcome } from './raft/snapshot.ts'
 import { startRaft } from './raft/start.ts'
 import { forgetLeader, leaderOf, type Raft } from './raft/state.ts'
 import { step, storageAppended, storageApplied } from './raft/step.ts'
 import { tick } from './raft/tick.ts'
-import { startTransfer } from './raft/transfer.ts'
-import { ReadyCycle } from './ready-cycle.ts'
-import type { Ready } from './ready.ts'
+import { startTransfer, type TransferRefusal } from './raft/transfer.ts'
+import { type Ready, ReadyCycle } from './ready.ts'
 import { type Status, statusOf } from './status.ts'
-import type { DropReason } from './trace.ts'
-import type { ConfChangeEntry, ConfChangeProposal, ConfState, NodeId } from './types.ts'
+import type { ConfChangeRefusal, DropReason, ElectionRefusal } from './trace.ts'
+import type { ConfChangeEntry, ConfChangeProposal, ConfState, LogIndex, NodeId, Term } from './types.ts'
+import { checkBoolean, checkBytes, checkId, checkInteger, copyConfChange } from './validate.ts'
 
 /**
- * One Raft node. A call that throws has changed nothing, with the exception of fatal errors (`ERR_LOG_LOST`, `ERR_STORAGE`,
- * `ERR_INVARIANT`): after one of these the node has stopped, and every later call throws the same error again. Each throws a
- * UsageError for an argument of the wrong kind (`ERR_INVALID_ARGUMENT`), and if it is made from within another call, out of the
- * trace, the storage or the random function (`ERR_REENTRANT`).
+ * The leader appended the proposal to its log. The proposal succeeds if an entry with this index and term commits.
+ * If an entry of another term commits at this index, the proposal is lost.
+ */
+export interface Appended {
+  /** Index of the entry. A batch occupies consecutive indexes starting here. */
+  readonly index: LogIndex
+  readonly term: Term
+  readonly forwarded?: undefined
+  readonly dropped?: undefined
+  readonly refused?: undefined
+}
+
+/** The proposal was forwarded to the leader. There is no response; watch the committed entries for it. */
+export interface Forwarded {
+  /** ID of the leader. */
+  readonly forwarded: NodeId
+  readonly index?: undefined
+  readonly term?: undefined
+  readonly dropped?: undefined
+  readonly refused?: undefined
+}
+
+/** The request had no effect and is safe to retry. Retrying after `index-overflow` will not help. */
+export interface Dropped {
+  readonly dropped: DropReason
+  readonly index?: undefined
+  readonly term?: undefined
+  readonly forwarded?: undefined
+  readonly refused?: undefined
+}
+
+/** The leader rejected the configuration change and appended an empty entry at `index` instead. */
+export interface Refused {
+  readonly refused: ConfChangeRefusal
+  readonly index: LogIndex
+  readonly term: Term
+  readonly forwarded?: undefined
+  readonly dropped?: undefined
+}
+
+/** Result of {@link RawNode.propose}. Test `dropped`, `forwarded` or `index` to narrow it. */
+export type ProposeResult = Appended | Forwarded | Dropped
+
+/** Result of {@link RawNode.proposeConfChange}. */
+export type ConfChangeResult = ProposeResult | Refused
+
+/** Result of {@link RawNode.readIndex}. The confirmation arrives later, in `Ready.readStates`. */
+export type ReadIndexResult =
+  | {
+      /** ID of the leader that will confirm the read, possibly this node. */
+      readonly leader: NodeId
+      readonly dropped?: undefined
+    }
+  | { readonly dropped: DropReason; readonly leader?: undefined }
+
+/** Result of {@link RawNode.campaign}. The election's outcome appears later, in `Ready.softState`. */
+export type CampaignResult =
+  | { readonly started: true; readonly refused?: undefined }
+  | { readonly refused: ElectionRefusal | 'already-leader'; readonly started?: undefined }
+
+/** Result of {@link RawNode.transferLeadership}. */
+export type TransferResult =
+  | {
+      /** ID of the transferee. The leader drops proposals until the transfer ends. */
+      readonly started: NodeId
+      readonly forwarded?: undefined
+      readonly refused?: undefined
+    }
+  | {
+      /** ID of the leader to which the request was forwarded. */
+      readonly forwarded: NodeId
+      readonly started?: undefined
+      readonly refused?: undefined
+    }
+  | { readonly refused: TransferRefusal; readonly started?: undefined; readonly forwarded?: undefined }
+
+/**
+ * A synchronous Raft node that performs no I/O. The caller invokes `tick` at a fixed interval, passes incoming
+ * messages to `step`, and processes the work that `ready` returns.
+ *
+ * A call that throws leaves the node unchanged, unless the error is fatal (`ERR_LOG_LOST`, `ERR_STORAGE`,
+ * `ERR_INVARIANT`). A fatal error stops the node, and later calls rethrow it. Methods throw {@link UsageError} for
+ * invalid arguments (`ERR_INVALID_ARGUMENT`) and when called from inside `trace`, `random` or a storage method
+ * (`ERR_REENTRANT`).
+ *
+ * @example
+ * ```ts
+ * const storage = MemStorage.bootstrap({ voters: [1] })
+ * const node = new RawNode({ id: 1, storage })
+ * node.campaign()
+ * while (node.hasReady()) {
+ *   const ready = node.ready()
+ *   send(ready.messages)
+ *   storage.append(ready)
+ *   send(ready.persistedMessages)
+ *   apply(ready.snapshot, ready.committedEntries)
+ *   node.advance(ready)
+ * }
+ * ```
  */
 export class RawNode {
   readonly #raft: Raft
   readonly #cycle: ReadyCycle
   #fatal: RaftError | null = null
   #busy = false
-  readonly #check: (() => void) | null
+  readonly #checkInvariants: (() => void) | null
 
   /**
-   * A node with the state that its storage holds: empty, bootstrapped, or left by an earlier run.
-   * @throws OptionsError if an option is unknown, out of range or contradicts another
-   * @throws StorageError if the storage fails, or holds what does not fit together
+   * Creates a node from the state in `options.storage`, which may be empty.
+   * @throws OptionsError if an option is unknown, out of range or conflicts with another
+   * @throws StorageError if the storage fails or its contents are inconsistent
    */
   constructor(options: RaftOptions) {
     this.#raft = startRaft(resolveOptions(options))
     this.#cycle = new ReadyCycle(this.#raft)
-    this.#check = this.#raft.options.invariants?.(this.#raft) ?? null
+    this.#checkInvariants = this.#raft.options.invariants?.(this.#raft) ?? null
   }
 
-  /** This node's identity. */
+  /** This node's ID. */
   get id(): NodeId {
     return this.#raft.id
   }
 
   /**
-   * Writes the first members of a new group into an empty log. Prefer a storage that starts with a snapshot of the
-   * membership, such as `MemStorage.bootstrap`: then who joins later gets it with the snapshot.
-   * @throws UsageError if the storage is not empty, or there are no peers
+   * Appends the initial members of a new cluster to an empty log. Prefer a storage that starts with a snapshot of the
+   * configuration, such as `MemStorage.bootstrap`, so that nodes added later receive it with the snapshot.
+   * @throws UsageError if the storage is not empty or `peers` is empty
    */
   bootstrap(peers: readonly BootstrapPeer[]): void {
     this.#run(() => {
@@ -84,54 +163,44 @@ export class RawNode {
     })
   }
 
-  /** One unit of time has passed: what `electionTick` and `heartbeatTick` are counted in. */
+  /** Advances the logical clock by one tick, the unit of `electionTick` and `heartbeatTick`. */
   tick(): void {
-    this.#enter()
-    try {
-      tick(this.#raft)
-      this.#leave()
-    } catch (error) {
-      throw this.#failed(error)
-    }
+    this.#run(() => tick(this.#raft))
   }
 
   /**
-   * Takes in a message of a peer, or an answer of this node's storage threads.
-   * @returns for a proposal or a read that could not be taken, why; `null` otherwise
-   * @throws MessageError if it is not to be taken in: drop it. With `ERR_UNKNOWN_PEER` it is just a late answer of a member that
-   * was removed; the other codes tell of a mistake in a peer or in the transport
-   * @throws ReadyMisuseError if it says that something is written or applied which is not
-   * @throws LogLostError if a heartbeat tells of a commit beyond this node's log: fatal
+   * Processes a message from a peer or a response from this node's storage threads.
+   * @returns the reason if a proposal or read was dropped, otherwise `null`
+   * @throws MessageError if the message is rejected; discard it. `ERR_UNKNOWN_PEER` is normal for a late response
+   * from a removed member. The other codes indicate a bug in the peer or the transport
+   * @throws ReadyMisuseError if the message acknowledges a write or an apply that has not happened
+   * @throws LogLostError (fatal) if a heartbeat carries a commit index beyond this node's log
    */
   step(message: Message): Dropped | null {
-    this.#enter()
-    try {
+    return this.#run(() => {
       checkMessage(this.#raft, message)
       let dropped: DropReason | null = null
       if (message.type === 'MsgStorageAppendResp') {
-        const snapshot = this.#cycle.answers.checkAppended(message)
-        this.#raft.log.durableTo(this.#cycle.answers.writtenCommit(message.commit))
+        const snapshot = this.#cycle.verifier.checkAppended(message)
+        this.#raft.log.commitStableTo(this.#cycle.verifier.writtenCommit(message.commit))
         storageAppended(this.#raft, message.term, message.lastEntry, snapshot)
       } else if (message.type === 'MsgStorageApplyResp') {
-        const last = lastOf(message.entries)
-        if (last !== undefined) this.#cycle.handedOut.checkConfChangesApplied(last.index)
+        const last = message.entries.at(-1)
+        if (last !== undefined) this.#cycle.verifier.checkConfChangesApplied(last.index)
         storageApplied(this.#raft, message)
       } else {
         if (
           message.from === this.#raft.id &&
           (message.type === 'MsgAppResp' || message.type === 'MsgVoteResp')
         )
-          this.#cycle.answers.checkOwnAnswer(message)
+          this.#cycle.verifier.checkOwnResponse(message)
         dropped = step(this.#raft, message)
       }
-      this.#leave()
       return dropped === null ? null : { dropped }
-    } catch (error) {
-      throw this.#failed(error)
-    }
+    })
   }
 
-  /** Stands for election now, without waiting for the timeout. */
+  /** Starts an election without waiting for the election timeout. */
   campaign(): CampaignResult {
     return this.#run(() => {
       const refused = hup(this.#raft, 'campaign')
@@ -140,33 +209,28 @@ export class RawNode {
   }
 
   /**
-   * Proposes a command.
-   * @param data - handed over: not to be changed from now on
+   * Proposes a command. A leader appends it, and a follower forwards it to the leader (§8).
+   * @param data - stored by reference; do not modify it afterwards
    */
   propose(data: Uint8Array): ProposeResult {
-    this.#enter()
-    try {
+    return this.#run(() => {
       checkBytes('data', data)
-      const result = proposeOne(this.#raft, data)
-      this.#leave()
-      return result
-    } catch (error) {
-      throw this.#failed(error)
-    }
+      return proposeOne(this.#raft, data)
+    })
   }
 
   /**
-   * Proposes several commands, which are appended one behind the other, all or none.
-   * @throws UsageError if there are none, or one is no Uint8Array
+   * Proposes several commands. Either all are appended, at consecutive indexes, or none is.
+   * @throws UsageError if the batch is empty or an element is not a Uint8Array
    */
   proposeBatch(batch: readonly Uint8Array[]): ProposeResult {
     return this.#run(() => proposeAll(this.#raft, entriesOfBatch(batch)) as ProposeResult)
   }
 
   /**
-   * Proposes a change of the membership. It takes effect when it is committed and `applyConfChange` is called with its entry,
-   * on each node. A change that is not possible now is refused, and uses up an index.
-   * @throws UsageError if it is no proper change
+   * Proposes a configuration change. It takes effect on each node when the committed entry is passed to
+   * `applyConfChange`. If the change is not currently allowed, the leader appends an empty entry instead.
+   * @throws UsageError if `change` is malformed
    */
   proposeConfChange(change: ConfChangeProposal): ConfChangeResult {
     return this.#run(() => {
@@ -180,106 +244,87 @@ export class RawNode {
   }
 
   /**
-   * Makes a committed membership change, when its entry is applied. Changes that a snapshot has brought already are ignored.
-   * @returns the membership from now on: store it with the next snapshot
-   * @throws ConfChangeError if the change is impossible; `skipConfChange` gets past it
+   * Applies a committed configuration change. Ignores changes that a snapshot already includes.
+   * @returns the new configuration, to be stored with the next snapshot
+   * @throws ConfChangeError if the change is invalid in the current configuration; call `skipConfChange` to continue
    */
   applyConfChange(entry: ConfChangeEntry): ConfState {
-    return this.#run(() => {
-      const own = readConfChangeEntry(entry, this.#raft.log)
-      this.#cycle.handedOut.checkConfChange(own.index)
-      return applyConfChange(this.#raft, own)
-    })
+    return this.#run(() => applyConfChange(this.#raft, this.#cycle.verifier.checkConfChange(entry)))
   }
 
   /**
-   * Gets past a committed membership change without making it: a veto of the application, which must be the same on every node.
-   * The log does not tell that it was skipped: store what this answers with `storage.saveConfState`, or a restart makes the
-   * change after all.
-   * @returns the membership, as it was
+   * Skips a committed configuration change. Every node must skip the same changes. The log does not record the skip,
+   * so persist the result with `storage.saveConfState`; otherwise a restart applies the change.
+   * @returns the unchanged configuration
    */
   skipConfChange(entry: ConfChangeEntry): ConfState {
     return this.#run(() => {
-      const own = readConfChangeEntry(entry, this.#raft.log)
-      this.#cycle.handedOut.checkConfChange(own.index)
-      if (own.change === null && this.#raft.config.autoLeave)
-        throw argumentError('A joint configuration must end', 'Apply it: it would be proposed again', entry)
-      return skipConfChange(this.#raft, own)
+      const checked = this.#cycle.verifier.checkConfChange(entry)
+      if (checked.change === null && this.#raft.config.autoLeave)
+        throw argumentError(
+          'Cannot skip the automatic exit from a joint configuration',
+          'Call applyConfChange instead',
+          entry,
+        )
+      return skipConfChange(this.#raft, checked)
     })
   }
 
   /**
-   * Is there anything to do? Ask until there is not: what followed from one Ready may be in the next. A leader puts together what it is to
-   * send for that, which shows in `status().progress`.
+   * Returns whether there is work to process. Call it in a loop, because one Ready can produce another. On a leader it
+   * may build pending MsgApps, which updates `status().progress`.
    */
   hasReady(): boolean {
-    this.#enter()
-    try {
-      const has = this.#cycle.hasReady()
-      this.#leave()
-      return has
-    } catch (error) {
-      throw this.#failed(error)
-    }
+    return this.#run(() => this.#cycle.hasReady())
   }
 
   /**
-   * What is to be done now. Without `asyncStorageWrites` one Ready is out at a time: give it back to `advance`.
-   * @throws ReadyMisuseError if one is out
+   * Returns the next batch of work. Without `asyncStorageWrites`, pass it to `advance` before requesting another.
+   * @throws ReadyMisuseError if the previous Ready is still pending
    */
   ready(): Ready {
-    this.#enter()
-    try {
-      const ready = this.#cycle.ready()
-      this.#leave()
-      return ready
-    } catch (error) {
-      throw this.#failed(error)
-    }
+    return this.#run(() => this.#cycle.ready())
   }
 
   /**
-   * The Ready is written, sent and applied.
-   * @throws ReadyMisuseError if it is not the one that is out, storage is as it was before the write, or a membership change
-   * in it was not applied
-   * @throws StorageError if storage is neither as it was nor as it should be: fatal
+   * Reports that `ready` has been persisted, sent and applied.
+   * @throws ReadyMisuseError if `ready` is not the pending Ready, was not written to storage, or contains a
+   * configuration change that was not applied
+   * @throws StorageError (fatal) if storage holds neither the previous state nor the written one
    */
   advance(ready: Ready): void {
-    this.#enter()
-    try {
-      this.#cycle.advance(ready)
-      this.#leave()
-    } catch (error) {
-      throw this.#failed(error)
-    }
+    this.#run(() => this.#cycle.advance(ready))
   }
 
   /**
-   * Asks for a linearizable read. When a ReadState with this `context` comes, wait until its index is applied, then read.
-   * None comes if a message is lost on the way or leadership changes; only what a leader itself has asked and had to drop is
-   * told, in `droppedReads`. Ask again after a while, with a new context.
-   * @param context - to tell reads apart by; handed over, so do not change it
-   * @param requireQuorum - with lease reads: do not rely on the lease this time, but ask a majority
+   * Requests a linearizable read. When a ReadState with this `context` arrives, wait until its index is applied, then
+   * read. The request can be lost to message loss or a leader change, so retry with a new context after a timeout.
+   * `Ready.droppedReads` reports only reads that were issued on the leader itself.
+   * @param context - identifies the read; stored by reference, so do not modify it
+   * @param requireQuorum - confirm with a quorum even if the leader holds a lease
    */
   readIndex(context: Uint8Array, requireQuorum = false): ReadIndexResult {
     return this.#run(() => {
       checkBytes('context', context)
       checkBoolean('requireQuorum', requireQuorum)
       const { id: from } = this.#raft
-      const asked = leaderOf(this.#raft)
+      const leader = leaderOf(this.#raft)
       const dropped = step(this.#raft, {
         type: 'MsgReadIndex',
         from,
-        to: asked ?? from,
+        to: leader ?? from,
         context,
         ...(requireQuorum && { requireQuorum }),
       })
-      if (dropped !== null || asked === null) return { dropped: dropped ?? 'no-leader' }
-      return { asked }
+      if (dropped !== null || leader === null) return { dropped: dropped ?? 'no-leader' }
+      return { leader }
     })
   }
 
-  /** Hands leadership to `target`, a voter; on a follower by asking the leader to. Given up after an election timeout. */
+  /**
+   * Transfers leadership to the voter `target`. A follower forwards the request to the leader. The leader aborts the
+   * transfer after an election timeout.
+   */
   transferLeadership(target: NodeId): TransferResult {
     return this.#run(() => {
       checkId('target', target)
@@ -296,14 +341,14 @@ export class RawNode {
   }
 
   /**
-   * On a follower: forget who leads, so that votes are given again before the timeout. For an application that knows by other
-   * means that the leader is gone. Without effect on other roles and with lease reads, whose promise it would break.
+   * Makes a follower forget its leader, so that it grants votes before the election timeout. Use it when the leader is
+   * known to be down. Has no effect in other roles or with lease reads, where it would violate the lease.
    */
   forgetLeader(): void {
     this.#run(() => forgetLeader(this.#raft))
   }
 
-  /** The last message to `id` could not be delivered. A leader sends to it more carefully then. */
+  /** Reports that a message to `id` could not be delivered. A leader falls back to probing that follower. */
   reportUnreachable(id: NodeId): void {
     this.#run(() => {
       checkId('id', id)
@@ -311,7 +356,7 @@ export class RawNode {
     })
   }
 
-  /** How sending a snapshot to `id` went. Call it for every MsgSnap: until then nothing else is sent to `id`. */
+  /** Reports the outcome of sending a snapshot to `id`. Call it for every MsgSnap, so that replication can resume. */
   reportSnapshot(id: NodeId, outcome: SnapshotOutcome): void {
     this.#run(() => {
       checkId('id', id)
@@ -320,7 +365,7 @@ export class RawNode {
     })
   }
 
-  /** From now on this node votes and stands for election with this priority: see the option of the name. */
+  /** Changes this node's election priority. See {@link RaftOptions.priority}. */
   setPriority(priority: number): void {
     this.#run(() => {
       checkInteger('priority', priority, Number.MIN_SAFE_INTEGER)
@@ -328,7 +373,7 @@ export class RawNode {
     })
   }
 
-  /** Fixes the present election timeout, in ticks, until the next change of role draws one. For tests and simulations. */
+  /** Overrides the election timeout, in ticks, until the next role change. Intended for tests and simulations. */
   setRandomizedElectionTimeout(ticks: number): void {
     this.#run(() => {
       checkInteger('ticks', ticks, 1)
@@ -336,44 +381,110 @@ export class RawNode {
     })
   }
 
-  /** This node at a glance. Still answers after a fatal error, unless it was storage that failed. */
+  /** Returns a copy of the node's state. Remains available after a fatal error other than a StorageError. */
   status(): Status {
     if (this.#fatal instanceof StorageError) throw this.#fatal
     try {
       return statusOf(this.#raft)
     } catch (error) {
-      throw this.#failed(error)
+      throw this.#recordFailure(error)
     }
   }
 
-  /** What is called for each entry or message does the same without a closure: those would be half of all that it allocates. */
-  #run<T>(call: () => T): T {
-    this.#enter()
+  /** Runs the body of a public method, guarding against reentrancy and use after a fatal error. */
+  #run<T>(operation: () => T): T {
+    if (this.#fatal !== null) throw this.#fatal
+    if (this.#busy)
+      throw new UsageError(
+        'ERR_REENTRANT',
+        'RawNode was called from one of its own callbacks',
+        'Defer the call until the current one returns',
+      )
+    this.#busy = true
     try {
-      const result = call()
-      this.#leave()
+      const result = operation()
+      this.#busy = false
+      this.#checkInvariants?.()
       return result
     } catch (error) {
-      throw this.#failed(error)
+      throw this.#recordFailure(error)
     }
   }
 
-  #enter(): void {
-    if (this.#fatal !== null) throw this.#fatal
-    if (this.#busy) throw new UsageError('ERR_REENTRANT', 'Called from within another call', 'Call it later')
-    this.#busy = true
-  }
-
-  #leave(): void {
+  /** Converts a thrown value to a RaftError, and stops the node if it is fatal. */
+  #recordFailure(thrown: unknown): RaftError {
     this.#busy = false
-    if (this.#check !== null) this.#check()
+    const error = asRaftError(thrown)
+    if (isFatal(error)) this.#fatal = error
+    return error
   }
+}
 
-  /** What is the caller's mistake leaves the node as it was. After anything else nobody knows how it is: it stops. */
-  #failed(error: unknown): RaftError {
-    this.#busy = false
-    const known = asRaftError(error)
-    if (isFatal(known)) this.#fatal = known
-    return known
+function proposeOne(raft: Raft, data: Uint8Array): ProposeResult {
+  const { role, term } = raft
+  if (role.name !== 'leader') return forwardToLeader(raft, [{ type: 'EntryNormal', data }])
+  const dropped = proposeCommand(raft, role, data)
+  return dropped === null ? { index: raft.log.next - 1, term } : { dropped }
+}
+
+function proposeAll(raft: Raft, entries: readonly ProposedEntry[]): ConfChangeResult {
+  const { role, term } = raft
+  if (role.name !== 'leader') return forwardToLeader(raft, entries)
+  const result = proposeOnLeader(raft, role, entries)
+  if (typeof result === 'string') return { dropped: result }
+  const index = raft.log.lastIndex - entries.length + 1
+  const refused = result[0]
+  return refused === undefined ? { index, term } : { refused: refused.reason, index, term }
+}
+
+function forwardToLeader(raft: Raft, entries: readonly ProposedEntry[]): Forwarded | Dropped {
+  const leader = leaderOf(raft)
+  const dropped = step(raft, { type: 'MsgProp', from: raft.id, to: leader ?? raft.id, entries })
+  if (dropped !== null || leader === null) return { dropped: dropped ?? 'no-leader' }
+  return { forwarded: leader }
+}
+
+/** Validates a batch of commands and wraps each in an entry. */
+function entriesOfBatch(batch: unknown): readonly ProposedEntry[] {
+  if (!Array.isArray(batch))
+    throw unexpectedArgumentError('batch', 'an array', 'Pass an array of Uint8Array', batch)
+  if (batch.length === 0)
+    throw new UsageError(
+      'ERR_EMPTY_PROPOSAL',
+      'Expected at least one entry, got none',
+      'Do not propose an empty batch',
+      batch,
+    )
+  const entries: ProposedEntry[] = []
+  for (const data of batch as unknown[]) {
+    checkBytes(`batch[${entries.length}]`, data)
+    entries.push({ type: 'EntryNormal', data })
   }
+  return entries
+}
+
+function checkOutcome(outcome: unknown): void {
+  if (outcome !== 'finish' && outcome !== 'failure')
+    throw unexpectedArgumentError(
+      'outcome',
+      '"finish" or "failure"',
+      'Pass "finish" if the snapshot was delivered',
+      outcome,
+    )
+}
+
+/** Validates and copies the argument of `bootstrap`. */
+function copyPeers(value: unknown): readonly BootstrapPeer[] {
+  if (!Array.isArray(value) || value.length === 0)
+    throw unexpectedArgumentError('peers', 'an array of at least one peer', 'Pass the initial members', value)
+  const peers = Array.from(value, (peer): BootstrapPeer => {
+    const { id, context } = (peer ?? {}) as Partial<BootstrapPeer>
+    checkId('peers[].id', id)
+    if (context === undefined) return { id }
+    checkBytes('peers[].context', context)
+    return { id, context: new Uint8Array(context) }
+  })
+  if (new Set(peers.map(({ id }) => id)).size < peers.length)
+    throw unexpectedArgumentError('peers', 'free of duplicates', 'List each node once', value)
+  return peers
 }

@@ -1,32 +1,30 @@
-/** A node at a glance, for people, dashboards and tests: plain data, a copy, safe to keep and to turn into JSON. */
-
 import type { Raft } from './raft/state.ts'
 import { leaderOf } from './raft/state.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { ByteCount, ConfState, LogIndex, NodeId, RoleName, Term } from './types.ts'
 
-/** How a leader sees one member. */
+/** The leader's replication progress for one member. */
 export interface ProgressStatus {
   readonly id: NodeId
   readonly state: 'StateProbe' | 'StateReplicate' | 'StateSnapshot'
-  /** The last entry known to be equal in both logs. */
+  /** The highest index known to be replicated on the member. */
   readonly match: LogIndex
-  /** The next entry to send. */
+  /** The index of the next entry to send. */
   readonly next: LogIndex
   readonly isLearner: boolean
-  /** Is nothing sent to it until something is heard? */
+  /** Whether flow control has paused replication to the member. */
   readonly paused: boolean
-  /** Heard from since quorum activity was last checked. */
+  /** Whether the member has responded since the last quorum check. */
   readonly recentActive: boolean
-  /** The index of a snapshot on its way; `null` outside of StateSnapshot. */
+  /** The index of the snapshot in flight; `null` outside StateSnapshot. */
   readonly pendingSnapshot: LogIndex | null
-  /** MsgApps on their way, their payload bytes, and whether that is the limit. */
+  /** The number and payload size of unacknowledged MsgApps, and whether a limit is reached. */
   readonly inflight: { readonly count: number; readonly bytes: ByteCount; readonly full: boolean }
-  /** The number of this tracking of the member in the present term; `null` with `etcdCompat`. */
+  /** The member's replication session in this term. See `ReplicationSessionId`. */
   readonly session: number | null
 }
 
-/** What a node is and knows. */
+/** A JSON-serializable copy of a node's state. */
 export interface Status {
   readonly id: NodeId
   readonly role: RoleName
@@ -38,27 +36,27 @@ export interface Status {
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
   /**
-   * The membership as of the last applied change: what belongs into a snapshot at `applied`, between two Readys. Not after a
-   * restart with a membership that was saved beyond `applied` (`saveConfState`), before `applied` has come to `confIndex`.
+   * The configuration as of the last applied change. Between Readys, store it in a snapshot at `applied`, provided
+   * that `applied >= confIndex`. After a restart, a configuration from `saveConfState` can be ahead of `applied`.
    */
   readonly confState: ConfState
-  /** The index as of which `confState` is the membership: of its last change, or of what it was stored with. */
+  /** The index of the change, snapshot or saved state from which `confState` comes. */
   readonly confIndex: LogIndex
-  /** Ticks since the leader was heard from, or since an election began. */
+  /** Ticks since the last message from the leader, or since the election started. */
   readonly electionElapsed: number
-  /** Ticks after which this node stands for election. */
+  /** The current election timeout, in ticks. */
   readonly randomizedElectionTimeout: number
-  /** Who has answered a candidate, and how; empty in other roles. */
+  /** The vote responses that a candidate has received; empty in other roles. */
   readonly votes: readonly { readonly id: NodeId; readonly granted: boolean }[]
-  /** On a leader, each member by ascending id, itself included; empty in other roles. */
+  /** On a leader, the progress of every member including itself, ordered by ID; empty in other roles. */
   readonly progress: readonly ProgressStatus[]
-  /** On a leader, whom leadership is being handed to. */
+  /** On a leader, the target of the leadership transfer in progress. */
   readonly transferee: NodeId | null
-  /** On a leader, the payload bytes that are proposed and not applied. */
+  /** On a leader, the payload bytes proposed but not yet applied. */
   readonly uncommittedSize: ByteCount
 }
 
-/** The status of now. */
+/** Returns the node's current status. */
 export function statusOf(raft: Raft): Status {
   const { role, log } = raft
   const leader = role.name === 'leader' ? role : null
@@ -72,8 +70,8 @@ export function statusOf(raft: Raft): Status {
     applied: log.applied,
     firstIndex: log.firstIndex,
     lastIndex: log.lastIndex,
-    confState: raft.options.etcdCompat ? raft.config : raft.appliedConfig,
-    confIndex: raft.options.etcdCompat ? raft.configIndex : raft.appliedConfigIndex,
+    confState: raft.appliedConfig,
+    confIndex: raft.appliedConfigIndex,
     electionElapsed: raft.electionElapsed,
     randomizedElectionTimeout: raft.randomizedElectionTimeout,
     votes: 'votes' in role ? [...role.votes].map(([id, granted]) => ({ id, granted })) : [],

@@ -1,121 +1,125 @@
-/**
- * What happens inside a node, as data. The core tells it to one optional function; logs, the event streams of the
- * examples and the simulator are made of it. A trace function must not call back into the node.
- */
+/** Protocol events reported to the `trace` option. Logging, event feeds and the simulator are built on them. */
 
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from './types.ts'
 
-/** Why an election starts. */
+/** The trigger of an election. */
 export type ElectionReason = 'timeout' | 'campaign' | 'transfer'
 
-/** Why a vote is refused. */
-export type VoteRefusal = 'stale-term' | 'already-voted' | 'leader-known' | 'stale-log' | 'lower-priority'
+/** The reason a vote request was rejected. */
+export type VoteRejectReason =
+  | 'stale-term'
+  | 'already-voted'
+  | 'leader-known'
+  | 'stale-log'
+  | 'lower-priority'
 
-/** Why a node does not stand for election. */
+/** The reason a node did not start an election. */
 export type ElectionRefusal =
-  /** Not a voter, or a snapshot waits to be installed. */
+  /** The node is not a voter, or has a snapshot pending. */
   | 'not-promotable'
-  /** With lease reads: it has promised its leader to wait (thesis §6.4.1). */
-  | 'promised'
-  /** A committed membership change has to be applied first. */
+  /** With lease reads, the leader's lease may still be valid (thesis §6.4.1). */
+  | 'in-lease'
+  /** A committed configuration change must be applied first. */
   | 'unapplied-conf-change'
   | 'term-overflow'
-  /** The indexes are used up: a leader could append nothing. */
+  /** The log has reached the maximum index. */
   | 'index-overflow'
 
-/** Why a proposal or a read was dropped. Nothing of it is in any log: it may be tried again. */
+/** The reason a proposal or read was dropped. The request had no effect and is safe to retry. */
 export type DropReason =
-  /** No leader is known here. */
+  /** The node knows of no leader. */
   | 'no-leader'
-  /** This node follows, and `disableProposalForwarding` is on. */
+  /** The node is a follower and `disableProposalForwarding` is set. */
   | 'forwarding-disabled'
   /** Leadership is being transferred. */
   | 'transferring'
   /** `maxUncommittedSize` is reached. */
   | 'overloaded'
-  /** This leader is not a member any more. */
+  /** The leader is no longer a member. */
   | 'removed'
-  /** The indexes are used up, and trying again is of no use. */
+  /** The log has reached the maximum index. Retrying will not help. */
   | 'index-overflow'
-  /** Leadership was lost while a read waited for its confirmation. */
+  /** The leader stepped down before confirming the read. */
   | 'leadership-lost'
 
-/** Why a membership change was refused: the log got an entry without a command in its place. */
-export type ConfChangeRefusal = 'conf-change-in-progress' | 'still-joint' | 'not-joint' | 'impossible'
+/** The reason the leader replaced a proposed configuration change with an empty entry. */
+export type ConfChangeRefusal =
+  | 'conf-change-in-progress'
+  | 'still-joint'
+  | 'not-joint'
+  | 'invalid-conf-change'
 
-/** One thing that happened. `node` and `term` are those of the node that tells it, at that moment. */
-export type TraceEvent = { readonly node: NodeId; readonly term: Term } &
-  /** A later term was entered. */
-  (
-    | { readonly type: 'termChanged'; readonly from: Term }
-    | { readonly type: 'roleChanged'; readonly from: RoleName; readonly to: RoleName }
-    | { readonly type: 'leaderChanged'; readonly leader: NodeId | null }
-    | { readonly type: 'electionStarted'; readonly reason: ElectionReason; readonly preVote: boolean }
-    | { readonly type: 'electionHeldBack'; readonly why: ElectionRefusal }
-    | {
-        readonly type: 'voteGranted'
-        readonly candidate: NodeId
-        readonly preVote: boolean
-        readonly voteTerm: Term
-      }
-    | {
-        readonly type: 'voteRefused'
-        readonly candidate: NodeId
-        readonly preVote: boolean
-        readonly voteTerm: Term
-        readonly why: VoteRefusal
-      }
-    /** In the lease of a live leader a vote request is not even answered (thesis §4.2.3). */
-    | {
-        readonly type: 'voteIgnored'
-        readonly candidate: NodeId
-        readonly preVote: boolean
-        readonly voteTerm: Term
-      }
-    | {
-        readonly type: 'voteCounted'
-        readonly voter: NodeId
-        readonly granted: boolean
-        readonly preVote: boolean
-      }
-    | { readonly type: 'electionLost'; readonly preVote: boolean }
-    | { readonly type: 'leaderElected' }
-    | { readonly type: 'steppedDown'; readonly why: 'no-quorum' | 'removed' }
-    | {
-        readonly type: 'messageIgnored'
-        readonly from: NodeId
-        readonly message: string
-        readonly why: 'stale-term'
-      }
-    | {
-        readonly type: 'entriesAppended'
-        readonly entries: readonly Entry[]
-        /** The first index of a tail that was thrown away for them; `null` if there was none. */
-        readonly truncatedFrom: LogIndex | null
-      }
-    | { readonly type: 'appendRejected'; readonly leader: NodeId; readonly prevLogIndex: LogIndex }
-    | { readonly type: 'committed'; readonly from: LogIndex; readonly to: LogIndex }
-    | { readonly type: 'proposalDropped'; readonly why: DropReason }
-    | { readonly type: 'confChangeRefused'; readonly index: LogIndex; readonly why: ConfChangeRefusal }
-    | { readonly type: 'configChanged'; readonly confState: ConfState }
-    | { readonly type: 'snapshotSent'; readonly to: NodeId; readonly index: LogIndex }
-    /** `to` runs on another implementation and is not a member as of the newest snapshot: it would refuse it. Make a newer one. */
-    | { readonly type: 'snapshotWithheld'; readonly to: NodeId; readonly index: LogIndex }
-    /** The log begins behind a snapshot now, and everything up to its index is committed. */
-    | { readonly type: 'snapshotRestored'; readonly index: LogIndex }
-    | {
-        readonly type: 'snapshotIgnored'
-        readonly index: LogIndex
-        readonly why: 'stale' | 'not-a-member' | 'matches'
-      }
-    | { readonly type: 'readDropped'; readonly context: Uint8Array; readonly why: DropReason }
-    | { readonly type: 'transferStarted'; readonly target: NodeId }
-    | {
-        readonly type: 'transferAborted'
-        readonly target: NodeId
-        readonly why: 'timeout' | 'replaced' | 'removed'
-      }
-  )
+/** A protocol event. `node` and `term` identify the emitting node and its term at that moment. */
+export type TraceEvent = { readonly node: NodeId; readonly term: Term } & (
+  | { readonly type: 'termChanged'; readonly from: Term }
+  | { readonly type: 'roleChanged'; readonly from: RoleName; readonly to: RoleName }
+  | { readonly type: 'leaderChanged'; readonly leader: NodeId | null }
+  | { readonly type: 'electionStarted'; readonly reason: ElectionReason; readonly preVote: boolean }
+  | { readonly type: 'electionSkipped'; readonly reason: ElectionRefusal }
+  | {
+      readonly type: 'voteGranted'
+      readonly candidate: NodeId
+      readonly preVote: boolean
+      readonly voteTerm: Term
+    }
+  | {
+      readonly type: 'voteRejected'
+      readonly candidate: NodeId
+      readonly preVote: boolean
+      readonly voteTerm: Term
+      readonly reason: VoteRejectReason
+    }
+  /** The node has a live leader and did not respond to the vote request (thesis §4.2.3). */
+  | {
+      readonly type: 'voteIgnored'
+      readonly candidate: NodeId
+      readonly preVote: boolean
+      readonly voteTerm: Term
+    }
+  | {
+      readonly type: 'voteCounted'
+      readonly voter: NodeId
+      readonly granted: boolean
+      readonly preVote: boolean
+    }
+  | { readonly type: 'electionLost'; readonly preVote: boolean }
+  | { readonly type: 'leaderElected' }
+  | { readonly type: 'steppedDown'; readonly reason: 'no-quorum' | 'removed' }
+  | {
+      readonly type: 'messageIgnored'
+      readonly from: NodeId
+      readonly message: string
+      readonly reason: 'stale-term'
+    }
+  | {
+      readonly type: 'entriesAppended'
+      readonly entries: readonly Entry[]
+      /** The first index that was overwritten, or `null` if none was. */
+      readonly truncatedFrom: LogIndex | null
+    }
+  | { readonly type: 'appendRejected'; readonly leader: NodeId; readonly prevLogIndex: LogIndex }
+  | { readonly type: 'committed'; readonly from: LogIndex; readonly to: LogIndex }
+  | { readonly type: 'proposalDropped'; readonly reason: DropReason }
+  | { readonly type: 'confChangeRefused'; readonly index: LogIndex; readonly reason: ConfChangeRefusal }
+  | { readonly type: 'configChanged'; readonly confState: ConfState }
+  | { readonly type: 'snapshotSent'; readonly to: NodeId; readonly index: LogIndex }
+  /** `to` runs another implementation, which would reject a snapshot that does not list it. Take a newer snapshot. */
+  | { readonly type: 'snapshotWithheld'; readonly to: NodeId; readonly index: LogIndex }
+  /** A snapshot replaced the log. Everything up to `index` is committed. */
+  | { readonly type: 'snapshotRestored'; readonly index: LogIndex }
+  | {
+      readonly type: 'snapshotIgnored'
+      readonly index: LogIndex
+      readonly reason: 'stale' | 'not-a-member' | 'matches'
+    }
+  | { readonly type: 'readDropped'; readonly context: Uint8Array; readonly reason: DropReason }
+  | { readonly type: 'transferStarted'; readonly target: NodeId }
+  | {
+      readonly type: 'transferAborted'
+      readonly target: NodeId
+      readonly reason: 'timeout' | 'replaced' | 'removed'
+    }
+)
 
-/** Receives each {@link TraceEvent} as it happens, in the middle of a call: it only takes note. */
+/** Receives each {@link TraceEvent} synchronously. It must not throw or call the node. */
 export type Trace = (event: TraceEvent) => void

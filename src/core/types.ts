@@ -1,44 +1,40 @@
-/**
- * The nouns of Raft: terms, indexes, ids, entries, and the three kinds of state a node keeps.
- * Plain data, no behaviour. Numbers are safe integers in memory and u64 on the wire (docs/internals/adr/0001).
- */
+/** Raft's data types. Numbers are safe integers in memory and u64 on the wire (ADR 0001). */
 
-declare const flavour: unique symbol
-/** A number with a name: literals and arithmetic need no cast, yet an index does not pass for a term. */
-export type Flavour<Name extends string> = number & { readonly [flavour]?: Name }
+declare const brand: unique symbol
+/** A weakly branded number. Plain numbers are assignable to it, but numbers of another brand are not. */
+export type Brand<Name extends string> = number & { readonly [brand]?: Name }
 
 /** A period with at most one leader (§5.1). 0 before the first election; a safe integer. */
-export type Term = Flavour<'Term'>
+export type Term = Brand<'Term'>
 
-/** A position in the log (§5.3). The first entry has index 1, 0 stands before it; a safe integer. */
-export type LogIndex = Flavour<'LogIndex'>
+/** A position in the log (§5.3), as a safe integer. The first entry has index 1. */
+export type LogIndex = Brand<'LogIndex'>
 
-/** A member's identity: a safe integer >= 1, never reused, not even after its disk was wiped. */
-export type NodeId = Flavour<'NodeId'>
+/** A node's ID: a safe integer >= 1. Never reuse one, even for the same machine after a disk wipe. */
+export type NodeId = Brand<'NodeId'>
 
-/** A whole number of bytes; `Infinity` where a limit is switched off. */
-export type ByteCount = Flavour<'Bytes'>
+/** A size in bytes. As a limit, `Infinity` means unlimited. */
+export type ByteCount = Brand<'ByteCount'>
 
-/** What identifies an entry for good: two entries with equal index and term are the same entry (§5.3). */
+/** Uniquely identifies an entry: entries with the same index and term are identical (§5.3). */
 export interface EntryId {
   readonly term: Term
   readonly index: LogIndex
 }
 
-/** A command for the state machine, or nothing. */
+/** An entry that holds a state machine command or is empty. */
 export interface EntryNormal {
   readonly type: 'EntryNormal'
   readonly term: Term
   readonly index: LogIndex
   /**
-   * The proposed payload, by reference: whoever proposed it has handed it over and must not change it.
-   * `null` marks an entry without a command, such as the one a new leader starts its term with (§8);
-   * a state machine skips it.
+   * The proposed command, stored by reference; do not modify it. `null` marks an empty entry, such as the no-op
+   * that starts a leader's term (§8). State machines skip empty entries.
    */
   readonly data: Uint8Array | null
 }
 
-/** A single-server membership change in its original form (thesis §4.1). */
+/** An entry that holds a single-server configuration change (thesis §4.1). */
 export interface EntryConfChange {
   readonly type: 'EntryConfChange'
   readonly term: Term
@@ -46,60 +42,60 @@ export interface EntryConfChange {
   readonly change: ConfChangeV1
 }
 
-/** A membership change of any size, through joint consensus where it needs to be (thesis §4.3). */
+/** An entry that holds a configuration change of any size, using joint consensus if needed (thesis §4.3). */
 export interface EntryConfChangeV2 {
   readonly type: 'EntryConfChangeV2'
   readonly term: Term
   readonly index: LogIndex
-  /** `null` is the change a leader proposes by itself to leave a joint configuration. */
+  /** `null` in the entry that a leader proposes automatically to leave a joint configuration. */
   readonly change: ConfChangeV2 | null
 }
 
-/** One slot of the replicated log. */
+/** An entry of the replicated log. */
 export type Entry = EntryNormal | EntryConfChange | EntryConfChangeV2
 
-/** An entry that changes the membership; hand it to `RawNode.applyConfChange` when it is applied. */
+/** An entry that changes the configuration. Apply it with `RawNode.applyConfChange`. */
 export type ConfChangeEntry = EntryConfChange | EntryConfChangeV2
 
-/** What is done to one node. `UpdateNode` changes nothing in Raft: it carries a context through the log. */
+/** The operation on a node. `UpdateNode` leaves the configuration unchanged and only replicates a context. */
 export type ConfChangeType = 'AddNode' | 'RemoveNode' | 'UpdateNode' | 'AddLearnerNode'
 
-/** One step of a {@link ConfChangeV2}. A `nodeId` of 0 is a step the application has vetoed: it is skipped. */
+/** One step of a {@link ConfChangeV2}. The application can veto a step at apply time by setting `nodeId` to 0. */
 export interface ConfChangeSingle {
   readonly type: ConfChangeType
   readonly nodeId: NodeId
 }
 
-/** One node added, removed, updated or added as a learner. */
+/** A configuration change that affects one node. */
 export interface ConfChangeV1 {
   readonly version: 1
   readonly type: ConfChangeType
   readonly nodeId: NodeId
-  /** Bytes of the application, carried along and never read here; `null` for none. */
+  /** Opaque application data. */
   readonly context: Uint8Array | null
 }
 
 /**
- * How a change of configuration is made (thesis §4.3).
- * - `auto`: directly if it changes at most one voter, else through a joint configuration that ends by itself.
- * - `implicit`: through a joint configuration, which the leader leaves by itself as soon as it is applied.
- * - `explicit`: through a joint configuration that stays until somebody proposes an empty change.
+ * Selects how a configuration change uses joint consensus (thesis §4.3).
+ * - `auto`: applies a single step directly, and treats several steps as `implicit`.
+ * - `implicit`: enters a joint configuration, which the leader leaves automatically once it is applied.
+ * - `explicit`: enters a joint configuration, which lasts until the application proposes an empty change.
  */
 export type ConfChangeTransition = 'auto' | 'implicit' | 'explicit'
 
-/** Several nodes changed at once. With `auto` and without changes it asks to leave the joint configuration. */
+/** A configuration change of any size. With `auto` and no `changes`, it leaves the joint configuration. */
 export interface ConfChangeV2 {
   readonly version: 2
   readonly transition: ConfChangeTransition
   readonly changes: readonly ConfChangeSingle[]
-  /** Bytes of the application, carried along and never read here; `null` for none. */
+  /** Opaque application data. */
   readonly context: Uint8Array | null
 }
 
-/** Either form of membership change, as it stands in the log. */
+/** A configuration change as stored in the log. */
 export type ConfChange = ConfChangeV1 | ConfChangeV2
 
-/** A membership change as it is asked for: without a `context` it has none, without a `transition` that is `auto`. */
+/** A configuration change as proposed. `context` defaults to `null` and `transition` to `auto`. */
 export type ConfChangeProposal =
   | (Omit<ConfChangeV1, 'context'> & { readonly context?: Uint8Array | null | undefined })
   | (Omit<ConfChangeV2, 'context' | 'transition'> & {
@@ -108,30 +104,30 @@ export type ConfChangeProposal =
     })
 
 /**
- * A membership. Every list is sorted and free of duplicates.
- * It is joint while `votersOutgoing` is not empty: then both halves must agree (thesis §4.3).
+ * A cluster configuration. Every list is sorted and free of duplicates. The configuration is joint if
+ * `votersOutgoing` is not empty; decisions then need a majority of both voter sets (thesis §4.3).
  */
 export interface ConfState {
-  /** Who votes; in a joint configuration the half that is coming in. */
+  /** The voters. In a joint configuration, the incoming voters. */
   readonly voters: readonly NodeId[]
-  /** The half of a joint configuration that is going out; empty otherwise. */
+  /** The outgoing voters of a joint configuration; otherwise empty. */
   readonly votersOutgoing: readonly NodeId[]
-  /** Who receives the log and does not vote (thesis §4.2.1). */
+  /** Members that receive the log but do not vote (thesis §4.2.1). */
   readonly learners: readonly NodeId[]
   /** Outgoing voters that become learners as soon as the joint configuration is left. */
   readonly learnersNext: readonly NodeId[]
-  /** Does the leader leave this joint configuration by itself? */
+  /** Whether the leader leaves this joint configuration automatically. */
   readonly autoLeave: boolean
 }
 
-/** What must be durable before a node answers anybody (figure 2, "persistent state"). Written as one record. */
+/** State that a node persists atomically before responding to RPCs (figure 2, "persistent state"). */
 export interface HardState {
   readonly term: Term
-  /** Whom this node voted for in `term`; `null` for nobody. */
+  /** The candidate that this node voted for in `term`, if any. */
   readonly vote: NodeId | null
   /**
-   * Known to be committed. After a crash it may be older than it was, if it was written alone, but not older than it was when
-   * entries were last written: membership changes rely on it (docs/internals/adr/0004).
+   * The commit index. A crash may lose a commit-only update, but must not lose one written together with entries:
+   * configuration changes rely on that (ADR 0004).
    */
   readonly commit: LogIndex
 }
@@ -139,25 +135,28 @@ export interface HardState {
 /** The four roles of a server (§5.1; the pre-candidate is thesis §9.6). */
 export type RoleName = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
-/** What is worth knowing and need not be durable. */
+/** Volatile state that is useful to the application and need not be persisted. */
 export interface SoftState {
   readonly leader: NodeId | null
   readonly role: RoleName
 }
 
-/** The state machine at `index`, standing in for all entries up to there (§7). */
+/** The state machine's state at `index`. It replaces all entries up to that index (§7). */
 export interface Snapshot {
   readonly index: LogIndex
   readonly term: Term
-  /** The membership as of `index`. */
+  /** The configuration as of `index`. */
   readonly confState: ConfState
-  /** The state machine's own bytes, handed over like a payload: not to be changed. */
+  /** The serialized state machine, stored by reference; do not modify it. */
   readonly data: Uint8Array
 }
 
 /** A read that may be served once this node has applied `index` (§8, thesis §6.4). */
 export interface ReadState {
   readonly index: LogIndex
-  /** What was passed to `RawNode.readIndex`. */
+  /** The context passed to `RawNode.readIndex`. */
   readonly context: Uint8Array
 }
+
+/** A shared, frozen empty array. */
+export const emptyArray: readonly never[] = Object.freeze([])

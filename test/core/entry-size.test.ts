@@ -20,14 +20,14 @@ const anyV2 = fc.record({
   changes: fc.array(fc.record({ type: anyChangeType, nodeId: anyId }), { maxLength: 4 }),
   context: anyContext,
 })
-const place = { term: fc.maxSafeNat(), index: fc.maxSafeNat() }
+const position = { term: fc.maxSafeNat(), index: fc.maxSafeNat() }
 const anyEntry: fc.Arbitrary<Entry> = fc.oneof(
-  fc.record({ type: fc.constant('EntryNormal' as const), ...place, data: fc.option(anyBytes) }),
-  fc.record({ type: fc.constant('EntryConfChange' as const), ...place, change: anyV1 }),
-  fc.record({ type: fc.constant('EntryConfChangeV2' as const), ...place, change: fc.option(anyV2) }),
+  fc.record({ type: fc.constant('EntryNormal' as const), ...position, data: fc.option(anyBytes) }),
+  fc.record({ type: fc.constant('EntryConfChange' as const), ...position, change: anyV1 }),
+  fc.record({ type: fc.constant('EntryConfChangeV2' as const), ...position, change: fc.option(anyV2) }),
 )
 
-/** The length of the real thing: written out, byte by byte. */
+/** Computes the expected size by encoding the entry. */
 function encodedSize(value: Entry): number {
   const out: number[] = []
   if (value.type !== 'EntryNormal') out.push(8, 1)
@@ -47,7 +47,6 @@ function encoded(change: ConfChange): number[] {
   return [8, 0, ...steps, ...context]
 }
 
-/** Seven bits per byte, the low ones first. */
 function varint(value: number): number[] {
   const out: number[] = []
   for (let rest = BigInt(value); ; rest >>= 7n) {
@@ -56,8 +55,8 @@ function varint(value: number): number[] {
   }
 }
 
-describe('the size of an entry on the wire', () => {
-  test('is that of its encoding, whatever it holds', () => {
+describe('entrySize', () => {
+  test('equals the length of the encoding', () => {
     fc.assert(
       fc.property(anyEntry, (value) => {
         expect(entrySize(value)).toBe(encodedSize(value))
@@ -77,26 +76,26 @@ describe('the size of an entry on the wire', () => {
     2 ** 35,
     2 ** 42,
     2 ** 49,
-  ])('at term %i, where a number takes a byte more', (term) => {
+  ])('is correct at the varint boundary %i', (term) => {
     const value = entry(1, term, null)
     expect(entrySize(value)).toBe(encodedSize(value))
   })
 
-  test('of several is their sum', () => {
+  test('entriesSize sums the entry sizes', () => {
     const entries = [entry(1, 1, 'a'), entry(2, 1, 'bc'), entry(3, 1, null)]
     expect(entriesSize(entries)).toBe(entries.reduce((sum, each) => sum + entrySize(each), 0))
   })
 })
 
-describe('the payload of an entry', () => {
-  test('is its data, and nothing for an empty one', () => {
+describe('payloadSize', () => {
+  test('returns the data length, or 0 for an empty entry', () => {
     expect(payloadSize(entry(1, 1, 'four'))).toBe(4)
     expect(payloadSize(entry(1, 1, ''))).toBe(0)
     expect(payloadSize(entry(1, 1, null))).toBe(0)
     expect(payloadsSize([entry(1, 1, 'four'), entry(2, 1, null), entry(3, 1, 'x')])).toBe(5)
   })
 
-  test('is the encoded membership change, and nothing for the one that a leader leaves a joint configuration by', () => {
+  test('returns the encoded size of a configuration change, or 0 for an auto-leave entry', () => {
     expect(payloadSize({ type: 'EntryConfChangeV2', change: null })).toBe(0)
     fc.assert(
       fc.property(anyV1, (change) => {
@@ -106,27 +105,27 @@ describe('the payload of an entry', () => {
   })
 })
 
-describe('how many entries fit', () => {
+describe('countWithin', () => {
   const three = [entry(1, 1, 'a'), entry(2, 1, 'a'), entry(3, 1, 'a')]
   const each = entrySize(three[0]!)
 
   test.each([
-    ['all without a limit', Infinity, 3],
-    ['all that fit exactly', 3 * each, 3],
-    ['one less if a byte is missing', 3 * each - 1, 2],
-    ['one at least', 0, 1],
-    ['one that fits exactly', each, 1],
+    ['counts all entries without a limit', Infinity, 3],
+    ['counts all entries that fit exactly', 3 * each, 3],
+    ['excludes an entry that exceeds the limit by one byte', 3 * each - 1, 2],
+    ['counts at least one entry', 0, 1],
+    ['counts a single entry that fits exactly', each, 1],
   ])('%s', (_, maxSize, count) => {
     expect(countWithin(three, maxSize, 0, 3)).toBe(count)
   })
 
-  test('of a part of them, counted from its first', () => {
+  test('counts from the start of a subrange', () => {
     expect(countWithin(three, Infinity, 1, 3)).toBe(2)
     expect(countWithin(three, each, 1, 3)).toBe(1)
     expect(countWithin(three, 0, 2, 3)).toBe(1)
   })
 
-  test('none of none', () => {
+  test('returns 0 for an empty range', () => {
     expect(countWithin([], 0, 0, 0)).toBe(0)
     expect(countWithin(three, Infinity, 2, 2)).toBe(0)
     for (const maxSize of [0, Infinity]) expect(countWithin(three, maxSize, 2, 0)).toBe(0)

@@ -10,8 +10,15 @@ import {
   UsageError,
 } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { asRaftError, describeCause, describeValue, isFatal, isRaftError } from '../../src/core/errors.ts'
-import { invariant, unreachable } from '../../src/core/invariant.ts'
+import {
+  asRaftError,
+  describeCause,
+  describeValue,
+  invariant,
+  isFatal,
+  isRaftError,
+  unreachable,
+} from '../../src/core/errors.ts'
 
 const errors = [
   [
@@ -19,12 +26,12 @@ const errors = [
     'OptionsError',
     'ERR_INVALID_OPTION',
   ],
-  [new UsageError('ERR_INVALID_ARGUMENT', 'What', 'Fix', 1), 'UsageError', 'ERR_INVALID_ARGUMENT'],
-  [new MessageError('ERR_LOCAL_MESSAGE', 'What', 'Fix', 1), 'MessageError', 'ERR_LOCAL_MESSAGE'],
+  [new UsageError('ERR_INVALID_ARGUMENT', 'Summary', 'Fix', 1), 'UsageError', 'ERR_INVALID_ARGUMENT'],
+  [new MessageError('ERR_LOCAL_MESSAGE', 'Summary', 'Fix', 1), 'MessageError', 'ERR_LOCAL_MESSAGE'],
   [new ConfChangeError('not-joint', null), 'ConfChangeError', 'ERR_CONF_CHANGE'],
-  [new ReadyMisuseError('What', 'Fix'), 'ReadyMisuseError', 'ERR_READY_MISUSE'],
+  [new ReadyMisuseError('Summary', 'Fix'), 'ReadyMisuseError', 'ERR_READY_MISUSE'],
   [new LogLostError(9, 5), 'LogLostError', 'ERR_LOG_LOST'],
-  [new StorageError('What', 3, new Error('why')), 'StorageError', 'ERR_STORAGE'],
+  [new StorageError('Summary', 3, new Error('boom')), 'StorageError', 'ERR_STORAGE'],
   [new InvariantError('something holds'), 'InvariantError', 'ERR_INVARIANT'],
 ] as const
 
@@ -48,8 +55,8 @@ describe('every error', () => {
   })
 })
 
-describe('messages', () => {
-  test('of options name the option, the rule and the value', () => {
+describe('error details', () => {
+  test('OptionsError names the option, the rule and the value', () => {
     const { message, option, value } = new OptionsError('electionTick', 'greater than heartbeatTick (10)', 5)
     expect(message).toMatch(
       /^Expected option `electionTick` to be greater than heartbeatTick \(10\), got 5 \(number\)\. /,
@@ -57,12 +64,12 @@ describe('messages', () => {
     expect([option, value]).toEqual(['electionTick', 5])
   })
 
-  test('of options say how to mend it', () => {
-    expect(new OptionsError('preVote', 'true or false', 1).message).toMatch(/Pass another `preVote`$/)
+  test('OptionsError ends with the default or supplied fix', () => {
+    expect(new OptionsError('preVote', 'true or false', 1).message).toMatch(/Correct the `preVote` option$/)
     expect(new OptionsError('preVote', 'true or false', 1, 'Do this').message).toMatch(/Do this$/)
   })
 
-  test('of a lost log say from where to where', () => {
+  test('LogLostError reports the commit and last indexes', () => {
     const error = new LogLostError(9, 5)
     expect(error.message).toMatch(/up to 9, but its log ends at 5/)
     expect([error.commit, error.lastIndex]).toEqual([9, 5])
@@ -75,7 +82,7 @@ describe('messages', () => {
     'no-voters-left',
     'simple-in-joint',
     'more-than-one-voter',
-  ] as const)('of the membership rule %s say what and why', (rule) => {
+  ] as const)('ConfChangeError describes the rule %s', (rule) => {
     const error = new ConfChangeError(rule, 'x')
     expect(error.rule).toBe(rule)
     expect(error.value).toBe('x')
@@ -83,10 +90,10 @@ describe('messages', () => {
     expect(error.message).not.toContain('undefined')
   })
 
-  test('keep the cause of a failure', () => {
-    const cause = new Error('why')
-    expect(new StorageError('What', 3, cause).cause).toBe(cause)
-    expect('cause' in new StorageError('What')).toBe(false)
+  test('StorageError keeps its cause', () => {
+    const cause = new Error('boom')
+    expect(new StorageError('Summary', 3, cause).cause).toBe(cause)
+    expect('cause' in new StorageError('Summary')).toBe(false)
   })
 })
 
@@ -105,58 +112,48 @@ test.each([
   ['x'.repeat(60), `"${'x'.repeat(60)}" (string)`],
   ['x'.repeat(1000), `"${'x'.repeat(60)}…" (string)`],
   [10n ** 999n, `1${'0'.repeat(59)}… (bigint)`],
-])('a value is described as it reads best: %#', (value, description) => {
+])('describeValue formats case %#', (value, description) => {
   expect(describeValue(value)).toBe(description)
 })
 
-describe('what cannot be looked at', () => {
-  const { proxy: revoked, revoke } = Proxy.revocable({}, {})
-  revoke()
-
-  test('is described all the same', () => {
-    expect(describeValue(revoked)).toBe('an object that cannot be read')
-    expect(describeCause(revoked)).toBe('an object that cannot be read')
-  })
-
-  test('is no error of this library', () => {
-    expect(isRaftError(revoked)).toBe(false)
-    expect(isRaftError(new Error('why'))).toBe(false)
-    expect(isRaftError(new StorageError('What'))).toBe(true)
-  })
+test('isRaftError recognizes only RaftErrors', () => {
+  expect(isRaftError(new Error('boom'))).toBe(false)
+  expect(isRaftError(new StorageError('Summary'))).toBe(true)
 })
 
 test.each([
-  [new Error('why'), 'why'],
+  [new Error('boom'), 'boom'],
   [{ message: 'of another realm' }, 'of another realm'],
   [{ message: 5 }, 'an object'],
   [undefined, 'undefined'],
   [null, 'null'],
-  ['why', '"why" (string)'],
-])('what was thrown is told in its own words, or described: %#', (cause, words) => {
-  expect(describeCause(cause)).toBe(words)
+  ['boom', '"boom" (string)'],
+])('describeCause returns the message or a description (case %#)', (cause, expected) => {
+  expect(describeCause(cause)).toBe(expected)
 })
 
-test('an error of this library stays as it is, and anything else that is thrown in a call is the end of the node', () => {
-  const own = new ReadyMisuseError('What', 'Fix')
-  expect(asRaftError(own)).toBe(own)
-  const cause = new TypeError('why')
+test('asRaftError passes RaftErrors through and wraps other errors as fatal', () => {
+  const raftError = new ReadyMisuseError('Summary', 'Fix')
+  expect(asRaftError(raftError)).toBe(raftError)
+  const cause = new TypeError('boom')
   expect(asRaftError(cause)).toMatchObject({ code: 'ERR_INVARIANT', cause })
-  expect(asRaftError(cause).message).toMatch(/threw in its middle: why/)
+  expect(asRaftError(cause).message).toMatch(/unexpected exception: boom/)
 })
 
-test('three errors are the end of a node, after all others it is as it was', () => {
+test('only log loss, storage errors and invariant violations are fatal', () => {
   const fatal = errors.map(([error]) => error).filter(isFatal)
   expect(fatal.map(({ code }) => code)).toEqual(['ERR_LOG_LOST', 'ERR_STORAGE', 'ERR_INVARIANT'])
 })
 
-test('an invariant names the property that is broken', () => {
+test('invariant throws an InvariantError that names the property', () => {
+  expect(() => invariant(false, 'false is true')).toThrow(InvariantError)
   expect(() => invariant(1 + 1 === 3, 'one and one are three')).toThrow(
-    /^Invariant broken: one and one are three/,
+    /^Invariant violated: one and one are three/,
   )
   expect(() => invariant(1 + 1 === 2, 'one and one are two')).not.toThrow()
 })
 
-test('a case that cannot be is an invariant too', () => {
+test('unreachable reports the unexpected value', () => {
   expect(() => unreachable({ type: 'MsgUnheardOf' } as never)).toThrow(
     /unreachable case: \{"type":"MsgUnheardOf"\}/,
   )

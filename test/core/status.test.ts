@@ -4,8 +4,8 @@ import { bytes, confState } from '../support/entries.ts'
 import { message, rejection } from '../support/messages.ts'
 import { Solo } from '../support/solo.ts'
 
-describe('the status of a node', () => {
-  test('that has just started', () => {
+describe('status', () => {
+  test('describes a new node', () => {
     const solo = new Solo({ random: () => 0.5 })
     expect(solo.node.status()).toEqual({
       id: 1,
@@ -28,10 +28,10 @@ describe('the status of a node', () => {
     })
   })
 
-  test('that stands for election, with the votes so far', () => {
+  test("lists a candidate's votes", () => {
     const solo = new Solo()
     solo.node.campaign()
-    solo.finish()
+    solo.stabilize()
     solo.step(message('MsgVoteResp', { from: 3, reject: true }))
 
     expect(solo.node.status()).toMatchObject({
@@ -46,11 +46,11 @@ describe('the status of a node', () => {
     })
   })
 
-  test('that leads, with what it knows of each member', () => {
+  test("lists a leader's progress for each member", () => {
     const solo = new Solo({ learners: [4], maxInflightMsgs: 1 }).elect()
     solo.acknowledge(2)
     solo.node.propose(bytes('12345'))
-    solo.finish()
+    solo.stabilize()
     const { progress, ...status } = solo.node.status()
 
     expect(status).toMatchObject({
@@ -83,7 +83,7 @@ describe('the status of a node', () => {
     })
   })
 
-  test('that sends a snapshot', () => {
+  test('reports a snapshot in flight', () => {
     const solo = new Solo().elect()
     solo.step(message('MsgHeartbeatResp', { from: 3 }))
     solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
@@ -95,13 +95,13 @@ describe('the status of a node', () => {
     })
   })
 
-  test('that hands leadership over, and to whom', () => {
+  test('reports the transferee', () => {
     const solo = new Solo().elect()
     solo.node.transferLeadership(3)
     expect(solo.node.status().transferee).toBe(3)
   })
 
-  test('is plain data, which turns into JSON and back, and does not change afterwards', () => {
+  test('returns a JSON-serializable copy', () => {
     const solo = new Solo().elect()
     const before = solo.node.status()
     const text = JSON.stringify(before)

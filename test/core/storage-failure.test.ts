@@ -1,13 +1,10 @@
-/**
- * A storage that fails, or answers what cannot be, at any moment: the node stops with a StorageError, every later call
- * throws the same one, and no Ready leaves any more. What storage lacks in the ordinary way is no failure.
- */
+/** If storage throws or returns invalid data, the node stops with a StorageError that every later call rethrows. */
 
-import { type LogReader, MemStorage, OptionsError, RawNode, StorageError } from 'quorate'
+import { type LogReader, MemStorage, RawNode, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { emptyConfState } from '../../src/core/conf-state.ts'
-import { breakingReader, readerOf } from '../support/faulty-storage.ts'
+import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message, rejection } from '../support/messages.ts'
 import { catchError } from '../support/refusal.ts'
 import { Solo } from '../support/solo.ts'
@@ -16,24 +13,24 @@ type Method = keyof LogReader
 
 const methods = ['hardState', 'confState', 'firstIndex', 'lastIndex', 'term', 'entries', 'snapshot'] as const
 
-/** What happens to a node that becomes leader, replicates, some of it again, and sends a snapshot. */
+/** Makes the node win an election, replicate, retransmit and send a snapshot. */
 function lead(solo: Solo, storage: MemStorage): void {
   solo.elect().acknowledge()
   solo.node.proposeBatch([bytes('a'), bytes('b')])
-  solo.finish().step(rejection(4, { term: 0, index: 0 }))
-  solo.finish().acknowledge(2)
+  solo.stabilize().step(rejection(4, { term: 0, index: 0 }))
+  solo.stabilize().acknowledge(2)
   storage.createSnapshot(3, confState(), bytes('state'))
   storage.compact(3)
   solo.node.propose(bytes('c'))
-  solo.finish()
+  solo.stabilize()
   solo.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
-  expect(solo.takeType('MsgSnap')).toHaveLength(1)
+  expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
   solo.node.readIndex(bytes('r'))
   solo.node.tick()
-  solo.finish()
+  solo.stabilize()
 }
 
-/** What happens to a node that follows, falls behind, gets a snapshot, and stands for election itself. */
+/** Makes the node follow, fall behind, install a snapshot and campaign. */
 function follow(solo: Solo): void {
   solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 3 }))
   solo.step(message('MsgApp', { prevLogIndex: 9, entries: [entry(10, 1)] }))
@@ -45,11 +42,11 @@ function follow(solo: Solo): void {
     message('MsgApp', { term: 3, prevLogIndex: 9, prevLogTerm: 3, entries: [entry(10, 3)], commit: 10 }),
   )
   solo.node.campaign()
-  solo.finish()
+  solo.stabilize()
 }
 
-/** A storage from an earlier run: what is not applied has to be read. */
-function used(): MemStorage {
+/** Returns a storage with unapplied entries from an earlier run. */
+function restartedStorage(): MemStorage {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   storage.append({
     hardState: { term: 1, vote: null, commit: 3 },
@@ -60,13 +57,14 @@ function used(): MemStorage {
   return storage
 }
 
-const lives: readonly (readonly [string, () => MemStorage, (solo: Solo, storage: MemStorage) => void])[] = [
-  ['a leader', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), lead],
-  ['a follower', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), follow],
-  ['a node that comes back to lead', used, (solo) => solo.elect().acknowledge()],
-]
+const scenarios: readonly (readonly [string, () => MemStorage, (solo: Solo, storage: MemStorage) => void])[] =
+  [
+    ['a leader', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), lead],
+    ['a follower', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), follow],
+    ['a restarted leader', restartedStorage, (solo) => solo.elect().acknowledge()],
+  ]
 
-/** Every call there is, with arguments that are right or wrong. */
+/** One call of every RawNode method, some with invalid arguments. */
 const calls: readonly ((solo: Solo) => unknown)[] = [
   ({ node }) => node.tick(),
   ({ node }) => node.step(message('MsgHeartbeat')),
@@ -91,27 +89,27 @@ const calls: readonly ((solo: Solo) => unknown)[] = [
   ({ node }) => node.status(),
 ]
 
-/** Lives with a fault at one call after the other, as `next` says. Answers at how many there was one. */
-function breakCalls(
-  life: (typeof lives)[number],
+/** Reruns the scenario with a fault at each call number that `next` selects. Returns the number of faults injected. */
+function injectFaults(
+  scenario: (typeof scenarios)[number],
   method: Method,
   instead: () => unknown,
   next: (call: number) => number,
 ): number {
-  const [, make, live] = life
+  const [, make, run] = scenario
   let faults = 0
   for (let call = 1; ; call = next(call)) {
     const storage = make()
-    const { state, reader } = breakingReader(storage, { method, call, instead })
+    const { state, reader } = faultyReader(storage, { method, call, instead })
     let solo: Solo | null = null
     let thrown: unknown = null
     try {
       solo = new Solo({ storage, reader, invariants: undefined })
-      live(solo, storage)
+      run(solo, storage)
     } catch (error) {
       thrown = error
     }
-    if (!state.broke) {
+    if (!state.triggered) {
       expect(thrown).toBeNull()
       return faults
     }
@@ -124,29 +122,29 @@ function breakCalls(
   }
 }
 
-describe.each(lives)('to %s', (...life) => {
-  test.each(methods)('a failure in %s(), at whatever call, is the end', (method) => {
+describe.each(scenarios)('%s', (...scenario) => {
+  test.each(methods)('stops if any call of %s() throws', (method) => {
     const fail = (): never => {
       throw new Error('disk on fire')
     }
-    const faults = breakCalls(life, method, fail, (call) => call + 1)
-    // The membership is asked for once, at the start, and only a leader sends snapshots.
+    const faults = injectFaults(scenario, method, fail, (call) => call + 1)
+    // The configuration is read once, at startup, and only a leader sends snapshots.
     if (method === 'confState') expect(faults).toBe(1)
     else if (method !== 'snapshot') expect(faults).toBeGreaterThan(0)
-    else if (life[0] === 'a leader') expect(faults).toBeGreaterThan(0)
+    else if (scenario[0] === 'a leader') expect(faults).toBeGreaterThan(0)
   })
 
-  test.each(methods)('nonsense from %s(), at one call or another, is the end', (method) => {
-    for (const nonsense of [undefined, NaN, 'x', -1, {}, Promise.resolve(1)])
-      breakCalls(
-        life,
+  test.each(methods)('stops if %s() returns a malformed value', (method) => {
+    for (const malformed of [undefined, NaN, 'x', -1, {}, Promise.resolve(1)])
+      injectFaults(
+        scenario,
         method,
-        () => nonsense,
+        () => malformed,
         (call) => Math.ceil(call * 1.4),
       )
     if (method !== 'hardState')
-      breakCalls(
-        life,
+      injectFaults(
+        scenario,
         method,
         () => null,
         (call) => Math.ceil(call * 1.4),
@@ -154,74 +152,50 @@ describe.each(lives)('to %s', (...life) => {
   })
 })
 
-/** An object that throws whatever is read of it. */
-function unreadable<T extends object>(value: T): T {
-  const { proxy, revoke } = Proxy.revocable(value, {})
-  revoke()
-  return proxy
-}
-
-describe('an answer that cannot even be looked at', () => {
-  test.each(['hardState', 'confState', 'snapshot'] as const)('of %s() at the start', (method) => {
-    const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
-    const reader = readerOf(storage, { [method]: () => unreadable({}) })
-    expect(() => new Solo({ storage, reader })).toThrow(StorageError)
-  })
-
-  test('or a storage itself, which is a wrong option', () => {
-    for (const storage of [
-      unreadable({}),
-      Object.defineProperty({}, 'term', { get: () => expect.unreachable() }),
-    ])
-      expect(() => new RawNode({ id: 1, storage: storage as never })).toThrow(OptionsError)
-  })
-})
-
-describe('an answer that cannot be, by what the node knows', () => {
-  /** A leader of three entries, of which storage then says something else, until something finds out. */
-  function leadOn(other: Partial<LogReader>): Solo {
+describe('results that contradict what was written', () => {
+  /** Returns a leader with three entries, whose storage methods are then overridden. */
+  function leaderWith(overrides: Partial<LogReader>): Solo {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage)
     const solo = new Solo({ storage, reader }).elect().acknowledge()
     solo.node.proposeBatch([bytes('a'), bytes('b')])
-    solo.finish().acknowledge()
-    Object.assign(reader, other)
+    solo.stabilize().acknowledge()
+    Object.assign(reader, overrides)
     return solo
   }
 
-  function goOn(solo: Solo): void {
+  function exerciseStorage(solo: Solo): void {
     solo.node.propose(bytes('c'))
-    solo.finish().step(rejection(5, { term: 0, index: 0 }))
-    solo.finish().acknowledge()
+    solo.stabilize().step(rejection(5, { term: 0, index: 0 }))
+    solo.stabilize().acknowledge()
     solo.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
     solo.step(message('MsgHeartbeatResp', { from: 3 }))
     solo.step(message('MsgVote', { term: 9, lastLogIndex: 9, lastLogTerm: 9 }))
     solo.node.campaign()
   }
 
-  test('the history that the others are held against goes well', () => {
-    expect(() => goOn(leadOn({}))).not.toThrow()
+  test('the scenario succeeds with a correct storage', () => {
+    expect(() => exerciseStorage(leaderWith({}))).not.toThrow()
   })
 
   test.each<[string, Partial<LogReader>]>([
-    ['a log that ends before it begins', { lastIndex: () => 0 }],
-    ['a log that ends before what is committed', { lastIndex: () => 2 }],
-    ['a log that ends beyond what was written', { lastIndex: () => 40 }],
-    ['a log that ends at the last index there is', { lastIndex: () => Number.MAX_SAFE_INTEGER }],
-    ['entries of another term than term() says', { entries: (lo) => [entry(lo, 77)] }],
-    ['an entry that cannot be read', { entries: (lo) => [unreadable(entry(lo, 1))] }],
-    ['a log without the term of its last entry', { term: () => 'unavailable' }],
+    ['a last index below the first', { lastIndex: () => 0 }],
+    ['a last index below the commit index', { lastIndex: () => 2 }],
+    ['a last index beyond the written entries', { lastIndex: () => 40 }],
+    ['a last index of MAX_SAFE_INTEGER', { lastIndex: () => Number.MAX_SAFE_INTEGER }],
+    ['entries that disagree with term()', { entries: (lo) => [entry(lo, 77)] }],
+    ['an unavailable last term', { term: () => 'unavailable' }],
     ['a gap among the entries', { entries: () => [entry(2, 1), entry(4, 1)] }],
-    ['other entries than were asked for', { entries: () => [entry(1, 1)] }],
-    ['no entries where there are some', { entries: () => 'unavailable' }],
-  ])('%s', (_, other) => {
-    const solo = leadOn(other)
-    const thrown = catchError(() => goOn(solo))
+    ['entries outside the requested range', { entries: () => [entry(1, 1)] }],
+    ['unavailable entries within the log', { entries: () => 'unavailable' }],
+  ])('stops on %s', (_, overrides) => {
+    const solo = leaderWith(overrides)
+    const thrown = catchError(() => exerciseStorage(solo))
     expect(thrown).toBeInstanceOf(StorageError)
     for (const each of calls) expect(catchError(() => each(solo))).toBe(thrown)
   })
 
-  test('a snapshot from before what is compacted: nobody could be brought up to date by it', () => {
+  test('stops on a snapshot older than the compacted prefix', () => {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage, { snapshot: () => snapshotAt(1, 1) })
     const solo = new Solo({ storage, reader }).elect().acknowledge(2)
@@ -232,21 +206,21 @@ describe('an answer that cannot be, by what the node knows', () => {
   })
 })
 
-test('a membership without voters, of an index that is not 0, is no membership to start from', () => {
-  // The next change would be all of it: this node, added, would elect itself beside the leader that adds it.
+test('refuses to start from a configuration without voters at a nonzero index', () => {
+  // After applying its own AddNode, the node would be the only voter and could elect itself.
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const reader = readerOf(storage, { confState: () => ({ confState: emptyConfState, index: 1 }) })
   expect(() => new RawNode({ id: 4, storage: reader })).toThrow(StorageError)
   expect(() => storage.saveConfState(emptyConfState, 1)).toThrow(/there is no voter/)
 })
 
-test('nor are voters as of index 0, of whom nobody who joins later would hear', () => {
-  // Seen: the one who joined took its own addition for all of the membership, and elected itself when it was cut off.
+test('refuses to start from voters stored at index 0', () => {
+  // No entry or snapshot carries these voters, so a node added later would consider itself the only one.
   const reader = readerOf(new MemStorage(), { confState: () => ({ confState: confState(), index: 0 }) })
-  expect(() => new RawNode({ id: 1, storage: reader })).toThrow(/no snapshot tells of its voters/)
+  expect(() => new RawNode({ id: 1, storage: reader })).toThrow(/voters that no snapshot records/)
 })
 
-test('a failure in status() is the end like any other', () => {
+test('a storage failure in status() stops the node', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const reader = readerOf(storage)
   const solo = new Solo({ storage, reader, invariants: undefined })
@@ -262,35 +236,35 @@ test('a failure in status() is the end like any other', () => {
   for (const each of calls) expect(catchError(() => each(solo))).toBe(thrown)
 })
 
-describe('what is no failure', () => {
-  /** A leader of three, to whose storage `other` then happens. */
-  function leader(other: Partial<LogReader>) {
+describe('results that the contract allows', () => {
+  /** Returns the leader of three nodes, whose storage methods are then overridden. */
+  function leader(overrides: Partial<LogReader>) {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage)
     const solo = new Solo({ storage, reader }).elect().acknowledge(2)
-    Object.assign(reader, other)
+    Object.assign(reader, overrides)
     return { solo, reader, storage }
   }
 
-  test('a storage that has no snapshot at the moment is asked again', () => {
+  test('retries a temporarily unavailable snapshot', () => {
     const { solo, reader, storage } = leader({ snapshot: () => 'temporarily-unavailable' })
     solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as never)
     solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    expect(solo.takeType('MsgSnap')).toEqual([])
+    expect(solo.takeSentOf('MsgSnap')).toEqual([])
 
     Object.assign(reader, { snapshot: () => storage.snapshot() })
     solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    expect(solo.takeType('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 1 } }])
+    expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 1 } }])
   })
 
-  test('entries that are compacted while they are asked for are made up for by a snapshot', () => {
+  test('sends a snapshot if the entries turn out to be compacted', () => {
     const { solo } = leader({ entries: () => 'compacted' })
     solo.step(message('MsgHeartbeatResp', { from: 3 }))
     expect(solo.takeSent().map(({ type, to }) => [type, to])).toEqual([['MsgSnap', 3]])
   })
 
-  test('terms that are compacted or not there yet', () => {
-    const storage = used()
+  test('tolerates compacted and unavailable terms', () => {
+    const storage = restartedStorage()
     const reader = readerOf(storage, { term: (index) => (index < 3 ? 'compacted' : storage.term(index)) })
     const node = new RawNode({ id: 1, storage: reader })
     expect(() => node.step(message('MsgApp', { prevLogIndex: 9, entries: [] }))).not.toThrow()

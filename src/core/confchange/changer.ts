@@ -1,27 +1,27 @@
 /**
- * From one configuration to the next: one voter at a time (thesis §4.1) or through a joint configuration (thesis §4.3).
- * Pure: what is handed in stays as it is, and an impossible change throws.
+ * Pure functions that compute the next configuration, either one voter at a time (thesis §4.1) or through joint
+ * consensus (thesis §4.3).
  */
 
 import { ConfChangeError } from '../errors.ts'
 import type { ConfChange, ConfChangeSingle, ConfState, NodeId } from '../types.ts'
 import { canonicalConfState, emptyConfState, isJoint, isMember } from '../conf-state.ts'
 
-/** The next configuration, and whose progress starts from nothing in it. */
+/** The result of a configuration change. */
 export interface ConfigStep {
   readonly config: ConfState
-  /** Nodes that came in anew, or that left and came back by one and the same change. */
+  /** Nodes that need a new Progress: those added, or removed and re-added, by this change. */
   readonly fresh: ReadonlySet<NodeId>
 }
 
-/** Changes the configuration as the log entry says. Throws {@link ConfChangeError} where that is impossible. */
+/** Returns the configuration after `change`. Throws {@link ConfChangeError} if the change is invalid. */
 export function changeConfig(config: ConfState, change: ConfChange | null): ConfigStep {
   const changes = changesOf(change)
-  if (needsJoint(change)) return enterJoint(config, changes, leavesByItself(change))
+  if (needsJoint(change)) return enterJoint(config, changes, isAutoLeave(change))
   return changes.length === 0 ? leaveJoint(config) : simple(config, changes)
 }
 
-/** The steps of either form of change; none means to leave the joint configuration. */
+/** Returns the steps of a V1 or V2 change. A change that leaves a joint configuration has none. */
 export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[] {
   if (change === null) return []
   return change.version === 1 ? [{ type: change.type, nodeId: change.nodeId }] : change.changes
@@ -30,27 +30,27 @@ export function changesOf(change: ConfChange | null): readonly ConfChangeSingle[
 /** Applies changes that add or remove one voter at most, so that old and new majorities overlap (thesis §4.1). */
 export function simple(config: ConfState, changes: readonly ConfChangeSingle[]): ConfigStep {
   if (isJoint(config)) throw new ConfChangeError('simple-in-joint', changes)
-  const step = amend(config, changes, config.autoLeave)
+  const step = applyChanges(config, changes, config.autoLeave)
   const before = config.voters
   const after = step.config.voters
-  if (lacking(before, after) + lacking(after, before) > 1)
+  if (countMissing(before, after) + countMissing(after, before) > 1)
     throw new ConfChangeError('more-than-one-voter', changes)
   return step
 }
 
-/** Enters C(old,new): the voters of today become the outgoing half, the changes are made to the incoming one. */
+/** Enters C(old,new). The current voters become the outgoing set, and the changes apply to the incoming set. */
 export function enterJoint(
   config: ConfState,
   changes: readonly ConfChangeSingle[],
   autoLeave: boolean,
 ): ConfigStep {
   if (isJoint(config)) throw new ConfChangeError('already-joint', changes)
-  // A group that never had a voter cannot agree on anything, hence neither on this.
+  // An empty outgoing set would be indistinguishable from a non-joint configuration.
   if (config.voters.length === 0) throw new ConfChangeError('no-voters-before', changes)
-  return amend({ ...config, votersOutgoing: config.voters }, changes, autoLeave)
+  return applyChanges({ ...config, votersOutgoing: config.voters }, changes, autoLeave)
 }
 
-/** Leaves C(old,new) for C(new): outgoing voters go, or become the learners that they were to be. */
+/** Leaves C(old,new) for C(new), dropping the outgoing set and turning `learnersNext` into learners. */
 export function leaveJoint(config: ConfState): ConfigStep {
   if (!isJoint(config)) throw new ConfChangeError('not-joint', null)
   const learners = [...config.learners, ...config.learnersNext]
@@ -59,29 +59,33 @@ export function leaveJoint(config: ConfState): ConfigStep {
 }
 
 function needsJoint(change: ConfChange | null): boolean {
-  // Several changes at once may leave majorities without a common voter: only a joint configuration bridges that.
+  // With several changes at once, the old and new majorities might not overlap.
   return change?.version === 2 && (change.transition !== 'auto' || change.changes.length > 1)
 }
 
-function leavesByItself(change: ConfChange | null): boolean {
+function isAutoLeave(change: ConfChange | null): boolean {
   return change?.version === 2 && change.transition !== 'explicit'
 }
 
-/** The configuration with the changes made to its voters and learners; the outgoing half stays as it is. */
-function amend(config: ConfState, changes: readonly ConfChangeSingle[], autoLeave: boolean): ConfigStep {
+/** Applies `changes` to the incoming voters and the learners. The outgoing set is unchanged. */
+function applyChanges(
+  config: ConfState,
+  changes: readonly ConfChangeSingle[],
+  autoLeave: boolean,
+): ConfigStep {
   const { votersOutgoing } = config
   const voters = new Set(config.voters)
   const learners = new Set(config.learners)
   const learnersNext = new Set(config.learnersNext)
   const fresh = new Set<NodeId>()
   for (const { type, nodeId: id } of changes) {
-    // 0 is a step that the application has vetoed.
+    // The application vetoes a step by setting its ID to 0.
     if (id === 0 || type === 'UpdateNode') continue
     const isLearner = learners.has(id)
     if (type !== 'RemoveNode' && !isLearner && !voters.has(id) && !votersOutgoing.includes(id)) fresh.add(id)
     for (const list of [voters, learners, learnersNext]) list.delete(id)
     if (type === 'AddNode') voters.add(id)
-    // It still votes in the outgoing half, and nobody may be voter and learner at once: it waits for the joint to end.
+    // A node cannot be both voter and learner, so an outgoing voter is demoted when the joint configuration ends.
     else if (type === 'AddLearnerNode') (votersOutgoing.includes(id) ? learnersNext : learners).add(id)
   }
   if (voters.size === 0) throw new ConfChangeError('no-voters-left', changes)
@@ -90,6 +94,6 @@ function amend(config: ConfState, changes: readonly ConfChangeSingle[], autoLeav
   return { config: next, fresh }
 }
 
-function lacking(list: readonly NodeId[], other: readonly NodeId[]): number {
+function countMissing(list: readonly NodeId[], other: readonly NodeId[]): number {
   return list.filter((id) => !other.includes(id)).length
 }

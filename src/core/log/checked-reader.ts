@@ -1,85 +1,72 @@
-/**
- * Storage as the core sees it: every answer is looked at before it is believed. What storage throws, or answers against its
- * contract, becomes a StorageError, which stops the node: a log that cannot be read right cannot be agreed on.
- */
-
 import { describeCause, describeValue, StorageError } from '../errors.ts'
 import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../types.ts'
 import {
   validateConfState,
   validateEntries,
-  hardStateFlaw,
-  isCount,
+  validateHardState,
+  isUint,
   isIndex,
   isObject,
-  isWhole,
-  snapshotFlaw,
-} from '../validity.ts'
+  isIntegerAtLeast,
+  validateSnapshot,
+} from '../validate.ts'
 import type { Compacted, LogReader, StoredConfState, Unavailable } from './log-reader.ts'
 
-/** A {@link LogReader} whose answers can be relied on. */
+/** Wraps the user's storage and converts exceptions and contract violations into a fatal StorageError. */
 export class CheckedReader implements LogReader {
   readonly #storage: LogReader
-  /** A copy: a storage may hand out the very object that it changes later. */
-  #hardState: { -readonly [Part in keyof HardState]: HardState[Part] } | null = null
+  /** Copied, because a storage may mutate the object it returned. */
+  #hardState: HardState | null = null
 
   constructor(storage: LogReader) {
     this.#storage = storage
   }
 
-  /** What it answered last. */
+  /** The hard state most recently read from storage. */
   get lastHardState(): HardState | null {
     return this.#hardState
   }
 
-  /** It only goes forward: terms rise, a vote is given once in each, and what is committed stays so (figure 2). */
+  /** Reads the hard state and checks that its term, vote and commit index have not regressed (figure 2). */
   hardState(): HardState | null {
-    this.#ask(
+    this.#read(
       'hardState()',
       () => this.#storage.hardState(),
-      (answer) => {
-        const state = copyOf(answer)
-        const flaw =
-          (state === null ? null : hardStateFlaw(state)) ??
-          (isSetBack(this.#hardState, state) ? 'it held a later one' : null)
-        if (flaw === null) this.#hardState = state
-        return flaw
+      (result) => {
+        const state = copyOf(result)
+        const problem =
+          (state === null ? null : validateHardState(state)) ??
+          (hasRegressed(this.#hardState, state) ? 'it previously returned a newer state' : null)
+        if (problem === null) this.#hardState = state
+        return problem
       },
     )
     return this.#hardState
   }
 
-  /** Is it just this that it holds? Mostly it is, after a write: then there is nothing to look for in the answer. */
+  /** Returns whether storage holds exactly this hard state. A match needs no further validation. */
   holdsHardState(term: Term, vote: NodeId | null, commit: LogIndex): boolean {
     let holds: boolean
     try {
-      const answer = this.#storage.hardState()
-      holds = answer?.term === term && answer.vote === vote && answer.commit === commit
+      const result = this.#storage.hardState()
+      holds = result?.term === term && result.vote === vote && result.commit === commit
     } catch (cause) {
-      throw failed('hardState()', cause)
+      throw storageFailure('hardState()', cause)
     }
-    if (!holds) return false
-    // In place: a new one for each write would be a twentieth of all that a single entry allocates.
-    const own = this.#hardState
-    if (own === null) this.#hardState = { term, vote, commit }
-    else {
-      own.term = term
-      own.vote = vote
-      own.commit = commit
-    }
-    return true
+    if (holds) this.#hardState = { term, vote, commit }
+    return holds
   }
 
   confState(): StoredConfState {
-    return this.#ask('confState()', () => this.#storage.confState(), storedConfStateFlaw)
+    return this.#read('confState()', () => this.#storage.confState(), validateStoredConfState)
   }
 
   firstIndex(): LogIndex {
-    return this.#ask('firstIndex()', () => this.#storage.firstIndex(), firstIndexFlaw)
+    return this.#read('firstIndex()', () => this.#storage.firstIndex(), validateFirstIndex)
   }
 
   lastIndex(): LogIndex {
-    return this.#ask('lastIndex()', () => this.#storage.lastIndex(), indexFlaw)
+    return this.#read('lastIndex()', () => this.#storage.lastIndex(), validateIndex)
   }
 
   term(index: LogIndex): Term | Compacted | Unavailable {
@@ -87,86 +74,85 @@ export class CheckedReader implements LogReader {
     try {
       term = this.#storage.term(index)
     } catch (cause) {
-      throw failed(`term(${index})`, cause)
+      throw storageFailure(`term(${index})`, cause)
     }
-    // Before the first entry there is no term, and no entry is of none.
-    const isTerm = isCount(term) && term > 0 === index > 0
-    if (!isTerm && !isLack(term)) throw flawed(`term(${index})`, 'that is no term', term)
+    // Only index 0 has term 0.
+    const isTerm = isUint(term) && term > 0 === index > 0
+    if (!isTerm && !isMissing(term))
+      throw invalidStorageResult(`term(${index})`, 'that is not a valid term', term)
     return term
   }
 
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
-    return this.#ask(
+    return this.#read(
       `entries(${lo}, ${hi})`,
       () => this.#storage.entries(lo, hi, maxSize),
-      (answer) => (isLack(answer) ? null : storedEntriesFlaw(answer, lo, hi)),
+      (result) => (isMissing(result) ? null : validateStoredEntries(result, lo, hi)),
     )
   }
 
   snapshot(): Snapshot | 'temporarily-unavailable' {
-    return this.#ask(
+    return this.#read(
       'snapshot()',
       () => this.#storage.snapshot(),
-      (answer) => (answer === 'temporarily-unavailable' ? null : snapshotFlaw(answer)),
+      (result) => (result === 'temporarily-unavailable' ? null : validateSnapshot(result)),
     )
   }
 
-  /** Reads, and looks at what was read. To look at an answer can fail as well: it may have getters, or be a proxy. */
-  #ask<T>(call: string, read: () => T, flawOf: (answer: T) => string | null): T {
-    let answer: T
-    let flaw: string | null
+  /** Calls a storage method and validates its result. */
+  #read<T>(call: string, read: () => T, validate: (result: T) => string | null): T {
+    let result: T
     try {
-      answer = read()
-      flaw = flawOf(answer)
+      result = read()
     } catch (cause) {
-      throw failed(call, cause)
+      throw storageFailure(call, cause)
     }
-    if (flaw !== null) throw flawed(call, flaw, answer)
-    return answer
+    const problem = validate(result)
+    if (problem !== null) throw invalidStorageResult(call, problem, result)
+    return result
   }
 }
 
-/** What is no object is left to be found wrong. */
+/** Copies a hard state. Non-objects pass through to validation. */
 function copyOf(state: HardState | null): HardState | null {
   return isObject(state) ? { term: state.term, vote: state.vote, commit: state.commit } : state
 }
 
-function isSetBack(before: HardState | null, now: HardState | null): boolean {
-  if (before === null) return false
-  if (now === null || now.term < before.term || now.commit < before.commit) return true
-  return now.term === before.term && before.vote !== null && now.vote !== before.vote
+function hasRegressed(previous: HardState | null, current: HardState | null): boolean {
+  if (previous === null) return false
+  if (current === null || current.term < previous.term || current.commit < previous.commit) return true
+  return current.term === previous.term && previous.vote !== null && current.vote !== previous.vote
 }
 
-/** May it be answered where something is not held? */
-function isLack(answer: unknown): boolean {
-  return answer === 'compacted' || answer === 'unavailable'
+function isMissing(result: unknown): boolean {
+  return result === 'compacted' || result === 'unavailable'
 }
 
-function indexFlaw(index: unknown): string | null {
-  return isIndex(index) ? null : 'that is no index'
+function validateIndex(index: unknown): string | null {
+  return isIndex(index) ? null : 'that is not a valid index'
 }
 
-function firstIndexFlaw(index: unknown): string | null {
-  return isWhole(index, 1) ? null : 'that is no index'
+function validateFirstIndex(index: unknown): string | null {
+  return isIntegerAtLeast(index, 1) ? null : 'that is not a valid index'
 }
 
-function storedConfStateFlaw(value: unknown): string | null {
+function validateStoredConfState(value: unknown): string | null {
   const stored = value as Partial<StoredConfState> | null | undefined
-  return isCount(stored?.index) ? validateConfState(stored.confState) : 'it has no index'
+  return isUint(stored?.index) ? validateConfState(stored.confState) : 'it has no index'
 }
 
-function storedEntriesFlaw(entries: unknown, lo: LogIndex, hi: LogIndex): string | null {
-  const flaw = validateEntries(entries, 1, lo)
-  if (flaw !== null) return flaw
+function validateStoredEntries(entries: unknown, lo: LogIndex, hi: LogIndex): string | null {
+  const problem = validateEntries(entries, 1, lo)
+  if (problem !== null) return problem
   const { length } = entries as readonly Entry[]
-  return length === 0 || length > hi - lo ? `there are ${length} of ${hi - lo} entries` : null
+  return length === 0 || length > hi - lo ? `it has ${length} entries instead of 1 to ${hi - lo}` : null
 }
 
-function failed(call: string, cause: unknown): StorageError {
+function storageFailure(call: string, cause: unknown): StorageError {
   return new StorageError(`Storage failed in ${call}: ${describeCause(cause)}`, undefined, cause)
 }
 
-/** What storage has answered cannot be. */
-export function flawed(call: string, flaw: string, value: unknown): StorageError {
-  return new StorageError(`Storage answered ${call} with ${describeValue(value)}, but ${flaw}`, value)
+/** Returns the error for a storage result that violates the LogReader contract. */
+export function invalidStorageResult(call: string, problem: string, value: unknown): StorageError {
+  return new StorageError(`Storage returned ${describeValue(value)} from ${call}, but ${problem}`, value)
 }

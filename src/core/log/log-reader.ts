@@ -1,49 +1,45 @@
-/**
- * What the core needs of storage: to read, synchronously, what is durable. Writing is the business of whoever runs the
- * Ready loop. Ordinary lacks are answers, not exceptions; anything thrown is a broken disk and stops the node.
- */
-
 import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../types.ts'
 
-/** The entry was there and has been replaced by a snapshot. */
+/** The requested entry has been removed by log compaction. */
 export type Compacted = 'compacted'
-/** The entry is not there yet. */
+/** The requested entry is beyond the end of the log. */
 export type Unavailable = 'unavailable'
 
-/** A membership, and since when it holds. */
+/** A configuration and the log index at which it was recorded. */
 export interface StoredConfState {
   readonly confState: ConfState
-  /** Membership changes up to this index are part of `confState`; later ones are not. 0 for an empty storage, without members. */
+  /** `confState` includes exactly the changes up to this index. 0 for an empty storage. */
   readonly index: LogIndex
 }
 
 /**
- * The read side of a storage. The log it holds is `[firstIndex, lastIndex]`, without gaps; the entry before
- * `firstIndex` is gone, but its term is still known.
+ * The synchronous, read-only view of storage that the core uses. The log is the contiguous range
+ * `[firstIndex, lastIndex]`, plus the term of the entry before it. Missing entries are reported through return values;
+ * any exception stops the node.
  */
 export interface LogReader {
-  /** What `HardState` was last written; `null` if none ever was. */
+  /** Returns the last hard state written, or `null` if there is none. */
   hardState(): HardState | null
-  /** The membership that a restart goes on from: that of the newest snapshot, or a later one. */
+  /** Returns the configuration to restart from: the latest snapshot's, or one saved after it. */
   confState(): StoredConfState
-  /** The index of the first entry still held: one beyond what was compacted, 1 for an empty storage. */
+  /** Returns the last compacted index plus one, or 1 for an empty storage. */
   firstIndex(): LogIndex
-  /** The index of the last entry held; `firstIndex() - 1` if there is none. */
+  /** Returns the index of the last entry, or `firstIndex() - 1` if there are no entries. */
   lastIndex(): LogIndex
   /**
-   * The term of entry `index`, for `firstIndex() - 1 <= index <= lastIndex()`;
-   * below that `'compacted'`, above it `'unavailable'`. Index 0 has term 0.
+   * Returns the term at `index`, `'compacted'` if `index < firstIndex() - 1`, or `'unavailable'` if
+   * `index > lastIndex()`. Index 0 has term 0.
    */
   term(index: LogIndex): Term | Compacted | Unavailable
   /**
-   * Entries `[lo, hi)` in order, as many from the start as fit into `maxSize` bytes (see `entrySize`), but at least one.
-   * The array is the caller's; the entries in it are shared.
-   * `'compacted'` if `lo < firstIndex()`, `'unavailable'` if `hi > lastIndex() + 1`.
+   * Returns the leading entries of `[lo, hi)` that fit in `maxSize` bytes (see `entrySize`), but at least one.
+   * The caller owns the array; the entries are shared.
+   * Returns `'compacted'` if `lo < firstIndex()` and `'unavailable'` if `hi > lastIndex() + 1`.
    */
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable
   /**
-   * The newest snapshot, of an index >= `firstIndex() - 1`; `'temporarily-unavailable'` while one is being made,
-   * and it will be asked for again.
+   * Returns the latest snapshot, whose index must be at least `firstIndex() - 1`. Return `'temporarily-unavailable'`
+   * while one is being prepared; the leader will retry.
    */
   snapshot(): Snapshot | 'temporarily-unavailable'
 }

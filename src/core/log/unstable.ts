@@ -1,129 +1,136 @@
 /**
- * The part of the log that is not yet known to be durable: a tail of entries, and a snapshot that is to be installed.
- * It may overlap what storage already holds, and then it counts: it is what storage is about to be overwritten with.
+ * The entries and snapshot that are not yet known to be durable. Where they overlap storage they take precedence,
+ * because they are about to overwrite it.
  *
  *     storage  1 2 3 4 5
- *     entries        4 5 6 7      offset = 4, offsetInProgress = 6: the writes of 4 and 5 are under way
+ *     entries        4 5 6 7      offset = 4, offsetInProgress = 6: the writes of 4 and 5 are in flight
  */
 
-import { invariant } from '../invariant.ts'
-import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../types.ts'
+import { invariant } from '../errors.ts'
+import {
+  type ByteCount,
+  emptyArray,
+  type Entry,
+  type EntryId,
+  type LogIndex,
+  type Snapshot,
+  type Term,
+} from '../types.ts'
 import { EntryList } from '../entry-list.ts'
 import { countWithin } from '../entry-size.ts'
-import { lastOf, none } from '../list-parts.ts'
 
-/** Slots for entries that are kept while there are none: what one Ready brings is seldom more. */
-const mostKept = 1024
+/** Enough capacity for a typical Ready. */
+const maxSpareSlots = 1024
 
-/** Entries and a snapshot on their way to storage. */
+/** The unpersisted tail of the log. */
 export class Unstable {
   readonly #entries: EntryList
   #offsetInProgress: LogIndex = 0
   #stableTerm: Term | null
   #snapshot: Snapshot | null = null
   #snapshotInProgress = false
-  /** What was handed out last to be written, until it is handed out to be applied. */
-  #written: readonly Entry[] = none
+  /** The batch most recently returned by `nextEntries`, cached until it is passed on to be applied. */
+  #cachedBatch: readonly Entry[] = emptyArray
 
   /**
    * @param offset - the index of the first entry that storage does not hold
-   * @param stableTerm - the term of the one before it
+   * @param stableTerm - the term at `offset - 1`
    */
   constructor(offset: LogIndex, stableTerm: Term) {
     this.#stableTerm = stableTerm
-    this.#entries = new EntryList(offset, mostKept)
+    this.#entries = new EntryList(offset, maxSpareSlots)
     this.#offsetInProgress = offset
   }
 
-  /** The index of the first unstable entry, or that it would have. */
+  /** The index of the first unstable entry. Equals `next` if there is none. */
   get offset(): LogIndex {
     return this.#entries.first
   }
 
-  /** One beyond the index of the last entry of the log, be it here or durable. */
+  /** The log's last index plus one. */
   get next(): LogIndex {
     return this.#entries.next
   }
 
-  /** The term of the last entry below `offset`; `null` where that is not known, which it is whenever nothing is unstable. */
+  /** The term at `offset - 1`, or `null` if unknown. Always known when there are no unstable entries. */
   get stableTerm(): Term | null {
     return this.#stableTerm
   }
 
-  /** No entry below `offset` is of a later term: from one entry to the next, terms never fall. */
+  /** An upper bound on the terms of the entries before `offset`. */
   get maxStableTerm(): Term {
     return this.#stableTerm ?? (this.#entries.at(this.offset) as Entry).term
   }
 
-  /** The snapshot to install, handed out already or not; `null` if there is none. */
+  /** The unstable snapshot, whether or not its write is in flight. */
   get snapshot(): Snapshot | null {
     return this.#snapshot
   }
 
-  /** The last entry that is not durable, handed out already or not; `null` if all are. */
+  /** The last unstable entry, whether or not its write is in flight. */
   get lastEntry(): Entry | null {
     return this.#entries.at(this.#entries.next - 1) ?? null
   }
 
-  /** Are there entries that have not been handed out yet? */
+  /** Whether any entries are waiting for their write to start. */
   get hasNextEntries(): boolean {
     return this.#entries.next > this.#offsetInProgress
   }
 
-  /** The entries to write next. */
+  /** Returns the entries to write next. */
   nextEntries(): readonly Entry[] {
-    return (this.#written = this.#entries.slice(this.#offsetInProgress, this.#entries.next, Infinity))
+    return (this.#cachedBatch = this.#entries.slice(this.#offsetInProgress, this.#entries.next, Infinity))
   }
 
-  /** Entries `[lo, hi)`, if they are what was written last, and all of it: mostly that is committed next, and storage need not be asked. */
-  written(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | null {
-    const written = this.#written
-    // Its array has been in other hands: it may be shorter than it was.
-    if (hi > this.offset || written[0]?.index !== lo || written.length !== hi - lo) return null
-    return countWithin(written, maxSize) < hi - lo ? null : written
+  /** Returns the last written batch if it is exactly `[lo, hi)`. It usually commits next, so this saves a storage read. */
+  cachedBatch(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | null {
+    const cachedBatch = this.#cachedBatch
+    // The length check also covers a caller that drained `Ready.entries`.
+    if (hi > this.offset || cachedBatch[0]?.index !== lo || cachedBatch.length !== hi - lo) return null
+    return countWithin(cachedBatch, maxSize) < hi - lo ? null : cachedBatch
   }
 
-  /** Everything up to `index` has been handed out to be applied: what was written is let go, in whichever way it was read. */
+  /** Releases the cached batch once all of it has been passed on to be applied. */
   acceptApplying(index: LogIndex): void {
-    if ((lastOf(this.#written)?.index ?? 0) <= index) this.#written = none
+    if ((this.#cachedBatch.at(-1)?.index ?? 0) <= index) this.#cachedBatch = emptyArray
   }
 
-  /** The snapshot to write next; `null` if there is none. */
+  /** Returns the snapshot to write next, if any. */
   nextSnapshot(): Snapshot | null {
     return this.#snapshotInProgress ? null : this.#snapshot
   }
 
-  /** The first index of the log, if a snapshot decides it. */
+  /** Returns the log's first index if there is an unstable snapshot, otherwise `null`. */
   firstIndex(): LogIndex | null {
     return this.#snapshot === null ? null : this.#snapshot.index + 1
   }
 
-  /** The last index of the log, if it lies here. */
+  /** Returns the log's last index, or `null` if nothing is unstable. */
   lastIndex(): LogIndex | null {
-    // Entries behind the snapshot may be durable before that has been said of the snapshot, and they have been acknowledged.
+    // Not snapshot.index: entries after the snapshot can become stable before the snapshot does.
     return this.next > this.offset || this.#snapshot !== null ? this.next - 1 : null
   }
 
-  /** The term of entry `index`, if it lies here. */
+  /** Returns the term at `index`, or `null` if that index is not unstable. */
   term(index: LogIndex): Term | null {
     if (index >= this.offset) return this.#entries.at(index)?.term ?? null
     return this.#snapshot?.index === index ? this.#snapshot.term : null
   }
 
-  /** Entries `[lo, hi)`, all of which must lie here, up to `maxSize` bytes but at least one. The array is the caller's. */
+  /** Returns a new array of the unstable entries `[lo, hi)`, limited to `maxSize` bytes but at least one. */
   slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
     return this.#entries.slice(lo, hi, maxSize)
   }
 
-  /** Everything here has been handed out to be written. */
+  /** Marks all entries and the snapshot as being written. */
   acceptInProgress(): void {
     this.#offsetInProgress = this.#entries.next
     this.#snapshotInProgress = true
   }
 
   /**
-   * Storage holds everything up to `id`. Index and term must both match: an answer about an entry that has been
-   * overwritten since says nothing about the one that is there now (etcd-io/raft, the append ABA race).
+   * Marks the entries up to `id` as stable. Ignores the call if that entry has since been overwritten (the append ABA
+   * race described in etcd-io/raft).
    */
   stableTo(id: EntryId): void {
     if (this.#entries.at(id.index)?.term !== id.term) return
@@ -132,39 +139,38 @@ export class Unstable {
     if (this.#offsetInProgress < this.offset) this.#offsetInProgress = this.offset
   }
 
-  /** Storage has installed the snapshot of `index`, unless another has taken its place meanwhile. */
+  /** Marks the snapshot at `index` as stable, unless a newer one has replaced it. */
   stableSnapTo(index: LogIndex): void {
     if (this.#snapshot?.index === index) this.#snapshot = null
   }
 
-  /** The whole log gives way to `snapshot`. */
+  /** Replaces the entire log with `snapshot`. */
   restore(snapshot: Snapshot): void {
-    this.#entries.restartAt(snapshot.index + 1)
+    this.#entries.reset(snapshot.index + 1)
     this.#stableTerm = snapshot.term
     this.#offsetInProgress = this.offset
     this.#snapshot = snapshot
     this.#snapshotInProgress = false
-    this.#written = none
+    this.#cachedBatch = emptyArray
   }
 
-  /** Adds one entry at the end: what most proposals are. */
+  /** Appends one entry. */
   push(entry: Entry): void {
     invariant(entry.index === this.#entries.next, 'entries are appended without a gap')
     this.#entries.push(entry)
   }
 
-  /** Puts `entries` in place of everything from the index of the first of them on. They must not leave a gap. */
+  /** Appends `entries`, replacing any entries at or after the first one's index. */
   truncateAndAppend(entries: readonly Entry[]): void {
     const index = entries[0]?.index
     if (index === undefined) return
     invariant(index <= this.#entries.next, 'entries are appended without a gap')
     if (index < this.offset) {
       this.#stableTerm = null
-      this.#entries.restartAt(index)
-    } else this.#entries.cutOff(index)
-    // By index: they come from a transport, whose arrays may have methods of their own.
-    for (let i = 0; i < entries.length; i++) this.#entries.push(entries[i] as Entry)
-    // Writes that are under way beyond this point are void: what replaces them has yet to be handed out.
+      this.#entries.reset(index)
+    } else this.#entries.truncateFrom(index)
+    for (const entry of entries) this.#entries.push(entry)
+    // In-flight writes at or after `index` are obsolete, and their replacements still need to be written.
     if (index < this.#offsetInProgress) this.#offsetInProgress = index
   }
 }

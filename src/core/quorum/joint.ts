@@ -1,29 +1,28 @@
-/** The same arithmetic for a configuration with two halves: each must agree by itself (thesis §4.3). */
+/** Quorum calculations for joint configurations, which need a majority of both voter sets (thesis §4.3). */
 
 import type { NodeId } from '../types.ts'
-import { majorityIndex, majorityVote } from './majority.ts'
-import type { VoteResult } from './vote-result.ts'
+import { majorityIndex, majorityVote, type VoteResult } from './majority.ts'
 
-/** Two sets of voters. `outgoing` is empty outside of a transition, and then has no say. */
+/** Two sets of voters. `outgoing` is empty unless the configuration is joint. */
 export interface JointConfig<Voter = NodeId> {
   readonly incoming: readonly Voter[]
   readonly outgoing: readonly Voter[]
 }
 
-/** The highest number that a majority of both halves has reached, by what `reached` says of each voter (0 if it is unknown). */
-export function jointIndex<Voter>(config: JointConfig<Voter>, reached: (voter: Voter) => number): number {
-  return Math.min(indexOf(config.incoming, reached), indexOf(config.outgoing, reached))
+/** Returns the highest value that a majority of both sets has reached. */
+export function jointIndex<Voter>(config: JointConfig<Voter>, valueOf: (voter: Voter) => number): number {
+  return Math.min(indexOf(config.incoming, valueOf), indexOf(config.outgoing, valueOf))
 }
 
-/** Used again each time: a leader asks with every acknowledgement. */
+/** Reused because the leader recomputes the commit index on every acknowledgment. */
 const scratch: number[] = []
 
-function indexOf<Voter>(voters: readonly Voter[], reached: (voter: Voter) => number): number {
-  for (let i = 0; i < voters.length; i++) scratch[i] = reached(voters[i] as Voter)
+function indexOf<Voter>(voters: readonly Voter[], valueOf: (voter: Voter) => number): number {
+  for (let i = 0; i < voters.length; i++) scratch[i] = valueOf(voters[i] as Voter)
   return majorityIndex(scratch, voters.length)
 }
 
-/** Lost as soon as one half has refused, won when both have elected. */
+/** Tallies an election, which is won if both sets grant it and lost if either rejects it. */
 export function jointVote(config: JointConfig, votes: ReadonlyMap<NodeId, boolean>): VoteResult {
   const incoming = majorityVote(config.incoming, votes)
   const outgoing = majorityVote(config.outgoing, votes)

@@ -1,16 +1,11 @@
-/**
- * The MsgApps that are on their way to one follower: how many, and how many payload bytes. The index of the last entry of each,
- * in order, so that one acknowledgement frees all up to it.
- */
-
-import { invariant } from '../invariant.ts'
+import { invariant } from '../errors.ts'
 import type { ByteCount, LogIndex } from '../types.ts'
 
-/** A window of unacknowledged messages. */
+/** The window of unacknowledged MsgApps to one follower, limited by message count and payload bytes. */
 export class Inflights {
   readonly #maxCount: number
   readonly #maxBytes: ByteCount
-  // They lie in `[#start, #end)`.
+  // The last entry index and payload size of each message, at positions `[#start, #end)`.
   readonly #indexes: LogIndex[] = []
   readonly #sizes: ByteCount[] = []
   #start = 0
@@ -18,8 +13,8 @@ export class Inflights {
   #bytes: ByteCount = 0
 
   /**
-   * @param maxCount - messages that may be on their way, >= 1
-   * @param maxBytes - payload bytes that may be on their way; the message that reaches it is still let through
+   * @param maxCount - maximum messages in flight, at least 1
+   * @param maxBytes - maximum payload bytes in flight; the last message may overshoot
    */
   constructor(maxCount: number, maxBytes: ByteCount) {
     this.#maxCount = maxCount
@@ -34,12 +29,12 @@ export class Inflights {
     return this.#bytes
   }
 
-  /** No further message may be sent until one is acknowledged. */
+  /** Whether sending must wait for an acknowledgment. */
   get full(): boolean {
     return this.count >= this.#maxCount || this.#bytes >= this.#maxBytes
   }
 
-  /** A message whose last entry is `index` was sent, with `bytes` of payload. Indexes never fall. */
+  /** Records a sent message by its last entry index and payload size. Indexes must not decrease. */
   add(index: LogIndex, bytes: ByteCount): void {
     invariant(!this.full, 'inflights are not full')
     this.#indexes[this.#end] = index
@@ -47,12 +42,12 @@ export class Inflights {
     this.#bytes += bytes
   }
 
-  /** Everything up to `index` has arrived. */
+  /** Frees the messages whose last entry is at or before `index`. */
   freeTo(index: LogIndex): void {
     while (this.#start < this.#end && (this.#indexes[this.#start] as LogIndex) <= index)
       this.#bytes -= this.#sizes[this.#start++] as ByteCount
     const { count } = this
-    // The rest moves down only when that is no more than what was freed since the last time.
+    // Shift only once the freed prefix is as long as the remainder, which amortizes the cost.
     if (count > this.#start) return
     for (let i = 0; i < count; i++) {
       this.#indexes[i] = this.#indexes[this.#start + i] as LogIndex

@@ -1,8 +1,7 @@
-/** The leader's view of all members, and what it concludes from it: what is committed, and whether a quorum is alive. */
+/** Tracks the progress of all members on the leader, and computes quorums over it. */
 
 import { type JointConfig, jointIndex } from '../quorum/joint.ts'
-import type { ConfState, LogIndex, NodeId } from '../types.ts'
-import { none } from '../list-parts.ts'
+import { type ConfState, emptyArray, type LogIndex, type NodeId } from '../types.ts'
 import { memberIds } from '../conf-state.ts'
 import { type InflightLimits, Progress } from './progress.ts'
 
@@ -11,22 +10,22 @@ export class ProgressMap {
   readonly #limits: InflightLimits
   readonly #byId = new Map<NodeId, Progress>()
   readonly #withSessions: boolean
-  #sessions = 0
+  #lastSession = 0
   #all: readonly Progress[] = []
-  #voters: JointConfig<Progress> = { incoming: none, outgoing: none }
+  #voters: JointConfig<Progress> = { incoming: emptyArray, outgoing: emptyArray }
 
   /**
-   * @param next - where probing starts: behind the leader's own log (§5.3)
-   * @param withSessions - number each tracking of a member, so that answers to an earlier one are told apart
+   * @param next - the index at which probing starts (§5.3)
+   * @param withSessions - whether to give each Progress a replication session ID
    */
   constructor(config: ConfState, next: LogIndex, limits: InflightLimits, withSessions: boolean) {
     this.#limits = limits
     this.#withSessions = withSessions
-    // Nobody has been heard from in this term yet.
+    // No member has responded in this term yet.
     this.reconfigure(config, new Set(), next, false)
   }
 
-  /** All members, by ascending id: the order in which messages are sent, so that equal runs are equal. */
+  /** All members, ordered by ID so that messages are sent in a deterministic order. */
   get all(): readonly Progress[] {
     return this.#all
   }
@@ -36,9 +35,9 @@ export class ProgressMap {
   }
 
   /**
-   * Follows a change of the configuration: members that stay keep their progress, `fresh` ones start from nothing.
-   * @param next - where probing of a new member starts
-   * @param recentActive - whether a new member counts as heard from: so that it is given an election timeout to answer
+   * Switches to a new configuration. Existing members keep their progress unless they are in `fresh`.
+   * @param next - the index at which probing of a new member starts
+   * @param recentActive - whether new members start as active, which gives them time to respond
    */
   reconfigure(config: ConfState, fresh: ReadonlySet<NodeId>, next: LogIndex, recentActive: boolean): void {
     const members = memberIds(config)
@@ -47,7 +46,7 @@ export class ProgressMap {
       if (fresh.has(id) || !this.#byId.has(id))
         this.#byId.set(
           id,
-          new Progress(id, next, this.#withSessions ? ++this.#sessions : null, recentActive, this.#limits),
+          new Progress(id, next, this.#withSessions ? ++this.#lastSession : null, recentActive, this.#limits),
         )
     }
     this.#all = this.#list(members)
@@ -55,19 +54,19 @@ export class ProgressMap {
     for (const progress of this.#all) progress.isLearner = config.learners.includes(progress.id)
   }
 
-  /** The highest index that a majority of each half holds durably (§5.3, thesis §4.3). */
+  /** Returns the highest index that a quorum has persisted (§5.3, thesis §4.3). */
   majorityMatch(): LogIndex {
     return this.majorityOf(matchOf)
   }
 
-  /** Has a majority of each half been heard from since the last check? */
+  /** Returns whether a quorum has responded since the last check. */
   quorumActive(): boolean {
     return this.majorityOf(activeOf) > 0
   }
 
-  /** The highest number that a majority of each half has reached, by what `reached` says of each voter. */
-  majorityOf(reached: (voter: Progress) => number): number {
-    return jointIndex(this.#voters, reached)
+  /** Returns the highest value that a quorum of voters has reached. */
+  majorityOf(valueOf: (voter: Progress) => number): number {
+    return jointIndex(this.#voters, valueOf)
   }
 
   #list(ids: readonly NodeId[]): readonly Progress[] {
@@ -75,6 +74,5 @@ export class ProgressMap {
   }
 }
 
-// Once, and not for each acknowledgement.
 const matchOf = ({ match }: Progress): number => match
 const activeOf = ({ recentActive }: Progress): number => Number(recentActive)

@@ -1,25 +1,25 @@
 /**
- * What a leader knows of one follower's log, and how it sends to it (figure 2: nextIndex and matchIndex).
+ * The leader's replication state for one follower (figure 2: nextIndex and matchIndex).
  *
- *   StateProbe      one MsgApp at a time, until it is known where the logs part
- *   StateReplicate  MsgApps one after the other without waiting, up to the inflight limits
- *   StateSnapshot   nothing, until the snapshot has arrived
+ *   StateProbe      sends one MsgApp at a time until it finds where the logs diverge
+ *   StateReplicate  pipelines MsgApps up to the in-flight limits
+ *   StateSnapshot   sends no MsgApps until the snapshot is delivered
  *
- * Always 0 <= match < next. All transitions between the states are here.
+ * Invariant: 0 <= match < next.
  */
 
-import { invariant } from '../invariant.ts'
+import { invariant } from '../errors.ts'
 import type { ReplicationSessionId } from '../messages.ts'
 import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import { Inflights } from './inflights.ts'
 
-/** The states, with what exists only in one of them. */
+/** A replication state and the data specific to it. */
 export type ProgressState =
   | { readonly name: 'StateProbe' }
   | { readonly name: 'StateReplicate'; readonly inflights: Inflights }
   | { readonly name: 'StateSnapshot'; readonly pendingSnapshot: LogIndex }
 
-/** What limits the window of unacknowledged messages. */
+/** Limits on the window of unacknowledged messages. */
 export interface InflightLimits {
   readonly maxInflightMsgs: number
   readonly maxInflightBytes: ByteCount
@@ -27,17 +27,16 @@ export interface InflightLimits {
 
 const probe: ProgressState = Object.freeze({ name: 'StateProbe' })
 
-/** One follower, as its leader sees it; the leader keeps one of itself too. */
+/** The replication progress of one member. The leader also keeps one for itself. */
 export class Progress {
   readonly id: NodeId
-  /** Distinguishes this tracking of the follower from any earlier one in the same term. */
+  /** Distinguishes this Progress from earlier ones for the same follower in the same term. */
   readonly session: ReplicationSessionId
-  /** Does not vote, and so does not count for commit. */
   isLearner = false
-  /** Has it been heard from since quorum activity was last checked? */
+  /** Whether the follower has responded since the last quorum check. */
   recentActive: boolean
-  /** Does it return the session that it is asked with? Other implementations know of none. */
-  namesSession = true
+  /** Whether the follower echoes the session ID. Other implementations do not. */
+  echoesSession = true
   readonly #limits: InflightLimits
   #state: ProgressState = probe
   #match: LogIndex = 0
@@ -63,70 +62,67 @@ export class Progress {
     return this.#state
   }
 
-  /** The last entry known to be equal in both logs, durably. */
+  /** The highest index known to be persisted on the follower. */
   get match(): LogIndex {
     return this.#match
   }
 
-  /** The next entry to send. */
+  /** The index of the next entry to send. */
   get next(): LogIndex {
     return this.#next
   }
 
-  /** Is nothing to be sent now, until something is heard? */
+  /** Whether replication is waiting for a response. */
   get paused(): boolean {
     return this.#flowPaused || this.#state.name === 'StateSnapshot'
   }
 
-  /** Is the window of unacknowledged messages used up? Only an empty MsgApp may be sent then. */
+  /** Whether the in-flight window is full, in which case only empty MsgApps may be sent. */
   get full(): boolean {
     return this.#state.name === 'StateReplicate' && this.#state.inflights.full
   }
 
-  /** Would a MsgApp tell the follower of a higher commit index than it has been told, within what it was sent? */
+  /** Returns whether sending `committed` could advance the follower's commit index. */
   canBumpCommit(committed: LogIndex): boolean {
     return committed > this.#sentCommit && this.#sentCommit < this.#next - 1
   }
 
-  /** The follower's log is known to end at or before what was assumed: look for the place where the logs part. */
+  /** Starts probing for the point where the logs diverge. */
   becomeProbe(): void {
-    // A snapshot that went out may have been installed without our hearing of it: try from just behind it.
-    const sent = this.#state.name === 'StateSnapshot' ? this.#state.pendingSnapshot : 0
-    this.#enter(probe, Math.max(this.#match, sent) + 1)
+    // The follower may already have installed the pending snapshot, so probe from just after it.
+    const snapshotIndex = this.#state.name === 'StateSnapshot' ? this.#state.pendingSnapshot : 0
+    this.#enter(probe, Math.max(this.#match, snapshotIndex) + 1)
     this.#sentCommit = Math.min(this.#sentCommit, this.#next - 1)
   }
 
-  /** The logs are known to agree at `match`: stream from there. */
+  /** Starts pipelining entries from `match + 1`. */
   becomeReplicate(): void {
     const inflights = new Inflights(this.#limits.maxInflightMsgs, this.#limits.maxInflightBytes)
     this.#enter({ name: 'StateReplicate', inflights }, this.#match + 1)
   }
 
-  /** A snapshot at `index` is on its way. */
+  /** Pauses replication while the snapshot at `index` is in flight. */
   becomeSnapshot(index: LogIndex): void {
-    // It is newer than what is known to be equal, except with `etcdCompat`, where any snapshot is sent.
     this.#enter({ name: 'StateSnapshot', pendingSnapshot: index }, Math.max(index, this.#match) + 1)
     this.#sentCommit = index
   }
 
-  /** The snapshot did not arrive: forget it, and look where the logs part. */
+  /** Discards the pending snapshot and returns to probing from `match + 1`. */
   snapshotFailed(): void {
     if (this.#state.name === 'StateSnapshot') this.#enter(probe, this.#match + 1)
     this.#sentCommit = Math.min(this.#sentCommit, this.#next - 1)
   }
 
-  /** Send nothing more before something is heard. */
   pause(): void {
     this.#flowPaused = true
   }
 
-  /** Something was heard: a message may go out again. */
   resume(): void {
     this.#flowPaused = false
   }
 
-  /** A MsgApp with `count` entries and `bytes` of payload was sent, telling of `commit`. */
-  sent(count: number, bytes: ByteCount, commit: LogIndex): void {
+  /** Records a sent MsgApp with `count` entries, `bytes` of payload and commit index `commit`. */
+  sentEntries(count: number, bytes: ByteCount, commit: LogIndex): void {
     this.#sentCommit = commit
     const state = this.#state
     if (state.name === 'StateReplicate') {
@@ -134,19 +130,19 @@ export class Progress {
         this.#next += count
         state.inflights.add(this.#next - 1, bytes)
       }
-      // With the window used up each message is a probe: the next one waits for an answer, or for a heartbeat's.
+      // With a full window, wait for an append or heartbeat response before sending again.
       this.#flowPaused = state.inflights.full
     } else if (count > 0) {
       this.#flowPaused = true
     }
   }
 
-  /** A heartbeat told of `commit`. */
+  /** Records the commit index sent in a heartbeat. */
   sentCommit(commit: LogIndex): void {
     this.#sentCommit = commit
   }
 
-  /** The follower holds everything up to `index`. Answers whether that was news. */
+  /** Records that the follower has the entries up to `index`. Returns whether `match` advanced. */
   maybeUpdate(index: LogIndex): boolean {
     if (index <= this.#match) return false
     this.#match = index
@@ -155,14 +151,14 @@ export class Progress {
     return true
   }
 
-  /** In StateReplicate: messages up to `index` are not on their way any more. */
+  /** Frees the in-flight messages up to `index`. */
   freeInflights(index: LogIndex): void {
     if (this.#state.name === 'StateReplicate') this.#state.inflights.freeTo(index)
   }
 
   /**
-   * The follower has no entry `rejected` of the term that was assumed; the logs may agree at `hint`.
-   * Answers false for an answer to a message that is overtaken by what is known since: such an answer must not move `next`.
+   * Lowers `next` after the follower rejected the MsgApp whose `prevLogIndex` was `rejected`. The logs may match at
+   * `hint`. Returns false and changes nothing if the rejection is stale.
    */
   maybeDecrement(rejected: LogIndex, hint: LogIndex): boolean {
     if (this.#state.name === 'StateReplicate') {
@@ -170,7 +166,7 @@ export class Progress {
       this.#next = this.#match + 1
     } else {
       if (this.#next - 1 !== rejected) return false
-      // Never at or below match: what is known to be equal need not be looked for (etcd-io/raft#149).
+      // Keep next above match (etcd-io/raft#149).
       this.#next = Math.max(Math.min(rejected, hint + 1), this.#match + 1)
       this.#flowPaused = false
     }

@@ -1,5 +1,6 @@
 import { ConfChangeError, type ConfChangeSingle, type ConfState } from 'quorate'
 import { describe, expect, test } from 'vitest'
+import { emptyConfState, isMember } from '../../../src/core/conf-state.ts'
 import {
   changeConfig,
   changesOf,
@@ -7,16 +8,18 @@ import {
   leaveJoint,
   simple,
 } from '../../../src/core/confchange/changer.ts'
+import { jointVote } from '../../../src/core/quorum/joint.ts'
+import { validateConfState } from '../../../src/core/validate.ts'
 import { confState } from '../../support/entries.ts'
 
 const add = (nodeId: number): ConfChangeSingle => ({ type: 'AddNode', nodeId })
-const learn = (nodeId: number): ConfChangeSingle => ({ type: 'AddLearnerNode', nodeId })
+const addLearner = (nodeId: number): ConfChangeSingle => ({ type: 'AddLearnerNode', nodeId })
 const remove = (nodeId: number): ConfChangeSingle => ({ type: 'RemoveNode', nodeId })
 const update = (nodeId: number): ConfChangeSingle => ({ type: 'UpdateNode', nodeId })
 
 const joint = confState({ voters: [1, 2, 4], votersOutgoing: [1, 2, 3], learnersNext: [3], autoLeave: true })
 
-/** A configuration in one line: incoming & outgoing, learners, learners to be. */
+/** Formats a configuration as "incoming & outgoing learners ... next ... auto". */
 function show({ voters, votersOutgoing, learners, learnersNext, autoLeave }: ConfState): string {
   const outgoing = votersOutgoing.length > 0 ? ` & ${votersOutgoing.join(' ')}` : ''
   const others = `${learners.length > 0 ? ` learners ${learners.join(' ')}` : ''}${
@@ -29,44 +32,49 @@ describe('a simple change (thesis §4.1)', () => {
   test.each([
     ['adds a voter', [add(4)], '1 2 3 4', [4]],
     ['removes a voter', [remove(3)], '1 2', []],
-    ['adds a learner', [learn(4)], '1 2 3 learners 4', [4]],
-    ['makes a learner of a voter', [learn(3)], '1 2 learners 3', []],
-    ['replaces nobody by adding who is there', [add(3)], '1 2 3', []],
-    ['removes nobody who is not there', [remove(9)], '1 2 3', []],
-    ['changes nothing by an update', [update(2)], '1 2 3', []],
-    ['skips what the application has vetoed', [{ type: 'RemoveNode', nodeId: 0 } as const], '1 2 3', []],
+    ['adds a learner', [addLearner(4)], '1 2 3 learners 4', [4]],
+    ['demotes a voter', [addLearner(3)], '1 2 learners 3', []],
+    ['ignores adding an existing voter', [add(3)], '1 2 3', []],
+    ['ignores removing a non-member', [remove(9)], '1 2 3', []],
+    ['ignores an update', [update(2)], '1 2 3', []],
+    ['skips a vetoed step', [{ type: 'RemoveNode', nodeId: 0 } as const], '1 2 3', []],
     [
-      'may make several changes that leave the voters alone',
-      [learn(4), learn(5), add(2)],
+      'allows several steps that leave the voters unchanged',
+      [addLearner(4), addLearner(5), add(2)],
       '1 2 3 learners 4 5',
       [4, 5],
     ],
-    ['may take back what it did', [add(4), remove(4)], '1 2 3', []],
-    ['starts anew with who is removed and comes back', [remove(3), add(3)], '1 2 3', [3]],
-    ['starts anew with who comes back as learner', [remove(3), learn(3)], '1 2 learners 3', [3]],
+    ['allows adding and removing the same node', [add(4), remove(4)], '1 2 3', []],
+    ['marks a removed and re-added voter as fresh', [remove(3), add(3)], '1 2 3', [3]],
+    [
+      'marks a voter that is removed and re-added as a learner as fresh',
+      [remove(3), addLearner(3)],
+      '1 2 learners 3',
+      [3],
+    ],
   ])('%s', (_, changes, config, fresh) => {
     const step = simple(confState(), changes)
     expect(show(step.config)).toBe(config)
     expect([...step.fresh]).toEqual(fresh)
   })
 
-  test('makes a voter of a learner, which keeps its progress', () => {
+  test('promotes a learner and keeps its progress', () => {
     const step = simple(confState({ learners: [4] }), [add(4)])
     expect(show(step.config)).toBe('1 2 3 4')
     expect(step.fresh.size).toBe(0)
   })
 
-  test('leaves a learner one that is made one again', () => {
-    expect(show(simple(confState({ learners: [4] }), [learn(4)]).config)).toBe('1 2 3 learners 4')
+  test('ignores adding an existing learner', () => {
+    expect(show(simple(confState({ learners: [4] }), [addLearner(4)]).config)).toBe('1 2 3 learners 4')
   })
 
   test.each([
-    ['two voters at once', confState(), [add(4), add(5)], 'more-than-one-voter'],
-    ['one voter for another', confState(), [add(4), remove(3)], 'more-than-one-voter'],
-    ['the last voter away', confState({ voters: [1] }), [remove(1)], 'no-voters-left'],
-    ['the last voter into a learner', confState({ voters: [1] }), [learn(1)], 'no-voters-left'],
-    ['anything in a joint configuration', joint, [add(5)], 'simple-in-joint'],
-  ] as const)('cannot make %s', (_, config, changes, rule) => {
+    ['adding two voters', confState(), [add(4), add(5)], 'more-than-one-voter'],
+    ['replacing a voter', confState(), [add(4), remove(3)], 'more-than-one-voter'],
+    ['removing the last voter', confState({ voters: [1] }), [remove(1)], 'no-voters-left'],
+    ['demoting the last voter', confState({ voters: [1] }), [addLearner(1)], 'no-voters-left'],
+    ['any change in a joint configuration', joint, [add(5)], 'simple-in-joint'],
+  ] as const)('rejects %s', (_, config, changes, rule) => {
     expect(() => simple(config, changes)).toThrow(ConfChangeError)
     expect(() => simple(config, changes)).toThrow(expect.objectContaining({ rule, code: 'ERR_CONF_CHANGE' }))
   })
@@ -74,82 +82,207 @@ describe('a simple change (thesis §4.1)', () => {
 
 describe('entering a joint configuration (thesis §4.3)', () => {
   test.each([
-    ['the voters of today go out, the changes come in', [add(4), remove(3)], '1 2 4 & 1 2 3', [4]],
-    ['all can be replaced', [remove(1), remove(2), remove(3), add(4)], '4 & 1 2 3', [4]],
-    ['a voter that becomes a learner waits for the end', [learn(3)], '1 2 & 1 2 3 next 3', []],
-    ['who is removed and added as learner waits as well', [remove(3), learn(3)], '1 2 & 1 2 3 next 3', []],
-    ['a learner to be can be removed again', [learn(3), remove(3)], '1 2 & 1 2 3', []],
-    ['a learner to be can become a voter again', [learn(3), add(3)], '1 2 3 & 1 2 3', []],
-    ['a new learner is one at once', [learn(4)], '1 2 3 & 1 2 3 learners 4', [4]],
-    ['without a change it is joint all the same', [], '1 2 3 & 1 2 3', []],
-    ['an outgoing voter that comes back is no new one', [remove(3), add(3)], '1 2 3 & 1 2 3', []],
+    [
+      'makes the current voters outgoing and changes the incoming set',
+      [add(4), remove(3)],
+      '1 2 4 & 1 2 3',
+      [4],
+    ],
+    ['can replace every voter', [remove(1), remove(2), remove(3), add(4)], '4 & 1 2 3', [4]],
+    ['puts a demoted voter in learnersNext', [addLearner(3)], '1 2 & 1 2 3 next 3', []],
+    [
+      'puts a voter that is removed and re-added as a learner in learnersNext',
+      [remove(3), addLearner(3)],
+      '1 2 & 1 2 3 next 3',
+      [],
+    ],
+    ['can remove a node from learnersNext', [addLearner(3), remove(3)], '1 2 & 1 2 3', []],
+    ['can promote a node from learnersNext', [addLearner(3), add(3)], '1 2 3 & 1 2 3', []],
+    ['adds a new learner immediately', [addLearner(4)], '1 2 3 & 1 2 3 learners 4', [4]],
+    ['accepts an empty list of changes', [], '1 2 3 & 1 2 3', []],
+    ['does not mark a re-added outgoing voter as fresh', [remove(3), add(3)], '1 2 3 & 1 2 3', []],
   ])('%s', (_, changes, config, fresh) => {
     const step = enterJoint(confState(), changes, false)
     expect(show(step.config)).toBe(config)
     expect([...step.fresh]).toEqual(fresh)
   })
 
-  test('remembers whether it ends by itself', () => {
+  test('records autoLeave', () => {
     expect(enterJoint(confState(), [add(4)], true).config.autoLeave).toBe(true)
     expect(enterJoint(confState(), [add(4)], false).config.autoLeave).toBe(false)
   })
 
   test.each([
-    ['of a joint configuration', joint, [add(5)], 'already-joint'],
-    ['where nobody votes', confState({ voters: [] }), [add(1)], 'no-voters-before'],
-    ['that leaves nobody to vote', confState({ voters: [1] }), [remove(1)], 'no-voters-left'],
-  ] as const)('is impossible %s', (_, config, changes, rule) => {
+    ['a configuration that is already joint', joint, [add(5)], 'already-joint'],
+    ['a configuration without voters', confState({ voters: [] }), [add(1)], 'no-voters-before'],
+    ['removing every voter', confState({ voters: [1] }), [remove(1)], 'no-voters-left'],
+  ] as const)('rejects %s', (_, config, changes, rule) => {
     expect(() => enterJoint(config, changes, true)).toThrow(expect.objectContaining({ rule }))
   })
 })
 
 describe('leaving a joint configuration (thesis §4.3)', () => {
-  test('drops the outgoing half, and learners to be are learners', () => {
+  test('drops the outgoing voters and turns learnersNext into learners', () => {
     const step = leaveJoint(confState({ ...joint, learners: [9] }))
     expect(show(step.config)).toBe('1 2 4 learners 3 9')
     expect(step.fresh.size).toBe(0)
   })
 
-  test('is impossible elsewhere', () => {
+  test('rejects a configuration that is not joint', () => {
     expect(() => leaveJoint(confState())).toThrow(expect.objectContaining({ rule: 'not-joint' }))
   })
 })
 
-describe('what a log entry asks for', () => {
+describe('changeConfig', () => {
   const v2 = (transition: 'auto' | 'implicit' | 'explicit', ...changes: ConfChangeSingle[]) =>
     ({ version: 2, transition, changes, context: null }) as const
 
   test.each([
-    ['one change in its original form is simple', { version: 1, ...add(4), context: null }, '1 2 3 4'],
-    ['one change with auto is simple', v2('auto', add(4)), '1 2 3 4'],
-    [
-      'two changes with auto are joint and end by themselves',
-      v2('auto', add(4), add(5)),
-      '1 2 3 4 5 & 1 2 3 auto',
-    ],
-    ['one change with implicit is joint and ends by itself', v2('implicit', add(4)), '1 2 3 4 & 1 2 3 auto'],
-    ['one change with explicit is joint and stays', v2('explicit', add(4)), '1 2 3 4 & 1 2 3'],
-    ['no change with explicit is joint and stays', v2('explicit'), '1 2 3 & 1 2 3'],
-    [
-      'a vetoed change in its original form is none',
-      { version: 1, type: 'AddNode', nodeId: 0, context: null },
-      '1 2 3',
-    ],
+    ['applies a V1 change directly', { version: 1, ...add(4), context: null }, '1 2 3 4'],
+    ['applies one auto step directly', v2('auto', add(4)), '1 2 3 4'],
+    ['enters joint with autoLeave for two auto steps', v2('auto', add(4), add(5)), '1 2 3 4 5 & 1 2 3 auto'],
+    ['enters joint with autoLeave for an implicit change', v2('implicit', add(4)), '1 2 3 4 & 1 2 3 auto'],
+    ['enters joint without autoLeave for an explicit change', v2('explicit', add(4)), '1 2 3 4 & 1 2 3'],
+    ['enters joint for an empty explicit change', v2('explicit'), '1 2 3 & 1 2 3'],
+    ['ignores a vetoed V1 change', { version: 1, type: 'AddNode', nodeId: 0, context: null }, '1 2 3'],
   ] as const)('%s', (_, change, config) => {
     expect(show(changeConfig(confState(), change).config)).toBe(config)
   })
 
   test.each([
-    ['nothing at all', null],
-    ['no changes with auto', v2('auto')],
+    ['a null change', null],
+    ['an empty auto change', v2('auto')],
   ])('%s leaves a joint configuration', (_, change) => {
     expect(show(changeConfig(joint, change).config)).toBe('1 2 4 learners 3')
     expect(() => changeConfig(confState(), change)).toThrow(expect.objectContaining({ rule: 'not-joint' }))
   })
 
-  test('is a list of steps in either form', () => {
+  test('changesOf returns the steps of either version', () => {
     expect(changesOf({ version: 1, ...add(4), context: null })).toEqual([add(4)])
     expect(changesOf(v2('auto', add(4), remove(1)))).toEqual([add(4), remove(1)])
     expect(changesOf(null)).toEqual([])
   })
+})
+
+import fc from 'fast-check'
+
+const servers = [1, 2, 3, 4, 5, 6, 7]
+const anyChange: fc.Arbitrary<ConfChangeSingle> = fc.record({
+  type: fc.constantFrom(
+    'AddNode' as const,
+    'RemoveNode' as const,
+    'AddLearnerNode' as const,
+    'UpdateNode' as const,
+  ),
+  nodeId: fc.nat(7),
+})
+const anyStep = fc.record({
+  kind: fc.constantFrom('simple' as const, 'simple' as const, 'enter' as const, 'leave' as const),
+  changes: fc.array(anyChange, { maxLength: 4 }),
+  autoLeave: fc.boolean(),
+})
+const anySteps = fc.array(anyStep, { maxLength: 30, size: 'max' })
+const anyStart = fc.subarray(servers, { minLength: 1, maxLength: 5 }).map((voters) => confState({ voters }))
+
+type Step = typeof anyStep extends fc.Arbitrary<infer T> ? T : never
+
+/** Returns the result of the step, or `null` if it is invalid. */
+function tryStep(config: ConfState, { kind, changes, autoLeave }: Step) {
+  try {
+    if (kind === 'simple') return simple(config, changes)
+    return kind === 'enter' ? enterJoint(config, changes, autoLeave) : leaveJoint(config)
+  } catch (error) {
+    expect(error).toBeInstanceOf(ConfChangeError)
+    return null
+  }
+}
+
+/** Returns whether `voters` form a quorum. */
+function wins(config: ConfState, voters: readonly number[]): boolean {
+  const votes = new Map(voters.map((id) => [id, true]))
+  return jointVote({ incoming: config.voters, outgoing: config.votersOutgoing }, votes) === 'won'
+}
+
+/** Returns the minimal quorums. */
+function quorums(config: ConfState): number[][] {
+  const groups = Array.from({ length: 2 ** servers.length }, (_, bits) =>
+    servers.filter((_id, i) => (bits >> i) & 1),
+  )
+  const winning = groups.filter((ids) => wins(config, ids))
+  return winning.filter((ids) =>
+    ids.every(
+      (left) =>
+        !wins(
+          config,
+          ids.filter((id) => id !== left),
+        ),
+    ),
+  )
+}
+
+test('random changes produce valid configurations and never mutate their input', () => {
+  fc.assert(
+    fc.property(anyStart, anySteps, (start, steps) => {
+      let config = start
+      for (const step of steps) {
+        const before = structuredClone(config)
+        const next = tryStep(config, step)
+        expect(config).toEqual(before)
+        if (next === null) continue
+        expect(validateConfState(next.config)).toBeNull()
+        for (const id of next.fresh) expect(isMember(next.config, id)).toBe(true)
+        for (const list of [next.config.voters, next.config.learners])
+          expect(list).toEqual([...list].sort((a, b) => a - b))
+        config = next.config
+      }
+    }),
+  )
+})
+
+test('quorums of consecutive configurations intersect (thesis §4.1, thesis §4.3)', () => {
+  let changed = 0
+  fc.assert(
+    fc.property(anyStart, anySteps, (start, steps) => {
+      let config = start
+      for (const step of steps) {
+        const next = tryStep(config, step)?.config ?? config
+        if (JSON.stringify(next) !== JSON.stringify(config)) changed++
+        const after = quorums(next)
+        for (const old of quorums(config))
+          expect(after.every((ids) => ids.some((id) => old.includes(id)))).toBe(true)
+        config = next
+      }
+    }),
+    { numRuns: 30 },
+  )
+  expect(changed).toBeGreaterThan(20)
+})
+
+test('enterJoint marks exactly the new members as fresh', () => {
+  fc.assert(
+    fc.property(anyStart, fc.array(anyChange, { maxLength: 4 }), (config, changes) => {
+      const next = tryStep(config, { kind: 'enter', changes, autoLeave: false })
+      if (next === null) return
+      for (const id of servers.filter((server) => isMember(next.config, server)))
+        expect([id, next.fresh.has(id)]).toEqual([id, !isMember(config, id)])
+    }),
+  )
+})
+
+test('any configuration can be reached from any other through a joint one (thesis §4.3)', () => {
+  fc.assert(
+    fc.property(anyStart, anyStart, (from, to) => {
+      const leaves = from.voters.filter((id) => !to.voters.includes(id))
+      const changes = [
+        ...to.voters.map((nodeId) => ({ type: 'AddNode', nodeId }) as const),
+        ...leaves.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
+      ]
+      expect(leaveJoint(enterJoint(from, changes, true).config).config).toEqual(to)
+    }),
+  )
+})
+
+test('the first member of an empty configuration must be a voter', () => {
+  expect(simple(emptyConfState, [{ type: 'AddNode', nodeId: 1 }]).config.voters).toEqual([1])
+  expect(() => simple(emptyConfState, [{ type: 'AddLearnerNode', nodeId: 1 }])).toThrow(ConfChangeError)
 })

@@ -5,23 +5,23 @@ import { confState, entriesOf, entry, snapshotAt } from '../../support/entries.t
 
 type Method = keyof LogReader
 
-/** A reader of a storage in which one method answers what it should not. */
-function answering(method: Method, answer: unknown): CheckedReader {
-  // What `entries` answers, `term` knows too.
-  const entries = (Array.isArray(answer) ? answer : []) as readonly (Entry | null)[]
-  const term = (index: number) => entries.find((one) => one?.index === index)?.term ?? 'unavailable'
-  return new CheckedReader(Object.assign(new MemStorage(), { term, [method]: () => answer }))
+/** Returns a reader over a storage whose `method` returns a fixed value. */
+function readerReturning(method: Method, result: unknown): CheckedReader {
+  // Keep term() consistent with entries().
+  const entries = (Array.isArray(result) ? result : []) as readonly (Entry | null)[]
+  const term = (index: number) => entries.find((item) => item?.index === index)?.term ?? 'unavailable'
+  return new CheckedReader(Object.assign(new MemStorage(), { term, [method]: () => result }))
 }
 
-/** Calls a method with arguments that a proper storage would have an answer for. */
-function ask(reader: CheckedReader, method: Method): unknown {
+/** Calls `method` with valid arguments. */
+function call(reader: CheckedReader, method: Method): unknown {
   if (method === 'entries') return reader.entries(1, 3, Infinity)
   return method === 'term' ? reader.term(1) : reader[method]()
 }
 
 const methods = ['hardState', 'confState', 'firstIndex', 'lastIndex', 'term', 'entries', 'snapshot'] as const
 
-describe('what storage answers properly', () => {
+describe('valid results', () => {
   test.each([
     ['hardState', null],
     ['hardState', { term: 0, vote: null, commit: 0 }],
@@ -38,20 +38,20 @@ describe('what storage answers properly', () => {
     ['entries', entriesOf([1])],
     ['snapshot', 'temporarily-unavailable'],
     ['snapshot', snapshotAt(5, 2)],
-  ] as const)('%s() is passed on: %j', (method, answer) => {
-    expect(ask(answering(method, answer), method)).toEqual(answer)
+  ] as const)('passes through the result of %s(): %j', (method, result) => {
+    expect(call(readerReturning(method, result), method)).toEqual(result)
   })
 })
 
-test('the entry before the first may be compacted like any other', () => {
-  expect(answering('term', 'compacted').term(0)).toBe('compacted')
+test('accepts "compacted" for index 0', () => {
+  expect(readerReturning('term', 'compacted').term(0)).toBe('compacted')
 })
 
-describe('what storage cannot mean', () => {
-  const wrong: readonly (readonly [Method, unknown])[] = [
+describe('invalid results', () => {
+  const faulty: readonly (readonly [Method, unknown])[] = [
     ...methods.flatMap((method) =>
       [undefined, NaN, -1, 1.5, 2 ** 53, '1', {}, true, Promise.resolve(1), Symbol('x'), () => 1].map(
-        (answer) => [method, answer] as const,
+        (result) => [method, result] as const,
       ),
     ),
     ...methods.filter((method) => method !== 'hardState').map((method) => [method, null] as const),
@@ -86,20 +86,20 @@ describe('what storage cannot mean', () => {
     ['snapshot', { ...snapshotAt(5, 1), confState: undefined }],
   ]
 
-  test.each(wrong.map(([method, answer], i) => [i, method, answer] as const))(
-    'is a StorageError that names the call and the answer (%i: %s)',
-    (_, method, answer) => {
-      const act = (): unknown => ask(answering(method, answer), method)
+  test.each(faulty.map(([method, result], i) => [i, method, result] as const))(
+    'throws a StorageError that names the call and the result (%i: %s)',
+    (_, method, result) => {
+      const act = (): unknown => call(readerReturning(method, result), method)
 
       expect(act).toThrow(StorageError)
-      expect(act).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', value: answer }))
-      expect(act).toThrow(new RegExp(`^Storage answered ${method}\\(.*\\)`))
+      expect(act).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', value: result }))
+      expect(act).toThrow(new RegExp(`^Storage returned .* from ${method}\\(.*\\)`))
     },
   )
 })
 
-describe('what storage throws', () => {
-  test.each(methods)('in %s() becomes a StorageError with the cause', (method) => {
+describe('exceptions', () => {
+  test.each(methods)('wraps an exception from %s() in a StorageError', (method) => {
     const cause = new Error('disk on fire')
     const reader = new CheckedReader(
       Object.assign(new MemStorage(), {
@@ -109,11 +109,11 @@ describe('what storage throws', () => {
       }),
     )
 
-    expect(() => ask(reader, method)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', cause }))
-    expect(() => ask(reader, method)).toThrow(new RegExp(`Storage failed in ${method}\\(.*disk on fire`))
+    expect(() => call(reader, method)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', cause }))
+    expect(() => call(reader, method)).toThrow(new RegExp(`Storage failed in ${method}\\(.*disk on fire`))
   })
 
-  test('may be no error at all', () => {
+  test('describes a thrown value that is not an Error', () => {
     const reader = new CheckedReader(
       Object.assign(new MemStorage(), {
         firstIndex: () => {

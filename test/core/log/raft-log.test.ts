@@ -1,11 +1,25 @@
-import { MemStorage, StorageError } from 'quorate'
+import { type Entry, MemStorage, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { RaftLog } from '../../../src/core/log/raft-log.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
-import { log, storage } from './example.ts'
+
+/** Returns a storage with a snapshot at index 3, term 1, and entries 4 to 6 with terms 1, 2, 2. */
+function storage(): MemStorage {
+  const stored = new MemStorage()
+  stored.append({ hardState: null, entries: [], snapshot: snapshotAt(3, 1), mustSync: true })
+  stored.append({ hardState: null, entries: entriesOf([1, 2, 2], 4), snapshot: null, mustSync: true })
+  return stored
+}
+
+/** Returns a log over `storage()` with unstable entries 7 and 8 of term 3. */
+function log(maxApplyingSize = Infinity): RaftLog {
+  const raftLog = new RaftLog(storage(), maxApplyingSize)
+  raftLog.append(entriesOf([3, 3], 7))
+  return raftLog
+}
 
 describe('a new log', () => {
-  test('begins behind the snapshot, with nothing committed beyond it', () => {
+  test('starts after the snapshot, with only the snapshot committed', () => {
     const fresh = new RaftLog(storage(), Infinity)
 
     expect(fresh.firstIndex).toBe(4)
@@ -15,24 +29,26 @@ describe('a new log', () => {
     expect(fresh.unstable.offset).toBe(7)
   })
 
-  test('is refused where storage ends before it begins', () => {
-    const wrong = Object.assign(storage(), { lastIndex: () => 2 })
-    expect(() => new RaftLog(wrong, Infinity)).toThrow(/lastIndex\(\) with 2 .* its log begins at 4/)
+  test('rejects a storage whose last index is below firstIndex - 1', () => {
+    const faulty = Object.assign(storage(), { lastIndex: () => 2 })
+    expect(() => new RaftLog(faulty, Infinity)).toThrow(
+      /returned 2 .* from lastIndex\(\).* its log begins at 4/,
+    )
   })
 })
 
-describe('the term of an entry', () => {
+describe('term', () => {
   test.each([
-    ['below the one before the first is compacted', 2, 'compacted'],
-    ['before the first is that of the snapshot', 3, 1],
-    ['that is durable', 5, 2],
-    ['that is not durable yet', 8, 3],
-    ['beyond the end is unavailable', 9, 'unavailable'],
+    ['returns "compacted" below firstIndex - 1', 2, 'compacted'],
+    ["returns the snapshot's term at firstIndex - 1", 3, 1],
+    ['reads a stable entry', 5, 2],
+    ['reads an unstable entry', 8, 3],
+    ['returns "unavailable" beyond the end', 9, 'unavailable'],
   ])('%s', (_, index, term) => {
     expect(log().term(index)).toBe(term)
   })
 
-  test('is that of what replaces it, before storage knows', () => {
+  test('prefers an unstable entry to the stored one that it replaces', () => {
     const raftLog = log()
     raftLog.append([entry(5, 4)])
 
@@ -42,21 +58,21 @@ describe('the term of an entry', () => {
     expect(raftLog.storedTerm(6)).toBe(2)
   })
 
-  test('must be known to storage for its last entry', () => {
-    const forgetful = Object.assign(storage(), { term: () => 'unavailable' as const })
-    expect(() => new RaftLog(forgetful, Infinity).lastTerm).toThrow(StorageError)
+  test('throws if storage has no term for its last entry', () => {
+    const faulty = Object.assign(storage(), { term: () => 'unavailable' as const })
+    expect(() => new RaftLog(faulty, Infinity).lastTerm).toThrow(StorageError)
   })
 })
 
 describe('reading entries', () => {
-  test('from storage, from the unstable tail, and across both', () => {
+  test('reads from storage, from the unstable tail, and across both', () => {
     expect(termsOf(log().slice(4, 6, Infinity) as never)).toEqual([1, 2])
     expect(termsOf(log().slice(7, 9, Infinity) as never)).toEqual([3, 3])
     expect(termsOf(log().slice(5, 8, Infinity) as never)).toEqual([2, 2, 3])
     expect(log().slice(5, 5, Infinity)).toEqual([])
   })
 
-  test('stops at the limit in bytes, but never before the first entry', () => {
+  test('stops at maxSize but returns at least one entry', () => {
     expect(log().slice(4, 9, 0)).toHaveLength(1)
     expect(log().slice(7, 9, 0)).toHaveLength(1)
     expect(log().slice(6, 9, 25)).toHaveLength(2)
@@ -66,64 +82,64 @@ describe('reading entries', () => {
     expect(termsOf(log().slice(4, 9, 12) as never)).toEqual([1])
   })
 
-  test('leaves no gap if storage answers less than it could', () => {
-    const sparing = storage()
-    const raftLog = new RaftLog(sparing, Infinity)
-    sparing.entries = (lo: number) => [entry(lo, 1)]
+  test('leaves no gap after a short read from storage', () => {
+    const shortReading = storage()
+    const raftLog = new RaftLog(shortReading, Infinity)
+    shortReading.entries = (lo: number) => [entry(lo, 1)]
     raftLog.append(entriesOf([3, 3], 7))
     expect(raftLog.slice(4, 9, Infinity)).toEqual([entry(4, 1)])
   })
 
-  test('that are compacted or beyond the end', () => {
+  test('handles compacted and out-of-range indexes', () => {
     expect(log().slice(3, 5, Infinity)).toBe('compacted')
     expect(log().entriesFrom(2, Infinity)).toBe('compacted')
     expect(log().entriesFrom(8, Infinity)).toEqual([entry(8, 3)])
     expect(log().entriesFrom(9, Infinity)).toEqual([])
     expect(log().entriesFrom(12, Infinity)).toEqual([])
-    expect(() => log().slice(5, 10, Infinity)).toThrow(/lies in the log/)
-    expect(() => log().slice(6, 5, Infinity)).toThrow(/lies in the log/)
+    expect(() => log().slice(5, 10, Infinity)).toThrow(/is within the log/)
+    expect(() => log().slice(6, 5, Infinity)).toThrow(/is within the log/)
   })
 
-  test('that storage has compacted between two questions is an ordinary answer', () => {
+  test('returns "compacted" if storage was compacted since the last read', () => {
     const racing = storage()
     const raftLog = new RaftLog(racing, Infinity)
     racing.entries = () => 'compacted'
     expect(raftLog.slice(4, 6, Infinity)).toBe('compacted')
   })
 
-  test('that storage lacks within its log is a broken storage', () => {
-    const lacking = storage()
-    const raftLog = new RaftLog(lacking, Infinity)
-    lacking.entries = () => 'unavailable'
+  test('throws if storage reports written entries as unavailable', () => {
+    const faulty = storage()
+    const raftLog = new RaftLog(faulty, Infinity)
+    faulty.entries = () => 'unavailable'
     expect(() => raftLog.slice(4, 6, Infinity)).toThrow(
-      /entries\(4, 6\) with "unavailable" .* its log holds them/,
+      /returned "unavailable" .* from entries\(4, 6\).* those entries were written/,
     )
   })
 })
 
-describe('where two logs part (§5.3)', () => {
+describe('conflicts (§5.3)', () => {
   test.each([
-    ['nothing new', [], null],
-    ['all of it is there', entriesOf([2, 2, 3], 5), null],
-    ['it goes beyond the end', entriesOf([3, 3], 8), 9],
-    ['it differs in the middle', entriesOf([2, 4], 5), 6],
-    ['it differs at once', entriesOf([4, 4], 4), 4],
-  ])('%s', (_, entries, conflict) => {
+    ['no entries', [], null],
+    ['entries that all match', entriesOf([2, 2, 3], 5), null],
+    ['entries beyond the end', entriesOf([3, 3], 8), 9],
+    ['a conflict in the middle', entriesOf([2, 4], 5), 6],
+    ['a conflict at the first entry', entriesOf([4, 4], 4), 4],
+  ])('findConflict handles %s', (_, entries, conflict) => {
     expect(log().findConflict(entries)).toBe(conflict)
   })
 
   test.each([
-    ['the entry itself, if its term is not later', 8, 3, { term: 3, index: 8 }],
-    ['the end of the last earlier term', 8, 2, { term: 2, index: 6 }],
-    ['one before, term by term', 8, 1, { term: 1, index: 4 }],
-    ['where the log is compacted the term is not known', 8, 0, { term: 0, index: 2 }],
-    ['beyond the end neither', 12, 3, { term: 0, index: 12 }],
-    ['at the very beginning', 0, 3, { term: 0, index: 0 }],
-  ])('a hint names %s (thesis §3.5)', (_, index, term, hint) => {
+    ['the entry itself if its term is not higher', 8, 3, { term: 3, index: 8 }],
+    ['the last entry of the previous term', 8, 2, { term: 2, index: 6 }],
+    ['an entry several terms back', 8, 1, { term: 1, index: 4 }],
+    ['term 0 in the compacted prefix', 8, 0, { term: 0, index: 2 }],
+    ['term 0 beyond the end', 12, 3, { term: 0, index: 12 }],
+    ['index 0 for index 0', 0, 3, { term: 0, index: 0 }],
+  ])('findConflictByTerm returns %s (thesis §3.5)', (_, index, term, hint) => {
     expect(log().findConflictByTerm(index, term)).toEqual(hint)
   })
 
-  test('in an empty log nothing comes before the beginning', () => {
+  test('findConflictByTerm returns index 0 if every term is higher', () => {
     const empty = new RaftLog(new MemStorage(), Infinity)
     empty.append(entriesOf([5, 5]))
     expect(empty.findConflictByTerm(2, 4)).toEqual({ term: 0, index: 0 })
@@ -131,7 +147,7 @@ describe('where two logs part (§5.3)', () => {
 })
 
 describe('committing (§5.3)', () => {
-  test('goes forward only', () => {
+  test('never lowers the commit index', () => {
     const raftLog = log()
     expect(raftLog.commitTo(5)).toBe(true)
     expect(raftLog.commitTo(5)).toBe(false)
@@ -139,21 +155,21 @@ describe('committing (§5.3)', () => {
     expect(raftLog.committed).toBe(5)
   })
 
-  test('never goes beyond the log', () => {
-    expect(() => log().commitTo(9)).toThrow(/lies in the log/)
+  test('rejects a commit index beyond the log', () => {
+    expect(() => log().commitTo(9)).toThrow(/commit index 9 <= last index 8/)
   })
 
-  test('forbids to replace what is committed (§5.4)', () => {
+  test('rejects overwriting a committed entry (§5.4)', () => {
     const raftLog = log()
     raftLog.commitTo(5)
-    expect(() => raftLog.append([entry(5, 9)])).toThrow(/committed entry 5 stays as it is/)
+    expect(() => raftLog.append([entry(5, 9)])).toThrow(/committed entry 5 is never overwritten/)
     raftLog.append([])
     expect(raftLog.lastIndex).toBe(8)
   })
 })
 
-describe('a snapshot (§7)', () => {
-  test('replaces the whole log, and all up to it is committed', () => {
+describe('snapshots (§7)', () => {
+  test('restore replaces the log and commits up to the snapshot', () => {
     const raftLog = log()
     raftLog.restore(snapshotAt(20, 4))
 
@@ -166,8 +182,531 @@ describe('a snapshot (§7)', () => {
     expect(raftLog.snapshot()).toMatchObject({ index: 20 })
   })
 
-  test('to send is the pending one, else what storage has', () => {
+  test('returns the stored snapshot if none is pending', () => {
     expect(log().snapshot()).toMatchObject({ index: 3 })
     expect(new RaftLog(new MemStorage(), Infinity).snapshot()).toBe('temporarily-unavailable')
   })
+})
+
+describe('applying', () => {
+  test('returns unstable committed entries only if allowed', () => {
+    const raftLog = log()
+    raftLog.commitTo(8)
+
+    expect(termsOf(raftLog.nextCommitted(true))).toEqual([1, 2, 2, 3, 3])
+    expect(termsOf(raftLog.nextCommitted(false))).toEqual([1, 2, 2])
+  })
+
+  test('does not return an entry twice', () => {
+    const raftLog = log()
+    raftLog.commitTo(6)
+    raftLog.acceptApplying(6, 30, true)
+
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+    expect(raftLog.applied).toBe(3)
+    raftLog.appliedTo(6, 30)
+    expect(raftLog.applied).toBe(6)
+    expect(raftLog.nextCommitted(true)).toEqual([])
+  })
+
+  test('pauses at the size limit and resumes once entries are applied', () => {
+    const raftLog = log(20)
+    raftLog.commitTo(8)
+    const first = raftLog.nextCommitted(true)
+    expect(first.map(({ index }) => index)).toEqual([4, 5].slice(0, first.length))
+    raftLog.acceptApplying(first.at(-1)!.index, 20, true)
+
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+    raftLog.appliedTo(first.at(-1)!.index, 20)
+    expect(raftLog.hasNextCommitted(true)).toBe(true)
+  })
+
+  test('pauses after a truncated batch even below the limit', () => {
+    const raftLog = log(1000)
+    raftLog.commitTo(8)
+    raftLog.acceptApplying(6, 500, true)
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+
+    raftLog.appliedTo(5, 100)
+    expect(raftLog.hasNextCommitted(true)).toBe(true)
+    expect(raftLog.nextCommitted(true)[0]?.index).toBe(7)
+  })
+
+  test('stays paused until the size in flight is below the limit', () => {
+    const raftLog = log(20)
+    raftLog.commitTo(8)
+    raftLog.acceptApplying(5, 30, true)
+    raftLog.appliedTo(4, 5)
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+    raftLog.appliedTo(4, 5)
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+    raftLog.appliedTo(5, 20)
+    expect(raftLog.hasNextCommitted(true)).toBe(true)
+  })
+
+  test('limits a batch to the remaining budget', () => {
+    const raftLog = log(40)
+    raftLog.commitTo(8)
+    raftLog.acceptApplying(5, 25, true)
+    raftLog.appliedTo(4, 5)
+
+    expect(raftLog.nextCommitted(true).map(({ index }) => index)).toEqual([6, 7])
+  })
+
+  test.each([
+    [19, true],
+    [20, false],
+  ])('with a limit of 20 and %d bytes in flight, hasNextCommitted returns %s', (size, expected) => {
+    const raftLog = log(20)
+    raftLog.commitTo(6)
+    raftLog.acceptApplying(6, size, true)
+    raftLog.commitTo(8)
+
+    expect(raftLog.hasNextCommitted(true)).toBe(expected)
+  })
+
+  test('returns nothing while a snapshot is pending', () => {
+    const raftLog = log()
+    raftLog.commitTo(5)
+    raftLog.restore(snapshotAt(20, 4))
+
+    expect(raftLog.hasNextCommitted(true)).toBe(false)
+    expect(raftLog.nextCommitted(true)).toEqual([])
+  })
+
+  test('enforces applied <= applying <= committed', () => {
+    const raftLog = log()
+    raftLog.acceptApplying(3, 0, true)
+    raftLog.appliedTo(3, 0)
+    expect(raftLog.applied).toBe(3)
+
+    expect(() => log().acceptApplying(2, 0, true)).toThrow(/applying <= committed/)
+    expect(() => log().acceptApplying(4, 0, true)).toThrow(/applying <= committed/)
+    expect(() => log().appliedTo(4, 0)).toThrow(/applied 3 <= 4 <= committed 3/)
+    expect(() => log().appliedTo(2, 0)).toThrow(/applied 3 <= 2 <= committed 3/)
+  })
+
+  test('throws if storage has compacted unapplied entries', () => {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    raftLog.commitTo(6)
+    stored.append({
+      hardState: { term: 2, vote: null, commit: 6 },
+      entries: [],
+      snapshot: null,
+      mustSync: true,
+    })
+    stored.createSnapshot(5, snapshotAt(5, 2).confState, new Uint8Array())
+    stored.compact(5)
+
+    expect(() => raftLog.nextCommitted(true)).toThrow(StorageError)
+  })
+})
+
+describe('hasUnappliedConfChange', () => {
+  const change = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
+
+  test.each([1, Infinity])('finds a committed change with an apply limit of %d bytes', (size) => {
+    const raftLog = log(size)
+    raftLog.append([{ type: 'EntryConfChange', term: 3, index: 9, change }])
+    raftLog.commitTo(8)
+    expect(raftLog.hasUnappliedConfChange()).toBe(false)
+
+    raftLog.commitTo(9)
+    expect(raftLog.hasUnappliedConfChange()).toBe(true)
+  })
+
+  test('ignores applied changes', () => {
+    const raftLog = log()
+    raftLog.append([{ type: 'EntryConfChangeV2', term: 3, index: 9, change: null }])
+    raftLog.commitTo(9)
+    raftLog.appliedTo(9, 0)
+
+    expect(raftLog.hasUnappliedConfChange()).toBe(false)
+  })
+
+  test('throws if storage has compacted unapplied entries', () => {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    raftLog.commitTo(6)
+    stored.entries = () => 'compacted'
+    expect(() => raftLog.hasUnappliedConfChange()).toThrow(
+      /returned "compacted" .* from entries\(4, 7\).* not applied yet/,
+    )
+  })
+})
+
+describe('the configuration change barrier', () => {
+  /** Returns a fully stable log with a change at index 9 and a command at 10. No commit index is persisted. */
+  function written() {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    const change = { type: 'EntryConfChangeV2', term: 3, index: 9, change: null } as const
+    const entries = [...entriesOf([3, 3], 7), change, entry(10, 3)]
+    raftLog.append(entries)
+    stored.append({ hardState: null, entries, snapshot: null, mustSync: true })
+    raftLog.unstable.stableTo({ index: 10, term: 3 })
+    return raftLog
+  }
+
+  function next(raftLog: RaftLog) {
+    return raftLog.nextCommitted(false).map(({ index }) => index)
+  }
+
+  test('withholds a change, but not earlier entries, until its commit index is durable', () => {
+    const raftLog = written()
+    raftLog.commitTo(10)
+    expect(raftLog.barrier).toBeNull()
+    expect(next(raftLog)).toEqual([4, 5, 6, 7, 8])
+    expect(raftLog.barrier).toBe(9)
+    raftLog.acceptApplying(8, 0, false)
+    raftLog.appliedTo(8, 0)
+
+    raftLog.commitStableTo(8)
+    expect([raftLog.barrier, raftLog.hasNextCommitted(false)]).toEqual([9, false])
+    raftLog.commitStableTo(9)
+    raftLog.commitStableTo(8)
+    expect(raftLog.barrier).toBeNull()
+    expect(next(raftLog)).toEqual([9, 10])
+  })
+
+  test('withholds a change at the start of a batch', () => {
+    const raftLog = written()
+    raftLog.commitTo(8)
+    raftLog.acceptApplying(8, 0, false)
+    raftLog.appliedTo(8, 0)
+    raftLog.commitTo(9)
+
+    expect(next(raftLog)).toEqual([])
+    expect(raftLog.barrier).toBe(9)
+  })
+
+  test('is cleared when a snapshot replaces the log', () => {
+    const raftLog = written()
+    raftLog.commitTo(10)
+    raftLog.nextCommitted(false)
+    raftLog.restore(snapshotAt(20, 4))
+
+    expect(raftLog.barrier).toBeNull()
+  })
+})
+
+describe('an inconsistent storage', () => {
+  /** Returns a log whose storage passes the results of `method` through `corrupt` after startup. */
+  function corruptedLog<K extends 'firstIndex' | 'lastIndex' | 'term' | 'snapshot' | 'entries'>(
+    method: K,
+    corrupt: (actual: ReturnType<MemStorage[K]>) => unknown,
+  ) {
+    const stored = storage()
+    const call = stored[method].bind(stored) as (...args: never[]) => ReturnType<MemStorage[K]>
+    let isCorrupting = false
+    const faulty = { [method]: (...args: never[]) => (isCorrupting ? corrupt(call(...args)) : call(...args)) }
+    const raftLog = new RaftLog(Object.assign(stored, faulty), Infinity)
+    isCorrupting = true
+    return raftLog
+  }
+
+  test('rejects a last term that differs from the written one', () => {
+    expect(() => corruptedLog('term', () => 1).lastTerm).toThrow(
+      /returned 1 .* from term\(6\).* but 2 was written/,
+    )
+    expect(() => corruptedLog('term', () => 3).lastTerm).toThrow(StorageError)
+  })
+
+  test('rejects a term above that of a later entry', () => {
+    expect(() => corruptedLog('term', () => 3).term(4)).toThrow(
+      /returned 3 .* from term\(4\).* a term of at most 2/,
+    )
+    const cut = corruptedLog('term', () => 3)
+    cut.append([entry(5, 2)])
+    expect(() => cut.term(4)).toThrow(/a term of at most 2/)
+  })
+
+  test('checks the last term after an overwrite', () => {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    raftLog.append([entry(5, 3)])
+    expect(raftLog.term(4)).toBe(1)
+    stored.append({ hardState: null, entries: [entry(5, 2)], snapshot: null, mustSync: true })
+    raftLog.unstable.stableTo({ index: 5, term: 3 })
+    expect(() => raftLog.lastTerm).toThrow(/returned 2 .* but 3 was written/)
+  })
+
+  test('takes the last term from a restored snapshot', () => {
+    const raftLog = corruptedLog('term', () => 1)
+    raftLog.restore(snapshotAt(20, 4))
+    expect(raftLog.unstable.stableTerm).toBe(4)
+    expect(raftLog.term(20)).toBe(4)
+  })
+
+  test('rejects entries that disagree with term()', () => {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    stored.entries = () => entriesOf([1, 1], 4)
+    expect(() => raftLog.slice(4, 6, Infinity)).toThrow(/their terms disagree/)
+  })
+
+  test('rejects entries with a term below the preceding one', () => {
+    const stored = storage()
+    const raftLog = new RaftLog(stored, Infinity)
+    stored.entries = () => entriesOf([1, 2], 6)
+    raftLog.append(entriesOf([2, 2], 7))
+    raftLog.unstable.stableTo({ index: 7, term: 2 })
+    stored.append({ hardState: null, entries: entriesOf([2, 2], 7), snapshot: null, mustSync: true })
+    expect(() => raftLog.slice(6, 8, Infinity)).toThrow(/their terms disagree/)
+  })
+
+  test('rejects at startup a last entry that disagrees with term()', () => {
+    const stored = Object.assign(storage(), { term: () => 3 })
+    expect(() => new RaftLog(stored, Infinity)).toThrow(
+      /returned 3 .* from term\(6\).* but entries\(\) reports 2/,
+    )
+  })
+
+  test('rejects a first index beyond the end', () => {
+    const raftLog = corruptedLog('firstIndex', (first) => first + 4)
+    expect(() => raftLog.firstIndex).toThrow(/returned 8 .* from firstIndex\(\).* spanned 4 to 6/)
+    raftLog.append([entry(7, 3)])
+    expect(raftLog.firstIndex).toBe(8)
+  })
+
+  test('rejects a first index that decreases', () => {
+    const raftLog = corruptedLog('firstIndex', (first) => first - 1)
+    expect(() => raftLog.firstIndex).toThrow(/returned 3 .* from firstIndex\(\).* spanned 4 to 6/)
+  })
+
+  test("rejects a snapshot whose term differs from its entry's", () => {
+    const raftLog = corruptedLog('snapshot', () => snapshotAt(5, 1))
+    raftLog.commitTo(6)
+    expect(() => raftLog.snapshot()).toThrow(/index 5 and term 1 .*commit index 6, term in log 2/)
+  })
+
+  test.each([
+    [5, /returned 5 .* from lastIndex\(\).* written up to 6/],
+    [7, /returned 7 .* from lastIndex\(\).* written up to 6/],
+  ])('rejects last index %d when 6 was written', (end, message) => {
+    expect(() => corruptedLog('lastIndex', () => end).lastIndex).toThrow(message)
+  })
+
+  test('rejects a missing term within the log', () => {
+    expect(() => corruptedLog('term', () => 'unavailable').term(5)).toThrow(
+      /returned "unavailable" .* from term\(5\).*/,
+    )
+    expect(() => corruptedLog('term', () => 'compacted').lastTerm).toThrow(
+      /returned "compacted" .* from term\(6\).* but 2 was written/,
+    )
+  })
+
+  test('tolerates compaction since the first index was read', () => {
+    expect(corruptedLog('term', () => 'compacted').term(5)).toBe('compacted')
+  })
+
+  test('tolerates a missing term at firstIndex - 1', () => {
+    const stored = storage()
+    const call = stored.term.bind(stored)
+    stored.term = (index) => (index === 3 ? 'compacted' : call(index))
+    expect(termsOf(new RaftLog(stored, Infinity).slice(4, 6, Infinity) as never)).toEqual([1, 2])
+  })
+
+  test('storedTerm reads storage only from firstIndex - 1 onward', () => {
+    const raftLog = corruptedLog('term', () => 1)
+    expect(raftLog.storedTerm(3)).toBe(1)
+    expect(raftLog.storedTerm(2)).toBe('compacted')
+  })
+
+  test.each([
+    ['entry', 'entries() reports unavailable', { entries: () => 'unavailable' as const }],
+    ['term', '"unavailable" (string) from term(6)', { term: () => 'unavailable' as const }],
+  ])('rejects at startup an unavailable last %s', (_, message, faulty) => {
+    expect(() => new RaftLog(Object.assign(storage(), faulty), Infinity)).toThrow(message)
+  })
+
+  test('rejects at startup a sole entry that disagrees with term()', () => {
+    const stored = new MemStorage()
+    stored.append({ hardState: null, entries: [entry(1, 2)], snapshot: null, mustSync: true })
+    const faulty = Object.assign(stored, { term: () => 3 })
+    expect(() => new RaftLog(faulty, Infinity)).toThrow(
+      /returned 3 .* from term\(1\).* but entries\(\) reports 2/,
+    )
+  })
+
+  test('rejects an uncommitted or empty snapshot', () => {
+    expect(() => corruptedLog('snapshot', () => snapshotAt(6, 2)).snapshot()).toThrow(
+      /index 6 and term 2 .*commit index 3/,
+    )
+    expect(() => corruptedLog('snapshot', () => snapshotAt(0, 0)).snapshot()).toThrow(/its index 0/)
+  })
+
+  test('accepts a snapshot whose entry is compacted', () => {
+    const old = snapshotAt(2, 1)
+    expect(corruptedLog('snapshot', () => old).snapshot()).toBe(old)
+  })
+})
+
+import fc from 'fast-check'
+
+type Command =
+  | { readonly do: 'append'; readonly at: number; readonly count: number; readonly newTerm: boolean }
+  | { readonly do: 'write' | 'confirm' | 'compact' }
+  | { readonly do: 'commit' | 'apply'; readonly by: number }
+  | { readonly do: 'restore'; readonly by: number }
+
+const anyCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    do: fc.constant('append' as const),
+    at: fc.nat(9),
+    count: fc.integer({ min: 1, max: 4 }),
+    newTerm: fc.boolean(),
+  }),
+  fc.record({ do: fc.constantFrom('write' as const, 'confirm' as const, 'compact' as const) }),
+  fc.record({ do: fc.constantFrom('commit' as const, 'apply' as const), by: fc.integer({ min: 1, max: 4 }) }),
+  { weight: 1, arbitrary: fc.record({ do: fc.constant('restore' as const), by: fc.nat(4) }) },
+)
+
+/** Applies each command both to a RaftLog and to a plain array that serves as the reference. */
+class Model {
+  readonly storage = new MemStorage()
+  readonly log = new RaftLog(this.storage, Infinity)
+  entries: Entry[] = []
+  base = { index: 0, term: 0 }
+  committed = 0
+  applied = 0
+  term = 1
+  written: { entries: readonly Entry[]; snapshot: ReturnType<typeof snapshotAt> | null }[] = []
+
+  get last(): number {
+    return this.base.index + this.entries.length
+  }
+
+  termAt(index: number): number | string {
+    if (index < this.base.index) return 'compacted'
+    if (index === this.base.index) return this.base.term
+    return this.entries[index - this.base.index - 1]?.term ?? 'unavailable'
+  }
+
+  run(command: Command): void {
+    switch (command.do) {
+      case 'append':
+        return this.append(command)
+      case 'write':
+        return this.write()
+      case 'confirm':
+        return this.confirm()
+      case 'commit':
+        this.committed = Math.min(this.committed + command.by, this.last)
+        this.log.commitTo(this.committed)
+        return
+      case 'apply':
+        return this.apply(command.by)
+      case 'restore':
+        return this.restore(command.by)
+      case 'compact':
+        return this.compact()
+    }
+  }
+
+  append({ at, count, newTerm }: Extract<Command, { do: 'append' }>): void {
+    if (newTerm) this.term++
+    const first = this.committed + 1 + (at % (this.last - this.committed + 1))
+    // Replacement entries need a higher term, because index and term identify an entry.
+    if (first <= this.last) this.term++
+    const added = Array.from({ length: count }, (_, i) => entry(first + i, this.term))
+    this.entries = [...this.entries.slice(0, first - this.base.index - 1), ...added]
+    this.log.append(added)
+  }
+
+  write(): void {
+    const { unstable } = this.log
+    const batch = { entries: unstable.nextEntries(), snapshot: unstable.nextSnapshot() }
+    this.storage.append({ hardState: null, ...batch, mustSync: true })
+    unstable.acceptInProgress()
+    this.written.push(batch)
+  }
+
+  confirm(): void {
+    const done = this.written.shift()
+    if (done === undefined) return
+    const last = done.entries.at(-1)
+    if (last !== undefined) this.log.unstable.stableTo(last)
+    if (done.snapshot === null) return
+    this.log.unstable.stableSnapTo(done.snapshot.index)
+    this.applied = Math.max(this.applied, done.snapshot.index)
+    this.log.appliedTo(this.applied, 0)
+  }
+
+  apply(by: number): void {
+    if (this.log.unstable.snapshot !== null) return expect(this.log.nextCommitted(true)).toEqual([])
+    this.applied = Math.max(this.applied, Math.min(this.applied + by, this.committed))
+    const returned = this.log.nextCommitted(true)
+    expect(returned).toEqual(this.between(this.log.applying + 1, this.committed))
+    this.log.appliedTo(this.applied, 0)
+  }
+
+  restore(by: number): void {
+    const index = this.committed + 1 + by
+    this.term++
+    this.log.restore(snapshotAt(index, this.term))
+    this.base = { index, term: this.term }
+    this.entries = []
+    this.committed = index
+  }
+
+  compact(): void {
+    const { storage, log } = this
+    const index = Math.min(this.applied, storage.lastIndex())
+    if (log.unstable.snapshot !== null || this.written.length > 0 || log.unstable.lastEntry !== null) return
+    if (index <= storage.confState().index) return
+    storage.append({
+      hardState: { term: this.term, vote: null, commit: this.committed },
+      entries: [],
+      snapshot: null,
+      mustSync: true,
+    })
+    const { term } = storage.createSnapshot(index, snapshotAt(1, 1).confState, new Uint8Array())
+    storage.compact(index)
+    this.entries = this.entries.slice(index - this.base.index)
+    this.base = { index, term }
+  }
+
+  between(lo: number, hi: number): Entry[] {
+    return this.entries.slice(lo - this.base.index - 1, hi - this.base.index)
+  }
+
+  check(): void {
+    const { log, base, last } = this
+    expect([log.firstIndex, log.lastIndex, log.committed]).toEqual([base.index + 1, last, this.committed])
+    expect(log.applied).toBe(this.applied)
+    for (let index = Math.max(0, base.index - 1); index <= last + 1; index++)
+      expect([index, log.term(index)]).toEqual([index, this.termAt(index)])
+    expect(log.slice(base.index + 1, last + 1, Infinity)).toEqual(this.entries)
+    if (last > base.index) expect(log.slice(base.index + 1, last + 1, 0)).toHaveLength(1)
+    expect(log.slice(base.index, last + 1, Infinity)).toBe('compacted')
+  }
+
+  /** Flushes all writes, then checks that storage alone holds the whole log. */
+  checkStorage(): void {
+    this.write()
+    while (this.written.length > 0) this.confirm()
+    const { storage, base, last } = this
+    expect([storage.firstIndex(), storage.lastIndex()]).toEqual([base.index + 1, last])
+    expect(storage.entries(base.index + 1, last + 1, Infinity)).toEqual(this.entries)
+    expect(storage.term(base.index)).toBe(base.term)
+    expect(this.log.unstable.lastEntry).toBeNull()
+    expect(this.log.unstable.snapshot).toBeNull()
+    this.check()
+  }
+}
+
+test('matches a plain array under random appends, truncations, writes and compactions', () => {
+  fc.assert(
+    fc.property(fc.array(anyCommand, { maxLength: 40, size: 'max' }), (commands) => {
+      const model = new Model()
+      for (const command of commands) {
+        model.run(command)
+        model.check()
+      }
+      model.checkStorage()
+    }),
+    { numRuns: 400 },
+  )
 })

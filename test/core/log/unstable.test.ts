@@ -1,21 +1,23 @@
+import { type Entry, type LogIndex, MemStorage, type Message, RawNode, type WriteBatch } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { Unstable } from '../../../src/core/log/unstable.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
+import { countRetained } from '../../support/gc.ts'
+import { message } from '../../support/messages.ts'
 
 /** Storage ends at 4; 5 and 6 of term 1 are unstable. */
-function withTwo(): Unstable {
+function twoEntries(): Unstable {
   const unstable = new Unstable(5, 1)
   unstable.truncateAndAppend(entriesOf([1, 1], 5))
   return unstable
 }
 
-/** From `offset` to the end. */
 function all(unstable: Unstable) {
   return unstable.slice(unstable.offset, (unstable.lastIndex() ?? unstable.offset - 1) + 1, Infinity)
 }
 
 describe('an empty unstable log', () => {
-  test('knows nothing of its own', () => {
+  test('has no indexes, terms, entries or snapshot', () => {
     const unstable = new Unstable(5, 1)
 
     expect(unstable.offset).toBe(5)
@@ -28,16 +30,16 @@ describe('an empty unstable log', () => {
     expect(unstable.nextSnapshot()).toBeNull()
   })
 
-  test('takes no notice of appending nothing', () => {
-    const unstable = withTwo()
+  test('an empty append changes nothing', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend([])
     expect(unstable.lastIndex()).toBe(6)
   })
 })
 
 describe('appending (§5.3)', () => {
-  test('behind the end adds', () => {
-    const unstable = withTwo()
+  test('appends at the end', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend([entry(7, 2)])
 
     expect(termsOf(all(unstable))).toEqual([1, 1, 2])
@@ -45,8 +47,8 @@ describe('appending (§5.3)', () => {
     expect(unstable.term(7)).toBe(2)
   })
 
-  test('from the first unstable entry on replaces all of them', () => {
-    const unstable = withTwo()
+  test('replaces all unstable entries when appending at the offset', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend([entry(5, 2)])
 
     expect(unstable.offset).toBe(5)
@@ -54,8 +56,8 @@ describe('appending (§5.3)', () => {
     expect(unstable.stableTerm).toBe(1)
   })
 
-  test('from before the unstable entries on replaces what is durable too', () => {
-    const unstable = withTwo()
+  test('lowers the offset when overwriting stable entries', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend(entriesOf([2, 2], 4))
 
     expect(unstable.offset).toBe(4)
@@ -63,8 +65,8 @@ describe('appending (§5.3)', () => {
     expect(unstable.stableTerm).toBeNull()
   })
 
-  test('in the middle cuts off what follows', () => {
-    const unstable = withTwo()
+  test('truncates the tail when appending in the middle', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend([entry(6, 2)])
     expect(termsOf(all(unstable))).toEqual([1, 2])
 
@@ -72,11 +74,11 @@ describe('appending (§5.3)', () => {
     expect(termsOf(all(unstable))).toEqual([1, 3])
   })
 
-  test('with a gap is refused', () => {
-    expect(() => withTwo().truncateAndAppend([entry(8, 2)])).toThrow(/without a gap/)
+  test('rejects a gap', () => {
+    expect(() => twoEntries().truncateAndAppend([entry(8, 2)])).toThrow(/without a gap/)
   })
 
-  test('a single entry adds it at the end, be it the first one or not, and nowhere else', () => {
+  test('push accepts only the next index', () => {
     const unstable = new Unstable(5, 1)
     unstable.push(entry(5, 1))
     unstable.push(entry(6, 2))
@@ -86,27 +88,27 @@ describe('appending (§5.3)', () => {
     for (const index of [5, 6, 8]) expect(() => unstable.push(entry(index, 2))).toThrow(/without a gap/)
   })
 
-  test('does not change the array that was handed in', () => {
-    const given = entriesOf([1, 1, 1], 5)
+  test('does not mutate its argument', () => {
+    const input = entriesOf([1, 1, 1], 5)
     const unstable = new Unstable(5, 1)
-    unstable.truncateAndAppend(given)
+    unstable.truncateAndAppend(input)
     unstable.push(entry(8, 1))
 
-    expect(given).toHaveLength(3)
+    expect(input).toHaveLength(3)
   })
 
-  test('leaves arrays alone that were handed out before', () => {
-    const unstable = withTwo()
-    const handed = unstable.nextEntries()
+  test('does not mutate previously returned arrays', () => {
+    const unstable = twoEntries()
+    const returned = unstable.nextEntries()
     unstable.truncateAndAppend([entry(6, 9), entry(7, 9)])
 
-    expect(termsOf(handed)).toEqual([1, 1])
+    expect(termsOf(returned)).toEqual([1, 1])
   })
 })
 
-describe('entries on their way to storage', () => {
-  test('are not handed out twice', () => {
-    const unstable = withTwo()
+describe('nextEntries', () => {
+  test('excludes entries whose write is in progress', () => {
+    const unstable = twoEntries()
     expect(termsOf(unstable.nextEntries())).toEqual([1, 1])
     unstable.acceptInProgress()
 
@@ -118,22 +120,22 @@ describe('entries on their way to storage', () => {
     expect(unstable.nextEntries()).toEqual([entry(7, 1)])
   })
 
-  test('are handed out with those that came before them', () => {
-    const unstable = withTwo()
+  test('combines consecutive appends', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend([entry(7, 2)])
     expect(termsOf(unstable.nextEntries())).toEqual([1, 1, 2])
   })
 
-  test('are handed out again from where they have been replaced', () => {
-    const unstable = withTwo()
+  test('returns the replacement of an in-progress entry', () => {
+    const unstable = twoEntries()
     unstable.acceptInProgress()
     unstable.truncateAndAppend([entry(6, 2)])
 
     expect(unstable.nextEntries()).toEqual([entry(6, 2)])
   })
 
-  test('are all handed out again when they are replaced from before', () => {
-    const unstable = withTwo()
+  test('returns all entries after an overwrite below the offset', () => {
+    const unstable = twoEntries()
     unstable.acceptInProgress()
     unstable.truncateAndAppend(entriesOf([2, 2, 2], 4))
 
@@ -141,9 +143,9 @@ describe('entries on their way to storage', () => {
   })
 })
 
-describe('a write that is done', () => {
-  test('makes the entries up to there stable', () => {
-    const unstable = withTwo()
+describe('stableTo', () => {
+  test('advances the offset past the given entry', () => {
+    const unstable = twoEntries()
     unstable.acceptInProgress()
     unstable.stableTo({ term: 1, index: 5 })
 
@@ -152,8 +154,8 @@ describe('a write that is done', () => {
     expect(unstable.hasNextEntries).toBe(false)
   })
 
-  test('of the last entry leaves nothing', () => {
-    const unstable = withTwo()
+  test('empties the tail when given the last entry', () => {
+    const unstable = twoEntries()
     unstable.acceptInProgress()
     unstable.stableTo({ term: 1, index: 6 })
 
@@ -162,15 +164,15 @@ describe('a write that is done', () => {
     expect(unstable.lastIndex()).toBeNull()
   })
 
-  test('counts even if it was not asked for yet: a storage may be ahead', () => {
-    const unstable = withTwo()
+  test('accepts an entry that is not marked in progress', () => {
+    const unstable = twoEntries()
     unstable.stableTo({ term: 1, index: 5 })
 
     expect(termsOf(unstable.nextEntries())).toEqual([1])
   })
 
-  test('of a few of many leaves the others where they are', () => {
-    const unstable = withTwo()
+  test('keeps the entries after the given one', () => {
+    const unstable = twoEntries()
     unstable.truncateAndAppend(entriesOf([2, 3], 7))
     unstable.stableTo({ term: 1, index: 5 })
 
@@ -179,8 +181,8 @@ describe('a write that is done', () => {
     expect(termsOf(unstable.nextEntries())).toEqual([1, 2, 3])
   })
 
-  test('says nothing of an entry that has been replaced meanwhile', () => {
-    const unstable = withTwo()
+  test('ignores an entry that has been overwritten', () => {
+    const unstable = twoEntries()
     unstable.acceptInProgress()
     unstable.truncateAndAppend([entry(6, 2)])
     unstable.stableTo({ term: 1, index: 6 })
@@ -190,17 +192,17 @@ describe('a write that is done', () => {
   })
 
   test.each([
-    ['that is stable already', { term: 1, index: 4 }],
-    ['that is not there', { term: 1, index: 7 }],
+    ['that is already stable', { term: 1, index: 4 }],
+    ['beyond the end', { term: 1, index: 7 }],
     ['of another term', { term: 2, index: 6 }],
-  ])('says nothing about an entry %s', (_, id) => {
-    const unstable = withTwo()
+  ])('ignores an entry %s', (_, id) => {
+    const unstable = twoEntries()
     unstable.stableTo(id)
     expect(unstable.offset).toBe(5)
     expect(termsOf(all(unstable))).toEqual([1, 1])
   })
 
-  test('says nothing by the index of a pending snapshot', () => {
+  test('ignores the index of a pending snapshot', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))
     unstable.stableTo({ term: 3, index: 9 })
@@ -209,7 +211,7 @@ describe('a write that is done', () => {
     expect(unstable.offset).toBe(10)
   })
 
-  test('says nothing by the index of a snapshot that is followed by what is durable already', () => {
+  test('ignores the index of a pending snapshot that is followed by stable entries', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))
     unstable.truncateAndAppend(entriesOf([4, 4], 10))
@@ -221,9 +223,9 @@ describe('a write that is done', () => {
   })
 })
 
-describe('a snapshot that is to be installed (§7)', () => {
-  test('replaces everything', () => {
-    const unstable = withTwo()
+describe('an unstable snapshot (§7)', () => {
+  test('replaces all entries', () => {
+    const unstable = twoEntries()
     unstable.restore(snapshotAt(9, 3))
 
     expect(unstable.firstIndex()).toBe(10)
@@ -234,7 +236,7 @@ describe('a snapshot that is to be installed (§7)', () => {
     expect(unstable.offset).toBe(10)
   })
 
-  test('is followed by entries', () => {
+  test('can be followed by entries', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))
     unstable.truncateAndAppend([entry(10, 4)])
@@ -244,7 +246,7 @@ describe('a snapshot that is to be installed (§7)', () => {
     expect(unstable.nextSnapshot()?.index).toBe(9)
   })
 
-  test('is handed out once and stays until it is stored', () => {
+  test('is returned once and retained until it is stable', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))
     expect(unstable.nextSnapshot()).not.toBeNull()
@@ -260,7 +262,7 @@ describe('a snapshot that is to be installed (§7)', () => {
     expect(unstable.snapshot).toBeNull()
   })
 
-  test('is not stored by the writing of an earlier one', () => {
+  test('is not marked stable by the write of an older snapshot', () => {
     const unstable = new Unstable(1, 0)
     unstable.restore(snapshotAt(9, 3))
     unstable.acceptInProgress()
@@ -272,47 +274,82 @@ describe('a snapshot that is to be installed (§7)', () => {
   })
 })
 
-describe('what was written last', () => {
-  /** 5 and 6 are written, of which `durable` is known to be. */
+describe('cachedBatch', () => {
+  /** Returns a log that has written entries 5 and 6 and is stable up to `durable`. */
   function written(durable: number): Unstable {
-    const unstable = withTwo()
+    const unstable = twoEntries()
     unstable.nextEntries()
     unstable.acceptInProgress()
     unstable.stableTo({ index: durable, term: 1 })
     return unstable
   }
 
-  test('is answered until all of it has been handed out to be applied', () => {
+  test('returns the last written batch until all of it is being applied', () => {
     const unstable = written(6)
     unstable.acceptApplying(5)
-    expect(termsOf(unstable.written(5, 7, Infinity) ?? [])).toEqual([1, 1])
+    expect(termsOf(unstable.cachedBatch(5, 7, Infinity) ?? [])).toEqual([1, 1])
     unstable.acceptApplying(6)
-    expect(unstable.written(5, 7, Infinity)).toBeNull()
+    expect(unstable.cachedBatch(5, 7, Infinity)).toBeNull()
   })
 
   test.each([
-    ['a part of it', 6, [5, 6, Infinity]],
-    ['its end', 6, [6, 7, Infinity]],
-    ['more than it', 6, [4, 7, Infinity]],
-    ['more than may be handed out', 6, [5, 7, 1]],
-    ['what is not durable yet', 5, [5, 7, Infinity]],
-  ] as const)('is not %s', (_, durable, [lo, hi, maxSize]) => {
-    expect(written(durable).written(lo, hi, maxSize)).toBeNull()
+    ['a prefix', 6, [5, 6, Infinity]],
+    ['a suffix', 6, [6, 7, Infinity]],
+    ['a larger range', 6, [4, 7, Infinity]],
+    ['a batch above maxSize', 6, [5, 7, 1]],
+    ['a batch that is partly unstable', 5, [5, 7, Infinity]],
+  ] as const)('returns null for %s', (_, durable, [lo, hi, maxSize]) => {
+    expect(written(durable).cachedBatch(lo, hi, maxSize)).toBeNull()
   })
 
-  test('is not what has taken its place', () => {
+  test('does not return overwritten entries', () => {
     const unstable = written(6)
     unstable.truncateAndAppend(entriesOf([2, 2], 5))
-    expect(unstable.written(5, 7, Infinity)).toBeNull()
+    expect(unstable.cachedBatch(5, 7, Infinity)).toBeNull()
     unstable.nextEntries()
     unstable.stableTo({ index: 6, term: 2 })
-    expect(termsOf(unstable.written(5, 7, Infinity) ?? [])).toEqual([2, 2])
+    expect(termsOf(unstable.cachedBatch(5, 7, Infinity) ?? [])).toEqual([2, 2])
   })
 
-  test('is read again when whoever wrote it has emptied its array', () => {
-    const unstable = withTwo()
+  test('returns null if the caller drained the array', () => {
+    const unstable = twoEntries()
     ;(unstable.nextEntries() as unknown[]).length = 0
     unstable.stableTo({ index: 6, term: 1 })
-    expect(unstable.written(5, 7, Infinity)).toBeNull()
+    expect(unstable.cachedBatch(5, 7, Infinity)).toBeNull()
+  })
+})
+
+/** Like a disk, holds no reference to the entries passed to it. */
+class CopyingStorage extends MemStorage {
+  override append(batch: WriteBatch): void {
+    super.append({ ...batch, entries: batch.entries.map(({ index, term }) => entry(index, term)) })
+  }
+}
+
+describe('an idle node releases the cached batch', () => {
+  test.each<[string, LogIndex, Message[]]>([
+    ['after applying it in the same Ready', 2, []],
+    ['after applying it in several batches', 0, [message('MsgHeartbeat', { commit: 2 })]],
+    ['after a snapshot replaces it', 0, [message('MsgSnap', { snapshot: snapshotAt(9, 1) })]],
+  ])('%s', async (_, commit, later) => {
+    const storage = new CopyingStorage()
+    const node = new RawNode({ id: 1, storage, maxCommittedSizePerReady: 1 })
+    const deliver = (m: Message): void => {
+      node.step(m)
+      while (node.hasReady()) {
+        const ready = node.ready()
+        storage.append(ready)
+        node.advance(ready)
+      }
+    }
+    const written = ((): WeakRef<Entry>[] => {
+      const entries = entriesOf([1, 1])
+      deliver(message('MsgApp', { prevLogIndex: 0, prevLogTerm: 0, entries, commit }))
+      return entries.map((each) => new WeakRef(each))
+    })()
+    for (const m of later) deliver(m)
+
+    expect(node.status().applied).toBe(node.status().lastIndex)
+    expect(await countRetained(written)).toBe(0)
   })
 })

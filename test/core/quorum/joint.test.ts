@@ -9,39 +9,39 @@ const anyVotes = fc
   .array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.boolean()), { maxLength: 9 })
   .map((votes) => new Map(votes))
 
-describe('an index in a joint configuration (thesis §4.3)', () => {
-  test('is agreed on when a majority of each half holds it', () => {
-    const held = new Map([
+describe('jointIndex (thesis §4.3)', () => {
+  test('returns the highest index on a majority of each set', () => {
+    const indexes = new Map([
       [1, 10],
       [2, 20],
       [3, 30],
       [4, 5],
       [5, 6],
     ])
-    const of = (id: number): number => held.get(id) ?? 0
+    const indexOf = (id: number): number => indexes.get(id) ?? 0
 
-    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [] }, of)).toBe(20)
-    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [3, 4, 5] }, of)).toBe(6)
-    expect(jointIndex({ incoming: [1, 2, 9], outgoing: [3] }, of)).toBe(10)
+    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [] }, indexOf)).toBe(20)
+    expect(jointIndex({ incoming: [1, 2, 3], outgoing: [3, 4, 5] }, indexOf)).toBe(6)
+    expect(jointIndex({ incoming: [1, 2, 9], outgoing: [3] }, indexOf)).toBe(10)
   })
 
-  test('is the lower one of what either half has agreed on', () => {
+  test('equals the minimum of the two majority indexes', () => {
     fc.assert(
-      fc.property(anyConfig, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (config, held) => {
-        const of = (id: number): number => held[id] ?? 0
-        const incoming = majorityIndex(config.incoming.map(of))
-        const outgoing = majorityIndex(config.outgoing.map(of))
+      fc.property(anyConfig, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (config, indexes) => {
+        const indexOf = (id: number): number => indexes[id] ?? 0
+        const incoming = majorityIndex(config.incoming.map(indexOf))
+        const outgoing = majorityIndex(config.outgoing.map(indexOf))
 
-        expect(jointIndex(config, of)).toBe(Math.min(incoming, outgoing))
+        expect(jointIndex(config, indexOf)).toBe(Math.min(incoming, outgoing))
       }),
     )
   })
 })
 
-describe('a vote in a joint configuration (thesis §4.3)', () => {
+describe('jointVote (thesis §4.3)', () => {
   test.each([
     [
-      'both halves elect',
+      'wins if both sets grant',
       [
         [1, 2],
         [3, 4],
@@ -50,7 +50,7 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
       'won',
     ],
     [
-      'one half elects, the other has not answered',
+      'is pending if one set has not responded',
       [
         [1, 2],
         [3, 4],
@@ -59,7 +59,7 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
       'pending',
     ],
     [
-      'one half elects, the other refuses',
+      'loses if one set grants and the other rejects',
       [
         [1, 2],
         [3, 4],
@@ -68,7 +68,7 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
       'lost',
     ],
     [
-      'one half refuses before the other has answered',
+      'loses if one set rejects before the other responds',
       [
         [1, 2],
         [3, 4],
@@ -77,7 +77,7 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
       'lost',
     ],
     [
-      'whoever votes in both halves counts in both',
+      'counts a shared voter in both sets',
       [
         [1, 2, 3],
         [2, 3, 4],
@@ -85,16 +85,16 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
       [[2, 3], []],
       'won',
     ],
-    ['an empty half has no say', [[1, 2, 3], []], [[1, 2], []], 'won'],
-  ] as const)('%s', (_, [incoming, outgoing], [grant, refuse], result) => {
+    ['ignores an empty set', [[1, 2, 3], []], [[1, 2], []], 'won'],
+  ] as const)('%s', (_, [incoming, outgoing], [grant, reject], result) => {
     const votes = new Map<number, boolean>()
     for (const id of grant) votes.set(id, true)
-    for (const id of refuse) votes.set(id, false)
+    for (const id of reject) votes.set(id, false)
 
     expect(jointVote({ incoming, outgoing }, votes)).toBe(result)
   })
 
-  test('is lost as soon as one half has refused, and won only when both have elected', () => {
+  test('combines the two majority results for any votes', () => {
     fc.assert(
       fc.property(anyConfig, anyVotes, (config, votes) => {
         const halves = new Set([majorityVote(config.incoming, votes), majorityVote(config.outgoing, votes)])
@@ -105,7 +105,7 @@ describe('a vote in a joint configuration (thesis §4.3)', () => {
     )
   })
 
-  test('whoever wins a joint configuration shares a voter of each half with whoever wins that half alone', () => {
+  test('every joint quorum intersects every majority of either set', () => {
     const groups = subsetsOf([1, 2, 3, 4])
     for (const incoming of groups.filter((ids) => ids.length > 0)) {
       for (const outgoing of groups) {

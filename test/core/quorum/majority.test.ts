@@ -5,7 +5,7 @@ import { majorityIndex, majoritySize, majorityVote } from '../../../src/core/quo
 const anyIndexes = fc.array(fc.nat(20), { minLength: 1, maxLength: 9 })
 const anyVotes = fc.array(fc.constantFrom(true, false, undefined), { maxLength: 9 })
 
-/** Voter 1 is the first of the list, and so on; undefined has not answered. */
+/** Assigns the votes to voters 1, 2, and so on. `undefined` means no response. */
 function votesOf(list: readonly (boolean | undefined)[]) {
   const voters = list.map((_, i) => i + 1)
   const votes = new Map<number, boolean>()
@@ -13,7 +13,7 @@ function votesOf(list: readonly (boolean | undefined)[]) {
   return { voters, votes }
 }
 
-describe('the size of a majority', () => {
+describe('majoritySize', () => {
   test.each([
     [1, 1],
     [2, 2],
@@ -22,11 +22,11 @@ describe('the size of a majority', () => {
     [5, 3],
     [6, 4],
     [7, 4],
-  ])('of %i voters is %i', (voters, expected) => {
+  ])('a majority of %i voters is %i', (voters, expected) => {
     expect(majoritySize(voters)).toBe(expected)
   })
 
-  test('is more than half, and no more than needed', () => {
+  test('returns the smallest number above half', () => {
     for (let voters = 1; voters <= 100; voters++) {
       expect(2 * majoritySize(voters)).toBeGreaterThan(voters)
       expect(2 * (majoritySize(voters) - 1)).toBeLessThanOrEqual(voters)
@@ -34,64 +34,64 @@ describe('the size of a majority', () => {
   })
 })
 
-describe('the index that a majority holds (§5.3)', () => {
+describe('majorityIndex (§5.3)', () => {
   test.each([
-    ['one voter holds what it holds', [7], 7],
-    ['two voters must both hold it', [3, 9], 3],
-    ['the middle one of three', [1, 2, 3], 2],
-    ['four voters: three must hold it', [1, 2, 3, 4], 2],
-    ['the middle one of five, in any order', [50, 10, 40, 20, 30], 30],
-    ['a voter that holds nothing counts as 0', [0, 0, 5], 0],
-    ['equal indexes', [4, 4, 4], 4],
-  ])('%s', (_, held, index) => {
-    expect(majorityIndex([...held])).toBe(index)
+    ["returns a single voter's index", [7], 7],
+    ['returns the lower of two', [3, 9], 3],
+    ['returns the median of three', [1, 2, 3], 2],
+    ['requires three of four', [1, 2, 3, 4], 2],
+    ['returns the median of five unsorted indexes', [50, 10, 40, 20, 30], 30],
+    ['counts voters at index 0', [0, 0, 5], 0],
+    ['handles equal indexes', [4, 4, 4], 4],
+  ])('%s', (_, indexes, index) => {
+    expect(majorityIndex([...indexes])).toBe(index)
   })
 
-  test('without voters everything is agreed on: an empty half holds nothing back (thesis §4.3)', () => {
+  test('returns Infinity without voters (thesis §4.3)', () => {
     expect(majorityIndex([])).toBe(Infinity)
     expect(majorityIndex([1, 2, 3], 0)).toBe(Infinity)
   })
 
-  test('looks at the first `count` elements of a scratch array only, and leaves the rest alone', () => {
+  test('reads and sorts only the first `count` elements', () => {
     const scratch = [9, 5, 7, 1, 1]
 
     expect(majorityIndex(scratch, 3)).toBe(7)
     expect(scratch.slice(3)).toEqual([1, 1])
   })
 
-  test('is the highest index that more than half of the voters hold, whatever they hold', () => {
+  test('returns the highest index on more than half of the voters for any input', () => {
     fc.assert(
-      fc.property(anyIndexes, (held) => {
-        const index = majorityIndex([...held])
-        const holders = (at: number): number => held.filter((h) => h >= at).length
+      fc.property(anyIndexes, (indexes) => {
+        const index = majorityIndex([...indexes])
+        const holders = (at: number): number => indexes.filter((h) => h >= at).length
 
-        expect(2 * holders(index)).toBeGreaterThan(held.length)
-        expect(2 * holders(index + 1)).toBeLessThanOrEqual(held.length)
+        expect(2 * holders(index)).toBeGreaterThan(indexes.length)
+        expect(2 * holders(index + 1)).toBeLessThanOrEqual(indexes.length)
       }),
     )
   })
 })
 
-describe('a vote (§5.2)', () => {
+describe('majorityVote (§5.2)', () => {
   test.each([
-    ['nobody has answered yet', [undefined, undefined, undefined], 'pending'],
-    ['one grant of three is not enough', [true, undefined, undefined], 'pending'],
-    ['two grants of three win', [true, true, undefined], 'won'],
-    ['one for, one against', [true, false, undefined], 'pending'],
-    ['two refusals of three lose', [false, false, undefined], 'lost'],
-    ['two of four are a draw: three are needed', [true, true, false, undefined], 'pending'],
-    ['two of four against can not be made up for', [true, undefined, false, false], 'lost'],
+    ['is pending without responses', [undefined, undefined, undefined], 'pending'],
+    ['is pending with one grant of three', [true, undefined, undefined], 'pending'],
+    ['wins with two grants of three', [true, true, undefined], 'won'],
+    ['is pending with one grant and one rejection', [true, false, undefined], 'pending'],
+    ['loses with two rejections of three', [false, false, undefined], 'lost'],
+    ['is pending with two grants of four', [true, true, false, undefined], 'pending'],
+    ['loses with two rejections of four', [true, undefined, false, false], 'lost'],
     ['a single voter elects itself', [true], 'won'],
   ] as const)('%s', (_, list, result) => {
     const { voters, votes } = votesOf(list)
     expect(majorityVote(voters, votes)).toBe(result)
   })
 
-  test('no voters elect at once', () => {
+  test('wins without voters', () => {
     expect(majorityVote([], new Map())).toBe('won')
   })
 
-  test('votes of anybody else do not count: neither learners nor strangers elect', () => {
+  test('ignores votes from non-voters', () => {
     expect(
       majorityVote(
         [1, 2, 3],
@@ -114,30 +114,34 @@ describe('a vote (§5.2)', () => {
     ).toBe('pending')
   })
 
-  test('is won, lost or open as a plain count says', () => {
+  test('agrees with a plain count for any votes', () => {
     fc.assert(
       fc.property(anyVotes, (list) => {
         const { voters, votes } = votesOf(list)
         const granted = list.filter((vote) => vote === true).length
-        const refused = list.filter((vote) => vote === false).length
-        const most = list.length - refused
+        const rejected = list.filter((vote) => vote === false).length
+        const maxGrants = list.length - rejected
 
         const expected =
-          list.length === 0 || 2 * granted > list.length ? 'won' : 2 * most > list.length ? 'pending' : 'lost'
+          list.length === 0 || 2 * granted > list.length
+            ? 'won'
+            : 2 * maxGrants > list.length
+              ? 'pending'
+              : 'lost'
         expect(majorityVote(voters, votes)).toBe(expected)
       }),
     )
   })
 })
 
-test('two majorities of the same voters always share one (thesis §4.1)', () => {
+test('any two majorities of the same voters intersect (thesis §4.1)', () => {
   for (let voters = 1; voters <= 7; voters++) {
     const majorities = subsets(voters).filter((set) => size(set) >= majoritySize(voters))
     for (const a of majorities) for (const b of majorities) expect(a & b).not.toBe(0)
   }
 })
 
-/** All subsets of that many voters, as bits. */
+/** Returns every subset of the voters as a bit mask. */
 function subsets(voters: number): number[] {
   return Array.from({ length: 2 ** voters }, (_, bits) => bits)
 }

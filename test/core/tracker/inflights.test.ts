@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { Inflights } from '../../../src/core/tracker/inflights.ts'
 
-describe('a window of unacknowledged messages', () => {
-  test('is full when the number of messages is reached', () => {
+describe('Inflights', () => {
+  test('is full at the message limit', () => {
     const window = new Inflights(2, Infinity)
     window.add(1, 10)
     expect(window.full).toBe(false)
@@ -13,7 +13,7 @@ describe('a window of unacknowledged messages', () => {
     expect([window.count, window.bytes]).toEqual([2, 20])
   })
 
-  test('is full when the bytes are reached, which the last message may go beyond', () => {
+  test('lets the last message overshoot the byte limit', () => {
     const window = new Inflights(100, 15)
     window.add(1, 10)
     expect(window.full).toBe(false)
@@ -23,14 +23,14 @@ describe('a window of unacknowledged messages', () => {
     expect(window.bytes).toBe(20)
   })
 
-  test('is full when the bytes are reached exactly', () => {
+  test('is full at exactly the byte limit', () => {
     const window = new Inflights(100, 20)
     window.add(1, 10)
     window.add(2, 10)
     expect(window.full).toBe(true)
   })
 
-  test('keeps the order and the sizes when it grows while some of it has been acknowledged', () => {
+  test('keeps order and sizes when adding after a partial acknowledgment', () => {
     const window = new Inflights(100, Infinity)
     for (const index of [1, 2, 3, 4]) window.add(index, index)
     window.freeTo(2)
@@ -53,13 +53,13 @@ describe('a window of unacknowledged messages', () => {
     ])
   })
 
-  test('takes nothing more when it is full', () => {
+  test('throws on add when full', () => {
     const window = new Inflights(1, Infinity)
     window.add(1, 1)
     expect(() => window.add(2, 1)).toThrow(/are not full/)
   })
 
-  test('has room again for what has been acknowledged, all at once', () => {
+  test('frees all messages up to the acknowledged index', () => {
     const window = new Inflights(3, Infinity)
     for (const index of [4, 7, 9]) window.add(index, 5)
     window.freeTo(8)
@@ -69,7 +69,7 @@ describe('a window of unacknowledged messages', () => {
     expect([window.count, window.bytes]).toEqual([0, 0])
   })
 
-  test('is not changed by a late acknowledgement', () => {
+  test('ignores a stale acknowledgment', () => {
     const window = new Inflights(3, Infinity)
     for (const index of [4, 7]) window.add(index, 5)
     window.freeTo(3)
@@ -77,7 +77,7 @@ describe('a window of unacknowledged messages', () => {
     expect([window.count, window.bytes]).toEqual([2, 10])
   })
 
-  test('is a queue with a limit, whatever is sent and acknowledged in whatever order', () => {
+  test('matches a bounded queue under random operations', () => {
     const command = fc.record({ add: fc.boolean(), by: fc.nat(5), bytes: fc.nat(8) })
     fc.assert(
       fc.property(

@@ -8,14 +8,14 @@ function map(config = confState(), next = 10): ProgressMap {
   return new ProgressMap(config, next, limits, true)
 }
 
-/** What each member is known to hold, by id. */
-function hold(progress: ProgressMap, matches: Readonly<Record<number, number>>): ProgressMap {
+/** Sets the match index of members, by ID. */
+function setMatches(progress: ProgressMap, matches: Readonly<Record<number, number>>): ProgressMap {
   for (const [id, match] of Object.entries(matches)) progress.get(Number(id))?.maybeUpdate(match)
   return progress
 }
 
-describe('the members', () => {
-  test('are all who receive the log, once each, by ascending id', () => {
+describe('a new ProgressMap', () => {
+  test('tracks each voter and learner once, ordered by ID', () => {
     const config = confState({
       voters: [3, 1],
       votersOutgoing: [1, 2],
@@ -31,15 +31,15 @@ describe('the members', () => {
     ])
   })
 
-  test('are probed from where they are told, and nobody has been heard from yet', () => {
+  test('starts every member as inactive and probing from `next`', () => {
     for (const { state, match, next, recentActive } of map().all)
       expect([state.name, match, next, recentActive]).toEqual(['StateProbe', 0, 10, false])
   })
 })
 
-describe('a change of the configuration', () => {
-  test('keeps the progress of who stays, and forgets who goes', () => {
-    const progress = hold(map(), { 1: 9, 2: 7, 3: 8 })
+describe('reconfigure', () => {
+  test('keeps the progress of remaining members and drops removed ones', () => {
+    const progress = setMatches(map(), { 1: 9, 2: 7, 3: 8 })
     const [one, two] = [progress.get(1), progress.get(2)]
     progress.reconfigure(confState({ voters: [1, 4], learners: [2] }), new Set([4]), 20, true)
 
@@ -50,8 +50,8 @@ describe('a change of the configuration', () => {
     expect(progress.get(4)).toMatchObject({ match: 0, next: 20, recentActive: true })
   })
 
-  test('gives whoever comes back a new session, even within one change', () => {
-    const progress = hold(map(), { 2: 7 })
+  test('starts a new session for a member removed and re-added in one change', () => {
+    const progress = setMatches(map(), { 2: 7 })
     const before = progress.get(2)?.session
     progress.reconfigure(confState(), new Set([2]), 20, true)
 
@@ -59,7 +59,7 @@ describe('a change of the configuration', () => {
     expect(progress.get(2)?.session).not.toBe(before)
   })
 
-  test('gives no sessions where they are not wanted', () => {
+  test('assigns no sessions if they are disabled', () => {
     expect(new ProgressMap(confState(), 10, limits, false).all.map(({ session }) => session)).toEqual([
       null,
       null,
@@ -67,7 +67,7 @@ describe('a change of the configuration', () => {
     ])
   })
 
-  test('never gives a session twice', () => {
+  test('never reuses a session ID', () => {
     const progress = map()
     const sessions = progress.all.map(({ session }) => session)
     progress.reconfigure(confState({ voters: [1] }), new Set(), 20, true)
@@ -77,50 +77,60 @@ describe('a change of the configuration', () => {
     expect(new Set(sessions).size).toBe(sessions.length)
   })
 
-  test('makes a learner of who was one no voter any more, and back', () => {
+  test('clears isLearner on promotion', () => {
     const progress = map(confState({ voters: [1], learners: [2] }))
     progress.reconfigure(confState({ voters: [1, 2] }), new Set(), 20, true)
     expect(progress.get(2)?.isLearner).toBe(false)
   })
 })
 
-describe('what a majority holds', () => {
+describe('quorum indexes', () => {
   test('counts voters only', () => {
-    const progress = hold(map(confState({ learners: [4, 5] })), { 1: 9, 2: 5, 3: 3, 4: 9, 5: 9 })
+    const progress = setMatches(map(confState({ learners: [4, 5] })), { 1: 9, 2: 5, 3: 3, 4: 9, 5: 9 })
     expect(progress.majorityMatch()).toBe(5)
   })
 
-  test('takes both halves of a joint configuration (thesis §4.3)', () => {
+  test('requires both sets of a joint configuration (thesis §4.3)', () => {
     const config = confState({ voters: [1, 2, 3], votersOutgoing: [4, 5, 6] })
-    const progress = hold(map(config), { 1: 9, 2: 9, 3: 9, 4: 4, 5: 2, 6: 1 })
+    const progress = setMatches(map(config), { 1: 9, 2: 9, 3: 9, 4: 4, 5: 2, 6: 1 })
     expect(progress.majorityMatch()).toBe(2)
 
-    hold(progress, { 5: 8, 6: 7 })
+    setMatches(progress, { 5: 8, 6: 7 })
     expect(progress.majorityMatch()).toBe(7)
   })
 
-  test('is everything where nobody votes', () => {
+  test('returns Infinity without voters', () => {
     expect(map(confState({ voters: [] })).majorityMatch()).toBe(Infinity)
   })
 
-  test('is asked the same way for any other number', () => {
+  test('majorityOf applies the same rule to any value', () => {
     const config = confState({ voters: [1, 2, 3], votersOutgoing: [3, 4, 5], learners: [6] })
-    const reached = ({ id }: { readonly id: number }): number => [0, 10, 20, 30, 40, 50, 60][id] ?? 0
-    expect(map(config).majorityOf(reached)).toBe(20)
+    const valueOf = ({ id }: { readonly id: number }): number => [0, 10, 20, 30, 40, 50, 60][id] ?? 0
+    expect(map(config).majorityOf(valueOf)).toBe(20)
   })
 })
 
-describe('whether a quorum is alive (thesis §6.2)', () => {
+describe('quorumActive (thesis §6.2)', () => {
   test.each([
-    ['nobody of three', confState(), [], false],
-    ['one of three', confState(), [1], false],
-    ['two of three', confState(), [1, 3], true],
-    ['learners do not count', confState({ learners: [4, 5] }), [1, 4, 5], false],
-    ['one half of a joint configuration', confState({ votersOutgoing: [4, 5, 6] }), [1, 2, 3, 4], false],
-    ['both halves', confState({ votersOutgoing: [4, 5, 6] }), [1, 2, 5, 6], true],
-  ])('%s', (_, config, active, answer) => {
+    ['is false with none of three voters active', confState(), [], false],
+    ['is false with one of three voters active', confState(), [1], false],
+    ['is true with two of three voters active', confState(), [1, 3], true],
+    ['ignores learners', confState({ learners: [4, 5] }), [1, 4, 5], false],
+    [
+      'is false with only one set of a joint configuration active',
+      confState({ votersOutgoing: [4, 5, 6] }),
+      [1, 2, 3, 4],
+      false,
+    ],
+    [
+      'is true with both sets of a joint configuration active',
+      confState({ votersOutgoing: [4, 5, 6] }),
+      [1, 2, 5, 6],
+      true,
+    ],
+  ])('%s', (_, config, active, expected) => {
     const progress = map(config)
     for (const id of active) progress.get(id)!.recentActive = true
-    expect(progress.quorumActive()).toBe(answer)
+    expect(progress.quorumActive()).toBe(expected)
   })
 })

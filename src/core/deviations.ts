@@ -1,0 +1,98 @@
+/**
+ * The deliberate deviations from etcd/raft that change the output of a comparison script (ADR 0009).
+ *
+ * Applications always run with all of them enabled. Only tests disable them, through {@link etcdCompat}, so that the
+ * remaining behavior can be compared with etcd/raft message by message. Nothing here is exported from the package.
+ *
+ * Each deviation names the test of its behavior, relative to test/core. It also has a script in
+ * test/datadriven/etcd/deviations that shows what etcd/raft does instead.
+ */
+
+/** The default: every deviation is enabled. */
+export const allDeviations = {
+  /**
+   * Safety. A candidate becomes leader only after its own vote is durable. etcd/raft accepts any quorum.
+   * Test: raft/candidate.test.ts
+   */
+  durableSelfVote: true,
+  /**
+   * Safety. A leader ignores responses that a follower sent before it was removed and added again (ADR 0005).
+   * Test: features/sessions.test.ts
+   */
+  replicationSessions: true,
+  /**
+   * Safety. A follower that extends the leader's lease persists its term first and grants no vote until the lease
+   * expires (ADR 0006).
+   * Test: features/read-index-lease.test.ts
+   */
+  followerLease: true,
+  /**
+   * Liveness. The commit index is synced before a configuration change is applied, so a restart cannot bring back a
+   * removed voter (ADR 0004).
+   * Test: features/durable-membership.test.ts
+   */
+  durableConfChange: true,
+  /**
+   * Liveness. A removed leader keeps replicating, and steps down only after the remaining voters know of its removal
+   * (ADR 0004). etcd/raft steps down immediately.
+   * Test: features/step-down-on-removal.test.ts
+   */
+  deferredStepDown: true,
+  /**
+   * Liveness. Vote requests and responses carry the sender's last committed entry, as in raft-rs (ADR 0004).
+   * Test: features/commit-by-vote.test.ts
+   */
+  commitByVote: true,
+  /**
+   * Liveness. A higher term alone does not reset the election timer (figure 2).
+   * Test: paper/figure-2-rules.test.ts
+   */
+  keepElectionTimer: true,
+  /**
+   * Liveness. Appends, heartbeats and vote requests with a stale term receive a response with the current term
+   * (figure 2). etcd/raft ignores MsgVote, and also the others unless `preVote` or `checkQuorum` is set.
+   * Test: raft/step.test.ts
+   */
+  respondToStaleTerm: true,
+  /**
+   * Liveness. A pre-vote granted for an earlier term does not count, so it cannot start a disruptive election.
+   * Test: raft/candidate.test.ts
+   */
+  ignoreStalePreVote: true,
+  /**
+   * Liveness. A dropped proposal to leave a joint configuration is retried every election timeout. etcd/raft retries
+   * only when another entry is applied.
+   * Test: raft/tick.test.ts
+   */
+  retryAutoLeave: true,
+  /**
+   * Liveness. A leadership transfer has its own timer, so repeated transfers cannot postpone the quorum check.
+   * Test: raft/transfer.test.ts
+   */
+  separateTransferTimer: true,
+  /**
+   * Performance. An asynchronous write that only advances the commit index requests no response and needs no fsync.
+   * Test: ready.test.ts
+   */
+  lazyCommitWrite: true,
+}
+
+/** Whether each deviation is enabled. */
+export type Deviations = Readonly<typeof allDeviations>
+
+// A symbol keeps the setting out of the public options.
+const optionKey = Symbol('deviations')
+
+/** Returns an object to spread into `RaftOptions` that enables only the listed deviations. */
+export function onlyDeviations(enabled: readonly string[]): object {
+  const entries = Object.keys(allDeviations).map((name) => [name, enabled.includes(name)])
+  return { [optionKey]: Object.fromEntries(entries) as Deviations }
+}
+
+/** Spread into `RaftOptions` to disable every deviation. */
+export const etcdCompat: object = /* @__PURE__ */ onlyDeviations([])
+
+/** Returns the deviations that `options` enable. */
+export function deviationsOf(options: object): Deviations {
+  return (options as { readonly [optionKey]?: Deviations })[optionKey] ?? allDeviations
+}

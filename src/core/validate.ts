@@ -1,0 +1,357 @@
+/**
+ * Validation of data from peers, storage and callers.
+ *
+ * - `validate*` functions return a description of the problem, or `null` if the value is valid.
+ * - `assert*` functions validate options and throw OptionsError.
+ * - `check*` functions validate arguments and throw UsageError.
+ */
+
+import { entrySize, payloadSize } from './entry-size.ts'
+import { argumentError, assertValid, describeValue, OptionsError, unexpectedArgumentError } from './errors.ts'
+import type { ProposedEntry } from './messages.ts'
+import type {
+  ByteCount,
+  ConfChange,
+  ConfState,
+  Entry,
+  HardState,
+  LogIndex,
+  NodeId,
+  Snapshot,
+  Term,
+} from './types.ts'
+
+/** Returns whether `value` is a non-null object. */
+export function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null
+}
+
+/** Returns whether `value` is a safe integer >= `min`. */
+export function isIntegerAtLeast(value: unknown, min: number): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= min
+}
+
+/** Describes the range that {@link isIntegerAtLeast} accepts. */
+export function describeIntegerRange(min: number): string {
+  return min === Number.MIN_SAFE_INTEGER ? 'a safe integer' : `a safe integer >= ${min}`
+}
+
+/** Returns whether `value` is a safe integer >= 0. */
+export function isUint(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
+}
+
+/** Returns whether `value` is a log index. The following index must also be a safe integer. */
+export function isIndex(value: unknown): value is LogIndex {
+  return isUint(value) && value < Number.MAX_SAFE_INTEGER
+}
+
+/** Returns whether `value` is a safe integer >= 1. */
+export function isNodeId(value: unknown): value is NodeId {
+  return isUint(value) && value >= 1
+}
+
+/** Returns whether `value` is a Uint8Array whose buffer is not detached. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return isUint8Array(value) && (value.length > 0 || !isDetached(value))
+}
+
+/** Unlike `instanceof`, also recognizes arrays from another realm, such as an iframe or a `vm` context. */
+function isUint8Array(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && ((value as Uint8Array)[Symbol.toStringTag] as string) === 'Uint8Array'
+}
+
+/** Detects a buffer that was transferred to another thread, which would otherwise pass for an empty one. */
+function isDetached(bytes: Uint8Array): boolean {
+  // ArrayBuffer.prototype.detached requires Node 21, but creating a view of a detached buffer always throws.
+  try {
+    bytes.subarray()
+    return false
+  } catch {
+    return true
+  }
+}
+
+/** Validates the shape of a configuration and the consistency of its lists. */
+export function validateConfState(value: unknown): string | null {
+  if (!isObject(value)) return 'the configuration is not an object'
+  const config = value as ConfState
+  for (const list of ['voters', 'votersOutgoing', 'learners', 'learnersNext'] as const) {
+    const ids: unknown = config[list]
+    if (!Array.isArray(ids)) return `${list} is not an array`
+    for (const id of ids) if (!isNodeId(id)) return `${list} contains an invalid node ID`
+    if (new Set(ids).size !== ids.length) return `${list} contains a node twice`
+  }
+  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = config
+  if (typeof autoLeave !== 'boolean') return 'autoLeave is not a boolean'
+  for (const id of learners) {
+    if (voters.includes(id) || votersOutgoing.includes(id)) return `node ${id} is both voter and learner`
+  }
+  for (const id of learnersNext) {
+    if (!votersOutgoing.includes(id)) return `node ${id} is in learnersNext and is not an outgoing voter`
+    if (voters.includes(id)) return `node ${id} is in learnersNext and is an incoming voter`
+  }
+  if (voters.length === 0 && learners.length > 0) return 'there are learners and no voter'
+  if (votersOutgoing.length > 0)
+    return voters.length === 0 ? 'a joint configuration has no incoming voters' : null
+  return autoLeave ? 'autoLeave is set outside of a joint configuration' : null
+}
+
+/** Validates a snapshot, including its configuration. */
+export function validateSnapshot(value: unknown): string | null {
+  if (!isObject(value)) return 'the snapshot is not an object'
+  const snapshot = value as Snapshot
+  if (!isIndex(snapshot.index)) return 'the index is not an integer from 0 to 2^53 - 2'
+  if (!isUint(snapshot.term) || (snapshot.index > 0 && snapshot.term === 0))
+    return 'the term is not a safe integer >= 1'
+  if (!isBytes(snapshot.data)) return 'the data is not a Uint8Array'
+  return validateConfState(snapshot.confState)
+}
+
+/** Validates the shape of a hard state. */
+export function validateHardState(value: unknown): string | null {
+  if (!isObject(value)) return 'the hard state is not an object'
+  const { term, vote, commit } = value as HardState
+  if (!isUint(term)) return 'the term is not a safe integer >= 0'
+  if (vote !== null && !isNodeId(vote)) return 'the vote is neither null nor a node ID'
+  return isUint(commit) ? null : 'the commit index is not a safe integer >= 0'
+}
+
+/**
+ * Validates that entries are well formed, with consecutive indexes and non-decreasing terms.
+ * @param minTerm - the term of the preceding entry
+ * @param firstIndex - the required index of the first entry, if known
+ */
+export function validateEntries(entries: unknown, minTerm: Term = 1, firstIndex?: LogIndex): string | null {
+  if (!Array.isArray(entries)) return 'entries is not an array'
+  if (entries.length === 0) return null
+  let term = Math.max(minTerm, 1)
+  // `|| 1` makes an entry with index 0 fail the comparison below.
+  let index = firstIndex ?? ((entries[0] as Partial<Entry> | null | undefined)?.index || 1)
+  for (let i = 0; i < entries.length; i++, index++) {
+    const entry = entries[i] as Partial<Entry> | null | undefined
+    if (entry?.index !== index || !isIndex(index) || !isUint(entry.term) || entry.term < term)
+      return describeMisplacedEntry(entry, i, index, term)
+    const problem = validateEntryPayload(entry)
+    if (problem !== null) return `entry ${index} is invalid: ${problem}`
+    term = entry.term
+  }
+  return null
+}
+
+function describeMisplacedEntry(
+  entry: Partial<Entry> | null | undefined,
+  i: number,
+  index: LogIndex,
+  term: Term,
+): string {
+  if (!isObject(entry)) return `entries[${i}] is ${describeValue(entry)}`
+  const expected = isIndex(index) ? `index ${index}` : 'an index below the largest safe integer'
+  return `entries[${i}] has index ${describeValue(entry.index)} and term ${describeValue(entry.term)} instead of ${expected} and term ${term} or later`
+}
+
+/** Validates the type and payload of an entry or proposal, ignoring its index and term. */
+export function validateEntryPayload(value: unknown): string | null {
+  if (!isObject(value)) return 'it is not an object'
+  const entry = value as { type: unknown; data: unknown; change: unknown }
+  if (entry.type === 'EntryNormal')
+    return entry.data === null || isBytes(entry.data) ? null : 'its data is not a Uint8Array'
+  if (entry.type === 'EntryConfChange') return validateConfChange(entry.change, 1)
+  if (entry.type === 'EntryConfChangeV2')
+    return entry.change === null ? null : validateConfChange(entry.change, 2)
+  return 'its type is not one of EntryNormal, EntryConfChange, EntryConfChangeV2'
+}
+
+const transitions: ReadonlySet<unknown> = new Set(['auto', 'implicit', 'explicit'])
+const changeTypes: ReadonlySet<unknown> = new Set(['AddNode', 'RemoveNode', 'UpdateNode', 'AddLearnerNode'])
+
+/** Validates the shape of a configuration change, optionally requiring a specific version. */
+export function validateConfChange(value: unknown, requiredVersion?: 1 | 2): string | null {
+  if (!isObject(value)) return 'the change is not an object'
+  const { version, context, transition, changes } = value as Record<string, unknown>
+  if (requiredVersion !== undefined && version !== requiredVersion)
+    return `the change is not version ${requiredVersion}`
+  if (context !== null && !isBytes(context)) return 'the context is neither null nor a Uint8Array'
+  if (version === 1) return validateConfChangeSingle(value)
+  if (version !== 2) return 'the version is neither 1 nor 2'
+  if (!transitions.has(transition)) return 'the transition is not one of auto, implicit, explicit'
+  if (!Array.isArray(changes)) return 'changes is not an array'
+  for (const single of changes) {
+    const problem = validateConfChangeSingle(single)
+    if (problem !== null) return problem
+  }
+  return null
+}
+
+function validateConfChangeSingle(value: unknown): string | null {
+  const single = value as { type?: unknown; nodeId?: unknown } | null | undefined
+  if (!changeTypes.has(single?.type))
+    return 'a type is not one of AddNode, RemoveNode, UpdateNode, AddLearnerNode'
+  // ID 0 marks a vetoed step at apply time. copyConfChange rejects it in proposals.
+  return isUint(single?.nodeId) ? null : 'a nodeId is not a safe integer >= 0'
+}
+
+/** `Options` with every property present. */
+type WithDefaults<Options, Defaults> = {
+  readonly [Name in keyof Options]-?: Name extends keyof Defaults
+    ? Exclude<Options[Name], undefined> | Extract<Defaults[Name], null>
+    : never
+}
+
+/**
+ * Returns a copy of `options` in which missing and `undefined` values are replaced by their defaults.
+ * @param defaults - returns a new object that lists every option, with `undefined` for the required ones
+ * @throws OptionsError for an unknown option, `null` for an optional one, or a value of the wrong type where the
+ * default is a boolean or a function
+ */
+export function withDefaults<
+  Options extends object,
+  Defaults extends { readonly [Name in keyof Required<Options>]: unknown },
+>(options: Options, defaults: () => Defaults): WithDefaults<Options, Defaults> {
+  const resolved: Record<string, unknown> = defaults()
+  if (!isObject(options)) {
+    const required = Object.keys(resolved).filter((name) => resolved[name] === undefined)
+    throw new OptionsError('options', 'an object', options, `Pass at least { ${required.join(', ')} }`)
+  }
+  // for...in includes inherited options.
+  for (const name in options) {
+    const value: unknown = options[name]
+    if (!Object.hasOwn(resolved, name))
+      throw new OptionsError(
+        name,
+        `one of ${Object.keys(resolved).join(', ')}`,
+        value,
+        `There is no option \`${name}\`; check the spelling`,
+      )
+    if (value === null && resolved[name] !== undefined)
+      throw new OptionsError(name, 'a value', value, 'Omit it to use the default')
+    if (value === undefined) continue
+    const type = typeof resolved[name]
+    if ((type === 'boolean' || type === 'function') && typeof value !== type)
+      throw new OptionsError(name, type === 'boolean' ? 'true or false' : 'a function', value)
+    resolved[name] = value
+  }
+  return resolved as WithDefaults<Options, Defaults>
+}
+
+/** Throws unless the option is a safe integer >= `min`. */
+export function assertInteger(name: string, value: unknown, min: number, fix?: string): void {
+  if (!isIntegerAtLeast(value, min)) throw new OptionsError(name, describeIntegerRange(min), value, fix)
+}
+
+/** Throws unless the `id` option is a valid node ID. */
+export function assertNodeId(id: unknown): void {
+  assertInteger('id', id, 1, 'Give each node a unique ID')
+}
+
+/** Throws unless the option is a number > 0. Fractions and Infinity are allowed. */
+export function assertPositive(name: string, value: unknown): void {
+  if (!(typeof value === 'number' && value > 0)) throw new OptionsError(name, 'a number > 0', value)
+}
+
+/** Throws unless the option has all of `methods`. */
+export function assertMethods(name: string, value: unknown, methods: readonly string[]): void {
+  for (const method of methods) {
+    if (typeof (value as Record<string, unknown> | null | undefined)?.[method] !== 'function')
+      throw new OptionsError(name, `an object with a method ${method}()`, value, `Implement ${method}()`)
+  }
+}
+
+/** Throws unless the argument is a valid node ID. */
+export function checkId(name: string, id: unknown): asserts id is NodeId {
+  if (!isNodeId(id)) throw unexpectedArgumentError(name, describeIntegerRange(1), 'Pass a node ID', id)
+}
+
+/** Throws unless the argument is a safe integer >= `min`. */
+export function checkInteger(name: string, value: unknown, min: number): void {
+  if (!isIntegerAtLeast(value, min))
+    throw unexpectedArgumentError(name, describeIntegerRange(min), 'Pass an integer in that range', value)
+}
+
+/** Throws unless the argument is a boolean. */
+export function checkBoolean(name: string, value: unknown): void {
+  if (typeof value !== 'boolean')
+    throw unexpectedArgumentError(name, 'true or false', 'Pass a boolean', value)
+}
+
+/** Throws unless the argument is a usable Uint8Array. */
+export function checkBytes(name: string, value: unknown): asserts value is Uint8Array {
+  if (isBytes(value)) return
+  if (isUint8Array(value))
+    throw argumentError(
+      `Expected \`${name}\` to be a Uint8Array, got one with a detached buffer`,
+      'Copy the bytes before transferring them',
+      value,
+    )
+  throw unexpectedArgumentError(
+    name,
+    'a Uint8Array',
+    'Encode the value first, for example with TextEncoder',
+    value,
+  )
+}
+
+/** Validates a proposed configuration change and returns a frozen copy with defaults applied. */
+export function copyConfChange(proposal: unknown): ConfChange {
+  const resolved = isObject(proposal) ? withConfChangeDefaults(proposal) : proposal
+  assertValid(
+    validateConfChange(resolved),
+    'a valid configuration change',
+    'See the ConfChangeProposal type',
+    proposal,
+  )
+  const change = resolved as ConfChange
+  for (const { nodeId } of change.version === 1 ? [change] : change.changes) checkId('nodeId', nodeId)
+  return frozenConfChange(change)
+}
+
+/** Applies the defaults of a ConfChangeProposal and rejects unknown fields. */
+function withConfChangeDefaults(proposal: object): object {
+  const {
+    version,
+    type,
+    nodeId,
+    transition = 'auto',
+    changes,
+    context = null,
+  } = proposal as Record<string, unknown>
+  const resolved =
+    version === 1 ? { version, type, nodeId, context } : { version, transition, changes, context }
+  const unknownField = Object.keys(proposal).find((name) => !Object.hasOwn(resolved, name))
+  if (unknownField !== undefined && (version === 1 || version === 2))
+    throw argumentError(
+      `Unknown field \`${unknownField}\` in a version ${version} configuration change`,
+      `The valid fields are ${Object.keys(resolved).join(', ')}`,
+      proposal,
+    )
+  return resolved
+}
+
+/** Returns a frozen deep copy of a valid configuration change. */
+export function frozenConfChange(change: ConfChange): ConfChange {
+  // Buffer.prototype.slice would return a view, not a copy.
+  const context = change.context === null ? null : new Uint8Array(change.context)
+  if (change.version === 1)
+    return Object.freeze({ version: 1, type: change.type, nodeId: change.nodeId, context })
+  const changes = Object.freeze(change.changes.map(({ type, nodeId }) => Object.freeze({ type, nodeId })))
+  return Object.freeze({ version: 2, transition: change.transition, changes, context })
+}
+
+/**
+ * Returns the size of an entry's raftpb encoding, in bytes. This size counts toward `maxSize` and `maxSizePerMsg`.
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
+ */
+export function checkedEntrySize(entry: Entry): ByteCount {
+  assertValid(validateEntries([entry]), 'an entry', 'Pass a log entry', entry)
+  return entrySize(entry)
+}
+
+/**
+ * Returns the size of an entry's command or encoded configuration change in bytes, or 0 for an empty entry. This size
+ * counts toward `maxUncommittedSize` and `maxInflightBytes`.
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
+ */
+export function checkedPayloadSize(entry: ProposedEntry): ByteCount {
+  assertValid(validateEntryPayload(entry), 'an entry', 'Pass a log entry', entry)
+  return payloadSize(entry)
+}

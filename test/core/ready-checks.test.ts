@@ -1,0 +1,754 @@
+import {
+  type ConfChangeEntry,
+  type Entry,
+  type LogReader,
+  MemStorage,
+  type Message,
+  RawNode,
+  type Ready,
+  ReadyMisuseError,
+  StorageError,
+} from 'quorate'
+import { invariants } from 'quorate/testing'
+import { describe, expect, test } from 'vitest'
+import { ReadyVerifier } from '../../src/core/ready-checks.ts'
+import { raftFixture } from '../support/raft-fixture.ts'
+import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
+import { faultyReader, readerOf } from '../support/faulty-storage.ts'
+import { message } from '../support/messages.ts'
+import { catchError } from '../support/refusal.ts'
+import { Solo } from '../support/solo.ts'
+
+const addNode4 = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
+const changeEntry = (index: number): ConfChangeEntry => ({
+  type: 'EntryConfChange',
+  term: 1,
+  index,
+  change: addNode4,
+})
+
+/** Returns a follower that has received one entry, and its pending Ready. */
+function withReady() {
+  const solo = new Solo()
+  solo.node.step(message('MsgApp'))
+  return { solo, ready: solo.node.ready() }
+}
+
+function asyncNode(): Solo {
+  return new Solo({ asyncStorageWrites: true })
+}
+
+/** Returns the self-addressed responses of the next Ready without performing its write. */
+function takeResponses({ node }: Solo): readonly Message[] {
+  return (node.ready().storageAppend?.responses ?? []).filter(({ to }) => to === node.id)
+}
+
+/** Performs a Ready's write and returns its self-addressed responses, undelivered. */
+function write({ storage, node }: Solo, { storageAppend }: Ready): readonly Message[] {
+  if (storageAppend === null) return []
+  storage.append({ ...storageAppend, mustSync: true })
+  return storageAppend.responses.filter(({ to }) => to === node.id)
+}
+
+function expectNoMisuse({ node }: Solo, responses: readonly Message[]): void {
+  expect(responses).not.toEqual([])
+  for (const response of responses) expect(() => node.step(response)).not.toThrow()
+}
+
+describe('misuse with synchronous writes', () => {
+  /** Expects `act` to throw ReadyMisuseError and to leave the node unchanged and usable. */
+  function expectMisuse(
+    { solo, ready }: { solo: Solo; ready: Ready },
+    act: () => void,
+    summary: RegExp,
+    fix: RegExp,
+  ) {
+    const before = solo.node.status()
+    expect(act).toThrow(ReadyMisuseError)
+    expect(act).toThrow(expect.objectContaining({ code: 'ERR_READY_MISUSE' }))
+    expect(act).toThrow(summary)
+    expect(act).toThrow(fix)
+    expect(solo.node.status()).toEqual(before)
+    if (solo.storage.lastIndex() < 2) solo.storage.append(ready)
+    for (const each of ready.committedEntries)
+      if (each.type !== 'EntryNormal') solo.node.applyConfChange(each)
+    solo.node.advance(ready)
+    expect(solo.stabilize().node.hasReady()).toBe(false)
+  }
+
+  test('rejects ready() while a Ready is pending', () => {
+    const pending = withReady()
+    expectMisuse(
+      pending,
+      () => pending.solo.node.ready(),
+      /ready\(\) was called while the previous Ready is pending/,
+      /Call advance\(\)/,
+    )
+  })
+
+  test('rejects advance() before the write', () => {
+    const pending = withReady()
+    expectMisuse(
+      pending,
+      () => pending.solo.node.advance(pending.ready),
+      /does not hold the entries up to index 2/,
+      /storage\.append\(ready\)/,
+    )
+  })
+
+  test('rejects advance() before the hard state is written', () => {
+    const pending = withReady()
+    pending.solo.storage.append({ ...pending.ready, hardState: null })
+    const act = (): void => pending.solo.node.advance(pending.ready)
+    expect(act).toThrow(/does not hold the hard state of term 1/)
+    pending.solo.storage.append({ ...pending.ready, entries: [] })
+    expect(act).not.toThrow()
+  })
+
+  test('rejects advance() before the snapshot is written (§7)', () => {
+    const solo = new Solo()
+    solo.node.step(message('MsgSnap'))
+    const ready = solo.node.ready()
+    const act = (): void => solo.node.advance(ready)
+    expect(act).toThrow(ReadyMisuseError)
+    expect(act).toThrow(/does not hold the snapshot at index 5/)
+
+    solo.storage.append(ready)
+    expect(act).not.toThrow()
+    expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
+  })
+
+  test('rejects advance() with a copy of the pending Ready', () => {
+    const pending = withReady()
+    expectMisuse(
+      pending,
+      () => pending.solo.node.advance({ ...pending.ready }),
+      /not pending/,
+      /once for each Ready/,
+    )
+  })
+
+  test('rejects advance() with a value that is not a Ready', () => {
+    const { solo, ready } = withReady()
+    for (const invalid of [undefined, null, 5, {}, [ready]])
+      expect(() => solo.node.advance(invalid as never)).toThrow(ReadyMisuseError)
+  })
+
+  test("rejects advance() with another node's Ready", () => {
+    const one = withReady()
+    const other = withReady()
+    expect(() => one.solo.node.advance(other.ready)).toThrow(/not pending/)
+  })
+
+  test('rejects advance() when no Ready is pending', () => {
+    const { solo, ready } = withReady()
+    solo.storage.append(ready)
+    solo.node.advance(ready)
+    expect(() => solo.node.advance(ready)).toThrow(/not pending/)
+    expect(() => new Solo().node.advance(ready)).toThrow(ReadyMisuseError)
+  })
+
+  test('rejects advance() before a configuration change is applied', () => {
+    const solo = new Solo()
+    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const ready = solo.node.ready()
+    solo.storage.append(ready)
+    expectMisuse(
+      { solo, ready },
+      () => solo.node.advance(ready),
+      /change at index 2 was not applied/,
+      /applyConfChange/,
+    )
+    expect(solo.confState.voters).toEqual([1, 2, 3, 4])
+  })
+
+  test('rejects configuration changes applied out of order', () => {
+    const solo = new Solo()
+    const second = { ...changeEntry(3), change: { ...addNode4, nodeId: 5 } } as ConfChangeEntry
+    solo.node.step(message('MsgApp', { entries: [changeEntry(2), second], commit: 3 }))
+    const ready = solo.node.ready()
+    solo.storage.append(ready)
+
+    expect(() => {
+      solo.node.applyConfChange(second)
+      solo.node.advance(ready)
+    }).toThrow(/configuration change at index 2/)
+  })
+
+  test('accepts advance() after skipConfChange', () => {
+    const solo = new Solo()
+    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const ready = solo.node.ready()
+    solo.storage.append(ready)
+    expect(solo.node.skipConfChange(changeEntry(2))).toEqual(confState())
+
+    expect(() => solo.node.advance(ready)).not.toThrow()
+    expect(solo.confState).toEqual(confState())
+  })
+})
+
+describe('misuse with asynchronous writes', () => {
+  test('rejects advance()', () => {
+    const { node } = new Solo({ asyncStorageWrites: true })
+    node.step(message('MsgApp'))
+    const ready = node.ready()
+    expect(() => node.advance(ready)).toThrow(
+      /advance\(\) was called with asyncStorageWrites.*Step the responses/,
+    )
+  })
+
+  test('allows repeated ready() calls, each returning only new work', () => {
+    const { node } = new Solo({ asyncStorageWrites: true })
+    node.step(message('MsgApp'))
+    expect(node.ready().entries).toHaveLength(1)
+    node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    expect(node.ready().entries).toEqual([entry(3, 1)])
+  })
+
+  test('rejects an apply acknowledgment before its configuration change is applied', () => {
+    const solo = new Solo({ asyncStorageWrites: true })
+    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const { storageAppend } = solo.node.ready()
+    solo.storage.append({ ...storageAppend!, mustSync: true })
+    for (const response of storageAppend!.responses) if (response.to === 1) solo.node.step(response)
+    const { storageApply } = solo.node.ready()
+    const done = storageApply!.responses[0]!
+
+    expect(() => solo.node.step(done)).toThrow(ReadyMisuseError)
+    solo.node.applyConfChange(storageApply!.entries[0] as ConfChangeEntry)
+    solo.node.step(done)
+    expect(solo.node.status().applied).toBe(2)
+  })
+})
+
+describe('obsolete write acknowledgments', () => {
+  test('are not verified after a term change', () => {
+    const solo = asyncNode()
+    solo.node.step(message('MsgApp'))
+    const responses = takeResponses(solo)
+    solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+    expectNoMisuse(solo, responses)
+  })
+
+  test('are not verified after a snapshot replaces the entries (§7)', () => {
+    const solo = asyncNode()
+    solo.node.step(message('MsgApp'))
+    const responses = takeResponses(solo)
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    expectNoMisuse(solo, responses)
+  })
+
+  test('are not verified after a newer snapshot arrives', () => {
+    const solo = asyncNode()
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
+    const responses = takeResponses(solo)
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    expectNoMisuse(solo, responses)
+  })
+
+  test('are not verified after the leader steps down', () => {
+    const solo = asyncNode().elect()
+    solo.node.propose(bytes('x'))
+    const responses = takeResponses(solo)
+    expect(responses.map(({ type }) => type)).toContain('MsgAppResp')
+    solo.node.step(message('MsgHeartbeat', { term: 2 }))
+    expectNoMisuse(solo, responses)
+  })
+})
+
+describe('snapshot acknowledgments', () => {
+  test('accepts a duplicate', () => {
+    const solo = asyncNode()
+    solo.node.step(message('MsgSnap'))
+    const responses = write(solo, solo.node.ready())
+    expectNoMisuse(solo, responses)
+    expectNoMisuse(solo, responses)
+    expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
+  })
+
+  test('accepts both after two snapshots are written', () => {
+    const solo = asyncNode()
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
+    const first = write(solo, solo.node.ready())
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    const second = write(solo, solo.node.ready())
+    expectNoMisuse(solo, first)
+    expectNoMisuse(solo, second)
+    expect(solo.node.status()).toMatchObject({ applied: 9, commit: 9 })
+  })
+})
+
+describe('a configuration change waiting for a durable commit index', () => {
+  test('does not block acknowledgments of earlier writes', () => {
+    // The change commits while an unrelated write is in flight.
+    const solo = asyncNode()
+    solo.step(message('MsgApp', { entries: [changeEntry(2)] }))
+    solo.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    const early = write(solo, solo.node.ready())
+    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const late = solo.node.ready()
+    // That write's acknowledgment does not cover the new commit index.
+    expectNoMisuse(solo, early)
+    // The next write's acknowledgment does, so it is checked against storage.
+    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const next = [late, solo.node.ready()]
+    const responses = next.flatMap(({ storageAppend }) => storageAppend?.responses ?? [])
+    const commitAck = responses.find(({ type, to }) => type === 'MsgStorageAppendResp' && to === 1)
+    expect(() => solo.node.step(commitAck!)).toThrow(/the hard state of commit index 2/)
+    for (const ready of next) write(solo, ready)
+    expect(() => solo.node.step(commitAck!)).not.toThrow()
+  })
+
+  test('does not block earlier entries from being applied', () => {
+    const solo = asyncNode()
+    const applies: Ready['storageApply'][] = []
+    const work = (): void => {
+      while (solo.node.hasReady()) {
+        const ready = solo.node.ready()
+        for (const response of write(solo, ready)) solo.node.step(response)
+        applies.push(ready.storageApply)
+      }
+    }
+    solo.node.step(message('MsgApp', { entries: [entry(2, 1), changeEntry(3)] }))
+    work()
+    for (const commit of [2, 3]) {
+      solo.node.step(message('MsgHeartbeat', { commit }))
+      work()
+    }
+    const [before, change] = applies.filter((apply) => apply !== null)
+    expect(before?.entries.map(({ index }) => index)).toEqual([2])
+    expectNoMisuse(solo, before!.responses)
+    expect(() => solo.node.step(change!.responses[0]!)).toThrow(/change at index 3 was not applied/)
+    solo.node.applyConfChange(change!.entries[0] as ConfChangeEntry)
+    expectNoMisuse(solo, change!.responses)
+  })
+})
+
+test('a waiting configuration change requests its synced write only once', () => {
+  const solo = asyncNode()
+  solo.step(message('MsgApp', { entries: [changeEntry(2)] }))
+  solo.node.step(message('MsgHeartbeat', { commit: 2 }))
+  const writes = [solo.node.ready(), solo.node.ready(), solo.node.ready(), solo.node.ready()]
+  expect(writes.at(-1)).toMatchObject({ hardState: null, mustSync: false, storageAppend: null })
+})
+
+test('a candidate cannot count its own vote before the first hard state is stored', () => {
+  const solo = asyncNode()
+  solo.node.campaign()
+  const ready = solo.node.ready()
+  const own = ready.storageAppend!.responses.filter(({ type }) => type === 'MsgVoteResp')
+  expect(() => solo.node.step(own[0]!)).toThrow(/does not hold the hard state of term 1/)
+  write(solo, ready)
+  expectNoMisuse(solo, own)
+})
+
+/** Returns a follower whose writes and acknowledgments the test performs separately. */
+function manualFollower() {
+  const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
+  const node = new RawNode({ id: 1, storage, asyncStorageWrites: true, invariants })
+  return {
+    storage,
+    node,
+    /** Takes the next MsgStorageAppend. */
+    next: () => {
+      const { storageAppend } = node.ready()
+      if (storageAppend === null) throw new Error('there is nothing to write')
+      const responses = storageAppend.responses.filter(({ to }) => to === node.id)
+      return {
+        write: () => {
+          storage.append({ ...storageAppend, mustSync: true })
+        },
+        answer: () => {
+          for (const response of responses as readonly Message[]) node.step(response)
+        },
+      }
+    },
+  }
+}
+
+describe('reordered write acknowledgments', () => {
+  test('keeps entries that become stable before the preceding snapshot does (§5.4.1)', () => {
+    const { node, next } = manualFollower()
+    node.step(message('MsgSnap', { snapshot: snapshotAt(20, 1) }))
+    const snapshot = next()
+    node.step(
+      message('MsgApp', { prevLogIndex: 20, prevLogTerm: 1, entries: entriesOf([1, 1], 21), commit: 20 }),
+    )
+    const entries = next()
+    snapshot.write()
+    entries.write()
+    entries.answer()
+
+    expect(node.status().lastIndex).toBe(22)
+    // Voting for a log that ends at 20 would lose acknowledged entries.
+    node.step(
+      message('MsgVote', {
+        from: 3,
+        term: 2,
+        lastLogIndex: 20,
+        lastLogTerm: 1,
+        transfer: true,
+        committed: null,
+      }),
+    )
+    expect(node.status().vote).toBeNull()
+    snapshot.answer()
+    expect(node.status()).toMatchObject({ lastIndex: 22, applied: 20 })
+  })
+})
+
+describe('premature write acknowledgments', () => {
+  test('rejects one for a second snapshot without stopping the node', () => {
+    const { node, next } = manualFollower()
+    node.step(message('MsgSnap', { snapshot: snapshotAt(20, 1) }))
+    const first = next()
+    node.step(message('MsgSnap', { snapshot: snapshotAt(30, 1) }))
+    const second = next()
+    first.write()
+
+    expect(second.answer).toThrow(expect.objectContaining({ code: 'ERR_READY_MISUSE' }))
+    second.write()
+    first.answer()
+    second.answer()
+    expect(node.status().applied).toBe(30)
+  })
+
+  test('does not expose the configuration of a superseded snapshot before it is installed', () => {
+    const { node, next } = manualFollower()
+    const before = node.status()
+    node.step(message('MsgSnap', { snapshot: snapshotAt(20, 1, [1, 2]) }))
+    const first = next()
+    node.step(message('MsgSnap', { snapshot: snapshotAt(30, 1) }))
+    const second = next()
+
+    first.answer()
+    expect(node.status()).toMatchObject({ applied: before.applied, confState: before.confState })
+    first.write()
+    first.answer()
+    expect(node.status()).toMatchObject({ applied: 20, confState: { voters: [1, 2] } })
+    second.write()
+    second.answer()
+    expect(node.status()).toMatchObject({ applied: 30, confState: before.confState })
+  })
+
+  test('withholds a configuration change until storage holds its commit index', () => {
+    const { node, next } = manualFollower()
+    const change: Entry = {
+      type: 'EntryConfChange',
+      term: 1,
+      index: 2,
+      change: { version: 1, type: 'RemoveNode', nodeId: 3, context: null },
+    }
+    node.step(message('MsgApp', { entries: [change], commit: 1 }))
+    next().write()
+    node.step(message('MsgApp', { prevLogIndex: 2, prevLogTerm: 1, entries: [], commit: 2 }))
+    const early = next()
+    early.answer()
+
+    const waiting = node.ready()
+    expect(waiting.storageApply).toBeNull()
+    early.write()
+    early.answer()
+    expect(node.ready().storageApply?.entries).toEqual([change])
+  })
+})
+
+describe('acknowledgments of skipped writes', () => {
+  test.each([
+    ['entries', message('MsgApp'), /does not hold the entries up to index 2/],
+    [
+      'a snapshot',
+      message('MsgSnap', { snapshot: snapshotAt(9, 1) }),
+      /does not hold the snapshot at index 9/,
+    ],
+  ])('rejects an acknowledgment of %s', (_, m, pattern) => {
+    const solo = new Solo({ asyncStorageWrites: true })
+    solo.node.step(m)
+    const [response] = takeResponses(solo)
+    const before = solo.node.status()
+    for (let i = 0; i < 2; i++) {
+      expect(() => solo.node.step(response!)).toThrow(ReadyMisuseError)
+      expect(() => solo.node.step(response!)).toThrow(pattern)
+    }
+    expect(solo.node.status()).toEqual(before)
+  })
+
+  test('ignores an acknowledgment of entries that were since overwritten', () => {
+    const solo = new Solo({ asyncStorageWrites: true })
+    solo.node.step(message('MsgApp'))
+    const [response] = takeResponses(solo)
+    solo.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
+    expect(() => solo.node.step(response!)).not.toThrow()
+    solo.stabilize()
+    expect(solo.storage.term(2)).toBe(2)
+  })
+})
+
+/** Returns a storage with two unapplied entries from an earlier run. */
+function restartedStorage(): MemStorage {
+  const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
+  storage.append({
+    hardState: { term: 1, vote: null, commit: 3 },
+    entries: entriesOf([1, 1, 1, 1], 2),
+    snapshot: null,
+    mustSync: true,
+  })
+  return storage
+}
+
+describe('a skipped write versus a faulty storage', () => {
+  /** Makes a follower overwrite its last entry using `write`, overrides storage methods, and calls advance(). */
+  function advanceAfter(
+    write: (ready: Ready, storage: MemStorage) => void,
+    overrides: Partial<LogReader> = {},
+  ): void {
+    const storage = restartedStorage()
+    const reader = readerOf(storage)
+    const solo = new Solo({ storage, reader }).stabilize()
+    solo.node.step(message('MsgApp', { term: 3, prevLogIndex: 4, entries: [entry(5, 3)], commit: 4 }))
+    const ready = solo.node.ready()
+    write(ready, storage)
+    Object.assign(reader, overrides)
+    try {
+      solo.node.advance(ready)
+    } catch (error) {
+      if (error instanceof StorageError) expect(catchError(() => solo.node.ready())).toBe(error)
+      throw error
+    }
+  }
+  const append = (ready: Ready, storage: MemStorage): void => storage.append(ready)
+  const skipWrite = (): void => undefined
+
+  test('reports a skipped or partial write as misuse', () => {
+    expect(() => advanceAfter(append)).not.toThrow()
+    expect(() => advanceAfter(skipWrite)).toThrow(ReadyMisuseError)
+    expect(() => advanceAfter((ready, storage) => storage.append({ ...ready, hardState: null }))).toThrow(
+      ReadyMisuseError,
+    )
+  })
+
+  test.each<[string, Partial<LogReader>]>([
+    ['a missing hard state', { hardState: () => null }],
+    ['an earlier term', { hardState: () => ({ term: 0, vote: null, commit: 4 }) }],
+    ['a later term', { hardState: () => ({ term: 4, vote: null, commit: 4 }) }],
+    ['an intermediate term', { hardState: () => ({ term: 2, vote: null, commit: 4 }) }],
+    ['another vote', { hardState: () => ({ term: 3, vote: 2, commit: 4 }) }],
+    ['an earlier commit index', { hardState: () => ({ term: 3, vote: null, commit: 2 }) }],
+    ['a later commit index', { hardState: () => ({ term: 3, vote: null, commit: 5 }) }],
+    ['a different entry term', { term: () => 2 }],
+    ["an entry term above the node's term", { term: () => 4 }],
+    ['an unavailable entry within the log', { term: () => 'unavailable' }],
+  ])('stops if storage reports %s', (_, overrides) => {
+    expect(() => advanceAfter(append, overrides)).toThrow(StorageError)
+  })
+
+  test('stops if the hard state was mutated before it was written', () => {
+    const change = (ready: Ready, storage: MemStorage): void => {
+      const changed = ready.hardState as { term: number }
+      changed.term--
+      storage.append(ready)
+    }
+    expect(() => advanceAfter(change)).toThrow(StorageError)
+  })
+
+  test('stops if the stored log has shrunk', () => {
+    const overrides: Partial<LogReader> = { lastIndex: () => 3, term: () => 'unavailable' }
+    expect(() => advanceAfter(skipWrite, overrides)).toThrow(StorageError)
+  })
+
+  test.each([
+    ['term', { term: 2, vote: null, commit: 4 }],
+    ['vote', { term: 3, vote: 3, commit: 4 }],
+    ['commit', { term: 3, vote: null, commit: 3 }],
+  ])('stops if a different %s was written', (_, hardState) => {
+    const write = (ready: Ready, storage: MemStorage): void => storage.append({ ...ready, hardState })
+    expect(() => advanceAfter(write)).toThrow(StorageError)
+  })
+
+  test('stops if a different entry was written', () => {
+    const write = (ready: Ready, storage: MemStorage): void =>
+      storage.append({ ...ready, entries: [entry(5, 2)] })
+    expect(() => advanceAfter(write)).toThrow(StorageError)
+  })
+
+  test('stops if the first index is between the applied index and the pending snapshot', () => {
+    const solo = new Solo()
+    const { storage } = solo
+    const reader = readerOf(storage)
+    const node = new RawNode({ id: 1, storage: reader })
+    node.step(message('MsgSnap', { term: 3, snapshot: snapshotAt(9, 3) }))
+    const ready = node.ready()
+    expect(() => node.advance(ready)).toThrow(ReadyMisuseError)
+    Object.assign(reader, { firstIndex: () => 7 })
+    expect(() => node.advance(ready)).toThrow(StorageError)
+  })
+
+  test('stops if the hard state disappears during startup', () => {
+    const storage = restartedStorage()
+    const { reader } = faultyReader(storage, { method: 'hardState', call: 2, instead: () => null })
+    expect(() => new RawNode({ id: 1, storage: reader })).toThrow(StorageError)
+  })
+
+  test('stops if the hard state regresses before an asynchronous vote is acknowledged', () => {
+    const storage = restartedStorage()
+    const reader = readerOf(storage)
+    const node = new RawNode({ id: 1, storage: reader, asyncStorageWrites: true, preVote: false })
+    expect(node.ready().committedEntries.map(({ index }) => index)).toEqual([2, 3])
+    node.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: 1, entries: entriesOf([1, 1], 2) })
+    node.campaign()
+    const own = node.ready().storageAppend?.responses.find(({ type }) => type === 'MsgVoteResp')
+    expect(() => node.step(own as never)).toThrow(ReadyMisuseError)
+    Object.assign(reader, { hardState: () => null })
+    expect(() => node.step(own as never)).toThrow(StorageError)
+  })
+})
+
+describe('the entry passed to applyConfChange', () => {
+  const single = (type: 'AddNode' | 'RemoveNode', nodeId: number) => ({ type, nodeId })
+  const changes = [single('AddNode', 4), single('RemoveNode', 3)]
+  const changeV2 = { version: 2, transition: 'auto', changes, context: bytes('c') } as const
+  const changeV1 = { version: 1, ...single('AddNode', 4), context: null } as const
+  const entries = [
+    { type: 'EntryConfChange', term: 1, index: 2, change: changeV1 },
+    { type: 'EntryConfChangeV2', term: 1, index: 3, change: changeV2 },
+    { type: 'EntryConfChangeV2', term: 2, index: 4, change: null },
+  ] as const satisfies readonly ConfChangeEntry[]
+  const [first, second] = entries
+
+  /** Checks `candidate` against a log of `entries` and two commands, committed and applied up to index 5. */
+  function check(candidate: unknown): ConfChangeEntry {
+    const { raft } = raftFixture({ log: [...entries, ...entriesOf([2, 2], 5)], commit: 5 })
+    raft.appliedConfigIndex = 5
+    return new ReadyVerifier(raft).checkConfChange(candidate as ConfChangeEntry)
+  }
+
+  test.each(entries)('accepts the unmodified entry at index $index', (candidate) => {
+    expect(check(candidate)).toStrictEqual(candidate)
+  })
+
+  test.each([
+    ['a vetoed V1 change', { ...first, change: { ...changeV1, nodeId: 0 } }],
+    [
+      'one vetoed step',
+      { ...second, change: { ...changeV2, changes: [changes[0], single('RemoveNode', 0)] } },
+    ],
+    [
+      'a veto of every step',
+      { ...second, change: { ...changeV2, changes: [single('AddNode', 0), single('RemoveNode', 0)] } },
+    ],
+    ['a different context', { ...second, change: { ...changeV2, context: null } }],
+  ])('accepts %s', (_, candidate) => {
+    expect(check(candidate)).toEqual(candidate)
+  })
+
+  test.each([
+    ['undefined', undefined, /it is not an object/],
+    ['a command', entriesOf([2], 5)[0], /it is an EntryNormal/],
+    ['a missing index', { ...first, index: undefined }, /a committed entry, got index undefined/],
+    ['index 0', { ...first, index: 0 }, /a committed entry, got index 0 \(number\) with commit index 5/],
+    ['an uncommitted index', { ...first, term: 2, index: 6 }, /a committed entry, got index 6/],
+    ['a different term', { ...first, term: 2 }, /Entry 2 differs/],
+    ['the index of a command', { ...first, term: 2, index: 5 }, /Entry 5 differs/],
+    ['a different version', { ...second, index: 2 }, /Entry 2 differs/],
+    ['a different change type', { ...first, change: { ...changeV1, type: 'RemoveNode' } }, /differs/],
+    ['a different node', { ...first, change: { ...changeV1, nodeId: 5 } }, /differs/],
+    [
+      'a different node in one step',
+      { ...second, change: { ...changeV2, changes: [changes[0], single('RemoveNode', 2)] } },
+      /differs/,
+    ],
+    ['a different transition', { ...second, change: { ...changeV2, transition: 'implicit' } }, /differs/],
+    ['fewer steps', { ...second, change: { ...changeV2, changes: changes.slice(1) } }, /differs/],
+    ['more steps', { ...second, change: { ...changeV2, changes: [...changes, changes[0]] } }, /differs/],
+    [
+      'reordered steps',
+      { ...second, change: { ...changeV2, changes: [...changes].toReversed() } },
+      /differs/,
+    ],
+    ['a change in place of an auto-leave entry', { ...second, term: 2, index: 4 }, /differs/],
+    ['an auto-leave entry in place of a change', { ...second, change: null }, /differs/],
+  ])('rejects %s', (_, candidate, pattern) => {
+    const error = catchError(() => check(candidate))
+    expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', value: candidate })
+    expect(error.message).toMatch(pattern)
+  })
+
+  test('skips the comparison if the entry is compacted', () => {
+    const storage = MemStorage.bootstrap({ voters: [1] })
+    storage.append({
+      hardState: { term: 2, vote: null, commit: 4 },
+      entries: [...entries],
+      snapshot: null,
+      mustSync: true,
+    })
+    storage.createSnapshot(
+      4,
+      { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+      bytes(''),
+    )
+    storage.compact(4)
+    const overrides = { ...first, change: { ...changeV1, nodeId: 7 } }
+    expect(new ReadyVerifier(raftFixture({ storage }).raft).checkConfChange(overrides)).toEqual(overrides)
+  })
+
+  test('returns a frozen copy', () => {
+    const input = structuredClone(second)
+    const own = check(input)
+    ;(input.change.changes[0] as { nodeId: number }).nodeId = 9
+    expect(own).toEqual(second)
+    expect(Object.isFrozen(own.change)).toBe(true)
+  })
+})
+
+/** Returns a verifier with configuration changes pending at indexes 3 and 5. The one at 6 is only committed. */
+function withPendingChanges() {
+  const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
+  const committed = [entry(2, 1), changeEntry(3), entry(4, 1), changeEntry(5)]
+  const { raft } = raftFixture({ storage, log: [...committed, changeEntry(6)], commit: 6 })
+  const verifier = new ReadyVerifier(raft)
+  verifier.trackConfChanges(committed)
+  return { raft, verifier, storage }
+}
+
+describe('pending configuration changes', () => {
+  test('must be applied in order', () => {
+    const { raft, verifier } = withPendingChanges()
+    expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(ReadyMisuseError)
+    expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(/change at index 3 was not applied/)
+    verifier.checkConfChange(changeEntry(3))
+    raft.appliedConfigIndex = 3
+    expect(() => verifier.checkConfChange(changeEntry(5))).not.toThrow()
+  })
+
+  test('may be applied twice', () => {
+    const { raft, verifier } = withPendingChanges()
+    raft.appliedConfigIndex = 5
+    for (const index of [3, 5]) expect(() => verifier.checkConfChange(changeEntry(index))).not.toThrow()
+  })
+
+  test('cannot be applied before ready() returns them', () => {
+    const { raft, verifier } = withPendingChanges()
+    raft.appliedConfigIndex = 5
+    expect(() => verifier.checkConfChange(changeEntry(6))).toThrow(/change at index 6 has not been returned/)
+  })
+
+  test('block the applied index from passing them', () => {
+    const { raft, verifier } = withPendingChanges()
+    expect(() => verifier.checkConfChangesApplied(2)).not.toThrow()
+    expect(() => verifier.checkConfChangesApplied(3)).toThrow(ReadyMisuseError)
+    raft.appliedConfigIndex = 3
+    expect(() => verifier.checkConfChangesApplied(4)).not.toThrow()
+    expect(() => verifier.checkConfChangesApplied(9)).toThrow(/change at index 5 was not applied/)
+  })
+
+  test('are superseded by a stored snapshot that covers them', () => {
+    const { raft, verifier, storage } = withPendingChanges()
+    const snapshot = snapshotAt(4, 1)
+    raft.log.restore(snapshot)
+    verifier.trackSnapshot(4)
+    expect(() => verifier.checkConfChangesApplied(4)).toThrow(/at index 3 was not applied/)
+    storage.append({ hardState: null, entries: [], snapshot, mustSync: true })
+    expect(() => verifier.checkConfChangesApplied(4)).not.toThrow()
+    expect(() => verifier.checkConfChangesApplied(5)).toThrow(/at index 5 was not applied/)
+  })
+})

@@ -1,0 +1,363 @@
+import { type Entry, type HardState, MemStorage, type PeerMessage, RawNode, type Ready } from 'quorate'
+import { describe, expect, test } from 'vitest'
+import { storageAppend, storageApply } from '../../src/core/ready.ts'
+import { raftFixture } from '../support/raft-fixture.ts'
+import { bytes, entriesOf, entry, snapshotAt } from '../support/entries.ts'
+import { message } from '../support/messages.ts'
+import { Solo } from '../support/solo.ts'
+
+/** Returns a follower that has received one entry, and its pending Ready. */
+function withReady(): { solo: Solo; ready: Ready } {
+  const solo = new Solo()
+  solo.node.step(message('MsgApp'))
+  return { solo, ready: solo.node.ready() }
+}
+
+describe('Ready contents', () => {
+  test('an idle node returns an empty Ready', () => {
+    const { node } = new Solo()
+    expect(node.hasReady()).toBe(false)
+    expect(node.ready()).toEqual({
+      softState: null,
+      hardState: null,
+      readStates: [],
+      droppedReads: [],
+      entries: [],
+      snapshot: null,
+      committedEntries: [],
+      messages: [],
+      persistedMessages: [],
+      mustSync: false,
+      storageAppend: null,
+      storageApply: null,
+    })
+  })
+
+  test('a follower sends messages only after its write (thesis §10.2.1)', () => {
+    const { ready } = withReady()
+    expect(ready.messages).toEqual([])
+    expect(ready.persistedMessages).toEqual([
+      { type: 'MsgAppResp', from: 1, to: 2, term: 1, session: 1, reject: false, match: 2 },
+    ])
+    expect(ready).toMatchObject({
+      softState: { leader: 2, role: 'follower' },
+      hardState: { term: 1, vote: null, commit: 1 },
+      entries: [entry(2, 1)],
+      mustSync: true,
+    })
+  })
+
+  test('a candidate requests votes only after its write', () => {
+    const { node } = new Solo()
+    node.campaign()
+    const { messages, persistedMessages, hardState, softState, mustSync } = node.ready()
+
+    expect(messages).toEqual([])
+    expect(persistedMessages.map(({ type, to }) => [type, to])).toEqual([
+      ['MsgVote', 2],
+      ['MsgVote', 3],
+    ])
+    expect([hardState, softState, mustSync]).toEqual([
+      { term: 1, vote: 1, commit: 1 },
+      { leader: null, role: 'candidate' },
+      true,
+    ])
+  })
+
+  test('a leader sends entries while it writes them, and counts itself only afterwards (thesis §10.2.1)', () => {
+    const solo = new Solo().elect()
+    solo.acknowledge()
+    solo.node.propose(bytes('x'))
+    const ready = solo.node.ready()
+    expect(ready.messages.map(({ type, to }) => [type, to])).toEqual([
+      ['MsgApp', 2],
+      ['MsgApp', 3],
+    ])
+    expect(ready.entries).toEqual([entry(3, 1, 'x')])
+    expect(solo.node.status().progress[0]?.match).toBe(2)
+    solo.handleReady(ready)
+    expect(solo.node.status().progress[0]?.match).toBe(3)
+  })
+
+  test('a commit-only update needs no sync', () => {
+    const { solo, ready } = withReady()
+    solo.handleReady(ready)
+    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const next = solo.node.ready()
+
+    expect(next).toMatchObject({ hardState: { term: 1, vote: null, commit: 2 }, mustSync: false })
+    expect(next.committedEntries).toEqual([entry(2, 1)])
+  })
+
+  test('a vote requires a sync', () => {
+    const solo = new Solo()
+    solo.step(message('MsgHeartbeat', { term: 1, from: 3 }))
+    solo.node.step(message('MsgVote', { term: 2 }))
+    expect(solo.node.ready()).toMatchObject({ hardState: { term: 2, vote: 2 }, mustSync: true })
+  })
+
+  test('new entries, a new term and a new vote each require a sync (figure 2)', () => {
+    const durable = (solo: Solo): boolean => {
+      const ready = solo.node.ready()
+      solo.handleReady(ready)
+      return ready.mustSync
+    }
+    const solo = new Solo()
+    solo.node.step(message('MsgHeartbeat', { term: 1 }))
+    expect(durable(solo)).toBe(true)
+    solo.node.step(message('MsgApp'))
+    expect(durable(solo)).toBe(true)
+    // The first request has a stale log and changes only the term. The second changes only the vote.
+    solo.node.step(message('MsgVote', { term: 2, lastLogIndex: 1 }))
+    expect(durable(solo)).toBe(true)
+    solo.node.step(message('MsgVote', { from: 3, term: 2, lastLogIndex: 2 }))
+    expect(durable(solo)).toBe(true)
+    expect(solo.node.status()).toMatchObject({ term: 2, vote: 3, lastIndex: 2 })
+    // A rejection in the same term changes nothing.
+    solo.node.step(message('MsgVote', { from: 2, term: 2, lastLogIndex: 2 }))
+    expect(durable(solo)).toBe(false)
+  })
+
+  test('work is returned only once', () => {
+    const { solo, ready } = withReady()
+    solo.handleReady(ready)
+    expect(solo.node.hasReady()).toBe(false)
+    expect(solo.node.ready()).toMatchObject({
+      hardState: null,
+      softState: null,
+      entries: [],
+      persistedMessages: [],
+    })
+  })
+
+  test('work that arrives while a Ready is pending goes into the next one (etcd#10920)', () => {
+    const { solo, ready } = withReady()
+    solo.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    expect(solo.node.hasReady()).toBe(true)
+    solo.handleReady(ready)
+
+    const next = solo.node.ready()
+    expect(next.entries).toEqual([entry(3, 1)])
+    expect(next.persistedMessages).toHaveLength(1)
+  })
+
+  test('entries overwritten during their write are written again', () => {
+    const { solo, ready } = withReady()
+    solo.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
+    solo.handleReady(ready)
+    const next = solo.node.ready()
+    expect(next.entries).toEqual([entry(2, 2)])
+    solo.handleReady(next)
+    expect(solo.storage.term(2)).toBe(2)
+    expect(solo.stabilize().node.hasReady()).toBe(false)
+  })
+
+  test('hasReady() is idempotent', () => {
+    const solo = new Solo().elect().acknowledge()
+    solo.node.propose(bytes('x'))
+    expect([solo.node.hasReady(), solo.node.hasReady()]).toEqual([true, true])
+    expect(solo.node.ready().messages).toHaveLength(2)
+  })
+
+  test('committed entries are withheld while a snapshot is pending', () => {
+    const solo = new Solo()
+    solo.step(message('MsgApp'))
+    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
+    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    const ready = solo.node.ready()
+    expect(ready.snapshot?.index).toBe(9)
+    expect(ready.committedEntries).toEqual([])
+    solo.handleReady(ready)
+    expect(solo.node.status()).toMatchObject({ applied: 9, firstIndex: 10 })
+  })
+})
+
+test('a single voter elects itself, commits and applies without any peer', () => {
+  const storage = MemStorage.bootstrap({ voters: [1] })
+  const node = new RawNode({ id: 1, storage })
+  const applied: Entry[] = []
+  const work = (): void => {
+    while (node.hasReady()) {
+      const ready = node.ready()
+      storage.append(ready)
+      applied.push(...ready.committedEntries)
+      node.advance(ready)
+    }
+  }
+  node.campaign()
+  work()
+  node.propose(bytes('x'))
+  work()
+  expect(applied).toEqual([entry(2, 1, null), entry(3, 1, 'x')])
+})
+
+test('advance() works after the caller drains committedEntries', () => {
+  const solo = new Solo({ voters: [1] }).elect()
+  solo.node.propose(bytes('abc'))
+  solo.handleReady(solo.node.ready())
+  const ready = solo.node.ready()
+  solo.storage.append(ready)
+  expect((ready.committedEntries as Entry[]).splice(0)).toEqual([entry(3, 1, 'abc')])
+  solo.node.advance(ready)
+  expect(solo.node.status()).toMatchObject({ applied: 3, uncommittedSize: 0 })
+})
+
+test('advance() does not acknowledge entries appended after ready() (etcd#14370)', () => {
+  const solo = new Solo({ voters: [1] }).elect()
+  solo.node.propose(bytes('first'))
+  const ready = solo.node.ready()
+  solo.node.propose(bytes('second'))
+  expect(solo.node.hasReady()).toBe(true)
+  solo.handleReady(ready)
+  expect(solo.node.status()).toMatchObject({ lastIndex: 4, commit: 3 })
+  expect(solo.stabilize().node.status()).toMatchObject({ commit: 4 })
+})
+
+test('advance() does not acknowledge entries for a leader that has since been deposed', () => {
+  const solo = new Solo().elect().acknowledge()
+  solo.node.propose(bytes('x'))
+  const ready = solo.node.ready()
+  solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+  solo.handleReady(ready)
+  expect(solo.stabilize().node.status()).toMatchObject({ role: 'follower', term: 2, commit: 2 })
+})
+
+describe('hasReady', () => {
+  test('returns true if only the term changed', () => {
+    const { node } = new Solo()
+    node.step(message('MsgAppResp', { term: 5 }))
+    expect([node.hasReady(), node.ready().hardState]).toEqual([true, { term: 5, vote: null, commit: 1 }])
+  })
+
+  test('returns true if only the role changed', () => {
+    const solo = new Solo()
+    solo.node.campaign()
+    solo.stabilize()
+    for (const from of [2, 3]) solo.node.step(message('MsgVoteResp', { from, reject: true }))
+    const softState = { leader: null, role: 'follower' }
+    expect([solo.node.hasReady(), solo.node.ready().softState]).toEqual([true, softState])
+  })
+
+  test('returns true if only the leader changed', () => {
+    const solo = new Solo()
+    solo.step(message('MsgHeartbeat'))
+    solo.node.forgetLeader()
+    const softState = { leader: null, role: 'follower' }
+    expect([solo.node.hasReady(), solo.node.ready().softState]).toEqual([true, softState])
+  })
+})
+
+/** Node 1 in term 7. */
+const { raft } = raftFixture({ log: entriesOf([1, 1], 2) })
+raft.log.commitTo(3)
+raft.term = 7
+
+const emptyWrite = { hardState: null, entries: [], snapshot: null, mustSync: false } as const
+const hardState: HardState = { term: 7, vote: 2, commit: 3 }
+const lastEntry = { term: 7, index: 3 }
+const needsCommitAck = false
+const responses = (): readonly PeerMessage[] => [message('MsgVoteResp', { from: 1, to: 2 })]
+
+describe('storageAppend (thesis §10.2.1)', () => {
+  test('returns null if there is nothing to write or deliver', () => {
+    expect(storageAppend(raft, emptyWrite, [], null, needsCommitAck)).toBeNull()
+    // The unstable entries belong to an earlier write.
+    expect(storageAppend(raft, emptyWrite, [], lastEntry, needsCommitAck)).toBeNull()
+  })
+
+  test.each([
+    ['a hard state', { ...emptyWrite, hardState }],
+    ['entries', { ...emptyWrite, entries: entriesOf([7], 3), mustSync: true }],
+    ['a snapshot', { ...emptyWrite, snapshot: snapshotAt(9, 7), mustSync: true }],
+  ])('builds a write for %s', (_, write) => {
+    expect(storageAppend(raft, write, [], null, needsCommitAck)).toMatchObject({
+      type: 'MsgStorageAppend',
+      from: 1,
+      to: 'AppendThread',
+      ...write,
+    })
+  })
+
+  test('builds an empty write for responses that wait on an earlier one', () => {
+    const waiting = responses()
+    expect(storageAppend(raft, emptyWrite, waiting, null, needsCommitAck)).toMatchObject({
+      ...emptyWrite,
+      responses: waiting,
+      mustSync: true,
+    })
+  })
+})
+
+describe('storageAppend responses', () => {
+  const responsesFor = (lastUnstable: typeof lastEntry | null, snapshot = false) =>
+    storageAppend(
+      raft,
+      { ...emptyWrite, hardState, snapshot: snapshot ? snapshotAt(9, 7) : null },
+      responses(),
+      lastUnstable,
+      needsCommitAck,
+    )?.responses
+
+  test('lists peer responses before the storage acknowledgment', () => {
+    expect(responsesFor(lastEntry)).toEqual([
+      ...responses(),
+      {
+        type: 'MsgStorageAppendResp',
+        from: 'AppendThread',
+        to: 1,
+        term: 7,
+        lastEntry,
+        snapshot: null,
+        commit: 3,
+      },
+    ])
+  })
+
+  test('acknowledges a snapshot even if all entries are stable', () => {
+    expect(responsesFor(null, true)?.at(-1)).toMatchObject({ lastEntry: null, snapshot: snapshotAt(9, 7) })
+  })
+
+  test('does not acknowledge a hard state alone', () => {
+    expect(responsesFor(null)).toEqual(responses())
+  })
+
+  test('acknowledges an awaited commit index even if the write is empty', () => {
+    const write = storageAppend(raft, emptyWrite, [], null, true)
+    expect(write).toMatchObject({
+      ...emptyWrite,
+      mustSync: true,
+      responses: [{ commit: 3, lastEntry: null }],
+    })
+  })
+
+  test('sets mustSync if the state or a response requires it', () => {
+    const writes = [
+      storageAppend(raft, { ...emptyWrite, hardState, mustSync: true }, [], null, needsCommitAck),
+      storageAppend(raft, { ...emptyWrite, hardState }, responses(), null, needsCommitAck),
+      storageAppend(raft, { ...emptyWrite, hardState }, [], null, needsCommitAck),
+    ]
+    expect(writes.map((write) => write?.mustSync)).toEqual([true, true, false])
+  })
+
+  test('does not sync a commit-only write while earlier entries are in flight', () => {
+    const write = storageAppend(raft, { ...emptyWrite, hardState }, [], lastEntry, needsCommitAck)
+    expect(write).toMatchObject({ mustSync: false, responses: [] })
+  })
+})
+
+describe('storageApply', () => {
+  test('returns null without entries', () => {
+    expect(storageApply(raft, [])).toBeNull()
+  })
+
+  test('includes the entries in the request and its response', () => {
+    const entries = entriesOf([1, 7], 2)
+    expect(storageApply(raft, entries)).toEqual({
+      type: 'MsgStorageApply',
+      from: 1,
+      to: 'ApplyThread',
+      entries,
+      responses: [{ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: 1, entries }],
+    })
+  })
+})
