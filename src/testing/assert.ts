@@ -1,12 +1,16 @@
-/** The assertions of the suites: a few of their own, so that they run under any runner, and in browsers. */
+/**
+ * Assertions and data helpers for the contract suites, which cannot depend on a test runner or on Node.js.
+ */
 
-import { difference, show } from './difference.ts'
+import { isBytes } from '../core/validate.ts'
 
-/** A storage or a transport does not keep its contract. Runners that show differences find them in `actual` and `expected`. */
+/**
+ * Thrown when a storage or transport violates its contract. Test runners show a diff of `actual` and
+ * `expected`.
+ */
 export class ConformanceError extends Error {
   static override readonly name = 'ConformanceError'
   override readonly name = 'ConformanceError'
-  /** Stable; tell errors apart by it. */
   readonly code = 'ERR_CONFORMANCE'
   readonly actual: unknown
   readonly expected: unknown
@@ -18,49 +22,135 @@ export class ConformanceError extends Error {
   }
 }
 
-/** `got` must be `expected`, all the way down. `what` begins the message: `term(4)`, `the hard state after reopening`. */
-export function same(what: string, got: unknown, expected: unknown): void {
-  const found = difference(got, expected)
-  if (found === null) return
+/** Asserts deep equality. `label` names the value in the error message, for example `term(4)`. */
+export function assertEqual(label: string, actual: unknown, expected: unknown): void {
+  const diff = difference(actual, expected)
+  if (diff === null) return
   throw new ConformanceError(
-    `Expected ${what}${found.path} to be ${show(found.expected)}, got ${show(found.got)}`,
-    got,
+    `Expected ${label}${diff.path} to be ${show(diff.expected)}, got ${show(diff.actual)}`,
+    actual,
     expected,
   )
 }
 
-/** It must be so: `what` is a sentence of what was expected, `got` of what there is instead. */
-export function holds(isTrue: boolean, what: string, got: string): void {
-  if (!isTrue) throw new ConformanceError(`Expected ${what}, got ${got}`)
+export function assert(condition: boolean, expected: string, actual: string): void {
+  if (!condition) throw new ConformanceError(`Expected ${expected}, got ${actual}`)
 }
 
-/** The call must throw, whatever: contracts name no class of error. */
-export function refuses(what: string, call: () => unknown): void {
-  if (!hasThrown(call)) throw new ConformanceError(`Expected ${what} to be refused with an error, got none`)
+/** Accepts any exception, because the contracts do not specify error classes. */
+export function assertThrows(label: string, action: () => unknown): void {
+  if (!didThrow(action))
+    throw new ConformanceError(`Expected ${label} to be rejected, but no error was thrown`)
 }
 
-/** Has it thrown? */
-export function hasThrown(call: () => unknown): boolean {
+export function didThrow(action: () => unknown): boolean {
   try {
-    call()
+    action()
     return false
   } catch {
     return true
   }
 }
 
-/** Does it, and says where it was when it fails. */
-export function during<Result>(where: string, call: () => Result): Result {
+/** Runs `action` and prefixes any error with `context`. */
+export function withContext<Result>(context: string, action: () => Result): Result {
   try {
-    return call()
+    return action()
   } catch (error) {
-    throw within(where, error)
+    throw addContext(context, error)
   }
 }
 
-/** The same failure, with the place where it happened in front. */
-export function within(where: string, error: unknown): ConformanceError {
+export function addContext(context: string, error: unknown): ConformanceError {
   if (error instanceof ConformanceError)
-    return new ConformanceError(`${where}: ${error.message}`, error.actual, error.expected, error)
-  return new ConformanceError(`${where}: it threw ${show(error)}`, undefined, undefined, error)
+    return new ConformanceError(`${context}: ${error.message}`, error.actual, error.expected, error)
+  return new ConformanceError(`${context}: threw ${show(error)}`, undefined, undefined, error)
+}
+
+export interface Difference {
+  /** For example `.entries[2].data`; empty at the top level. */
+  readonly path: string
+  readonly actual: unknown
+  readonly expected: unknown
+}
+
+/**
+ * Returns the first difference between two values, or `null`. A Buffer equals a Uint8Array with the same
+ * bytes, and an `undefined` property equals a missing one. Any other extra property is a difference.
+ */
+export function difference(actual: unknown, expected: unknown, path = ''): Difference | null {
+  if (actual === expected) return null
+  if (isBytes(actual) && isBytes(expected)) return bytesDifference(actual, expected, path)
+  if (!isContainer(actual) || !isContainer(expected) || Array.isArray(actual) !== Array.isArray(expected))
+    return { path, actual, expected }
+  if (Array.isArray(actual) && actual.length !== expected['length'])
+    return { path: `${path}.length`, actual: actual.length, expected: expected['length'] }
+  for (const key of new Set([...Object.keys(expected), ...Object.keys(actual)])) {
+    const childPath = Array.isArray(actual) ? `${path}[${key}]` : `${path}.${key}`
+    const diff = difference(actual[key], expected[key], childPath)
+    if (diff !== null) return diff
+  }
+  return null
+}
+
+/** Formats a value for an error message, truncated. */
+export function show(value: unknown): string {
+  const text = format(value, 3)
+  return text.length > 200 ? `${text.slice(0, 200)}…` : text
+}
+
+function isContainer(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !isBytes(value)
+}
+
+function bytesDifference(actual: Uint8Array, expected: Uint8Array, path: string): Difference | null {
+  if (actual.length !== expected.length)
+    return { path: `${path}.length`, actual: actual.length, expected: expected.length }
+  for (let i = 0; i < actual.length; i++)
+    if (actual[i] !== expected[i]) return { path: `${path}[${i}]`, actual: actual[i], expected: expected[i] }
+  return null
+}
+
+function format(value: unknown, depth: number): string {
+  if (isBytes(value)) return showBytes(value)
+  if (typeof value === 'string') return JSON.stringify(value)
+  if (typeof value === 'function') return 'a function'
+  if (typeof value === 'bigint') return `${value}n`
+  if (typeof value !== 'object' || value === null) return String(value)
+  if (value instanceof Error) return `${value.name}: ${value.message}`
+  if (depth === 0) return Array.isArray(value) ? '[…]' : '{…}'
+  if (Array.isArray(value)) {
+    const shown = value.slice(0, 8).map((part) => format(part, depth - 1))
+    return `[${shown.join(', ')}${value.length > 8 ? `, … ${value.length} total` : ''}]`
+  }
+  const shown = Object.entries(value).slice(0, 12)
+  const parts = shown.map(([key, part]) => `${key}: ${format(part, depth - 1)}`)
+  return `{ ${parts.join(', ')} }`
+}
+
+function showBytes(bytes: Uint8Array): string {
+  return bytes.length > 16 ? `${bytes.length} bytes` : `bytes(${[...bytes].join(' ')})`
+}
+
+/** Freezes a value recursively, except for typed arrays, which cannot be frozen. */
+export function deepFreeze<Value>(value: Value): Value {
+  if (typeof value === 'object' && value !== null && !ArrayBuffer.isView(value)) {
+    for (const part of Object.values(value)) deepFreeze(part)
+    Object.freeze(value)
+  }
+  return value
+}
+
+export function deepCopy<Value>(value: Value): Value {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Uint8Array) return value.slice() as Value
+  if (Array.isArray(value)) return value.map(deepCopy) as Value
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, deepCopy(part)])) as Value
+}
+
+/** Returns a byte pattern with a long period, so that lost or duplicated chunks are detected. */
+export function patternBytes(length: number): Uint8Array {
+  const bytes = new Uint8Array(length)
+  for (let i = 0; i < length; i++) bytes[i] = i * 7 + (i >>> 8)
+  return bytes
 }

@@ -1,55 +1,62 @@
-/**
- * A network inside one process, for tests, examples and services that are tried out: messages are shared by reference, and
- * delivered in order. It keeps the contract of a transport, and links can be cut.
- */
-
 import { describeValue, OptionsError, UsageError } from '../core/errors.ts'
 import type { MsgSnap, PeerMessage } from '../core/messages.ts'
 import type { NodeId, Snapshot } from '../core/types.ts'
-import { isNodeId } from '../core/validity.ts'
+import { isNodeId } from '../core/validate.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { Transport, TransportHandler } from './transport.ts'
 
-/** How a {@link MemNetwork} carries messages. */
+/** Options of a {@link MemNetwork}. */
 export interface MemNetworkOptions {
   /**
-   * Calls back later, never at once: what delivers. With a longer `setTimeout` it is a network that takes its time; calls that
-   * are made at different times may come in any order.
-   * @defaultValue `setImmediate` where there is one, else `setTimeout`: other things in the process get their turn in between
+   * Schedules a delivery. Must not invoke the callback synchronously. Use `setTimeout` to add latency;
+   * varying delays reorder messages.
+   * @defaultValue `setImmediate` if available, otherwise `setTimeout`
    */
-  readonly later?: ((call: () => void) => void) | undefined
+  readonly schedule?: ((callback: () => void) => void) | undefined
   /**
-   * Messages under way in one direction between two nodes; those beyond are dropped, and the peer reported as unreachable.
-   * A whole number >= 1.
+   * Maximum number of messages in flight from one node to another, at least 1. Further messages are dropped
+   * and the peer is reported as unreachable.
    * @defaultValue 10000
    */
   readonly maxQueued?: number | undefined
 }
 
-/** Who is there, and which links are cut. One for all nodes of a cluster. */
+/**
+ * An in-process network for tests and examples, shared by all nodes of a cluster. It passes messages by
+ * reference and can simulate partitions.
+ *
+ * @example
+ * ```ts
+ * const network = new MemNetwork()
+ * const transport = new MemTransport(network) // one per node
+ * // After the nodes have started:
+ * network.isolate(1)
+ * network.heal()
+ * ```
+ */
 export class MemNetwork {
   readonly #running = new Map<NodeId, MemTransport>()
   readonly #cuts = new Set<string>()
-  readonly #later: (call: () => void) => void
-  /** As given in the options. */
+  readonly #schedule: (callback: () => void) => void
+  /** See {@link MemNetworkOptions.maxQueued}. */
   readonly maxQueued: number
 
   /** @throws OptionsError if an option is out of range */
   constructor(options: MemNetworkOptions = {}) {
-    const { later = soon, maxQueued = 10_000 } = options
-    if (typeof later !== 'function') throw new OptionsError('later', 'a function', later)
+    const { schedule = scheduleMacrotask, maxQueued = 10_000 } = options
+    if (typeof schedule !== 'function') throw new OptionsError('schedule', 'a function', schedule)
     if (!Number.isSafeInteger(maxQueued) || maxQueued < 1)
-      throw new OptionsError('maxQueued', 'a whole number >= 1', maxQueued)
-    this.#later = later
+      throw new OptionsError('maxQueued', 'an integer >= 1', maxQueued)
+    this.#schedule = schedule
     this.maxQueued = maxQueued
   }
 
-  /** Loses from now on whatever goes from one node to another, questions and answers too. Nobody is told of the loss. */
+  /** Silently drops all traffic in one direction, including requests and responses, until {@link heal}. */
   cut(from: NodeId, to: NodeId): void {
     this.#cuts.add(`${from}>${to}`)
   }
 
-  /** Cuts a node off from all that have started, in both directions. */
+  /** Cuts the links between a node and every other running node, in both directions. */
   isolate(id: NodeId): void {
     for (const other of this.#running.keys()) {
       if (other === id) continue
@@ -58,14 +65,14 @@ export class MemNetwork {
     }
   }
 
-  /** Undoes all cuts. */
+  /** Restores all links. */
   heal(): void {
     this.#cuts.clear()
   }
 
   /** @internal */
-  later(call: () => void): void {
-    this.#later(call)
+  schedule(callback: () => void): void {
+    this.#schedule(callback)
   }
 
   /** @internal */
@@ -79,203 +86,214 @@ export class MemNetwork {
   }
 
   /** @internal */
-  enter(id: NodeId, transport: MemTransport): void {
+  register(id: NodeId, transport: MemTransport): void {
     this.#running.set(id, transport)
   }
 
   /** @internal */
-  leave(id: NodeId, transport: MemTransport): void {
+  unregister(id: NodeId, transport: MemTransport): void {
     if (this.#running.get(id) === transport) this.#running.delete(id)
   }
 }
 
-/** One node's part of a {@link MemNetwork}. */
+/** The {@link Transport} of one node on a {@link MemNetwork}. */
 export class MemTransport implements Transport {
   readonly #network: MemNetwork
-  readonly #snapshots: SnapshotStore | null
+  readonly #snapshotStore: SnapshotStore | null
   readonly #queued = new Map<NodeId, number>()
-  /** Ends the questions that wait when the transport stops. */
-  readonly #waiting = new Set<(error: Error) => void>()
+  /** Reject functions of the requests in flight. */
+  readonly #pendingRequests = new Set<(error: Error) => void>()
   #self: NodeId = 0
   #handler: TransportHandler | null = null
 
   /**
-   * @param network - the network that all nodes share
-   * @param snapshots - where the bytes of this node's snapshots are; without it they are in the snapshots themselves
+   * @param network - The network shared by all nodes.
+   * @param snapshotStore - This node's snapshot store. Without one, snapshot data is sent inline.
    */
-  constructor(network: MemNetwork, snapshots: SnapshotStore | null = null) {
+  constructor(network: MemNetwork, snapshotStore: SnapshotStore | null = null) {
     this.#network = network
-    this.#snapshots = snapshots
+    this.#snapshotStore = snapshotStore
   }
 
   get snapshotStore(): SnapshotStore | null {
-    return this.#snapshots
+    return this.#snapshotStore
   }
 
   /**
-   * Takes the place of an earlier transport of this node, if there is one.
-   * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is no node id, or it has started already
+   * Joins the network, replacing any earlier transport of node `self`.
+   * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport is already
+   * running
    */
   start(self: NodeId, handler: TransportHandler): Promise<void> {
-    const refused = this.#whyNotStarted(self)
-    if (refused !== null) return Promise.reject(new UsageError('ERR_INVALID_ARGUMENT', ...refused, self))
+    const reject = (problem: string, fix: string): Promise<void> =>
+      Promise.reject(new UsageError('ERR_INVALID_ARGUMENT', problem, fix, self))
+    if (!isNodeId(self))
+      return reject(
+        `Expected \`self\` to be a node id, got ${describeValue(self)}`,
+        'Pass a safe integer >= 1',
+      )
+    if (this.#handler !== null)
+      return reject(`The transport of node ${this.#self} is already running`, 'Create one for each node')
     this.#self = self
     this.#handler = handler
-    this.#network.enter(self, this)
+    this.#network.register(self, this)
     return Promise.resolve()
   }
 
-  /** Sends each to its `to`. Before `start` and after `stop` it does nothing. */
+  /** Sends each message to its `to`. Does nothing unless the transport is running. */
   send(messages: readonly PeerMessage[]): void {
     for (const message of messages) this.#enqueue(message)
   }
 
-  /** Rejects if there is nobody, or nobody who answers; the answer of a peer that is cut off never comes. */
-  request(to: NodeId, question: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    if (this.#handler === null) return Promise.reject(usage('The transport is not running'))
+  /**
+   * Sends a request. Rejects if the peer is not running or its handler fails. Over a cut link, it stays
+   * pending until `signal` aborts or the transport stops.
+   */
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    if (this.#handler === null)
+      return Promise.reject(requestError('The transport is not running', 'Call `start` first'))
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(asError(signal.reason))
-      const settle = (end: () => void): void => {
+      const settle = (complete: () => void): void => {
         signal?.removeEventListener('abort', abort)
-        this.#waiting.delete(fail)
-        end()
+        this.#pendingRequests.delete(fail)
+        complete()
       }
       const fail = (error: Error): void => settle(() => reject(error))
       const abort = (): void => fail(asError(signal?.reason))
       signal?.addEventListener('abort', abort, { once: true })
-      this.#waiting.add(fail)
-      this.#network.later(() => {
-        void this.#ask(to, question, (answer) => settle(() => resolve(answer)), fail)
+      this.#pendingRequests.add(fail)
+      this.#network.schedule(() => {
+        void this.#deliverRequest(to, request, (response) => settle(() => resolve(response)), fail)
       })
     })
   }
 
   stop(): Promise<void> {
-    this.#network.leave(this.#self, this)
+    this.#network.unregister(this.#self, this)
     this.#handler = null
-    for (const fail of this.#waiting) fail(usage('The transport was stopped'))
+    for (const fail of this.#pendingRequests) fail(requestError('The transport was stopped'))
     return Promise.resolve()
-  }
-
-  /** What is wrong, and what to do. */
-  #whyNotStarted(self: unknown): readonly [string, string] | null {
-    if (!isNodeId(self))
-      return [`Expected \`self\` to be a node id, got ${describeValue(self)}`, 'Pass a safe integer >= 1']
-    if (this.#handler === null) return null
-    return [`The transport of node ${this.#self} has started already`, 'Make one for each node']
   }
 
   #enqueue(message: PeerMessage): void {
     if (this.#handler === null) return
     const { to } = message
     const queued = this.#queued.get(to) ?? 0
-    if (queued >= this.#network.maxQueued) return this.#network.later(() => this.#report(message, false))
+    if (queued >= this.#network.maxQueued) return this.#network.schedule(() => this.#report(message, false))
     this.#queued.set(to, queued + 1)
-    this.#network.later(() => {
+    this.#network.schedule(() => {
       this.#queued.set(to, (this.#queued.get(to) ?? 1) - 1)
-      this.#carry(message)
+      this.#deliver(message)
     })
   }
 
-  #carry(message: PeerMessage): void {
+  #deliver(message: PeerMessage): void {
     if (this.#handler === null) return
     if (this.#network.isCut(this.#self, message.to)) {
-      // A cut is silent, except that who sends a snapshot must hear how it ended.
+      // A cut link drops messages silently, but every snapshot needs an outcome.
       if (message.type === 'MsgSnap') this.#handler.snapshotSent(message.to, 'failure')
       return
     }
     const target = this.#network.find(message.to)
     if (target === undefined) return this.#report(message, false)
-    if (message.type === 'MsgSnap') return void this.#carrySnapshot(message, target)
-    target.#take(message)
+    if (message.type === 'MsgSnap') return void this.#deliverSnapshot(message, target)
+    target.#receive(message)
   }
 
-  async #carrySnapshot(message: MsgSnap, target: MemTransport): Promise<void> {
-    let isSent = false
+  async #deliverSnapshot(message: MsgSnap, target: MemTransport): Promise<void> {
+    let delivered = false
     try {
-      const snapshot = await this.#copied(message.snapshot, target)
-      isSent = target.#handler !== null && !this.#network.isCut(this.#self, message.to)
-      if (isSent) target.#take(snapshot === message.snapshot ? message : { ...message, snapshot })
+      const snapshot = await this.#copySnapshot(message.snapshot, target)
+      delivered = target.#handler !== null && !this.#network.isCut(this.#self, message.to)
+      if (delivered) target.#receive(snapshot === message.snapshot ? message : { ...message, snapshot })
     } catch {
-      // One of the two stores has failed, or this one has not got its bytes: as a network that lost it.
+      // A store failed, or no longer has the snapshot. Reported below as a failed transfer.
     }
-    this.#report(message, isSent)
+    this.#report(message, delivered)
   }
 
-  /** The snapshot as the other node is to see it: its bytes are in the other's store. */
-  async #copied(snapshot: Snapshot, target: MemTransport): Promise<Snapshot> {
-    // Without bytes there is no ticket either: a snapshot that only tells the first members.
-    if (snapshot.data.length === 0 || this.#snapshots === null) return snapshot
-    const bytes = this.#snapshots.read(snapshot.data)
-    if (target.#snapshots !== null) return target.#snapshots.receive(snapshot, bytes)
-    // While a group is given a store, only some have one.
-    return { ...snapshot, data: await together(bytes) }
+  /** Copies the snapshot data to the target and returns the snapshot to deliver there. */
+  async #copySnapshot(snapshot: Snapshot, target: MemTransport): Promise<Snapshot> {
+    // A bootstrap snapshot has no data, so it does not refer to the store.
+    if (snapshot.data.length === 0 || this.#snapshotStore === null) return snapshot
+    const bytes = this.#snapshotStore.read(snapshot.data)
+    if (target.#snapshotStore !== null) return target.#snapshotStore.receive(snapshot, bytes)
+    // During a rolling migration to snapshot stores, the target may not have one yet.
+    return { ...snapshot, data: await concatChunks(bytes) }
   }
 
-  /** A node that throws when it is told something is its own affair: neither the sender nor the network suffers. */
-  #take(message: PeerMessage): void {
+  #receive(message: PeerMessage): void {
     try {
       this.#handler?.receive(message)
     } catch {
-      // As if the message had been lost.
+      // The receiver's exception must not reach the sender. Treat the message as lost.
     }
   }
 
-  async #ask(
+  async #deliverRequest(
     to: NodeId,
-    question: Uint8Array,
-    resolve: (answer: Uint8Array) => void,
+    request: Uint8Array,
+    resolve: (response: Uint8Array) => void,
     reject: (error: Error) => void,
   ): Promise<void> {
     if (this.#network.isCut(this.#self, to)) return
     try {
-      const answer = this.#network.find(to)?.answerTo(this.#self, question)
-      if (answer === undefined) {
-        const error = usage(`Node ${to} is not there, or answers no questions`)
+      const response = this.#network.find(to)?.handleRequest(this.#self, request)
+      if (response === undefined) {
+        const error = requestError(
+          `Node ${to} is not running or does not handle requests`,
+          'It is safe to retry',
+        )
         return reject(Object.assign(error, { mayHaveArrived: false }))
       }
-      const bytes = await answer
+      const bytes = await response
       if (!this.#network.isCut(to, this.#self)) resolve(bytes)
     } catch {
-      // What it threw is not for its peers.
-      reject(usage(`Node ${to} has no answer`))
+      // As on a real network, the handler's error stays on the peer.
+      reject(requestError(`Node ${to} failed to handle the request`))
     }
   }
 
   /** @internal */
-  answerTo(peer: NodeId, question: Uint8Array): Promise<Uint8Array> | undefined {
-    return this.#handler?.handleRequest?.(peer, question)
+  handleRequest(peer: NodeId, request: Uint8Array): Promise<Uint8Array> | undefined {
+    return this.#handler?.handleRequest?.(peer, request)
   }
 
-  #report({ type, to }: PeerMessage, isSent: boolean): void {
-    if (!isSent) this.#handler?.unreachable(to)
-    if (type === 'MsgSnap') this.#handler?.snapshotSent(to, isSent ? 'finish' : 'failure')
+  #report({ type, to }: PeerMessage, delivered: boolean): void {
+    if (!delivered) this.#handler?.unreachable(to)
+    if (type === 'MsgSnap') this.#handler?.snapshotSent(to, delivered ? 'finish' : 'failure')
   }
 }
 
-async function together(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const pieces: Uint8Array[] = []
-  for await (const chunk of chunks) pieces.push(chunk)
-  const bytes = new Uint8Array(pieces.reduce((size, { length }) => size + length, 0))
-  let at = 0
-  for (const piece of pieces) {
-    bytes.set(piece, at)
-    at += piece.length
+async function concatChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+  const parts: Uint8Array[] = []
+  for await (const chunk of chunks) parts.push(chunk)
+  const bytes = new Uint8Array(parts.reduce((size, { length }) => size + length, 0))
+  let offset = 0
+  for (const part of parts) {
+    bytes.set(part, offset)
+    offset += part.length
   }
   return bytes
 }
 
-/** Not a promise's callback: nodes that keep each other busy would let no timer of the process fire any more. */
-function soon(call: () => void): void {
-  const { setImmediate: immediate } = globalThis as { readonly setImmediate?: (call: () => void) => unknown }
-  if (immediate === undefined) setTimeout(call, 0)
-  else immediate(call)
+/** Schedules a macrotask. With microtasks, nodes that keep exchanging messages would starve all timers. */
+function scheduleMacrotask(callback: () => void): void {
+  const { setImmediate: immediate } = globalThis as {
+    readonly setImmediate?: (callback: () => void) => unknown
+  }
+  if (immediate === undefined) setTimeout(callback, 0)
+  else immediate(callback)
 }
 
-function usage(what: string): UsageError {
-  return new UsageError('ERR_TRANSPORT_REQUEST_FAILED', what, 'Start it, or ask another node')
+function requestError(
+  problem: string,
+  fix = 'The request may have taken effect; retry only if it is idempotent',
+): UsageError {
+  return new UsageError('ERR_TRANSPORT_REQUEST_FAILED', problem, fix)
 }
 
 function asError(value: unknown): Error {
-  return value instanceof Error ? value : usage(`It was given up: ${describeValue(value)}`)
+  return value instanceof Error ? value : requestError(`The request was aborted: ${describeValue(value)}`)
 }

@@ -1,53 +1,70 @@
-/** The contract of a transport: what carries messages from node to node. */
-
 import type { PeerMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
 import type { SnapshotStore } from '../storage/snapshot-store.ts'
 
-/** What a transport tells the node it serves. */
+/** The callbacks through which a {@link Transport} delivers messages and reports failures to its node. */
 export interface TransportHandler {
-  /** A message for this node has arrived: step it. */
+  /** Receives a message addressed to this node. Pass it to `RawNode.step`. */
   receive(message: PeerMessage): void
-  /** A message to `peer` could not be sent, or its connection broke: `RawNode.reportUnreachable`. */
+  /**
+   * Reports that a message to `peer` was dropped or its connection broke. Pass it to
+   * `RawNode.reportUnreachable`.
+   */
   unreachable(peer: NodeId): void
-  /** How sending a MsgSnap to `peer` ended: `RawNode.reportSnapshot`. Told exactly once for each, but for those that one of a later term has overtaken. */
+  /**
+   * Reports the outcome of sending a MsgSnap to `peer`. Pass it to `RawNode.reportSnapshot`. Called exactly
+   * once per snapshot, unless a snapshot from a later term has superseded it.
+   */
   snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void
   /**
-   * A peer asks something that is no part of the protocol, such as to propose a command for it: answer it. What is thrown is
-   * not told to the peer, which only hears that there is no answer.
+   * Handles a peer's {@link Transport.request} and returns the response. If it throws, the peer's request
+   * fails, but the error itself is not sent.
    */
   handleRequest?(peer: NodeId, request: Uint8Array): Promise<Uint8Array>
 }
 
 /**
- * Carries messages, as well as it can. Raft lives with a network that loses, repeats, delays and reorders (§5: "servers
- * retry RPCs"); what it does not live with is a message that is altered, or that reaches somebody else than it was meant for.
+ * Delivers messages between nodes on a best-effort basis. Raft tolerates lost, duplicated, delayed and
+ * reordered messages (§5: "servers retry RPCs"), but not corrupted or misrouted ones.
  *
- * - `send` never throws for a peer that is away and never waits: it queues within a bound, and drops beyond.
- * - Messages are handed over: they share entries with the log, and nobody changes them.
- * - The handler is called from outside of `send`, never from within.
+ * - `send` never blocks, and does not throw when a peer is down. It queues up to a limit and drops the rest.
+ * - Messages share their entries with the log and must not be mutated.
+ * - `send` never calls the handler synchronously.
+ *
+ * Use `transportSuite` from `quorate/testing` to test an implementation.
  */
 export interface Transport {
-  /** Bytes of the largest message that it carries, where there is a limit: no command can be larger. */
+  /** Maximum size of a message in bytes, if there is one. It also limits the size of a command. */
   readonly maxMessageBytes?: number
-  /** Where it finds the bytes of snapshots: the `snapshotStore` of its node has to be the same. `null` if they are in the snapshots. */
+  /**
+   * The store that snapshots are streamed from and to, or `null` if snapshot data is inline. Must be the same
+   * object as the node's `snapshotStore`.
+   */
   readonly snapshotStore?: SnapshotStore | null
-  /** Begins to carry messages to and from node `self`. */
+  /** Starts sending and receiving messages as node `self`. */
   start(self: NodeId, handler: TransportHandler): Promise<void>
-  /** Sends each to its `to`, in this order. The sender is this node: `from` of a forwarded message is who began it. */
+  /**
+   * Sends each message to its `to`, in order. In a forwarded message, `from` is the originating node, not
+   * this one.
+   */
   send(messages: readonly PeerMessage[]): void
   /**
-   * Asks `to` something that is no part of the protocol. Rejects if no answer comes: then it is not known whether the question
-   * has arrived. A transport without this carries the protocol only, and nothing can be forwarded over it. One that has it has to work:
-   * a new node waits for answers before it takes part.
-   * @param signal - ends the waiting. Who passes one has a time of its own in mind, which may be minutes: no other limit counts then.
-   * Once the promise is settled it means nothing any more: it may come again, with another question
+   * Sends a request outside the Raft protocol and resolves with the response. If it rejects, the peer may
+   * still have handled the request.
+   *
+   * Without this method, followers cannot forward calls to the leader. Omit it rather than stubbing it: if it
+   * exists, a new node waits for responses from its peers before it participates.
+   * @param signal - Cancels the request, and replaces any timeout of the transport. The caller may reuse the
+   * signal, so stop listening to it once the promise settles.
    */
   request?(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
-  /** Where `id` can be reached from now on, as it came with the change of the membership that added it. */
+  /** Sets the address of node `id`, as recorded in the cluster's configuration. */
   setPeer?(id: NodeId, address: string): void
-  /** `id` is no member any more. What is sent to it may still arrive, but nobody need stay connected to it. */
+  /**
+   * Signals that node `id` has left the cluster, so the connection to it need not be kept open. Messages may
+   * still be sent to it.
+   */
   releasePeer?(id: NodeId): void
-  /** Ends it: nothing is handed to the handler any more. */
+  /** Stops the transport. The handler is not called afterward. */
   stop(): Promise<void>
 }

@@ -1,31 +1,41 @@
-/** Certificates for tests, made by `openssl` as docs/reference/transport.md says. */
-
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TcpTlsOptions } from 'quorate/tcp'
 
-/** An authority that signs what it is asked to. */
-export class Authority {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-ca-'))
+/** A temporary certificate authority. Requires `openssl`. */
+export class TestCa {
+  readonly #dir = mkdtempSync(join(tmpdir(), 'quorate-ca-'))
   readonly #ca: string
   #count = 0
 
   constructor(name = 'quorate test') {
-    const args = ['req', '-x509', ...key, '-keyout', 'ca.key', '-out', 'ca.crt', '-days', '2', '-subj']
+    const args = ['req', '-x509', ...keyArgs, '-keyout', 'ca.key', '-out', 'ca.crt', '-days', '2', '-subj']
     this.#openssl([...args, `/CN=${name}`])
     this.#ca = this.#read('ca.crt')
   }
 
-  /** Credentials with these subject alternative names, such as `URI:quorate://orders/1`; with -1 days they have expired. */
+  /**
+   * Issues credentials for subject alternative names such as `URI:quorate://orders/1`. Pass -1 days for an
+   * expired certificate.
+   */
   issue(names: string, days = 2): TcpTlsOptions {
     const name = `node-${++this.#count}`
     writeFileSync(
-      join(this.#folder, `${name}.ext`),
+      join(this.#dir, `${name}.ext`),
       `subjectAltName=${names}\nextendedKeyUsage=serverAuth,clientAuth`,
     )
-    this.#openssl(['req', ...key, '-keyout', `${name}.key`, '-out', `${name}.csr`, '-subj', `/CN=${name}`])
+    this.#openssl([
+      'req',
+      ...keyArgs,
+      '-keyout',
+      `${name}.key`,
+      '-out',
+      `${name}.csr`,
+      '-subj',
+      `/CN=${name}`,
+    ])
     const sign = [
       'x509',
       '-req',
@@ -42,16 +52,16 @@ export class Authority {
   }
 
   remove(): void {
-    rmSync(this.#folder, { recursive: true })
+    rmSync(this.#dir, { recursive: true })
   }
 
   #openssl(args: readonly string[]): void {
-    execFileSync('openssl', args, { cwd: this.#folder, stdio: 'pipe' })
+    execFileSync('openssl', args, { cwd: this.#dir, stdio: 'pipe' })
   }
 
   #read(file: string): string {
-    return readFileSync(join(this.#folder, file), 'utf8')
+    return readFileSync(join(this.#dir, file), 'utf8')
   }
 }
 
-const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']
+const keyArgs = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes']

@@ -1,29 +1,27 @@
-/** Stands between two nodes, and cuts what it is told to. */
-
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
 
-export class Proxy {
+/** A loopback proxy that can cut, stall or throttle connections. */
+export class TcpProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  /** Takes nothing and lets nothing through, and closes nothing either. */
-  isBlack = false
-  /** Connections that were made. */
-  count = 0
-  /** Bytes that went from who dialled to who was meant. */
-  carried = 0
-  /** Cuts as soon as so many have. */
-  cutAfter = Infinity
-  /** What it lets through in either direction, and no more. */
+  /** Stops forwarding without closing any connection. */
+  blackhole = false
+  connectionCount = 0
+  /** Counts only the direction from client to server. */
+  forwardedBytes = 0
+  /** Cuts all connections once `forwardedBytes` reaches this value. */
+  cutAfterBytes = Infinity
+  /** Bandwidth limit per connection and direction. */
   bytesPerSecond = Infinity
 
-  private constructor(target: number) {
-    this.#server = createServer((near) => this.#join(near, connect(target, '127.0.0.1')))
+  private constructor(targetPort: number) {
+    this.#server = createServer((client) => this.#pipe(client, connect(targetPort, '127.0.0.1')))
   }
 
-  /** A proxy to this port. */
-  static async to(target: number): Promise<Proxy> {
-    const proxy = new Proxy(target)
+  /** Starts a proxy that is closed when the current test finishes. */
+  static async to(targetPort: number): Promise<TcpProxy> {
+    const proxy = new TcpProxy(targetPort)
     await new Promise<void>((resolve) => proxy.#server.listen(0, '127.0.0.1', resolve))
     onTestFinished(() => {
       proxy.cut()
@@ -42,29 +40,29 @@ export class Proxy {
     this.#sockets.clear()
   }
 
-  #join(near: Socket, far: Socket): void {
-    this.count++
-    for (const [one, other] of [
-      [near, far],
-      [far, near],
+  #pipe(client: Socket, server: Socket): void {
+    this.connectionCount++
+    for (const [source, destination] of [
+      [client, server],
+      [server, client],
     ] as const) {
-      this.#sockets.add(one)
-      one.setNoDelay(true)
-      one.on('error', () => {})
-      one.on('close', () => other.destroy())
-      one.on('data', (chunk: Buffer) => {
-        if (this.isBlack) return void one.pause()
+      this.#sockets.add(source)
+      source.setNoDelay(true)
+      source.on('error', () => {})
+      source.on('close', () => destination.destroy())
+      source.on('data', (chunk: Buffer) => {
+        if (this.blackhole) return void source.pause()
         if (this.bytesPerSecond < Infinity) {
-          other.write(chunk)
-          one.pause()
-          setTimeout(() => one.resume(), (1000 * chunk.length) / this.bytesPerSecond)
-        } else if (!other.write(chunk)) {
-          one.pause()
-          other.once('drain', () => one.resume())
+          destination.write(chunk)
+          source.pause()
+          setTimeout(() => source.resume(), (1000 * chunk.length) / this.bytesPerSecond)
+        } else if (!destination.write(chunk)) {
+          source.pause()
+          destination.once('drain', () => source.resume())
         }
-        if (one !== near) return
-        this.carried += chunk.length
-        if (this.carried >= this.cutAfter) this.cut()
+        if (source !== client) return
+        this.forwardedBytes += chunk.length
+        if (this.forwardedBytes >= this.cutAfterBytes) this.cut()
       })
     }
   }

@@ -1,46 +1,45 @@
 import { setImmediate as turn, setTimeout } from 'node:timers/promises'
 import { type MsgSnap, OptionsError, UsageError } from 'quorate'
-import { type MemNetworkOptions, MemNetwork, MemTransport } from 'quorate/testing'
+import { MemNetwork, type MemNetworkOptions, MemTransport, transportSuite } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
-import { beat, Recorder, snap } from '../support/recorder.ts'
-import { TestStore } from '../support/snapshots.ts'
+import { heartbeat, Recorder, snap } from '../support/recorder.ts'
+import { TestSnapshotStore } from '../support/snapshots.ts'
 
-/** Nodes of one network, and what they were told. */
-async function nodes(count: number, options: MemNetworkOptions = {}) {
+async function startNodes(count: number, options: MemNetworkOptions = {}) {
   const network = new MemNetwork(options)
   const recorders = Array.from({ length: count }, () => new Recorder())
   const transports = recorders.map(() => new MemTransport(network))
-  for (const [at, transport] of transports.entries()) await transport.start(at + 1, recorders[at]!)
+  for (const [i, transport] of transports.entries()) await transport.start(i + 1, recorders[i]!)
   return { network, recorders, transports }
 }
 
-describe('cuts', () => {
-  test('lose what goes in one direction, in silence, until they are healed', async () => {
-    const { network, recorders, transports } = await nodes(2)
+describe('partitions', () => {
+  test('a cut silently drops messages in one direction until it is healed', async () => {
+    const { network, recorders, transports } = await startNodes(2)
     network.cut(1, 2)
-    transports[0]!.send([beat(1, 2, 1)])
-    transports[1]!.send([beat(2, 1, 2)])
+    transports[0]!.send([heartbeat(1, 2, 1)])
+    transports[1]!.send([heartbeat(2, 1, 2)])
     await setTimeout(2)
     expect(recorders[1]!.received).toEqual([])
-    expect(recorders[0]!.beats).toEqual([2])
+    expect(recorders[0]!.heartbeatTerms).toEqual([2])
     expect(recorders[0]!.unreachables).toEqual([])
     network.heal()
-    transports[0]!.send([beat(1, 2, 3)])
+    transports[0]!.send([heartbeat(1, 2, 3)])
     await setTimeout(2)
-    expect(recorders[1]!.beats).toEqual([3])
+    expect(recorders[1]!.heartbeatTerms).toEqual([3])
   })
 
-  test('around one node leave the others alone', async () => {
-    const { network, recorders, transports } = await nodes(3)
+  test('isolating a node does not affect the other links', async () => {
+    const { network, recorders, transports } = await startNodes(3)
     network.isolate(1)
-    transports[0]!.send([beat(1, 2), beat(1, 3)])
-    transports[1]!.send([beat(2, 1), beat(2, 3, 8)])
+    transports[0]!.send([heartbeat(1, 2), heartbeat(1, 3)])
+    transports[1]!.send([heartbeat(2, 1), heartbeat(2, 3, 8)])
     await setTimeout(2)
-    expect(recorders.map(({ beats }) => beats)).toEqual([[], [], [8]])
+    expect(recorders.map(({ heartbeatTerms }) => heartbeatTerms)).toEqual([[], [], [8]])
   })
 
-  test('make a snapshot fail, which its sender has to hear', async () => {
-    const { network, recorders, transports } = await nodes(2)
+  test('reports a snapshot sent over a cut link as failed', async () => {
+    const { network, recorders, transports } = await startNodes(2)
     network.cut(1, 2)
     transports[0]!.send([snap(1, 2, new Uint8Array(5))])
     await setTimeout(2)
@@ -48,111 +47,132 @@ describe('cuts', () => {
   })
 })
 
-describe('questions', () => {
-  test('are answered', async () => {
-    const { recorders, transports } = await nodes(2)
-    recorders[1]!.handleRequest = (peer, question) => Promise.resolve(Uint8Array.of(peer, ...question))
+describe('requests', () => {
+  test('resolves with the response', async () => {
+    const { recorders, transports } = await startNodes(2)
+    recorders[1]!.handleRequest = (peer, request) => Promise.resolve(Uint8Array.of(peer, ...request))
     expect(await transports[0]!.request(2, Uint8Array.of(7))).toEqual(Uint8Array.of(1, 7))
   })
 
-  test('without an answer are rejected, and nobody hears what was thrown', async () => {
-    const { recorders, transports } = await nodes(2)
-    const noAnswer = { code: 'ERR_TRANSPORT_REQUEST_FAILED' }
+  test('rejects without revealing the error of the handler', async () => {
+    const { recorders, transports } = await startNodes(2)
+    const requestFailed = { code: 'ERR_TRANSPORT_REQUEST_FAILED' }
     recorders[1]!.handleRequest = () => Promise.reject(new Error('a secret'))
-    await expect(transports[0]!.request(2, new Uint8Array())).rejects.toMatchObject(noAnswer)
+    await expect(transports[0]!.request(2, new Uint8Array())).rejects.toMatchObject(requestFailed)
     await expect(transports[0]!.request(2, new Uint8Array())).rejects.not.toThrow(/secret/)
-    await expect(transports[0]!.request(9, new Uint8Array())).rejects.toMatchObject(noAnswer)
-    Object.assign(recorders[1]!, { answer: undefined })
-    await expect(transports[0]!.request(2, new Uint8Array())).rejects.toMatchObject(noAnswer)
+    await expect(transports[0]!.request(9, new Uint8Array())).rejects.toMatchObject(requestFailed)
+    Object.assign(recorders[1]!, { handleRequest: undefined })
+    await expect(transports[0]!.request(2, new Uint8Array())).rejects.toMatchObject(requestFailed)
   })
 
-  test('over a link that is cut wait until they are given up, or the transport stops', async () => {
-    const { network, transports } = await nodes(2)
+  test('stays pending over a cut link until it is aborted or the transport stops', async () => {
+    const { network, transports } = await startNodes(2)
     network.cut(2, 1)
     const reason = new Error('enough')
     await expect(transports[0]!.request(2, new Uint8Array(), AbortSignal.abort(reason))).rejects.toBe(reason)
     await expect(transports[0]!.request(2, new Uint8Array(), AbortSignal.timeout(5))).rejects.toThrow(
       /timeout/,
     )
-    const asked = transports[0]!.request(2, new Uint8Array())
-    const end = expect(asked).rejects.toThrow(UsageError)
+    const pending = transports[0]!.request(2, new Uint8Array())
+    const rejection = expect(pending).rejects.toThrow(UsageError)
     await turn()
     await transports[0]!.stop()
-    await end
+    await rejection
     await expect(transports[0]!.request(2, new Uint8Array())).rejects.toThrow(/not running/)
   })
 })
 
 describe('snapshots', () => {
-  test('with stores go from one into the other', async () => {
+  test('copies a snapshot from store to store', async () => {
     const network = new MemNetwork()
-    const [from, to] = [new TestStore(), new TestStore()]
-    const [one, other] = [new Recorder(), new Recorder()]
+    const [from, to] = [new TestSnapshotStore(), new TestSnapshotStore()]
+    const [recorder1, recorder2] = [new Recorder(), new Recorder()]
     const sender = new MemTransport(network, from)
-    await sender.start(1, one)
-    await new MemTransport(network, to).start(2, other)
-    sender.send([snap(1, 2, from.hold('large', 300_000)), snap(1, 2, new Uint8Array(), 1)])
+    await sender.start(1, recorder1)
+    await new MemTransport(network, to).start(2, recorder2)
+    sender.send([snap(1, 2, from.add('large', 300_000)), snap(1, 2, new Uint8Array(), 1)])
     await setTimeout(20)
-    expect(one.snapshots.map(({ outcome }) => outcome)).toEqual(['finish', 'finish'])
-    const ticket = new Uint8Array(Buffer.from('received 300000'))
-    expect(other.received).toContainEqual(snap(1, 2, ticket))
-    expect(other.received).toContainEqual(snap(1, 2, new Uint8Array(), 1))
+    expect(recorder1.snapshots.map(({ outcome }) => outcome)).toEqual(['finish', 'finish'])
+    const ref = new Uint8Array(Buffer.from('received 300000'))
+    expect(recorder2.received).toContainEqual(snap(1, 2, ref))
+    expect(recorder2.received).toContainEqual(snap(1, 2, new Uint8Array(), 1))
     to.onChunk = () => Promise.reject(new Error('the disk is full'))
-    sender.send([snap(1, 2, from.hold('large', 300_000))])
+    sender.send([snap(1, 2, from.add('large', 300_000))])
     await setTimeout(20)
-    expect(one.snapshots.at(-1)).toEqual({ peer: 2, outcome: 'failure' })
+    expect(recorder1.snapshots.at(-1)).toEqual({ peer: 2, outcome: 'failure' })
   })
 
-  test('from a store to a node without one come with their bytes', async () => {
+  test('inlines a stored snapshot for a node without a store', async () => {
     const network = new MemNetwork()
-    const store = new TestStore()
-    const [one, other] = [new Recorder(), new Recorder()]
+    const store = new TestSnapshotStore()
+    const [recorder1, recorder2] = [new Recorder(), new Recorder()]
     const sender = new MemTransport(network, store)
-    await sender.start(1, one)
-    await new MemTransport(network).start(2, other)
-    sender.send([snap(1, 2, store.hold('large', 250_000))])
+    await sender.start(1, recorder1)
+    await new MemTransport(network).start(2, recorder2)
+    sender.send([snap(1, 2, store.add('large', 250_000))])
     await setTimeout(5)
-    expect(one.snapshots).toEqual([{ peer: 2, outcome: 'finish' }])
-    const bytes = (other.received[0] as MsgSnap).snapshot.data
+    expect(recorder1.snapshots).toEqual([{ peer: 2, outcome: 'finish' }])
+    const bytes = (recorder2.received[0] as MsgSnap).snapshot.data
     expect(Buffer.compare(bytes, await store.bytesOf('large'))).toBe(0)
   })
 })
 
-describe('misuse', () => {
-  test('of options is refused by name', () => {
+describe('validation', () => {
+  test('rejects invalid options', () => {
     expect(() => new MemNetwork({ maxQueued: 0 })).toThrow(OptionsError)
-    expect(() => new MemNetwork({ later: 5 as never })).toThrow(/`later` to be a function/)
+    expect(() => new MemNetwork({ schedule: 5 as never })).toThrow(/`schedule` to be a function/)
   })
 
-  test('of start is refused', async () => {
-    const { network, transports } = await nodes(1)
+  test('rejects an invalid node id and a second start', async () => {
+    const { network, transports } = await startNodes(1)
     const code = 'ERR_INVALID_ARGUMENT'
-    const nobody = new MemTransport(network).start(0, new Recorder())
-    await expect(nobody).rejects.toMatchObject({ code, message: expect.stringMatching(/node id/) as string })
+    const invalidId = new MemTransport(network).start(0, new Recorder())
+    await expect(invalidId).rejects.toMatchObject({
+      code,
+      message: expect.stringMatching(/node id/) as string,
+    })
     const again = transports[0]!.start(1, new Recorder())
     await expect(again).rejects.toMatchObject({
       code,
-      message: expect.stringMatching(/started already.*one for each node/) as string,
+      message: expect.stringMatching(/already running.*one for each node/) as string,
     })
   })
 })
 
-test('nodes that keep each other busy leave the timers of the process their turn', async () => {
-  const { recorders, transports } = await nodes(2)
-  for (const [at, recorder] of recorders.entries())
-    recorder.react = () => transports[at]!.send([beat(at + 1, 2 - at, 1)])
-  transports[0]!.send([beat(1, 2, 1)])
-  // If they did not, no timer would ever fire, and this would not end.
+test('an endless exchange of messages does not starve timers', async () => {
+  const { recorders, transports } = await startNodes(2)
+  for (const [i, recorder] of recorders.entries())
+    recorder.onReceive = () => transports[i]!.send([heartbeat(i + 1, 2 - i, 1)])
+  transports[0]!.send([heartbeat(1, 2, 1)])
+  // This loop would hang if timers were starved.
   while (recorders[0]!.received.length < 3) await setTimeout(1)
   await Promise.all(transports.map((transport) => transport.stop()))
 })
 
-test('a node that throws when it is told something costs its message only', async () => {
-  const { recorders, transports } = await nodes(2)
-  recorders[1]!.react = () => {
-    throw new Error('not now')
+test('keeps delivering after a handler throws', async () => {
+  const { recorders, transports } = await startNodes(2)
+  recorders[1]!.onReceive = () => {
+    throw new Error('handler failed')
   }
-  transports[0]!.send([beat(1, 2, 1), beat(1, 2, 2)])
+  transports[0]!.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2)])
   await setTimeout(2)
-  expect(recorders[1]!.beats).toEqual([1, 2])
+  expect(recorders[1]!.heartbeatTerms).toEqual([1, 2])
+})
+
+const schedulers = [
+  ['default scheduler', undefined],
+  ['microtask scheduler', (deliver: () => void) => queueMicrotask(deliver)],
+] as const
+
+describe.each(schedulers)('Transport contract, %s', (_, schedule) => {
+  transportSuite({
+    test,
+    create: () => {
+      const network = new MemNetwork({ schedule, maxQueued: 200 })
+      return { open: () => new MemTransport(network) }
+    },
+    wait: setTimeout,
+    quietMs: 10,
+    overloadBytes: 2 ** 24,
+  })
 })

@@ -1,25 +1,23 @@
-/** One key: leave out what cannot matter, compare times where that suffices, search where it does not. */
+/** Checks one key: prunes irrelevant operations, tries the zone algorithm, and falls back to search. */
 
-import { compileList, type List, listOrderExists, relevantToList } from './list.ts'
-import { keyTypes, type Operation } from './operation.ts'
-import { compileRegister, relevantToRegister } from './register.ts'
-import { orderExists } from './register-order.ts'
+import { compileList, type ListHistory, listOrderExists, relevantToList } from './list.ts'
+import { keyTypes, type Operation } from './history.ts'
+import { compileRegister, registerOrderExists, relevantToRegister } from './register.ts'
 import { search, type SearchResult } from './search.ts'
 
-/** What came out for a key, and how many placements were tried. `order` only if a search found it. */
 export interface KeyResult {
-  readonly outcome: 'found' | 'none' | 'gave-up'
+  readonly outcome: 'found' | 'none' | 'exhausted'
   readonly placements: number
+  /** The linearization, if the search found one. The zone algorithm does not produce it. */
   readonly order: readonly Operation[] | null
 }
 
-/** Whether the short ways may be taken that need no search; the tests compare. */
+/** `search` disables the zone algorithm, to obtain an order or to compare the two methods. */
 export type Method = 'quick' | 'search'
 
 /**
- * Is there an order of the operations of one key that explains them?
- * @param operations - a history of one key
- * @param budget - placements that the search may try, a whole number
+ * Decides whether the operations on one key have a linearization.
+ * @param budget - Maximum number of placements that the search may try.
  */
 export function checkKey(
   operations: readonly Operation[],
@@ -32,29 +30,31 @@ export function checkKey(
   return checkRegister(operations, budget, method)
 }
 
-function checkList(list: List, budget: number, method: Method): KeyResult {
+function checkList(list: ListHistory, budget: number, method: Method): KeyResult {
   if (method === 'quick' && list.unique) return withoutSearch(listOrderExists(list))
   const compiled = compileList(list)
   return compiled === null ? withoutSearch(false) : resultOf(search(compiled.steps, compiled.initial, budget))
 }
 
 function checkRegister(operations: readonly Operation[], budget: number, method: Method): KeyResult {
-  const few = relevantToRegister(operations, false)
-  const { steps, initial, impossible } = compileRegister(few)
+  const pruned = relevantToRegister(operations, false)
+  const { steps, initial, impossible } = compileRegister(pruned)
   if (impossible) return withoutSearch(false)
   if (method === 'quick') {
-    const exists = orderExists(steps, initial)
-    // A cas that was refused only adds a condition: without it there is more of an order, not less.
-    if (exists === false || (exists === true && !steps.some(({ kind }) => kind === 'differ')))
+    const exists = registerOrderExists(steps, initial)
+    // The zone algorithm ignores mismatched cas operations. They only add constraints, so a negative result
+    // is final, but a positive one is not.
+    if (exists === false || (exists === true && !steps.some(({ kind }) => kind === 'mismatch')))
       return withoutSearch(exists)
   }
   const result = resultOf(search(steps, initial, budget))
   if (result.outcome !== 'none') return result
+  // Retry with the unobserved pending writes, which can explain a cas mismatch.
   const all = relevantToRegister(operations, true)
-  if (all.length === few.length) return result
+  if (all.length === pruned.length) return result
   const { placements } = result
-  const whole = compileRegister(all)
-  const second = resultOf(search(whole.steps, whole.initial, budget - placements))
+  const unpruned = compileRegister(all)
+  const second = resultOf(search(unpruned.steps, unpruned.initial, budget - placements))
   return { ...second, placements: placements + second.placements }
 }
 
@@ -68,8 +68,8 @@ function resultOf(result: SearchResult): KeyResult {
   return { outcome, placements, order }
 }
 
-/** The operations of a key that can matter to its verdict. */
-export function relevant(operations: readonly Operation[]): readonly Operation[] {
+/** Returns the operations that can affect the verdict. */
+export function relevantOperations(operations: readonly Operation[]): readonly Operation[] {
   if (operations.some(({ kind }) => keyTypes[kind] === 'register'))
     return relevantToRegister(operations, true)
   const { reads, appends } = relevantToList(operations)

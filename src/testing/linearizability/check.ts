@@ -1,44 +1,54 @@
-/** The question itself: is this history linearizable? Key by key, each within a budget. */
-
 import { OptionsError } from '../../core/errors.ts'
-import { checkHistory, groupBy } from './check-history.ts'
+import { checkHistory, groupBy, type Operation } from './history.ts'
 import { checkKey } from './check-key.ts'
-import type { Operation } from './operation.ts'
-import { explainViolation, type Violation } from './witness.ts'
+import { explainViolation, type Violation } from './counterexample.ts'
 
-/** How much may be spent. */
+/** Options of {@link checkLinearizability}. */
 export interface CheckOptions {
   /**
-   * Placements of operations that may be tried per key before its verdict is `unknown`. A whole number >= 0. A million takes
-   * less than a second; the memory is bounded too, by some 300 MB, at which the verdict is `unknown` as well. Keys whose
-   * values were written once each need none, unless a cas was refused, and then about one per operation.
+   * Maximum number of placements per key, an integer >= 0. A placement is one attempt to put an operation
+   * next in the order. A key that exhausts the budget, or about 300 MB of memory, gets the verdict `unknown`.
+   *
+   * A key whose written values are unique usually needs no placements, or about one per operation if a cas
+   * returned `false`.
    * @defaultValue 5,000,000
    */
   readonly budget?: number | undefined
 }
 
-/** What came out, over all keys. */
+/** The result of {@link checkLinearizability}. */
 export interface Verdict {
   /**
-   * `linearizable`: every key is. `violated`: at least one key is not, for sure. `unknown`: no violation was found, but for
-   * `unknownKeys` the budget was spent first; that is not a pass.
+   * - `linearizable`: every key is linearizable.
+   * - `violated`: at least one key is definitely not.
+   * - `unknown`: no violation was found, but some keys exhausted the budget. This is not a pass.
    */
   readonly verdict: 'linearizable' | 'violated' | 'unknown'
-  /** One per key that is not linearizable, in the order in which the keys come up. */
+  /** One counterexample per violating key, in the order the keys first appear. */
   readonly violations: readonly Violation[]
-  /** The keys for which the budget did not suffice. */
+  /** The keys that exhausted the budget. */
   readonly unknownKeys: readonly string[]
-  /** How many operations were checked, on how many keys. */
+  /** Number of operations checked. */
   readonly operations: number
+  /** Number of distinct keys. */
   readonly keys: number
-  /** Placements that were tried, over all keys; 0 for those whose times say it all. Explanations are not counted. */
+  /** Placements tried across all keys, not counting the work to shrink counterexamples. */
   readonly placements: number
 }
 
 /**
- * Checks whether each key behaved like one register or list that does one operation at a time, each at some moment between
- * its invocation and its answer. The order of the array does not matter. The same history has the same verdict, everywhere.
- * @throws HistoryError if the operations do not make a history, OptionsError for a wrong option
+ * Checks that every operation appears to take effect atomically at some point between its invocation and its
+ * response. The operations may be in any order. The result is deterministic.
+ *
+ * @example
+ * ```ts
+ * const { verdict, violations } = checkLinearizability(recorder.operations())
+ * for (const { text } of violations) console.error(text)
+ * assert.equal(verdict, 'linearizable')
+ * ```
+ *
+ * @throws HistoryError if the history is malformed
+ * @throws OptionsError if an option is invalid
  */
 export function checkLinearizability(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
   const budget = resolveBudget(options)
@@ -46,23 +56,23 @@ export function checkLinearizability(operations: readonly Operation[], options: 
   const violations: Violation[] = []
   const unknownKeys: string[] = []
   let placements = 0
-  for (const own of groups) {
-    const result = checkKey(own, budget)
+  for (const keyOperations of groups) {
+    const result = checkKey(keyOperations, budget)
     placements += result.placements
-    if (result.outcome === 'none') violations.push(explainViolation(own, result.placements))
-    else if (result.outcome === 'gave-up') unknownKeys.push(own[0]?.key ?? '')
+    if (result.outcome === 'none') violations.push(explainViolation(keyOperations, result.placements))
+    else if (result.outcome === 'exhausted') unknownKeys.push(keyOperations[0]?.key ?? '')
   }
-  const sure = unknownKeys.length > 0 ? 'unknown' : 'linearizable'
-  const verdict = violations.length > 0 ? 'violated' : sure
+  const fallback = unknownKeys.length > 0 ? 'unknown' : 'linearizable'
+  const verdict = violations.length > 0 ? 'violated' : fallback
   return { verdict, violations, unknownKeys, operations: operations.length, keys: groups.length, placements }
 }
 
 function resolveBudget(options: CheckOptions): number {
   for (const name of Object.keys(options))
     if (name !== 'budget')
-      throw new OptionsError(name, 'left out: the only option is `budget`', options[name as 'budget'])
+      throw new OptionsError(name, 'omitted: the only option is `budget`', options[name as 'budget'])
   const budget = options.budget ?? 5_000_000
   if (!Number.isSafeInteger(budget) || budget < 0)
-    throw new OptionsError('budget', 'a whole number >= 0', options.budget)
+    throw new OptionsError('budget', 'an integer >= 0', options.budget)
   return budget
 }

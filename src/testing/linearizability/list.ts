@@ -1,63 +1,63 @@
-/** The operations on a list as steps. A list never loses an element, so every read fixes the order of all that it saw. */
+/** The append-only list model. Every read reveals the order of all appends that it observes. */
 
-import type { AppendOperation, Operation, ReadListOperation, Value } from './operation.ts'
-import { blockOf, type Group, type Span } from './precedence.ts'
-import { deadlineOf, type State, stateMaker, type Step, type StepKind } from './step.ts'
+import type { AppendOperation, Operation, ReadListOperation, Value } from './history.ts'
+import { zoneOf, type Group, type Span } from './zones.ts'
+import { deadlineOf, type State, stateFactory, type Step, type StepKind } from './step.ts'
 
-type AnsweredRead = ReadListOperation & { readonly output: readonly Value[] }
+type CompletedRead = ReadListOperation & { readonly output: readonly Value[] }
 
-/** What matters of a list. */
-export interface List {
-  readonly reads: readonly AnsweredRead[]
-  /** Those that were answered, or that somebody saw. */
+export interface ListHistory {
+  readonly reads: readonly CompletedRead[]
+  /** Appends that completed or were observed. */
   readonly appends: readonly AppendOperation[]
-  /** No two of them append the same. */
+  /** Whether all appended values are distinct. */
   readonly unique: boolean
 }
 
-/** Leaves out what cannot matter: operations that failed, reads without an answer, appends without one that nobody saw. */
-export function relevantToList(operations: readonly Operation[]): List {
-  const done = operations.filter(({ failed }) => failed !== true)
-  const reads = done.filter(
-    (one): one is AnsweredRead => one.kind === 'read-list' && one.output !== undefined,
+/** Drops failed operations, pending reads, and pending appends that no read observed. */
+export function relevantToList(operations: readonly Operation[]): ListHistory {
+  const effective = operations.filter(({ failed }) => failed !== true)
+  const reads = effective.filter(
+    (op): op is CompletedRead => op.kind === 'read-list' && op.output !== undefined,
   )
   const longest = longestOf(reads)
   const seen = new Set<Value>(longest)
-  // All others are beginnings of the longest, or else there is no order, whatever is left out.
-  for (const { output } of reads)
-    if (!isBeginning(output, longest)) for (const value of output) seen.add(value)
-  const appends = done.filter(
-    (one): one is AppendOperation => one.kind === 'append' && (one.returned !== null || seen.has(one.input)),
+  // A prefix of the longest read adds no new values.
+  for (const { output } of reads) if (!isPrefix(output, longest)) for (const value of output) seen.add(value)
+  const appends = effective.filter(
+    (op): op is AppendOperation => op.kind === 'append' && (op.returned !== null || seen.has(op.input)),
   )
   return { reads, appends, unique: new Set(appends.map(({ input }) => input)).size === appends.length }
 }
 
-/** Is there an order, for a list to which no value was appended twice? The longest read tells it. */
-export function listOrderExists({ reads, appends }: List): boolean {
+/** Decides linearizability for a list of unique values, where the longest read fixes the order. */
+export function listOrderExists({ reads, appends }: ListHistory): boolean {
   const longest = longestOf(reads)
   const rest = new Map(appends.map((append) => [append.input, append]))
-  const chain: { readonly writer: Span | null; readonly seenBy: Span[] }[] = [{ writer: null, seenBy: [] }]
+  const chain: { readonly writer: Span | null; readonly readers: Span[] }[] = [{ writer: null, readers: [] }]
   for (const value of longest) {
     const append = rest.get(value)
-    if (append === undefined) return false // from nowhere, or for the second time
+    if (append === undefined) return false // never appended, or a duplicate
     rest.delete(value)
-    chain.push({ writer: spanOf(append), seenBy: [] })
+    chain.push({ writer: spanOf(append), readers: [] })
   }
   for (const read of reads) {
-    if (!isBeginning(read.output, longest)) return false
-    chain[read.output.length]?.seenBy.push(spanOf(read))
+    if (!isPrefix(read.output, longest)) return false
+    chain[read.output.length]?.readers.push(spanOf(read))
   }
-  // What no read has comes after all that one has, in any order.
-  const unseen: Group = { writer: null, seenBy: [...rest.values()].map(spanOf) }
-  return blockOf([...chain, unseen]) !== null
+  // Unobserved appends come last, in any order.
+  const unseen: Group = { writer: null, readers: [...rest.values()].map(spanOf) }
+  return zoneOf([...chain, unseen]) !== null
 }
 
-/** The steps of a list, for the search; `null` if a read has more of a value than was appended of it by then. */
+/**
+ * Converts the operations to search steps. Returns `null` if a read contains a value too early or too often.
+ */
 export function compileList({
   reads,
   appends,
-}: List): { readonly steps: Step[]; readonly initial: State } | null {
-  const makeState = stateMaker()
+}: ListHistory): { readonly steps: Step[]; readonly initial: State } | null {
+  const makeState = stateFactory()
   const initial = makeState(new Map())
   const steps = reads.map((read) => {
     let state = initial
@@ -68,26 +68,32 @@ export function compileList({
     }
     return makeStep('observe', read, state)
   })
-  const own = new Map<Value, Step[]>()
+  const appendsByValue = new Map<Value, Step[]>()
   for (const append of appends) {
     const step = makeStep('append', append, null)
     steps.push(step)
-    const same = own.get(append.input)
-    if (same === undefined) own.set(append.input, [step])
-    else same.push(step)
+    const existing = appendsByValue.get(append.input)
+    if (existing === undefined) appendsByValue.set(append.input, [step])
+    else existing.push(step)
   }
-  for (const read of reads) if (!narrow(read, own)) return null
+  for (const read of reads) if (!tightenDeadlines(read, appendsByValue)) return null
   return { steps, initial }
 }
 
-/** An append whose value is its own was done before a read that has it was answered. Answers false if that cannot be. */
-function narrow({ output, returned }: AnsweredRead, own: ReadonlyMap<Value, readonly Step[]>): boolean {
+/**
+ * If a value in this read has only one append, requires that append to take effect before the read returned.
+ * Returns `false` if too few appends had been invoked to explain the read.
+ */
+function tightenDeadlines(
+  { output, returned }: CompletedRead,
+  appendsByValue: ReadonlyMap<Value, readonly Step[]>,
+): boolean {
   const counts = new Map<Value, number>()
   for (const value of output) counts.set(value, (counts.get(value) ?? 0) + 1)
   for (const [value, count] of counts) {
-    const steps = own.get(value) ?? []
-    const begun = steps.filter(({ invoked }) => invoked <= (returned as number))
-    if (begun.length < count) return false
+    const steps = appendsByValue.get(value) ?? []
+    const invokedInTime = steps.filter(({ invoked }) => invoked <= (returned as number))
+    if (invokedInTime.length < count) return false
     const [only] = steps
     if (only === undefined || steps.length > 1) continue
     only.required = true
@@ -113,12 +119,12 @@ function spanOf(operation: Operation): Span {
   return { invoked: operation.invoked, deadline: deadlineOf(operation) }
 }
 
-function longestOf(reads: readonly AnsweredRead[]): readonly Value[] {
+function longestOf(reads: readonly CompletedRead[]): readonly Value[] {
   let longest: readonly Value[] = []
   for (const { output } of reads) if (output.length > longest.length) longest = output
   return longest
 }
 
-function isBeginning(part: readonly Value[], whole: readonly Value[]): boolean {
-  return part.every((value, at) => value === whole[at])
+function isPrefix(prefix: readonly Value[], list: readonly Value[]): boolean {
+  return prefix.every((value, i) => value === list[i])
 }

@@ -1,10 +1,11 @@
-/** A set of tuples of 32-bit integers, all of one width. Exact: tuples are kept and compared, never only their hashes. */
-
-/** Where the search has been. */
+/**
+ * An open-addressing hash set of fixed-width int32 tuples, compact enough for millions of search
+ * configurations. It compares whole tuples, so a hash collision cannot change a verdict.
+ */
 export class TupleSet {
   readonly #width: number
   #tuples: Int32Array
-  /** For each slot the position of a tuple, plus one; 0 is free. At most half of them are taken. */
+  /** Tuple index plus one, or 0 for a free slot. The load factor is at most one half. */
   #slots: Int32Array
   #count = 0
 
@@ -19,7 +20,7 @@ export class TupleSet {
     return this.#count
   }
 
-  /** Adds a copy of a tuple. Answers whether it is new. */
+  /** Adds a copy of the tuple. Returns `false` if it was already present. */
   add(tuple: Int32Array): boolean {
     const slot = this.#find(tuple, 0)
     if (this.#slots[slot] !== 0) return false
@@ -32,14 +33,14 @@ export class TupleSet {
     return true
   }
 
-  /** The slot that holds the tuple at `offset` of `source`, or the free one where it belongs. */
+  /** Returns the slot of the tuple at `source[offset]`, or the free slot where it belongs. */
   #find(source: Int32Array, offset: number): number {
-    const last = this.#slots.length - 1
-    let slot = hash(source, offset, this.#width) & last
+    const mask = this.#slots.length - 1
+    let slot = hash(source, offset, this.#width) & mask
     for (;;) {
       const position = this.#slots[slot] as number
       if (position === 0 || this.#equals((position - 1) * this.#width, source, offset)) return slot
-      slot = (slot + 1) & last
+      slot = (slot + 1) & mask
     }
   }
 

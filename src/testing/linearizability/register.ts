@@ -1,92 +1,92 @@
-/** The operations on a register as steps, fewer and narrower than they came. Nothing here changes the verdict. */
+/** The register model: read, write and compare-and-set. All pruning here preserves the verdict. */
 
-import type { CasOperation, Operation, Value, WriteOperation } from './operation.ts'
-import { deadlineOf, type State, stateMaker, type Step, type StepKind } from './step.ts'
+import type { CasOperation, Operation, Value, WriteOperation } from './history.ts'
+import { type Zone, zoneOf, canBeOrdered, type Group } from './zones.ts'
+import { deadlineOf, type State, stateFactory, type Step, type StepKind } from './step.ts'
 
-/** A register, ready to be searched. */
-export interface Register {
+export interface CompiledRegister {
   readonly steps: readonly Step[]
   readonly initial: State
-  /** Something was read that nobody can have written by then: there is no order, and no need to search for one. */
+  /** Set if a value was observed before any operation could have written it. */
   readonly impossible: boolean
 }
 
-/** A write or cas without an answer. */
-type Ambiguous = WriteOperation | CasOperation
+/** A write or cas without a response. */
+type PendingWrite = WriteOperation | CasOperation
 
 /**
- * Leaves out what cannot matter: operations that failed, reads without an answer, and writes without an answer whose value
- * nobody saw. The last are still of use to a cas that was refused, which only asks that the register held something else:
- * `keepUnseen` keeps as many of them as can be of use.
+ * Drops failed operations, pending reads, and pending writes whose value was never observed.
+ * @param keepUnseen - Keeps the unobserved writes that could explain a cas mismatch.
  */
 export function relevantToRegister(operations: readonly Operation[], keepUnseen: boolean): Operation[] {
   const seen = new Map<Value, number>()
-  const see = (value: Value, by: 1 | -1): void => void seen.set(value, (seen.get(value) ?? 0) + by)
-  const refusals: CasOperation[] = []
-  let ambiguous: Ambiguous[] = []
+  const countObserver = (value: Value, delta: 1 | -1): void =>
+    void seen.set(value, (seen.get(value) ?? 0) + delta)
+  const mismatches: CasOperation[] = []
+  let pending: PendingWrite[] = []
   for (const operation of operations) {
     if (operation.failed === true) continue
     if (operation.returned === null) {
-      if (operation.kind === 'write' || changes(operation)) ambiguous.push(operation as Ambiguous)
-      if (changes(operation)) see((operation as CasOperation).input.from, 1)
-    } else if (operation.kind === 'read') see(operation.output as Value, 1)
-    else if (operation.kind === 'cas' && operation.output === true) see(operation.input.from, 1)
-    else if (operation.kind === 'cas') refusals.push(operation)
+      if (operation.kind === 'write' || isMutatingCas(operation)) pending.push(operation as PendingWrite)
+      if (isMutatingCas(operation)) countObserver((operation as CasOperation).input.from, 1)
+    } else if (operation.kind === 'read') countObserver(operation.output as Value, 1)
+    else if (operation.kind === 'cas' && operation.output === true) countObserver(operation.input.from, 1)
+    else if (operation.kind === 'cas') mismatches.push(operation)
   }
-  const isSeen = (operation: Ambiguous): boolean => (seen.get(targetOf(operation)) ?? 0) > 0
-  const helpful = keepUnseen ? helpRefusals(ambiguous, isSeen, refusals) : new Set<Operation>()
-  // To leave out a cas takes away somebody who saw its `from`: again, until nothing more goes.
-  for (let before = -1; before !== ambiguous.length;) {
-    before = ambiguous.length
-    ambiguous = ambiguous.filter((operation) => {
-      if (isSeen(operation) || helpful.has(operation)) return true
-      if (operation.kind === 'cas') see(operation.input.from, -1)
+  const isSeen = (operation: PendingWrite): boolean => (seen.get(targetOf(operation)) ?? 0) > 0
+  const needed = keepUnseen ? writesExplainingMismatches(pending, isSeen, mismatches) : new Set<Operation>()
+  // Dropping a cas removes an observer of its `from` value, so repeat until nothing changes.
+  for (let before = -1; before !== pending.length;) {
+    before = pending.length
+    pending = pending.filter((operation) => {
+      if (isSeen(operation) || needed.has(operation)) return true
+      if (operation.kind === 'cas') countObserver(operation.input.from, -1)
       return false
     })
   }
-  const kept = new Set<Operation>(ambiguous)
-  return operations.filter((one) => one.failed !== true && (one.returned !== null || kept.has(one)))
+  const kept = new Set<Operation>(pending)
+  return operations.filter((op) => op.failed !== true && (op.returned !== null || kept.has(op)))
 }
 
 /**
- * Those of unseen value that may have stood between, so that a cas was refused: of any cas, but of writes that are the same to
- * every cas no more than there are refusals, the earliest, since one that was invoked earlier fits wherever a later one does.
+ * Returns the pending writes that could have caused a cas mismatch. Among unobserved writes that no cas can
+ * tell apart, one per mismatch is enough. The earliest are kept, because they fit wherever later ones do.
  */
-function helpRefusals(
-  ambiguous: readonly Ambiguous[],
-  isSeen: (operation: Ambiguous) => boolean,
-  refusals: readonly CasOperation[],
+function writesExplainingMismatches(
+  pending: readonly PendingWrite[],
+  isSeen: (operation: PendingWrite) => boolean,
+  mismatches: readonly CasOperation[],
 ): ReadonlySet<Operation> {
-  const last = refusals.reduce((latest, one) => Math.max(latest, deadlineOf(one)), -Infinity)
-  const refused = new Set(refusals.map(({ input }) => input.from))
-  const taken = new Map<Value | undefined, number>()
-  const inTime = ambiguous.filter(({ invoked }) => invoked <= last)
-  const helpful = inTime
+  const last = mismatches.reduce((latest, op) => Math.max(latest, deadlineOf(op)), -Infinity)
+  const mismatchedValues = new Set(mismatches.map(({ input }) => input.from))
+  const counts = new Map<Value | undefined, number>()
+  const inTime = pending.filter(({ invoked }) => invoked <= last)
+  const needed = inTime
     .sort((a, b) => a.invoked - b.invoked)
     .filter((operation) => {
       if (operation.kind === 'cas' || isSeen(operation)) return true
-      const same = refused.has(operation.input) ? operation.input : undefined
-      const count = (taken.get(same) ?? 0) + 1
-      taken.set(same, count)
-      return count <= refusals.length
+      const equivalenceClass = mismatchedValues.has(operation.input) ? operation.input : undefined
+      const count = (counts.get(equivalenceClass) ?? 0) + 1
+      counts.set(equivalenceClass, count)
+      return count <= mismatches.length
     })
-  return new Set(helpful)
+  return new Set(needed)
 }
 
-/** Makes steps of relevant operations. */
-export function compileRegister(operations: readonly Operation[]): Register {
-  const makeState = stateMaker()
+/** Converts the operations to search steps. */
+export function compileRegister(operations: readonly Operation[]): CompiledRegister {
+  const makeState = stateFactory()
   const initial = makeState()
   const unseen = makeState()
   const states = new Map<Value, State>([[null, initial]])
   for (const operation of operations) {
-    const value = askedFor(operation)
+    const value = testedValue(operation)
     if (value !== undefined && !states.has(value)) states.set(value, makeState())
   }
-  // Values that nobody asks for are all the same.
+  // Values that no operation tests for share one state.
   const stateOf = (value: Value): State => states.get(value) ?? unseen
   const steps = operations.map((operation) => makeStep(operation, stateOf))
-  return { steps, initial, impossible: !tighten(steps, initial) }
+  return { steps, initial, impossible: !tightenDeadlines(steps, initial) }
 }
 
 function makeStep(operation: Operation, stateOf: (value: Value) => State): Step {
@@ -105,46 +105,103 @@ function makeStep(operation: Operation, stateOf: (value: Value) => State): Step 
   if (operation.kind === 'write') return step('write', null, stateOf(operation.input))
   if (operation.kind === 'cas') {
     const from = stateOf(operation.input.from)
-    if (operation.output === false) return step('differ', from, null)
+    if (operation.output === false) return step('mismatch', from, null)
     const to = stateOf(operation.input.to)
     return from === to ? step('observe', from, null) : step('exchange', from, to)
   }
-  return step('observe', stateOf(askedFor(operation) ?? null), null)
+  return step('observe', stateOf(testedValue(operation) ?? null), null)
 }
 
 /**
- * A value with a single source was there before anybody saw it: so the source is required, and its deadline is that of the
- * first who saw it. Answers false if that cannot be.
+ * If an observed value has only one writer, requires that writer to take effect before the earliest deadline
+ * of its observers. Returns `false` if that is impossible.
  */
-function tighten(steps: readonly Step[], initial: State): boolean {
+function tightenDeadlines(steps: readonly Step[], initial: State): boolean {
   const sources = new Map<State, Step | 'many'>()
   for (const step of steps) if (step.to !== null) sources.set(step.to, sources.has(step.to) ? 'many' : step)
-  // The earliest first, since a source that is tightened may itself have seen a state.
-  const due = steps.filter(({ kind, required }) => required && (kind === 'observe' || kind === 'exchange'))
-  for (let step = due.pop(); step !== undefined; step = due.pop()) {
+  // A worklist, because a cas with a tightened deadline is itself an observer.
+  const worklist = steps.filter(
+    ({ kind, required }) => required && (kind === 'observe' || kind === 'exchange'),
+  )
+  for (let step = worklist.pop(); step !== undefined; step = worklist.pop()) {
     const source = sources.get(step.from as State)
     if (step.from === initial || source === 'many') continue
     if (source === undefined) return false
-    const isNew = !source.required || source.deadline > step.deadline
+    const isTightened = !source.required || source.deadline > step.deadline
     source.required = true
     source.deadline = Math.min(source.deadline, step.deadline)
     if (source.deadline < source.invoked) return false
-    if (isNew && source.kind === 'exchange') due.push(source)
+    if (isTightened && source.kind === 'exchange') worklist.push(source)
   }
   return true
 }
 
-/** The value that an operation asks the register to hold, or not to hold. */
-function askedFor(operation: Operation): Value | undefined {
+/** Returns the value that a read observed or that a cas compared against. */
+function testedValue(operation: Operation): Value | undefined {
   if (operation.kind === 'read') return operation.output
   return operation.kind === 'cas' ? operation.input.from : undefined
 }
 
-function targetOf(operation: Ambiguous): Value {
+function targetOf(operation: PendingWrite): Value {
   return operation.kind === 'cas' ? operation.input.to : operation.input
 }
 
-/** A cas that, if it is done, leaves another value behind. */
-function changes(operation: Operation): boolean {
+function isMutatingCas(operation: Operation): boolean {
   return operation.kind === 'cas' && operation.input.from !== operation.input.to
+}
+
+/** The steps that observed a state, and the cas that replaced it. */
+interface StateUse {
+  readonly readers: Step[]
+  exchange: Step | null
+}
+
+/**
+ * Decides linearizability with the zone algorithm, ignoring `mismatch` steps. Returns `null` if a search is
+ * needed, because a step is optional or an observed value has several writers.
+ */
+export function registerOrderExists(steps: readonly Step[], initial: State): boolean | null {
+  const sources = new Map<State, number>([[initial, 1]])
+  for (const { to, required } of steps) {
+    if (!required) return null
+    if (to !== null) sources.set(to, (sources.get(to) ?? 0) + 1)
+  }
+  const uses = new Map<State, StateUse>()
+  for (const step of steps) {
+    if (step.from === null || step.kind === 'mismatch') continue
+    if ((sources.get(step.from) ?? 0) > 1) return null
+    const use = uses.get(step.from) ?? { readers: [], exchange: null }
+    uses.set(step.from, use)
+    if (step.kind === 'observe') use.readers.push(step)
+    else use.exchange = step
+  }
+  return chainsCanBeOrdered(steps, initial, uses)
+}
+
+/** Builds one chain per write, followed by the cas steps that continue from it, and orders the chains. */
+function chainsCanBeOrdered(
+  steps: readonly Step[],
+  initial: State,
+  uses: ReadonlyMap<State, StateUse>,
+): boolean {
+  const zones: Zone[] = []
+  let exchanges = 0
+  const addChain = (first: Step | null): boolean => {
+    const chain: Group[] = []
+    for (let writer = first, state = first?.to ?? initial; ;) {
+      const use = uses.get(state)
+      chain.push({ writer, readers: use?.readers ?? [] })
+      if (use === undefined || use.exchange === null) break
+      exchanges++
+      writer = use.exchange
+      state = writer.to as State
+    }
+    const zone = zoneOf(chain)
+    if (zone !== null) zones.push(zone)
+    return zone !== null
+  }
+  if (!addChain(null)) return false
+  for (const step of steps) if (step.kind === 'write' && !addChain(step)) return false
+  // A cas outside every chain is a violation: it is in a cycle, or another cas consumed the same value.
+  return exchanges === steps.filter(({ kind }) => kind === 'exchange').length && canBeOrdered(zones)
 }

@@ -1,172 +1,282 @@
 /**
- * Is there an order of these steps that explains all of them? The search of Wing and Gong with the memo of Lowe: take any step
- * that no other has to precede, go on with the rest, go back where that ends, and never look at the same place twice.
+ * Wing and Gong's backtracking search for a linearization, with Lowe's memoization. It repeatedly takes a
+ * step that no remaining step must precede, and never revisits a configuration (the current state and the set
+ * of steps taken).
  *
- * A place is the state and the set of steps taken. What makes it quick:
- * - steps that change nothing are taken as soon as they fit, without a choice;
- * - a state is not left while a step still wants it and none leads back to it;
- * - of two equal steps that may wait for ever the older is taken first;
- * - when nothing is left that could fail to fit, it is over.
+ * It prunes the search in four ways:
+ * - Read-only steps are taken as soon as they apply, without branching.
+ * - It does not leave a state that a remaining step needs, unless another step can restore it.
+ * - Equivalent optional steps are taken oldest first.
+ * - It stops once all remaining required steps are unconditional.
  */
 
-import { type Entry, type Line, makeLine, removeEntry, restoreEntry } from './line.ts'
 import { TupleSet } from './memo.ts'
-import { isPure, type State, stateAfter, type Step } from './step.ts'
+import { isReadOnly, type State, stateAfter, type Step } from './step.ts'
 
-/** `found`: with an order that explains the steps. `none`: there is none. `gave-up`: the budget was spent. */
+/** `found`: a linearization exists. `none`: there is none. `exhausted`: the budget ran out. */
 export type SearchResult =
   | { readonly outcome: 'found'; readonly placements: number; readonly order: readonly Step[] }
-  | { readonly outcome: 'none' | 'gave-up'; readonly placements: number }
+  | { readonly outcome: 'none' | 'exhausted'; readonly placements: number }
 
-/** A choice that was made, and what was before it. */
+/** A branch point, with the values to restore when backtracking. */
 interface Choice {
   readonly entry: Entry
   readonly state: State
   readonly taken: number
-  readonly due: number
+  readonly nextDue: number
 }
 
-interface Search {
-  readonly line: Line
-  /** The required ones, by deadline. */
+interface SearchContext {
+  readonly pending: PendingList
+  /** The required steps, sorted by deadline. */
   readonly byDeadline: readonly Entry[]
-  /** All before this position of `byDeadline` are taken. */
-  due: number
+  /** Index in `byDeadline` of the first step not yet taken. */
+  nextDue: number
   state: State
-  /** Required steps that do not fit everywhere and are not taken yet. */
-  demanding: number
+  /** Number of required steps not yet taken that apply only in some states. */
+  conditionalLeft: number
   readonly taken: Entry[]
-  readonly seen: TupleSet
-  /** `due`, the state, then one bit per track: together they say which steps are taken. See line.ts. */
-  readonly place: Int32Array
+  readonly visited: TupleSet
+  /** The current configuration: `nextDue`, the state id, and one bit per track. See {@link PendingList}. */
+  readonly memoKey: Int32Array
 }
 
-/** Integers in the memo, whatever the budget: what is beyond it takes more memory than it is worth. */
-const maxRemembered = 2 ** 25
+/** Bounds the memo's memory, regardless of the budget. */
+const maxMemoInts = 2 ** 25
 
 /**
- * Looks for an order. Uses up the counts in the states, so steps are searched once.
- * @param budget - choices that may be tried before giving up, a whole number
+ * Searches for a linearization. Mutates the counters in the states, so the steps cannot be searched again.
+ * @param budget - Maximum number of placements to try.
  */
 export function search(steps: readonly Step[], initial: State, budget: number): SearchResult {
-  const now = start(steps, initial)
+  const context = createContext(steps, initial)
   const choices: Choice[] = []
   let placements = 0
-  takePure(now)
-  let from = now.line.head.next
-  while (now.demanding > 0) {
-    const entry = nextChoice(now, from)
+  takeReadOnly(context)
+  let from = context.pending.head.next
+  while (context.conditionalLeft > 0) {
+    const entry = nextChoice(context, from)
     if (entry === null) {
       const last = choices.pop()
       if (last === undefined) return { outcome: 'none', placements }
-      goBack(now, last)
+      backtrack(context, last)
       from = last.entry.next
       continue
     }
-    if (placements >= budget || now.seen.size * now.place.length >= maxRemembered)
-      return { outcome: 'gave-up', placements }
+    if (placements >= budget || context.visited.size * context.memoKey.length >= maxMemoInts)
+      return { outcome: 'exhausted', placements }
     placements++
-    const choice = { entry, state: now.state, taken: now.taken.length, due: now.due }
-    if (goOn(now, choice)) {
+    const choice = { entry, state: context.state, taken: context.taken.length, nextDue: context.nextDue }
+    if (advance(context, choice)) {
       choices.push(choice)
-      from = now.line.head.next
+      from = context.pending.head.next
     } else {
-      goBack(now, choice)
+      backtrack(context, choice)
       from = entry.next
     }
   }
-  return { outcome: 'found', placements, order: orderOf(now) }
+  return { outcome: 'found', placements, order: orderOf(context) }
 }
 
-function start(steps: readonly Step[], initial: State): Search {
-  const line = makeLine(steps)
-  const byDeadline = line.entries.filter(({ step }) => step.required)
+function createContext(steps: readonly Step[], initial: State): SearchContext {
+  const pending = makePendingList(steps)
+  const byDeadline = pending.entries.filter(({ step }) => step.required)
   byDeadline.sort((a, b) => a.step.deadline - b.step.deadline)
-  let demanding = 0
-  for (const { step } of line.entries) {
-    if (isDemanding(step)) demanding++
-    count(step, 1)
+  let conditionalLeft = 0
+  for (const { step } of pending.entries) {
+    if (isConditional(step)) conditionalLeft++
+    updateCounts(step, 1)
   }
-  const width = 2 + Math.ceil(line.tracks / 32)
-  const [seen, place] = [new TupleSet(width), new Int32Array(width)]
-  return { line, byDeadline, due: 0, state: initial, demanding, taken: [], seen, place }
+  const width = 2 + Math.ceil(pending.tracks / 32)
+  const [visited, memoKey] = [new TupleSet(width), new Int32Array(width)]
+  return { pending, byDeadline, nextDue: 0, state: initial, conditionalLeft, taken: [], visited, memoKey }
 }
 
-/** The next step, from `from` on, that can be taken now and is worth trying. */
-function nextChoice({ line, byDeadline, due, state }: Search, from: Entry): Entry | null {
-  // Whoever was invoked after this deadline has to wait for the step whose deadline it is.
-  const latest = byDeadline[due]?.step.deadline ?? Infinity
-  for (let entry = from; entry !== line.tail && entry.step.invoked <= latest; entry = entry.next) {
-    const older = entry.older === null || entry.older.taken
-    if (older && !isPure(entry.step) && stateAfter(entry.step, state) !== null) return entry
+/** Returns the next state-changing step, starting at `from`, that can be taken now. */
+function nextChoice({ pending, byDeadline, nextDue, state }: SearchContext, from: Entry): Entry | null {
+  // Steps invoked after the earliest remaining deadline cannot go next.
+  const latest = byDeadline[nextDue]?.step.deadline ?? Infinity
+  for (let entry = from; entry !== pending.tail && entry.step.invoked <= latest; entry = entry.next) {
+    const isOldest = entry.older === null || entry.older.taken
+    if (isOldest && !isReadOnly(entry.step) && stateAfter(entry.step, state) !== null) return entry
   }
   return null
 }
 
-/** Takes a step and all that then fits by itself. Answers whether it is worth going on from there. */
-function goOn(now: Search, { entry, state }: Choice): boolean {
+/**
+ * Takes a step and the read-only steps that it enables. Returns `false` at a dead end or a visited
+ * configuration.
+ */
+function advance(context: SearchContext, { entry, state }: Choice): boolean {
   const { step } = entry
-  now.state = stateAfter(step, state) ?? state
-  take(now, entry)
-  if (now.state !== state && state.wanted > 0 && state.sources === 0) return false
-  takePure(now)
-  now.place[0] = now.due
-  now.place[1] = now.state.id
-  return now.seen.add(now.place)
+  context.state = stateAfter(step, state) ?? state
+  take(context, entry)
+  if (context.state !== state && state.consumers > 0 && state.producers === 0) return false
+  takeReadOnly(context)
+  context.memoKey[0] = context.nextDue
+  context.memoKey[1] = context.state.id
+  return context.visited.add(context.memoKey)
 }
 
-/** Steps that leave the state as it is. One that is taken can let others begin, which stand further on in the line. */
-function takePure(now: Search): void {
-  const { line, byDeadline, state } = now
-  let entry = line.head.next
-  while (entry !== line.tail && entry.step.invoked <= (byDeadline[now.due]?.step.deadline ?? Infinity)) {
+/** Takes all read-only steps that apply. Each can advance the deadline and so admit later ones. */
+function takeReadOnly(context: SearchContext): void {
+  const { pending, byDeadline, state } = context
+  let entry = pending.head.next
+  while (
+    entry !== pending.tail &&
+    entry.step.invoked <= (byDeadline[context.nextDue]?.step.deadline ?? Infinity)
+  ) {
     const { next } = entry
-    if (isPure(entry.step) && stateAfter(entry.step, state) !== null) take(now, entry)
+    if (isReadOnly(entry.step) && stateAfter(entry.step, state) !== null) take(context, entry)
     entry = next
   }
 }
 
-function take(now: Search, entry: Entry): void {
+function take(context: SearchContext, entry: Entry): void {
   removeEntry(entry)
-  now.taken.push(entry)
-  count(entry.step, -1)
-  if (isDemanding(entry.step)) now.demanding--
-  flip(now, entry)
-  while (now.byDeadline[now.due]?.taken === true) now.due++
+  context.taken.push(entry)
+  updateCounts(entry.step, -1)
+  if (isConditional(entry.step)) context.conditionalLeft--
+  toggleTrack(context, entry)
+  while (context.byDeadline[context.nextDue]?.taken === true) context.nextDue++
 }
 
-function goBack(now: Search, choice: Choice): void {
-  while (now.taken.length > choice.taken) {
-    const entry = now.taken.pop() as Entry
+function backtrack(context: SearchContext, choice: Choice): void {
+  while (context.taken.length > choice.taken) {
+    const entry = context.taken.pop() as Entry
     restoreEntry(entry)
-    count(entry.step, 1)
-    if (isDemanding(entry.step)) now.demanding++
-    flip(now, entry)
+    updateCounts(entry.step, 1)
+    if (isConditional(entry.step)) context.conditionalLeft++
+    toggleTrack(context, entry)
   }
-  now.due = choice.due
-  now.state = choice.state
+  context.nextDue = choice.nextDue
+  context.state = choice.state
 }
 
-function flip({ place }: Search, { track }: Entry): void {
+function toggleTrack({ memoKey }: SearchContext, { track }: Entry): void {
   const word = 2 + (track >>> 5)
-  place[word] = (place[word] as number) ^ (1 << (track & 31))
+  memoKey[word] = (memoKey[word] as number) ^ (1 << (track & 31))
 }
 
-/** Keeps the books of the states: who still wants them, who still leads to them. */
-function count({ kind, from, to, required }: Step, by: 1 | -1): void {
-  if (required && from !== null && kind !== 'differ') from.wanted += by
-  if (to !== null) to.sources += by
+function updateCounts({ kind, from, to, required }: Step, delta: 1 | -1): void {
+  if (required && from !== null && kind !== 'mismatch') from.consumers += delta
+  if (to !== null) to.producers += delta
 }
 
-/** Can it fail to fit? A write and an append cannot. */
-function isDemanding({ kind, required }: Step): boolean {
+function isConditional({ kind, required }: Step): boolean {
   return required && kind !== 'write' && kind !== 'append'
 }
 
-/** What was taken, then the required rest, which fits in the order of invocation. */
-function orderOf({ line, taken }: Search): Step[] {
+/** Returns the steps taken, followed by the remaining required steps in invocation order. */
+function orderOf({ pending, taken }: SearchContext): Step[] {
   const order = taken.map(({ step }) => step)
-  for (let entry = line.head.next; entry !== line.tail; entry = entry.next)
+  for (let entry = pending.head.next; entry !== pending.tail; entry = entry.next)
     if (entry.step.required) order.push(entry.step)
   return order
+}
+
+interface Entry {
+  readonly step: Step
+  readonly track: number
+  /** An equivalent optional step that was invoked earlier and must be taken first. */
+  readonly older: Entry | null
+  taken: boolean
+  prev: Entry
+  next: Entry
+}
+
+/**
+ * The steps not yet taken, as a doubly linked list in invocation order. `head` and `tail` are sentinels.
+ *
+ * Each step is assigned a track, such that steps on the same track never overlap in time. Let R be the
+ * earliest deadline of a required step not yet taken. All steps due before R are taken, none invoked after R
+ * is, and each track has at most one step that spans R. So R and the parity of the taken steps on each track
+ * identify the taken set, with one bit per concurrent step regardless of the history's length.
+ */
+interface PendingList {
+  readonly head: Entry
+  readonly tail: Entry
+  readonly entries: readonly Entry[]
+  readonly tracks: number
+}
+
+export function makePendingList(steps: readonly Step[]): PendingList {
+  const sorted = [...steps].sort((a, b) => a.invoked - b.invoked)
+  const tracks = assignTracks(sorted)
+  const head = sentinel()
+  const tail = sentinel()
+  const entries: Entry[] = []
+  const lastOptional = new Map<string, Entry>()
+  let last = head
+  head.next = tail
+  for (const [i, step] of sorted.entries()) {
+    const key = step.required ? null : equivalenceKey(step)
+    const older = key === null ? null : (lastOptional.get(key) ?? null)
+    const entry: Entry = {
+      step,
+      track: tracks.byStep[i] as number,
+      older,
+      taken: false,
+      prev: last,
+      next: tail,
+    }
+    if (key !== null) lastOptional.set(key, entry)
+    last.next = entry
+    entries.push(entry)
+    last = entry
+  }
+  tail.prev = last
+  return { head, tail, entries, tracks: tracks.count }
+}
+
+function removeEntry(entry: Entry): void {
+  entry.taken = true
+  entry.prev.next = entry.next
+  entry.next.prev = entry.prev
+}
+
+/** Undoes the most recent `removeEntry`. */
+function restoreEntry(entry: Entry): void {
+  entry.taken = false
+  entry.prev.next = entry
+  entry.next.prev = entry
+}
+
+function sentinel(): Entry {
+  const entry = { step: sentinelStep, track: 0, older: null, taken: true } as unknown as Entry
+  entry.prev = entry
+  entry.next = entry
+  return entry
+}
+
+const sentinelStep: Partial<Step> = { kind: 'observe', invoked: Infinity }
+
+function equivalenceKey({ kind, from, to, operation }: Step): string {
+  const element = operation.kind === 'append' ? JSON.stringify(operation.input) : ''
+  return `${kind} ${from?.id ?? ''} ${to?.id ?? ''} ${element}`
+}
+
+/** Assigns the fewest tracks possible by greedy interval coloring. `sorted` is in invocation order. */
+function assignTracks(sorted: readonly Step[]): {
+  readonly byStep: readonly number[]
+  readonly count: number
+} {
+  const trackOf = new Map<Step, number>()
+  const byDeadline = [...sorted].sort((a, b) => a.deadline - b.deadline)
+  const free: number[] = []
+  let endedCount = 0
+  let trackCount = 0
+  const byStep = sorted.map((step) => {
+    // Free the tracks of the steps that ended before this one was invoked.
+    for (
+      let ended = byDeadline[endedCount];
+      ended !== undefined && ended.deadline < step.invoked;
+      ended = byDeadline[++endedCount]
+    )
+      free.push(trackOf.get(ended) as number)
+    const track = free.pop() ?? trackCount++
+    trackOf.set(step, track)
+    return track
+  })
+  return { byStep, count: trackCount }
 }

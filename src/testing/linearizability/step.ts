@@ -1,59 +1,57 @@
-/**
- * What the search works on: the operations of one key as steps between states. A state is an object that exists once, so
- * that comparing two is comparing references, and that knows how many steps still want it and how many still lead to it.
- */
+/** The input of the search: the operations on one key, as transitions between states. */
 
-import type { AppendOperation, Operation, Value } from './operation.ts'
+import type { AppendOperation, Operation, Value } from './history.ts'
 
-/** What a register or a list holds. */
+/** The value of a register or list. States are interned, so they are compared by reference. */
 export interface State {
   /** Unique among the states of a key. */
   readonly id: number
-  /** Steps that must find this state and are not placed yet. */
-  wanted: number
-  /** Steps that lead to this state from any other, and are not placed yet. */
-  sources: number
-  /** Lists: the state after an append. Only states that a read saw exist: what nobody saw needs no name. */
+  /** Number of remaining required steps that apply only in this state. */
+  consumers: number
+  /** Number of remaining steps that produce this state. */
+  producers: number
+  /** For lists, the state after appending each value. Only prefixes of observed lists have a state. */
   readonly next: Map<Value, State> | null
 }
 
 /**
- * What a step does: `observe` finds the state `from`; `differ` finds any other; `write` leads to `to`; `exchange` leads from
- * `from` to `to`; `append` leads from any state to its `next` for the operation's value.
+ * - `observe` requires the state `from`.
+ * - `mismatch` requires any state except `from`.
+ * - `write` moves to `to`.
+ * - `exchange` moves from `from` to `to`.
+ * - `append` moves to the current state's `next` for the appended value.
  */
-export type StepKind = 'observe' | 'differ' | 'write' | 'exchange' | 'append'
+export type StepKind = 'observe' | 'mismatch' | 'write' | 'exchange' | 'append'
 
-/** One operation, ready to be placed. */
 export interface Step {
   readonly kind: StepKind
   readonly operation: Operation
-  /** The step takes effect at this time or later. */
+  /** The earliest time at which the step can take effect. */
   readonly invoked: number
-  /** It takes effect at this time or earlier. `Infinity` if it is not `required`. */
+  /** The latest such time; `Infinity` unless the step is required. */
   deadline: number
-  /** If it is not, it may also take no effect at all. */
+  /** `false` for a pending operation that may never take effect. */
   required: boolean
   readonly from: State | null
   readonly to: State | null
 }
 
-/** Makes the states of a key; the first is the initial one. */
-export function stateMaker(): (next?: Map<Value, State>) => State {
+/** Returns a function that creates states with consecutive ids. */
+export function stateFactory(): (next?: Map<Value, State>) => State {
   let count = 0
-  return (next) => ({ id: count++, wanted: 0, sources: 0, next: next ?? null })
+  return (next) => ({ id: count++, consumers: 0, producers: 0, next: next ?? null })
 }
 
-/** Does it leave the state as it is? Such a step is placed as soon as it fits: that never stands in the way of another. */
-export function isPure(step: Step): boolean {
-  return step.kind === 'observe' || step.kind === 'differ'
+export function isReadOnly(step: Step): boolean {
+  return step.kind === 'observe' || step.kind === 'mismatch'
 }
 
-/** The state after a step, or `null` if the step cannot be taken in `state`. */
+/** Returns the state after the step, or `null` if the step does not apply in `state`. */
 export function stateAfter(step: Step, state: State): State | null {
   switch (step.kind) {
     case 'observe':
       return state === step.from ? state : null
-    case 'differ':
+    case 'mismatch':
       return state === step.from ? null : state
     case 'write':
       return step.to
@@ -64,7 +62,6 @@ export function stateAfter(step: Step, state: State): State | null {
   }
 }
 
-/** The time by which an operation has taken effect. */
 export function deadlineOf(operation: Operation): number {
   return operation.returned ?? Infinity
 }

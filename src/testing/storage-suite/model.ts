@@ -1,21 +1,25 @@
-/** What a storage is in the plainest form: arrays and records, and no thought of speed or of disks. To compare with. */
+/** Randomized tests that compare a storage with a reference model after every operation. */
 
 import { emptyConfState } from '../../core/conf-state.ts'
-import type { ConfState, Entry, EntryId, HardState, LogIndex, Snapshot } from '../../core/types.ts'
-import type { WriteBatch } from '../../storage/storage.ts'
-import type { Contents } from './sample.ts'
+import { countWithin } from '../../core/entry-size.ts'
+import { type Random, seededRandom } from '../../core/random.ts'
+import type { ConfState, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
+import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import { difference, withContext, patternBytes, assertThrows, assertEqual, addContext } from '../assert.ts'
+import type { StorageFixture, StorageCase } from './fixture.ts'
+import { batchOf, bytes, type Contents, contentsOf, entry, entryVariants, joint, members } from './helpers.ts'
 
-/** The contract, executed. It is only ever asked for what the contract allows. */
+/** A minimal implementation of the storage contract. It does not validate its input. */
 export class Model {
   hardState: HardState | null = null
   snapshot: Snapshot | null = null
-  /** The entry before the first one. */
-  before: EntryId = { index: 0, term: 0 }
+  /** The entry preceding `entries[0]`. */
+  compacted: EntryId = { index: 0, term: 0 }
   entries: readonly Entry[] = []
   #saved: { readonly confState: ConfState; readonly index: LogIndex } | null = null
 
   get lastIndex(): LogIndex {
-    return this.before.index + this.entries.length
+    return this.compacted.index + this.entries.length
   }
 
   get commit(): LogIndex {
@@ -27,19 +31,18 @@ export class Model {
     return this.#saved !== null && this.#saved.index > index ? this.#saved : { confState, index }
   }
 
-  /** The term of a stored entry, or of the one before the first. */
   term(index: LogIndex): number {
-    return index === this.before.index ? this.before.term : (this.#entry(index)?.term ?? 0)
+    return index === this.compacted.index ? this.compacted.term : (this.#entry(index)?.term ?? 0)
   }
 
   append({ hardState, entries, snapshot }: WriteBatch): void {
     if (snapshot !== null) {
       this.snapshot = snapshot
-      this.before = { index: snapshot.index, term: snapshot.term }
+      this.compacted = { index: snapshot.index, term: snapshot.term }
       this.entries = []
     }
     const first = entries[0]?.index ?? this.lastIndex + 1
-    this.entries = [...this.entries.slice(0, first - this.before.index - 1), ...entries]
+    this.entries = [...this.entries.slice(0, first - this.compacted.index - 1), ...entries]
     if (hardState !== null) this.hardState = hardState
   }
 
@@ -53,29 +56,27 @@ export class Model {
   }
 
   compact(index: LogIndex): void {
-    const before = { index, term: this.term(index) }
-    this.entries = this.entries.slice(index - this.before.index)
-    this.before = before
+    const compacted = { index, term: this.term(index) }
+    this.entries = this.entries.slice(index - this.compacted.index)
+    this.compacted = compacted
   }
 
-  /** The same, to go on from while this one stays. */
-  fork(): Model {
-    const fork = new Model()
-    fork.hardState = this.hardState
-    fork.snapshot = this.snapshot
-    fork.before = this.before
-    fork.entries = this.entries
-    fork.#saved = this.#saved
-    return fork
+  clone(): Model {
+    const clone = new Model()
+    clone.hardState = this.hardState
+    clone.snapshot = this.snapshot
+    clone.compacted = this.compacted
+    clone.entries = this.entries
+    clone.#saved = this.#saved
+    return clone
   }
 
-  /** What a storage has to answer. */
   contents(): Contents {
-    const { before, entries } = this
+    const { compacted, entries } = this
     return {
-      firstIndex: before.index + 1,
+      firstIndex: compacted.index + 1,
       lastIndex: this.lastIndex,
-      terms: [before.term, ...entries.map(({ term }) => term)],
+      terms: [compacted.term, ...entries.map(({ term }) => term)],
       entries,
       snapshot: this.snapshot ?? 'temporarily-unavailable',
       hardState: this.hardState,
@@ -84,6 +85,286 @@ export class Model {
   }
 
   #entry(index: LogIndex): Entry | undefined {
-    return this.entries[index - this.before.index - 1]
+    return this.entries[index - this.compacted.index - 1]
   }
 }
+
+/** An operation to apply to both the storage and the model. */
+interface Action {
+  readonly name: string
+  readonly applyToStorage: (storage: Storage) => void
+  readonly applyToModel: (model: Model) => void
+}
+
+/** Returns a random integer in `[low, high]`. */
+function between(random: Random, low: number, high: number): number {
+  return low + Math.floor(random() * (high - low + 1))
+}
+
+function oneOf<Value>(random: Random, values: readonly Value[]): Value {
+  return values[between(random, 0, values.length - 1)] as Value
+}
+
+function randomAction(random: Random, model: Model): Action {
+  const minSnapshotIndex = (model.snapshot?.index ?? 0) + 1
+  const actions: (() => Action)[] = [
+    () => appendAction(randomBatch(random, model)),
+    () => appendAction(randomBatch(random, model)),
+    () => appendAction(randomBatch(random, model)),
+    () => gapAction(random, model),
+  ]
+  if (random() < 0.3) actions.push(() => appendAction(randomSnapshotBatch(random, model)))
+  if (
+    minSnapshotIndex <= model.commit &&
+    minSnapshotIndex > model.compacted.index &&
+    model.commit <= model.lastIndex
+  )
+    actions.push(() => createSnapshotAction(random, between(random, minSnapshotIndex, model.commit)))
+  if ((model.snapshot?.index ?? 0) > model.compacted.index)
+    actions.push(() => compactAction(between(random, model.compacted.index + 1, model.snapshot?.index ?? 0)))
+  if (model.confState.index < model.commit)
+    actions.push(() => saveConfStateAction(random, between(random, model.confState.index + 1, model.commit)))
+  return oneOf(random, actions)()
+}
+
+function appendAction(batch: WriteBatch): Action {
+  const { entries, hardState, snapshot, mustSync } = batch
+  const parts: string[] = []
+  if (snapshot !== null) parts.push(`snapshot at ${snapshot.index} of term ${snapshot.term}`)
+  if (entries.length > 0) parts.push(`entries ${entries[0]?.index ?? 0} to ${entries.at(-1)?.index ?? 0}`)
+  if (hardState !== null) parts.push(`hard state of term ${hardState.term}`)
+  return {
+    name: `append ${parts.join(' and ') || 'nothing'}${mustSync ? '' : ', not synced'}`,
+    applyToStorage: (storage) => {
+      storage.append(batch)
+    },
+    applyToModel: (model) => {
+      model.append(batch)
+    },
+  }
+}
+
+/** Returns a batch that extends the log or overwrites uncommitted entries. */
+function randomBatch(random: Random, model: Model): WriteBatch {
+  const term = Math.max(1, model.term(model.lastIndex)) + (random() < 0.3 ? between(random, 1, 3) : 0)
+  const extendsLog = random() < 0.6
+  const first = extendsLog ? model.lastIndex + 1 : between(random, model.commit + 1, model.lastIndex + 1)
+  const entries = randomEntries(random, first, term, between(random, 0, 6))
+  const last = entries.length === 0 ? model.lastIndex : first + entries.length - 1
+  return batchOf({
+    entries,
+    hardState: random() < 0.5 ? randomHardState(random, term, between(random, model.commit, last)) : null,
+    mustSync: random() < 0.6,
+  })
+}
+
+function randomEntries(random: Random, first: number, term: Term, count: number): readonly Entry[] {
+  if (random() < 0.1) return entryVariants(first, term)
+  return Array.from({ length: count }, (_, i) =>
+    entry(first + i, term, random() < 0.2 ? null : patternBytes(between(random, 0, 60))),
+  )
+}
+
+function randomHardState(random: Random, term: Term, commit: number): WriteBatch['hardState'] {
+  return { term: term + between(random, 0, 2), vote: random() < 0.3 ? null : between(random, 1, 5), commit }
+}
+
+/** Returns a batch that installs a snapshot from the leader. */
+function randomSnapshotBatch(random: Random, model: Model): WriteBatch {
+  const index = model.commit + between(random, 1, 12)
+  const term = Math.max(1, model.term(model.lastIndex)) + between(random, 0, 1)
+  return batchOf({
+    snapshot: {
+      index,
+      term,
+      confState: randomConfState(random),
+      data: patternBytes(between(random, 0, 100)),
+    },
+    entries: random() < 0.5 ? randomEntries(random, index + 1, term, between(random, 1, 3)) : [],
+    hardState: randomHardState(random, term, index),
+    mustSync: random() < 0.5,
+  })
+}
+
+function randomConfState(random: Random): ConfState {
+  return random() < 0.2 ? joint : members([1, 2, 3, 4, 5].slice(0, between(random, 1, 5)), { learners: [9] })
+}
+
+function gapAction(random: Random, model: Model): Action {
+  const first = model.lastIndex + between(random, 2, 9)
+  const batch = batchOf({
+    entries: [entry(first, Math.max(1, model.term(model.lastIndex)))],
+    hardState: { term: 1000, vote: null, commit: model.commit },
+  })
+  return {
+    name: `append with a gap before ${first}`,
+    applyToStorage: (storage) => {
+      assertThrows('a batch with a gap', () => {
+        storage.append(batch)
+      })
+    },
+    applyToModel: () => {},
+  }
+}
+
+function createSnapshotAction(random: Random, index: number): Action {
+  const confState = randomConfState(random)
+  const data = bytes(`state of ${index}`)
+  return {
+    name: `createSnapshot(${index})`,
+    applyToStorage: (storage) => {
+      storage.createSnapshot(index, confState, data)
+    },
+    applyToModel: (model) => {
+      model.createSnapshot(index, confState, data)
+    },
+  }
+}
+
+function saveConfStateAction(random: Random, index: number): Action {
+  const confState = randomConfState(random)
+  return {
+    name: `saveConfState(${index})`,
+    applyToStorage: (storage) => {
+      storage.saveConfState(confState, index)
+    },
+    applyToModel: (model) => {
+      model.saveConfState(confState, index)
+    },
+  }
+}
+
+function compactAction(index: number): Action {
+  return {
+    name: `compact(${index})`,
+    applyToStorage: (storage) => {
+      storage.compact(index)
+    },
+    applyToModel: (model) => {
+      model.compact(index)
+    },
+  }
+}
+
+const actionsPerSeed = 150
+
+async function run(fixture: StorageFixture, seed: number, mayRestart: boolean): Promise<void> {
+  const random = seededRandom(seed)
+  const model = new Model()
+  let storage = await fixture.open()
+  for (let i = 1; i <= actionsPerSeed; i++) {
+    if (mayRestart && random() < 0.1) {
+      sync(storage, model)
+      storage = await fixture.reopen(storage)
+      compare(`seed ${seed}, step ${i}: restart`, random, storage, model)
+    }
+    const action = randomAction(random, model)
+    const context = `seed ${seed}, step ${i}: ${action.name}`
+    withContext(context, () => {
+      action.applyToStorage(storage)
+    })
+    action.applyToModel(model)
+    compare(context, random, storage, model)
+  }
+}
+
+/** Syncs before a restart, because the contract allows unsynced writes to be lost. */
+function sync(storage: Storage, model: Model): void {
+  const hardState = model.hardState ?? { term: 1, vote: null, commit: model.commit }
+  const batch = batchOf({ hardState })
+  storage.append(batch)
+  model.append(batch)
+}
+
+function compare(context: string, random: Random, storage: Storage, model: Model): void {
+  withContext(context, () => {
+    assertEqual('the storage', contentsOf(storage), model.contents())
+    const { index } = model.compacted
+    if (index > 0) assertEqual(`term(${index - 1})`, storage.term(index - 1), 'compacted')
+    assertEqual(`term(${model.lastIndex + 1})`, storage.term(model.lastIndex + 1), 'unavailable')
+    if (model.entries.length > 0) compareRange(random, storage, model)
+  })
+}
+
+function compareRange(random: Random, storage: Storage, { compacted, lastIndex, entries }: Model): void {
+  const lo = between(random, compacted.index + 1, lastIndex)
+  const hi = between(random, lo + 1, lastIndex + 1)
+  const limit = between(random, 0, 300)
+  const from = lo - compacted.index - 1
+  const count = countWithin(entries, limit, from, hi - compacted.index - 1)
+  assertEqual(
+    `entries(${lo}, ${hi}, ${limit})`,
+    storage.entries(lo, hi, limit),
+    entries.slice(from, from + count),
+  )
+}
+
+async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<void> {
+  const random = seededRandom(seed)
+  let possible: Model[] = [new Model()]
+  let storage = await fixture.open()
+  for (let i = 1; i <= 60; i++) {
+    const model = possible.at(-1) as Model
+    const batch =
+      random() < 0.9
+        ? randomBatch(random, model)
+        : batchOf({ snapshot: randomSnapshot(random, model), mustSync: false })
+    const context = `seed ${seed}, batch ${i}`
+    withContext(context, () => {
+      storage.append(batch)
+    })
+    const next = model.clone()
+    next.append(batch)
+    possible = batch.mustSync || batch.snapshot !== null ? [next] : [...possible, next]
+    if (random() > 0.3) continue
+    storage = await fixture.crash(storage)
+    possible = [assertRecovered(`${context}, after a power loss`, storage, possible)]
+  }
+}
+
+function randomSnapshot(random: Random, model: Model): NonNullable<Model['snapshot']> {
+  const index = model.commit + between(random, 1, 9)
+  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+  return {
+    index,
+    term: Math.max(1, model.term(model.lastIndex)),
+    confState,
+    data: new Uint8Array(between(random, 0, 9)),
+  }
+}
+
+/** Returns the model in `possible` that the recovered storage equals. Throws if there is none. */
+export function assertRecovered(context: string, storage: Storage, possible: readonly Model[]): Model {
+  const actual = contentsOf(storage)
+  const recovered = possible.find((model) => difference(actual, model.contents()) === null)
+  if (recovered !== undefined) return recovered
+  try {
+    assertEqual('the recovered storage', actual, (possible[0] as Model).contents())
+  } catch (error) {
+    throw addContext(`${context}: the storage matches none of the ${possible.length} allowed states`, error)
+  }
+  return possible[0] as Model
+}
+
+export const randomCases: readonly StorageCase[] = [
+  {
+    name: 'matches the model under random operations',
+    async run(fixture) {
+      for (const seed of fixture.seeds) await run(fixture, seed, false)
+    },
+  },
+  {
+    name: 'matches the model under random operations and restarts',
+    needs: 'reopen',
+    async run(fixture) {
+      for (const seed of fixture.seeds) await run(fixture, seed, true)
+    },
+  },
+  {
+    name: 'keeps all synced batches and no partial batch under random power losses',
+    needs: 'crash',
+    async run(fixture) {
+      for (const seed of fixture.seeds) await runWithCrashes(fixture, seed)
+    },
+  },
+]

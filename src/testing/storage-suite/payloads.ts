@@ -1,18 +1,16 @@
-/** Whatever is stored comes back as it was: each kind of entry, each byte, numbers as large as they get. */
+/** Tests that every entry type, byte value and integer size round-trips unchanged. */
 
 import type { ConfState, Entry } from '../../core/types.ts'
 import type { Storage } from '../../storage/storage.ts'
-import { same } from '../assert.ts'
-import { type StorageCase, onFresh } from './bench.ts'
-import { bytes, entriesOf, entry, everyForm, joint, members, snapshotAt, write } from './sample.ts'
-import { manyBytes } from '../copy.ts'
+import { patternBytes, assertEqual } from '../assert.ts'
+import { storageCase, type StorageCase } from './fixture.ts'
+import { bytes, entriesOf, entry, entryVariants, joint, members, snapshotAt, write } from './helpers.ts'
 
-/** Writes an entry with these bytes as its data, and compares. */
-function keeps(storage: Storage, data: Uint8Array | null): void {
+function assertRoundTrip(storage: Storage, data: Uint8Array | null): void {
   const index = storage.lastIndex() + 1
   const expected = data?.slice() ?? null
   write(storage, { entries: [entry(index, 1, data)] })
-  same(`entry ${index}`, storage.entries(index, index + 1, Infinity), [entry(index, 1, expected)])
+  assertEqual(`entry ${index}`, storage.entries(index, index + 1, Infinity), [entry(index, 1, expected)])
 }
 
 const confStates: readonly ConfState[] = [
@@ -23,67 +21,73 @@ const confStates: readonly ConfState[] = [
   members([2 ** 32, Number.MAX_SAFE_INTEGER]),
 ]
 
-const payloads: readonly StorageCase[] = [
-  onFresh('every form of entry comes back as it was', (storage) => {
-    const forms = everyForm(1, 3)
-    write(storage, { entries: forms })
-    for (const form of forms)
-      same(`entry ${form.index}`, storage.entries(form.index, form.index + 1, Infinity), [form])
-    same('all of them', storage.entries(1, forms.length + 1, Infinity), forms)
+const dataCases: readonly StorageCase[] = [
+  storageCase('round-trips every entry variant', (storage) => {
+    const variants = entryVariants(1, 3)
+    write(storage, { entries: variants })
+    for (const variant of variants)
+      assertEqual(`entry ${variant.index}`, storage.entries(variant.index, variant.index + 1, Infinity), [
+        variant,
+      ])
+    assertEqual('all entries', storage.entries(1, variants.length + 1, Infinity), variants)
   }),
-  onFresh('no data and empty data are told apart', (storage) => {
-    keeps(storage, null)
-    keeps(storage, new Uint8Array())
-    keeps(storage, Uint8Array.of(0))
+  storageCase('distinguishes null data from empty data', (storage) => {
+    assertRoundTrip(storage, null)
+    assertRoundTrip(storage, new Uint8Array())
+    assertRoundTrip(storage, Uint8Array.of(0))
   }),
-  onFresh('every value of a byte is kept', (storage) => {
-    keeps(
+  storageCase('round-trips every byte value', (storage) => {
+    assertRoundTrip(
       storage,
       Uint8Array.from({ length: 256 }, (_, value) => value),
     )
-    keeps(storage, Uint8Array.of(0, 0, 0))
-    keeps(storage, Uint8Array.of(1, 0, 2, 0))
-    keeps(storage, Uint8Array.of(0xef, 0xbb, 0xbf, 0xff, 0xfe, 0xc3, 0x28))
-    keeps(storage, bytes('\r\n\'"\\\t;--'))
+    assertRoundTrip(storage, Uint8Array.of(0, 0, 0))
+    assertRoundTrip(storage, Uint8Array.of(1, 0, 2, 0))
+    assertRoundTrip(storage, Uint8Array.of(0xef, 0xbb, 0xbf, 0xff, 0xfe, 0xc3, 0x28))
+    assertRoundTrip(storage, bytes('\r\n\'"\\\t;--'))
   }),
-  onFresh('data that is a part of a larger buffer is kept without its surroundings', (storage) => {
-    const buffer = manyBytes(100)
-    keeps(storage, buffer.subarray(10, 20))
-    keeps(storage, buffer.subarray(90))
-    keeps(storage, buffer.subarray(50, 50))
+  storageCase('stores only the viewed range of a larger buffer', (storage) => {
+    const buffer = patternBytes(100)
+    assertRoundTrip(storage, buffer.subarray(10, 20))
+    assertRoundTrip(storage, buffer.subarray(90))
+    assertRoundTrip(storage, buffer.subarray(50, 50))
   }),
-  onFresh('entries of a mebibyte are kept', (storage) => {
+  storageCase('round-trips 1 MiB entries', (storage) => {
     const large = [
-      entry(1, 1, manyBytes(2 ** 20)),
+      entry(1, 1, patternBytes(2 ** 20)),
       entry(2, 1, bytes('small')),
-      entry(3, 1, manyBytes(2 ** 20 + 1)),
+      entry(3, 1, patternBytes(2 ** 20 + 1)),
     ]
     write(storage, { entries: large })
-    same('entries(1, 4, Infinity)', storage.entries(1, 4, Infinity), large)
+    assertEqual('entries(1, 4, Infinity)', storage.entries(1, 4, Infinity), large)
   }),
-  onFresh('the data of a snapshot is kept: none of it, every byte, a mebibyte', (storage) => {
-    const all = [new Uint8Array(), Uint8Array.from({ length: 256 }, (_, value) => value), manyBytes(2 ** 20)]
-    for (const [at, data] of all.entries()) {
-      const snapshot = { ...snapshotAt(10 * (at + 1), 2), data }
+  storageCase('round-trips empty, binary and 1 MiB snapshot data', (storage) => {
+    const all = [
+      new Uint8Array(),
+      Uint8Array.from({ length: 256 }, (_, value) => value),
+      patternBytes(2 ** 20),
+    ]
+    for (const [i, data] of all.entries()) {
+      const snapshot = { ...snapshotAt(10 * (i + 1), 2), data }
       write(storage, { snapshot })
-      same('snapshot()', storage.snapshot(), snapshot)
+      assertEqual('snapshot()', storage.snapshot(), snapshot)
     }
   }),
-  onFresh('every form of membership is kept', (storage) => {
-    for (const [at, confState] of confStates.entries()) {
-      const snapshot = snapshotAt(10 * (at + 1), 2, confState)
+  storageCase('round-trips every configuration variant', (storage) => {
+    for (const [i, confState] of confStates.entries()) {
+      const snapshot = snapshotAt(10 * (i + 1), 2, confState)
       write(storage, { snapshot })
-      same('snapshot()', storage.snapshot(), snapshot)
-      same('confState()', storage.confState(), { confState, index: snapshot.index })
+      assertEqual('snapshot()', storage.snapshot(), snapshot)
+      assertEqual('confState()', storage.confState(), { confState, index: snapshot.index })
     }
   }),
 ]
 
-/** Where numbers of 31, 32, 48 and 53 bits end. */
+/** The limits of 31-, 32-, 48- and 53-bit integers. */
 const edges = [2 ** 31, 2 ** 32, 2 ** 48, Number.MAX_SAFE_INTEGER - 20]
 
-const numbers: readonly StorageCase[] = edges.map((edge) =>
-  onFresh(`indexes and terms around ${edge} are kept`, (storage) => {
+const integerCases: readonly StorageCase[] = edges.map((edge) =>
+  storageCase(`round-trips indexes and terms near ${edge}`, (storage) => {
     const before = edge - 3
     const entries: readonly Entry[] = entriesOf(
       [before, edge - 1, edge - 1, edge, edge, edge + 1],
@@ -91,23 +95,22 @@ const numbers: readonly StorageCase[] = edges.map((edge) =>
     )
     const hardState = { term: edge + 1, vote: edge, commit: before + 4 }
     write(storage, { snapshot: snapshotAt(before, before), entries, hardState })
-    same('hardState()', storage.hardState(), hardState)
-    same('firstIndex()', storage.firstIndex(), before + 1)
-    same('lastIndex()', storage.lastIndex(), before + 6)
-    same('entries()', storage.entries(before + 1, before + 7, Infinity), entries)
-    same(`term(${edge})`, storage.term(edge), edge - 1)
+    assertEqual('hardState()', storage.hardState(), hardState)
+    assertEqual('firstIndex()', storage.firstIndex(), before + 1)
+    assertEqual('lastIndex()', storage.lastIndex(), before + 6)
+    assertEqual('entries()', storage.entries(before + 1, before + 7, Infinity), entries)
+    assertEqual(`term(${edge})`, storage.term(edge), edge - 1)
 
     const confState = members([edge, edge + 1])
-    const own = storage.createSnapshot(edge, confState, bytes('own'))
-    same('createSnapshot()', own, { index: edge, term: edge - 1, confState, data: bytes('own') })
+    const created = storage.createSnapshot(edge, confState, bytes('own'))
+    assertEqual('createSnapshot()', created, { index: edge, term: edge - 1, confState, data: bytes('own') })
     storage.compact(edge)
-    same('firstIndex() when it is compacted', storage.firstIndex(), edge + 1)
-    same(`term(${edge}) when it is compacted`, storage.term(edge), edge - 1)
-    same(`term(${edge - 1}) when it is compacted`, storage.term(edge - 1), 'compacted')
+    assertEqual('firstIndex() after compaction', storage.firstIndex(), edge + 1)
+    assertEqual(`term(${edge}) after compaction`, storage.term(edge), edge - 1)
+    assertEqual(`term(${edge - 1}) after compaction`, storage.term(edge - 1), 'compacted')
     write(storage, { entries: entriesOf([edge + 2], edge + 2) })
-    same('lastIndex() when a tail is replaced', storage.lastIndex(), edge + 2)
+    assertEqual('lastIndex() after overwriting the tail', storage.lastIndex(), edge + 2)
   }),
 )
 
-/** These tests, in order. */
-export const payloadCases: readonly StorageCase[] = [...payloads, ...numbers]
+export const payloadCases: readonly StorageCase[] = [...dataCases, ...integerCases]

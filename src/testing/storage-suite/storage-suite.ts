@@ -1,88 +1,91 @@
-/** The suite for whoever writes a storage: what the contract says, as tests for any runner. */
-
 import { OptionsError } from '../../core/errors.ts'
 import type { Storage } from '../../storage/storage.ts'
 import {
-  type Capability,
+  type OptionalHook,
   checkFunction,
   checkOptions,
-  readSkips,
-  register,
+  parseSkips,
+  registerSuite,
   type TestFunction,
-} from '../register.ts'
-import { appendingCases } from './appending.ts'
-import { StorageBench, type StorageCase, type StorageFunctions } from './bench.ts'
+} from '../runner.ts'
+import { appendCases } from './append.ts'
+import { StorageFixture, type StorageCase, type StorageHooks } from './fixture.ts'
 import { durabilityCases } from './durability.ts'
-import { groupCases } from './group-runs.ts'
+import { clusterCases } from './cluster.ts'
 import { payloadCases } from './payloads.ts'
-import { randomCases } from './random-runs.ts'
-import { readingCases } from './reading.ts'
-import { refusalCases } from './refusals.ts'
+import { randomCases } from './model.ts'
+import { readCases } from './read.ts'
 import { snapshotCases } from './snapshots.ts'
 
-/** What the suite needs of you. */
-export interface StorageSuiteOptions<Kind extends Storage = Storage> extends StorageFunctions<Kind> {
-  /** Registers a test with your runner: `test` of vitest, node:test or jest, `it` of mocha. */
+/** Options of {@link storageSuite}. */
+export interface StorageSuiteOptions<S extends Storage = Storage> extends StorageHooks<S> {
+  /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
-   * What is not tested, and why: by the name of a test as it is reported, or by that of a function that is not there, `reopen`,
-   * `crash` or `crashDuring`. The reason for `reopen` covers the other two, and that for `crash` covers `crashDuring`.
+   * Reasons for skipping tests, keyed by test name or by the name of an omitted hook: `reopen`, `crash` or
+   * `crashDuring`. A reason for one hook also covers the omitted hooks after it.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
-   * Seeds of the random runs. The same seeds make the same runs, everywhere.
+   * Seeds for the randomized tests, which are deterministic.
    * @defaultValue 1 to 10
    */
   readonly seeds?: readonly number[] | undefined
 }
 
 const cases: readonly StorageCase[] = [
-  ...readingCases,
-  ...appendingCases,
-  ...refusalCases,
+  ...readCases,
+  ...appendCases,
   ...payloadCases,
   ...snapshotCases,
   ...randomCases,
   ...durabilityCases,
-  ...groupCases,
+  ...clusterCases,
 ]
 
 /**
- * Registers the tests that every storage has to pass. A storage that passes can be trusted to keep the contract as far as tests
- * can tell; whether what is synced is on the disk, they cannot.
+ * Registers tests of the `Storage` contract. They cannot verify that a sync reaches the physical disk.
  *
- *     storageSuite({ test, create: () => new MyStorage(folder()), reopen: (storage) => storage.reopened(), ... })
+ * @example
+ * ```ts
+ * storageSuite({
+ *   test,
+ *   create: () => new MyStorage(tempDir()),
+ *   reopen: (storage) => storage.reopen(),
+ *   skip: { crash: 'power loss cannot be simulated' },
+ * })
+ * ```
  *
- * @throws OptionsError if an option is unknown, or something is left out without a reason
+ * @throws OptionsError if an option is invalid, or a hook is omitted without a reason in `skip`
  */
-export function storageSuite<Kind extends Storage>(options: StorageSuiteOptions<Kind>): void {
+export function storageSuite<S extends Storage>(options: StorageSuiteOptions<S>): void {
   checkOptions(options, ['test', 'create', 'reopen', 'crash', 'crashDuring', 'destroy', 'skip', 'seeds'])
-  checkFunction(options, 'test', false, 'Pass `test` of your runner: it is called with a name and a function')
-  checkFunction(options, 'create', false, 'Pass a function that makes a fresh, empty storage')
+  checkFunction(options, 'test', false, 'Pass the `test` function of your test runner')
+  checkFunction(options, 'create', false, 'Pass a function that creates an empty storage')
   for (const name of ['reopen', 'crash', 'crashDuring', 'destroy'])
-    checkFunction(options, name, true, 'Leave it out, or pass a function')
-  const seeds = readSeeds(options.seeds)
-  // Each storage is handed back only to the functions of the same options, so that its kind is right.
-  const functions = options as unknown as StorageFunctions<Storage>
-  register({
+    checkFunction(options, name, true, 'Pass a function or omit the option')
+  const seeds = parseSeeds(options.seeds)
+  // The cast is safe because the hooks only receive storages that they created.
+  const hooks = options as unknown as StorageHooks<Storage>
+  registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: readSkips(options.skip, cases, capabilitiesOf(functions)),
-    setUp: () => new StorageBench(functions, seeds),
-    clearAway: (bench) => bench.clear(),
+    reasonToSkip: parseSkips(options.skip, cases, optionalHooks(hooks)),
+    setUp: () => new StorageFixture(hooks, seeds),
+    tearDown: (fixture) => fixture.destroyAll(),
   })
 }
 
-function capabilitiesOf({ reopen, crash, crashDuring }: StorageFunctions<Storage>): readonly Capability[] {
+function optionalHooks({ reopen, crash, crashDuring }: StorageHooks<Storage>): readonly OptionalHook[] {
   return [
-    { name: 'reopen', isGiven: reopen !== undefined },
-    { name: 'crash', isGiven: crash !== undefined, coveredBy: 'reopen' },
-    { name: 'crashDuring', isGiven: crashDuring !== undefined, coveredBy: 'crash' },
+    { name: 'reopen', isProvided: reopen !== undefined },
+    { name: 'crash', isProvided: crash !== undefined, coveredBy: 'reopen' },
+    { name: 'crashDuring', isProvided: crashDuring !== undefined, coveredBy: 'crash' },
   ]
 }
 
-function readSeeds(seeds: unknown = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]): readonly number[] {
+function parseSeeds(seeds: unknown = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]): readonly number[] {
   if (!Array.isArray(seeds) || seeds.length === 0 || !seeds.every((seed) => Number.isSafeInteger(seed)))
-    throw new OptionsError('seeds', 'an array of safe integers, at least one', seeds)
+    throw new OptionsError('seeds', 'a non-empty array of safe integers', seeds)
   return seeds as readonly number[]
 }

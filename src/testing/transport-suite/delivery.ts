@@ -1,188 +1,191 @@
-/** Messages arrive as they were sent, and where they were meant for. */
+/** Tests that messages arrive intact and at the right node. */
 
 import type { PeerMessage } from '../../core/messages.ts'
-import { holds, same } from '../assert.ts'
-import { copyOf, frozen, manyBytes } from '../copy.ts'
-import type { Steps } from '../steps.ts'
-import type { Peer, TransportBench, TransportCase } from './bench.ts'
-import { appendOf, everyMessage, numbered, snapOf } from './messages.ts'
+import { deepCopy, deepFreeze, assert, patternBytes, assertEqual } from '../assert.ts'
+import type { Peer, TransportFixture, TransportCase } from './fixture.ts'
+import { appendOf, everyMessage, heartbeat, snapOf } from './messages.ts'
 
-/** What every type is sent as, by its name. */
 const types = [...new Set(everyMessage(1, 2, 3).map(({ type }) => type))]
 
-function* two(bench: TransportBench): Steps<readonly [Peer, Peer]> {
-  const [one, other] = yield* bench.peers([1, 2])
-  return [one as Peer, other as Peer]
+async function startPair(fixture: TransportFixture): Promise<readonly [Peer, Peer]> {
+  const [node1, node2] = await fixture.peers([1, 2])
+  return [node1 as Peer, node2 as Peer]
 }
 
 function termOf(message: PeerMessage): number {
   return 'term' in message ? message.term : 0
 }
 
-const forms: readonly TransportCase[] = types.map((type) => ({
-  name: `every form of a ${type} arrives as it was sent`,
-  *run(bench) {
-    const [one, other] = yield* two(bench)
+const variantCases: readonly TransportCase[] = types.map((type) => ({
+  name: `delivers every variant of ${type} intact`,
+  async run(fixture) {
+    const [node1, node2] = await startPair(fixture)
     const messages = everyMessage(1, 2, 3).filter((message) => message.type === type)
-    yield* bench.arrive(one, other, messages)
+    await fixture.deliver(node1, node2, messages)
   },
 }))
 
-const contents: readonly TransportCase[] = [
+const payloadCases: readonly TransportCase[] = [
   {
-    name: 'a MsgApp of a mebibyte arrives as it was sent',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      yield* bench.arrive(one, other, [appendOf(1, 2, 1, manyBytes(2 ** 20)), numbered(1, 2, 1)])
+    name: 'delivers a 1 MiB MsgApp intact',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      await fixture.deliver(node1, node2, [appendOf(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
     },
   },
   {
-    name: 'a snapshot of a mebibyte arrives as it was sent',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      yield* bench.arrive(one, other, [snapOf(1, 2, 1, manyBytes(2 ** 20)), numbered(1, 2, 1)])
+    name: 'delivers a 1 MiB snapshot intact',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      await fixture.deliver(node1, node2, [snapOf(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
     },
   },
   {
-    name: 'the sender of a message that is passed on stays the one who began it',
-    *run(bench) {
-      const peers = yield* bench.peers([1, 2, 3])
-      const [one, other, third] = peers as readonly [Peer, Peer, Peer]
+    name: 'preserves the original sender of a forwarded message',
+    async run(fixture) {
+      const peers = await fixture.peers([1, 2, 3])
+      const [node1, node2, node3] = peers as readonly [Peer, Peer, Peer]
       const messages = everyMessage(1, 2, 3).filter(({ from }) => from === 3)
-      yield* bench.arrive(one, other, messages)
-      same('the senders', [...new Set(other.received.map(({ from }) => from))], [3])
-      yield* bench.calm()
-      same('what the one who began it has received', third.received, [])
+      await fixture.deliver(node1, node2, messages)
+      assertEqual('the senders', [...new Set(node2.received.map(({ from }) => from))], [3])
+      await fixture.waitQuiet()
+      assertEqual('the messages received by the original sender', node3.received, [])
     },
   },
   {
-    name: 'messages are left as they were, with everything in them: they are shared',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
+    name: 'does not mutate messages',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
       const messages = everyMessage(1, 2, 3)
-      const before = copyOf(messages)
-      yield* bench.arrive(one, other, frozen(messages))
-      same('the messages that were sent', messages, before)
+      const before = deepCopy(messages)
+      await fixture.deliver(node1, node2, deepFreeze(messages))
+      assertEqual('the messages that were sent', messages, before)
     },
   },
 ]
 
-const addressing: readonly TransportCase[] = [
+const routingCases: readonly TransportCase[] = [
   {
-    name: 'among several nodes every message reaches the one it was meant for, and nobody else',
-    *run(bench) {
+    name: 'delivers each message only to its recipient',
+    async run(fixture) {
       const ids = [1, 2, 3, 4]
-      const peers = yield* bench.peers(ids)
+      const peers = await fixture.peers(ids)
       for (const from of peers) {
         const messages = ids
           .filter((id) => id !== from.id)
-          .map((to) => numbered(from.id, to, 10 * from.id + to))
+          .map((to) => heartbeat(from.id, to, 10 * from.id + to))
         from.send(messages)
       }
       for (const from of peers)
         for (const to of peers)
-          if (from !== to) yield* bench.arrive(from, to, [numbered(from.id, to.id, 10 * from.id + to.id)])
-      yield* bench.calm()
+          if (from !== to) await fixture.deliver(from, to, [heartbeat(from.id, to.id, 10 * from.id + to.id)])
+      await fixture.waitQuiet()
       for (const { id, received } of peers)
-        holds(
+        assert(
           received.every(({ to }) => to === id),
-          `node ${id} to receive only what is for it`,
-          `something for ${String(received.find(({ to }) => to !== id)?.to)}`,
+          `node ${id} to receive only its own messages`,
+          `a message for node ${String(received.find(({ to }) => to !== id)?.to)}`,
         )
     },
   },
   {
-    name: 'large node ids are told apart',
-    *run(bench) {
+    name: 'distinguishes large node ids',
+    async run(fixture) {
       const ids = [1, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER]
-      const peers = yield* bench.peers(ids)
+      const peers = await fixture.peers(ids)
       for (const from of peers)
         for (const to of peers)
-          if (from !== to) yield* bench.arrive(from, to, [numbered(from.id, to.id, 1 + ids.indexOf(to.id))])
+          if (from !== to)
+            await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1 + ids.indexOf(to.id))])
     },
   },
   {
-    name: 'both directions work at the same time',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      const there: PeerMessage[] = []
-      const back: PeerMessage[] = []
-      for (let number = 1; number <= 50; number++) {
-        there.push(numbered(1, 2, number))
-        back.push(numbered(2, 1, number))
+    name: 'delivers in both directions at once',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      const outbound: PeerMessage[] = []
+      const inbound: PeerMessage[] = []
+      for (let sequence = 1; sequence <= 50; sequence++) {
+        outbound.push(heartbeat(1, 2, sequence))
+        inbound.push(heartbeat(2, 1, sequence))
       }
-      one.send(there)
-      other.send(back)
-      yield* bench.arrive(one, other, there)
-      yield* bench.arrive(other, one, back)
+      node1.send(outbound)
+      node2.send(inbound)
+      await fixture.deliver(node1, node2, outbound)
+      await fixture.deliver(node2, node1, inbound)
     },
   },
   {
-    name: 'messages for several nodes in one call are all sent',
-    *run(bench) {
-      const [one, other, third] = (yield* bench.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
-      const messages = [numbered(1, 2, 1), numbered(1, 3, 2), numbered(1, 2, 3), numbered(1, 3, 4)]
+    name: 'sends to several nodes in one call',
+    async run(fixture) {
+      const [node1, node2, node3] = (await fixture.peers([1, 2, 3])) as readonly [Peer, Peer, Peer]
+      const messages = [heartbeat(1, 2, 1), heartbeat(1, 3, 2), heartbeat(1, 2, 3), heartbeat(1, 3, 4)]
       const sendAll = (): void => {
-        one.send(messages)
+        node1.send(messages)
       }
       sendAll()
-      const isThere = (): boolean =>
-        new Set(other.received.map(termOf)).size + new Set(third.received.map(termOf)).size === 4
-      yield* bench.until('two messages to arrive at each of two nodes', isThere, sendAll)
+      const allArrived = (): boolean =>
+        new Set(node2.received.map(termOf)).size + new Set(node3.received.map(termOf)).size === 4
+      await fixture.until('two messages to arrive at each of two nodes', allArrived, sendAll)
     },
   },
   {
-    name: 'sending nothing does nothing',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      one.send([])
-      yield* bench.arrive(one, other, [numbered(1, 2, 1)])
-      yield* bench.calm()
-      same('what the sender was told', one.told, 0)
+    name: 'does nothing for an empty array of messages',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      node1.send([])
+      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+      await fixture.waitQuiet()
+      assertEqual('the number of handler calls on the sender', node1.callCount, 0)
     },
   },
 ]
 
-const calls: readonly TransportCase[] = [
+const reentrancyCases: readonly TransportCase[] = [
   {
-    name: 'no handler is called from within send',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      // Whoever calls back at once may do so only when it has got to know the way, or found that there is none.
+    name: 'never calls a handler synchronously from send',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      // Repeat, because a transport may call back synchronously only once it is connected or knows that the
+      // peer is down.
       for (let round = 1; round <= 5; round++) {
-        yield* bench.arrive(one, other, [numbered(1, 2, round)])
-        one.send([...everyMessage(1, 2, 3)])
-        other.send([snapOf(2, 1, round)])
-        yield* bench.calm()
+        await fixture.deliver(node1, node2, [heartbeat(1, 2, round)])
+        node1.send([...everyMessage(1, 2, 3)])
+        node2.send([snapOf(2, 1, round)])
+        await fixture.waitQuiet()
       }
-      yield* bench.stop(other)
+      await fixture.stop(node2)
       for (let round = 1; round <= 5; round++) {
-        one.send([numbered(1, 2, round), snapOf(1, 2, round)])
-        yield* bench.calm()
+        node1.send([heartbeat(1, 2, round), snapOf(1, 2, round)])
+        await fixture.waitQuiet()
       }
     },
   },
   {
-    name: 'a handler may send when it is called',
-    *run(bench) {
-      const [one, other] = yield* two(bench)
-      let answers = 0
-      other.react = () => {
-        // Not for ever: what is sent again is answered again.
-        if (answers++ < 20) other.transport.send([numbered(2, 1, 1)])
+    name: 'allows a handler to call send',
+    async run(fixture) {
+      const [node1, node2] = await startPair(fixture)
+      let replies = 0
+      node2.onReceive = () => {
+        // Bounded, because every retransmission triggers another reply.
+        if (replies++ < 20) node2.transport.send([heartbeat(2, 1, 1)])
       }
-      bench.allow(numbered(2, 1, 1))
-      yield* bench.arrive(one, other, [numbered(1, 2, 1)])
-      yield* bench.until(
-        'the answer to arrive',
-        () => one.received.length > 0,
+      fixture.allow(heartbeat(2, 1, 1))
+      await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
+      await fixture.until(
+        'the reply to arrive',
+        () => node1.received.length > 0,
         () => {
-          one.send([numbered(1, 2, 1)])
+          node1.send([heartbeat(1, 2, 1)])
         },
       )
     },
   },
 ]
 
-/** These tests, in order. */
-export const deliveryCases: readonly TransportCase[] = [...forms, ...contents, ...addressing, ...calls]
+export const deliveryCases: readonly TransportCase[] = [
+  ...variantCases,
+  ...payloadCases,
+  ...routingCases,
+  ...reentrancyCases,
+]

@@ -1,21 +1,21 @@
-/** One message of each form that there is, with everything in it that a transport may lose. */
+/** Sample messages that cover every type, optional field and boundary value. */
 
 import type { PeerMessage, ProposedEntry } from '../../core/messages.ts'
-import { manyBytes } from '../copy.ts'
+import { patternBytes } from '../assert.ts'
 import type { ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
 
 const large = Number.MAX_SAFE_INTEGER
 
 const everyByte = Uint8Array.from({ length: 256 }, (_, value) => value)
-const none = new Uint8Array()
+const noBytes = new Uint8Array()
 
 const proposals: readonly ProposedEntry[] = [
   { type: 'EntryNormal', data: null },
-  { type: 'EntryNormal', data: none },
+  { type: 'EntryNormal', data: noBytes },
   { type: 'EntryNormal', data: everyByte },
-  { type: 'EntryNormal', data: manyBytes(200).subarray(50, 150) },
+  { type: 'EntryNormal', data: patternBytes(200).subarray(50, 150) },
   { type: 'EntryConfChange', change: { version: 1, type: 'AddNode', nodeId: large, context: null } },
-  { type: 'EntryConfChange', change: { version: 1, type: 'UpdateNode', nodeId: 0, context: none } },
+  { type: 'EntryConfChange', change: { version: 1, type: 'UpdateNode', nodeId: 0, context: noBytes } },
   { type: 'EntryConfChange', change: { version: 1, type: 'AddLearnerNode', nodeId: 3, context: everyByte } },
   { type: 'EntryConfChangeV2', change: null },
   { type: 'EntryConfChangeV2', change: { version: 2, transition: 'auto', changes: [], context: null } },
@@ -35,7 +35,12 @@ const proposals: readonly ProposedEntry[] = [
   },
   {
     type: 'EntryConfChangeV2',
-    change: { version: 2, transition: 'implicit', changes: [{ type: 'AddNode', nodeId: 4 }], context: none },
+    change: {
+      version: 2,
+      transition: 'implicit',
+      changes: [{ type: 'AddNode', nodeId: 4 }],
+      context: noBytes,
+    },
   },
 ]
 
@@ -47,63 +52,62 @@ const joint: ConfState = {
   autoLeave: true,
 }
 
-/** A snapshot with these bytes. */
 function snapshotOf(data: Uint8Array, confState: ConfState = joint): Snapshot {
   return { index: 2 ** 40, term: 2 ** 33, confState, data }
 }
 
 function entriesFrom(first: number, term: number): readonly Entry[] {
-  return proposals.map((proposal, at) => Object.assign({ term, index: first + at }, proposal))
+  return proposals.map((proposal, i) => Object.assign({ term, index: first + i }, proposal))
 }
 
-/** The forms of a message by type: nothing is forgotten when a type is added, or this does not compile. */
-type Forms = { readonly [Type in PeerMessage['type']]: readonly Extract<PeerMessage, { type: Type }>[] }
+/** Keyed by type, so that adding a message type without samples fails to compile. */
+type Variants = { readonly [Type in PeerMessage['type']]: readonly Extract<PeerMessage, { type: Type }>[] }
 
-/** Every form of every message, from one node to another. Some are on behalf of `third`, who began what is passed on. */
-export function everyMessage(from: NodeId, to: NodeId, third: NodeId): readonly PeerMessage[] {
-  const way = { from, to }
-  const forms: Forms = {
+/** Returns every variant of every message. Forwarded variants originate at node `origin`. */
+export function everyMessage(from: NodeId, to: NodeId, origin: NodeId): readonly PeerMessage[] {
+  const route = { from, to }
+  const variants: Variants = {
     MsgProp: [
-      { type: 'MsgProp', ...way, entries: proposals },
-      { type: 'MsgProp', from: third, to, entries: proposals.slice(0, 1) },
+      { type: 'MsgProp', ...route, entries: proposals },
+      { type: 'MsgProp', from: origin, to, entries: proposals.slice(0, 1) },
     ],
-    ...appends(way),
-    ...votes(way),
+    ...appends(route),
+    ...votes(route),
     MsgHeartbeat: [
-      { type: 'MsgHeartbeat', ...way, term: 5, commit: 0, context: null },
-      { type: 'MsgHeartbeat', ...way, term: large, commit: large, context: 0 },
-      { type: 'MsgHeartbeat', ...way, term: 5, commit: 7, context: large },
+      { type: 'MsgHeartbeat', ...route, term: 5, commit: 0, context: null },
+      { type: 'MsgHeartbeat', ...route, term: large, commit: large, context: 0 },
+      { type: 'MsgHeartbeat', ...route, term: 5, commit: 7, context: large },
     ],
     MsgHeartbeatResp: [
-      { type: 'MsgHeartbeatResp', ...way, term: 5, context: null },
-      { type: 'MsgHeartbeatResp', ...way, term: 5, context: 0 },
-      { type: 'MsgHeartbeatResp', ...way, term: large, context: large },
+      { type: 'MsgHeartbeatResp', ...route, term: 5, context: null },
+      { type: 'MsgHeartbeatResp', ...route, term: 5, context: 0 },
+      { type: 'MsgHeartbeatResp', ...route, term: large, context: large },
     ],
     MsgTransferLeader: [
-      { type: 'MsgTransferLeader', ...way, term: 5 },
-      { type: 'MsgTransferLeader', from: third, to, term: 2 ** 32 },
+      { type: 'MsgTransferLeader', ...route, term: 5 },
+      { type: 'MsgTransferLeader', from: origin, to, term: 2 ** 32 },
     ],
-    MsgTimeoutNow: [{ type: 'MsgTimeoutNow', ...way, term: 5 }],
+    MsgTimeoutNow: [{ type: 'MsgTimeoutNow', ...route, term: 5 }],
     MsgReadIndex: [
-      { type: 'MsgReadIndex', ...way, context: everyByte },
-      { type: 'MsgReadIndex', from: third, to, context: none },
+      { type: 'MsgReadIndex', ...route, context: everyByte },
+      { type: 'MsgReadIndex', from: origin, to, context: noBytes },
     ],
     MsgReadIndexResp: [
-      { type: 'MsgReadIndexResp', ...way, term: 5, index: 0, context: none },
-      { type: 'MsgReadIndexResp', ...way, term: 5, index: large, context: everyByte },
+      { type: 'MsgReadIndexResp', ...route, term: 5, index: 0, context: noBytes },
+      { type: 'MsgReadIndexResp', ...route, term: 5, index: large, context: everyByte },
     ],
   }
-  return Object.values(forms).flat()
+  return Object.values(variants).flat()
 }
 
-interface Way {
+interface Route {
   readonly from: NodeId
   readonly to: NodeId
 }
 
-function appends(way: Way): Pick<Forms, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
+function appends(route: Route): Pick<Variants, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
   const term = 2 ** 33
-  const before = { prevLogIndex: 2 ** 40, prevLogTerm: 2 ** 33 - 1 }
+  const prevLog = { prevLogIndex: 2 ** 40, prevLogTerm: 2 ** 33 - 1 }
   const simple: ConfState = {
     voters: [1],
     votersOutgoing: [],
@@ -115,7 +119,7 @@ function appends(way: Way): Pick<Forms, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
     MsgApp: [
       {
         type: 'MsgApp',
-        ...way,
+        ...route,
         term: 1,
         session: null,
         prevLogIndex: 0,
@@ -125,21 +129,21 @@ function appends(way: Way): Pick<Forms, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
       },
       {
         type: 'MsgApp',
-        ...way,
+        ...route,
         term,
         session: 0,
-        ...before,
+        ...prevLog,
         entries: entriesFrom(2 ** 40 + 1, term),
         commit: 1,
       },
-      { type: 'MsgApp', ...way, term: large, session: large, ...before, entries: [], commit: large },
+      { type: 'MsgApp', ...route, term: large, session: large, ...prevLog, entries: [], commit: large },
     ],
     MsgAppResp: [
-      { type: 'MsgAppResp', ...way, term, session: null, reject: false, match: 0 },
-      { type: 'MsgAppResp', ...way, term, session: 7, reject: false, match: large },
+      { type: 'MsgAppResp', ...route, term, session: null, reject: false, match: 0 },
+      { type: 'MsgAppResp', ...route, term, session: 7, reject: false, match: large },
       {
         type: 'MsgAppResp',
-        ...way,
+        ...route,
         term,
         session: 0,
         reject: true,
@@ -148,7 +152,7 @@ function appends(way: Way): Pick<Forms, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
       },
       {
         type: 'MsgAppResp',
-        ...way,
+        ...route,
         term,
         session: null,
         reject: true,
@@ -157,17 +161,17 @@ function appends(way: Way): Pick<Forms, 'MsgApp' | 'MsgAppResp' | 'MsgSnap'> {
       },
     ],
     MsgSnap: [
-      { type: 'MsgSnap', ...way, term, session: null, snapshot: snapshotOf(everyByte) },
-      { type: 'MsgSnap', ...way, term, session: large, snapshot: snapshotOf(none, simple) },
+      { type: 'MsgSnap', ...route, term, session: null, snapshot: snapshotOf(everyByte) },
+      { type: 'MsgSnap', ...route, term, session: large, snapshot: snapshotOf(noBytes, simple) },
     ],
   }
 }
 
-function votes(way: Way): Pick<Forms, 'MsgVote' | 'MsgVoteResp' | 'MsgPreVote' | 'MsgPreVoteResp'> {
+function votes(route: Route): Pick<Variants, 'MsgVote' | 'MsgVoteResp' | 'MsgPreVote' | 'MsgPreVoteResp'> {
   const committed = { index: large - 2, term: 2 ** 32 }
-  const request = { ...way, term: large, lastLogIndex: large - 1, lastLogTerm: 2 ** 32, committed }
+  const request = { ...route, term: large, lastLogIndex: large - 1, lastLogTerm: 2 ** 32, committed }
   const first = {
-    ...way,
+    ...route,
     term: 1,
     lastLogIndex: 0,
     lastLogTerm: 0,
@@ -186,29 +190,32 @@ function votes(way: Way): Pick<Forms, 'MsgVote' | 'MsgVoteResp' | 'MsgPreVote' |
       { type: 'MsgPreVote', ...first, transfer: true },
     ],
     MsgVoteResp: [
-      { type: 'MsgVoteResp', ...way, term: 5, reject: true, committed },
-      { type: 'MsgVoteResp', ...way, term: large, reject: false, committed: null },
+      { type: 'MsgVoteResp', ...route, term: 5, reject: true, committed },
+      { type: 'MsgVoteResp', ...route, term: large, reject: false, committed: null },
     ],
     MsgPreVoteResp: [
-      { type: 'MsgPreVoteResp', ...way, term: 5, reject: false, committed: { index: 0, term: 0 } },
-      { type: 'MsgPreVoteResp', ...way, term: 5, reject: true, committed: null },
+      { type: 'MsgPreVoteResp', ...route, term: 5, reject: false, committed: { index: 0, term: 0 } },
+      { type: 'MsgPreVoteResp', ...route, term: 5, reject: true, committed: null },
     ],
   }
 }
 
-/** A message that says which one it is, by its term. */
-export function numbered(from: NodeId, to: NodeId, number: number): PeerMessage {
-  return { type: 'MsgHeartbeat', from, to, term: number, commit: 0, context: null }
+/** Returns a heartbeat that uses its term as a sequence number. */
+export function heartbeat(from: NodeId, to: NodeId, sequence: number): PeerMessage {
+  return { type: 'MsgHeartbeat', from, to, term: sequence, commit: 0, context: null }
 }
 
-/** A MsgApp of one entry. */
-export function appendOf(from: NodeId, to: NodeId, number: number, data: Uint8Array): PeerMessage {
-  const entries: readonly Entry[] = [{ type: 'EntryNormal', index: number, term: 1, data }]
-  const before = { prevLogIndex: number - 1, prevLogTerm: 1 }
-  return { type: 'MsgApp', from, to, term: 1, session: null, ...before, entries, commit: 0 }
+/** Returns a MsgApp with one entry. */
+export function appendOf(from: NodeId, to: NodeId, sequence: number, data: Uint8Array): PeerMessage {
+  const entries: readonly Entry[] = [{ type: 'EntryNormal', index: sequence, term: 1, data }]
+  const prevLog = { prevLogIndex: sequence - 1, prevLogTerm: 1 }
+  return { type: 'MsgApp', from, to, term: 1, session: null, ...prevLog, entries, commit: 0 }
 }
 
-/** A MsgSnap, told apart by its session. All are of one term: of an earlier one it need not be told how they end. */
+/**
+ * Returns a MsgSnap identified by its session. The term is fixed, because a transport need not report a
+ * snapshot that a later term supersedes.
+ */
 export function snapOf(from: NodeId, to: NodeId, session: number, data: Uint8Array = everyByte): PeerMessage {
   return { type: 'MsgSnap', from, to, term: 2 ** 33, session, snapshot: snapshotOf(data) }
 }

@@ -1,62 +1,65 @@
-/** The suite for whoever writes a transport: what the contract says, as tests for any runner. */
-
 import { OptionsError } from '../../core/errors.ts'
-import { checkFunction, checkOptions, readSkips, register, type TestFunction } from '../register.ts'
-import { TransportBench, type TransportCase, type TransportFunctions } from './bench.ts'
+import { checkFunction, checkOptions, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
+import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
 import { failureCases } from './failures.ts'
 
-/** What the suite needs of you. */
-export interface TransportSuiteOptions extends TransportFunctions {
-  /** Registers a test with your runner: `test` of vitest, node:test or jest, `it` of mocha. */
+/** Options of {@link transportSuite}. */
+export interface TransportSuiteOptions extends TransportHooks {
+  /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
-  /** What is not tested, and why: by the name of a test as it is reported. */
+  /** Reasons for skipping tests, keyed by test name. */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
-   * Milliseconds after which something that has to happen is given up. Below the limit of your runner for one test.
+   * How long to wait for an expected event. Keep it below your test runner's timeout.
    * @defaultValue 2000
    */
-  readonly patience?: number | undefined
+  readonly timeoutMs?: number | undefined
   /**
-   * Milliseconds to wait for something that must not happen. The longer, the surer.
+   * How long to wait before concluding that an unwanted event does not occur.
    * @defaultValue 50
    */
-  readonly quiet?: number | undefined
+  readonly quietMs?: number | undefined
   /**
-   * Bytes that are sent to a peer that is away, to see that not all of them are kept: more than your queue may hold.
+   * Bytes to send to a peer that is down, to verify that the queue is bounded. Must exceed the queue's limit.
    * @defaultValue 256 MiB
    */
-  readonly overload?: number | undefined
+  readonly overloadBytes?: number | undefined
 }
 
 const cases: readonly TransportCase[] = [...deliveryCases, ...failureCases]
 
 /**
- * Registers the tests that every transport has to pass. Messages may be lost, repeated and reordered, as the contract allows:
- * what has not arrived is sent again. In every test nothing may arrive that was altered or meant for somebody else.
+ * Registers tests of the `Transport` contract, except for its optional members. The tests tolerate lost,
+ * duplicated and reordered messages, and fail on any that are altered or misrouted.
  *
- *     transportSuite({ test, create: (ids) => new MyNetwork(ids), wait: setTimeout })
+ * @example
+ * ```ts
+ * import { setTimeout } from 'node:timers/promises'
  *
- * @throws OptionsError if an option is unknown, or something is left out without a reason
+ * transportSuite({ test, create: (ids) => new MyNetwork(ids), wait: setTimeout })
+ * ```
+ *
+ * @throws OptionsError if an option is invalid
  */
 export function transportSuite(options: TransportSuiteOptions): void {
-  checkOptions(options, ['test', 'create', 'wait', 'skip', 'patience', 'quiet', 'overload'])
-  checkFunction(options, 'test', false, 'Pass `test` of your runner: it is called with a name and a function')
-  checkFunction(options, 'create', false, 'Pass a function that makes a network for nodes of given ids')
+  checkOptions(options, ['test', 'create', 'wait', 'skip', 'timeoutMs', 'quietMs', 'overloadBytes'])
+  checkFunction(options, 'test', false, 'Pass the `test` function of your test runner')
+  checkFunction(options, 'create', false, 'Pass a function that creates a network for the given node ids')
   checkFunction(
     options,
     'wait',
     false,
-    "Pass `setTimeout` of 'node:timers/promises', or `(ms) => new Promise((done) => setTimeout(done, ms))`",
+    "Pass `setTimeout` from 'node:timers/promises', or `(ms) => new Promise((resolve) => setTimeout(resolve, ms))`",
   )
-  const { patience = 2000, quiet = 50, overload = 256 * 2 ** 20 } = options
-  for (const [name, value] of Object.entries({ patience, quiet, overload }))
-    if (!Number.isSafeInteger(value) || value < 1) throw new OptionsError(name, 'a whole number >= 1', value)
-  register({
+  const { timeoutMs = 2000, quietMs = 50, overloadBytes = 256 * 2 ** 20 } = options
+  for (const [name, value] of Object.entries({ timeoutMs, quietMs, overloadBytes }))
+    if (!Number.isSafeInteger(value) || value < 1) throw new OptionsError(name, 'an integer >= 1', value)
+  registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: readSkips(options.skip, cases, []),
-    setUp: () => new TransportBench(options, { patience, quiet }, overload),
-    clearAway: (bench) => bench.clear(),
+    reasonToSkip: parseSkips(options.skip, cases, []),
+    setUp: () => new TransportFixture(options, { timeoutMs, quietMs }, overloadBytes),
+    tearDown: (fixture) => fixture.tearDown(),
   })
 }

@@ -1,103 +1,114 @@
-/** Where peers are: as the group or the user says, else as they have said themselves. */
+/** Resolves node ids to addresses, and host names to IP addresses. */
 
-import { isIP } from 'node:net'
+import dns, { type LookupOptions } from 'node:dns'
+import { isIP, type LookupFunction } from 'node:net'
 import { describeValue, OptionsError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { TransportError } from './transport-error.ts'
+import { TransportError } from './errors.ts'
 
-/** Where a node listens. */
+/** The address that a node listens on. */
 export interface PeerAddress {
-  /** A name or an IP address. */
+  /** A host name or an IP address. */
   readonly host: string
   /** From 1 to 65535. */
   readonly port: number
 }
 
-/** Where the nodes are: a table, or a function that is asked whenever a connection is to be made. */
+/** Addresses by node id: a map, or a function that is called on every connection attempt. */
 export type Peers = ReadonlyMap<NodeId, PeerAddress> | ((id: NodeId) => PeerAddress | undefined)
 
-/** How many nodes are remembered that nobody has named: without TLS anybody may make up ids. */
-export const maxStrangers = 4096
+/** Bounds the maps that remote input can grow. Without TLS, a client can claim any node id. */
+export const maxUnknownPeers = 4096
 
-/** Makes room for one more, at the cost of the oldest. */
-export function forget<Key>(known: Map<Key, unknown>, most: number): void {
-  const [oldest] = known.keys()
-  if (known.size >= most && oldest !== undefined) known.delete(oldest)
+/** Deletes the oldest entry if the map is full. */
+export function evictOldest<Key>(map: Map<Key, unknown>, capacity: number): void {
+  const [oldest] = map.keys()
+  if (map.size >= capacity && oldest !== undefined) map.delete(oldest)
 }
 
-/** The address of each peer that one is known of. */
+/**
+ * Chooses a peer's address from three sources, in order: the cluster's membership (`setPeer`), the `peers`
+ * option, and the peer's own handshake.
+ */
 export class AddressBook {
-  readonly #table: Map<NodeId, PeerAddress>
-  readonly #ask: (id: NodeId) => PeerAddress | undefined
-  /** By `setPeer`: what the group has agreed on, as far as this node has read its log. */
-  readonly #told = new Map<NodeId, PeerAddress>()
-  /** What nodes have said of themselves. It counts where nobody else says anything: a node that has just been added. */
-  readonly #learnt = new Map<NodeId, PeerAddress>()
-  /** How often each was not found since it was told where it is. It may have moved, which this node cannot read before it has reached it. */
-  readonly #misses = new Map<NodeId, number>()
+  readonly #configured: Map<NodeId, PeerAddress>
+  readonly #resolve: (id: NodeId) => PeerAddress | undefined
+  readonly #fromMembership = new Map<NodeId, PeerAddress>()
+  readonly #advertised = new Map<NodeId, PeerAddress>()
+  /** Failed dials per peer since its membership address last changed. */
+  readonly #dialFailures = new Map<NodeId, number>()
 
   constructor(peers: Peers) {
-    this.#table = new Map(typeof peers === 'function' ? [] : peers)
-    this.#ask = typeof peers === 'function' ? peers : () => undefined
+    this.#configured = new Map(typeof peers === 'function' ? [] : peers)
+    this.#resolve = typeof peers === 'function' ? peers : () => undefined
   }
 
-  /** Those that somebody has named. */
+  /** Returns the ids in the `peers` map and in the membership. */
   ids(): readonly NodeId[] {
-    return [...new Set([...this.#table.keys(), ...this.#told.keys()])]
+    return [...new Set([...this.#configured.keys(), ...this.#fromMembership.keys()])]
   }
 
-  /** @throws whatever the user's function throws, or OptionsError if it answers with what is no address, where the group says nothing */
+  /**
+   * Returns the address to dial next.
+   * @throws if the peer has no membership address and the `peers` function throws or returns an invalid
+   * address
+   */
   find(id: NodeId): PeerAddress | undefined {
-    const learnt = this.#learnt.get(id)
-    const told = this.#told.get(id)
-    if (told === undefined) return this.#given(id) ?? learnt
-    const misses = this.#misses.get(id) ?? 0
-    if (misses === 0) return told
-    // A log may be older than what the user says, and a node than both. So all of them have their turn.
-    const places = [told, this.#givenIfAny(id), learnt].filter((place) => place !== undefined)
-    return places[misses % places.length]
+    const advertised = this.#advertised.get(id)
+    const fromMembership = this.#fromMembership.get(id)
+    if (fromMembership === undefined) return this.#findConfigured(id) ?? advertised
+    const failures = this.#dialFailures.get(id) ?? 0
+    if (failures === 0) return fromMembership
+    // The membership comes from the local log, which may be stale and cannot catch up without a connection.
+    // Rotate through all sources.
+    const candidates = [fromMembership, this.#tryFindConfigured(id), advertised].filter(
+      (address) => address !== undefined,
+    )
+    return candidates[failures % candidates.length]
   }
 
-  #given(id: NodeId): PeerAddress | undefined {
-    const given = this.#table.get(id) ?? this.#ask(id)
-    if (given !== undefined) checkAddress(`peers(${id})`, given)
-    return given
+  #findConfigured(id: NodeId): PeerAddress | undefined {
+    const address = this.#configured.get(id) ?? this.#resolve(id)
+    if (address !== undefined) checkAddress(`peers(${id})`, address)
+    return address
   }
 
-  #givenIfAny(id: NodeId): PeerAddress | undefined {
+  #tryFindConfigured(id: NodeId): PeerAddress | undefined {
     try {
-      return this.#given(id)
+      return this.#findConfigured(id)
     } catch {
       return undefined
     }
   }
 
-  /** Whoever was found elsewhere since the same was told last is left there. */
+  /** Sets the membership address. Setting the same address again keeps any fallback that is in use. */
   set(id: NodeId, address: PeerAddress): void {
-    const before = this.#told.get(id)
-    if (before?.host === address.host && before.port === address.port) return
-    this.#told.set(id, address)
-    this.#misses.delete(id)
+    const previous = this.#fromMembership.get(id)
+    if (previous?.host === address.host && previous.port === address.port) return
+    this.#fromMembership.set(id, address)
+    this.#dialFailures.delete(id)
   }
 
-  /** It was not there: the next attempt goes to the next address, if there is another. Several may have looked there at once. */
-  missed(id: NodeId, at: PeerAddress): void {
-    if (!this.#told.has(id)) return
+  /** Moves on to the next address. Concurrent failures at the same address count once. */
+  reportDialFailure(id: NodeId, address: PeerAddress): void {
+    if (!this.#fromMembership.has(id)) return
     const next = this.find(id)
-    if (next?.host === at.host && next.port === at.port) this.#misses.set(id, (this.#misses.get(id) ?? 0) + 1)
+    if (next?.host === address.host && next.port === address.port)
+      this.#dialFailures.set(id, (this.#dialFailures.get(id) ?? 0) + 1)
   }
 
-  learn(id: NodeId, address: PeerAddress): void {
-    forget(this.#learnt, maxStrangers)
-    this.#learnt.set(id, address)
+  setAdvertised(id: NodeId, address: PeerAddress): void {
+    evictOldest(this.#advertised, maxUnknownPeers)
+    this.#advertised.set(id, address)
   }
 
   remove(id: NodeId): void {
-    for (const known of [this.#table, this.#told, this.#learnt, this.#misses]) known.delete(id)
+    for (const map of [this.#configured, this.#fromMembership, this.#advertised, this.#dialFailures])
+      map.delete(id)
   }
 }
 
-/** @throws OptionsError if it is none */
+/** @throws OptionsError if `value` is not a valid address */
 export function checkAddress(name: string, value: unknown, allowAnyPort = false): void {
   const { host, port } = (value ?? {}) as { readonly host?: unknown; readonly port?: unknown }
   const isHost = typeof host === 'string' && /^[!-~]{1,255}$/.test(host)
@@ -111,26 +122,85 @@ export function checkAddress(name: string, value: unknown, allowAnyPort = false)
   )
 }
 
-/** An address as text: `name:7000`, `10.0.0.1:7000`, `[::1]:7000`. What is none comes out as no proper address. */
+/** Splits `name:7000`, `10.0.0.1:7000` or `[::1]:7000`. Validate the result with `checkAddress`. */
 export function parseAddress(text: string): PeerAddress {
-  const at = text.lastIndexOf(':')
-  const host = text.slice(0, Math.max(at, 0)).replace(/^\[(.*)\]$/, '$1')
-  return { host, port: /^\d{1,5}$/.test(text.slice(at + 1)) ? Number(text.slice(at + 1)) : NaN }
+  const colon = text.lastIndexOf(':')
+  const host = text.slice(0, Math.max(colon, 0)).replace(/^\[(.*)\]$/, '$1')
+  return { host, port: /^\d{1,5}$/.test(text.slice(colon + 1)) ? Number(text.slice(colon + 1)) : NaN }
 }
 
-/** Does it stay inside this machine? Of names only localhost does, and where that leads is looked at again when it is dialled. */
+/** Returns whether `host` is a loopback address or `localhost`. `dial` also checks the resolved address. */
 export function isLoopback(host: string): boolean {
   const bare = host.replace(/^::ffff:/i, '')
   if (isIP(bare) === 4) return bare.startsWith('127.')
   return bare === '::1' || bare.toLowerCase() === 'localhost'
 }
 
-/** The refusal of plain TCP beyond this machine. */
-export function insecure(what: string, value: unknown): TransportError {
+/** Returns the error for plaintext TCP on a non-loopback address. */
+export function insecureError(operation: string, value: string): TransportError {
   return new TransportError(
     'ERR_TRANSPORT_INSECURE',
-    `${what} would be without TLS beyond this machine: whoever reaches it could read and write the log`,
-    'Pass `tls: { ca, cert, key }` (docs/reference/transport.md says how to make them), or `insecure: true` on a network that nobody else is in',
+    `Cannot ${operation} without TLS: ${value} is not a loopback address`,
+    'Pass `tls: { ca, cert, key }` (see docs/reference/transport.md), or `insecure: true` if every host on the network may read and write the log',
     { value },
   )
+}
+
+type LookupCallback = Parameters<LookupFunction>[2]
+type LookupResult = Parameters<LookupCallback>
+
+interface HostEntry {
+  readonly host: string
+  readonly options: LookupOptions
+  readonly waiters: Set<LookupCallback>
+  inFlight: boolean
+  isSlow: boolean
+  /** The most recent successful result. */
+  last: LookupResult | null
+}
+
+const slowLookupMs = 500
+
+const hosts = new Map<string, HostEntry>()
+/** Hosts whose previous lookup was slow. Only the first has a lookup in flight. */
+const slowQueue: HostEntry[] = []
+
+/**
+ * Wraps `dns.lookup` so that an unresponsive name server cannot block connections to healthy peers.
+ *
+ * By default libuv runs only two lookups at a time, and they cannot be canceled. Concurrent lookups of a host
+ * therefore share one query, and hosts that were slow last time are resolved one at a time. A slow or failed
+ * lookup falls back to the previous result, which is safe because the handshake verifies the peer.
+ */
+export const lookup: LookupFunction = (host, options, done) => {
+  const key = `${host} ${JSON.stringify(options)}`
+  const existing = hosts.get(key)
+  const entry = existing ?? { host, options, waiters: new Set(), inFlight: false, isSlow: false, last: null }
+  hosts.set(key, entry)
+  const { last } = entry
+  const fallbackTimer = last === null ? undefined : setTimeout(() => waiter(...last), slowLookupMs).unref()
+  const waiter: LookupCallback = (...result) => {
+    clearTimeout(fallbackTimer)
+    if (entry.waiters.delete(waiter)) done(...result)
+  }
+  entry.waiters.add(waiter)
+  if (entry.inFlight) return
+  entry.inFlight = true
+  if (!entry.isSlow) startLookup(entry)
+  else if (slowQueue.push(entry) === 1) startLookup(entry)
+}
+
+function startLookup(entry: HostEntry): void {
+  const startedAt = performance.now()
+  dns.lookup(entry.host, entry.options, (...result) => {
+    if (result[0] === null) entry.last = result
+    entry.isSlow = performance.now() - startedAt > slowLookupMs
+    entry.inFlight = false
+    if (slowQueue[0] === entry) {
+      slowQueue.shift()
+      const next = slowQueue.at(0)
+      if (next !== undefined) startLookup(next)
+    }
+    for (const waiter of entry.waiters) waiter(...(entry.last ?? result))
+  })
 }

@@ -1,120 +1,118 @@
-/**
- * One connection after its handshake: frames in and out, one write for all that is sent at a time, signs of life, and deadlines.
- * Time is counted in ticks of a timer: after a stall of the whole process, what has arrived meanwhile is read before a peer is
- * held to have been silent.
- */
-
 import type { Socket } from 'node:net'
-import { FrameBatch } from './frame-batch.ts'
-import { FrameReader } from './frame-reader.ts'
-import { type FrameLimits, FrameType } from './frame.ts'
-import { connectionError, type TransportError } from './transport-error.ts'
+import { FrameBatch, type FrameLimits, FrameReader, FrameType } from './framing.ts'
+import { connectionError, type TransportError } from './errors.ts'
 
-/** What a connection tells its owner; never from within one of the owner's calls. */
-export interface ConnectionOwner {
-  /** A frame that is neither ping nor pong. */
-  frame(type: number, payload: Buffer): void
-  /** All that was sent has been handed to the operating system, or nearly so. */
-  drained?(): void
-  /** What the peer has sent is not to be read, or has begun and not ended: the connection ends for that. */
-  unreadable(error: TransportError): void
-  /** It has ended, and not by `close`. Told once. */
-  closed(error: TransportError): void
+/** Callbacks of a {@link Connection}. Its methods never invoke them synchronously. */
+export interface ConnectionCallbacks {
+  /** Receives every frame except pings and pongs. */
+  onFrame(type: number, payload: Buffer): void
+  /** Called when the socket's write buffer is below its high-water mark. */
+  onDrain?(): void
+  /** Called before `onClose` if the peer sent an invalid or incomplete frame. */
+  onProtocolError(error: TransportError): void
+  /** Called once when the connection fails. Not called after `close` or `finish`. */
+  onClose(error: TransportError): void
 }
 
-/** What holds on a connection. */
-export interface ConnectionRules {
+export interface ConnectionOptions {
   readonly limits: FrameLimits
-  /** What is sent now and then: a ping by who dials, and by who is dialled a pong, since pings may wait behind something long. */
-  readonly beat: typeof FrameType.ping | typeof FrameType.pong
-  /** Milliseconds. */
-  readonly pingInterval: number
-  readonly frameTimeout: number
+  /**
+   * The frame to send periodically. The dialer sends pings. The listener sends unsolicited pongs, because the
+   * pings may be queued behind a large frame.
+   */
+  readonly keepalive: typeof FrameType.ping | typeof FrameType.pong
+  readonly pingIntervalMs: number
+  readonly frameTimeoutMs: number
 }
 
-/** Milliseconds that a connection gets to carry what was sent before its end. */
-const grace = 200
+/** How long `finish` waits for queued frames to be written. */
+const closeGraceMs = 200
 
-/** Bytes that may wait before no pong is added to them: life shows in them too. */
-const maxPongs = 64 * 1024
+/** Pongs are skipped once this many bytes are queued, so a peer that never reads cannot grow the queue. */
+const maxPongBacklogBytes = 64 * 1024
 
-/** Intervals without a sign of life after which a peer is given up. */
-const patience = 4
+/** Ping intervals without incoming data after which the connection is closed. */
+const maxIdleIntervals = 4
 
+/**
+ * A socket after its handshake, with framing, write coalescing, keepalives and timeouts.
+ *
+ * Timeouts count timer ticks instead of elapsed time, so that after a process stall, buffered input is read
+ * before the peer is declared dead.
+ */
 export class Connection {
   readonly #socket: Socket
-  readonly #rules: ConnectionRules
-  readonly #owner: ConnectionOwner
+  readonly #options: ConnectionOptions
+  readonly #callbacks: ConnectionCallbacks
   readonly #reader: FrameReader
   readonly #batch: FrameBatch
-  readonly #tick: number
+  readonly #tickMs: number
   readonly #timer: NodeJS.Timeout
   #isClosed = false
   #isPaused = false
-  #isFlushDue = false
-  #sincePing = 0
-  #silence = 0
-  #pings = 0
+  #isFlushScheduled = false
+  #sinceKeepaliveMs = 0
+  #idleMs = 0
+  #pingSequence = 0
   #pingedAt = 0
-  #roundTrip: number | null = null
-  // What was so at the last tick.
-  #read = 0
-  #frames = 0
-  #frameAge = 0
+  #rttMs: number | null = null
+  #lastBytesRead = 0
+  #lastFrameCount = 0
+  #frameAgeMs = 0
 
   /**
-   * @param batch - what is to be sent already
-   * @param head - what has arrived behind the handshake
+   * @param batch - Frames queued while dialing.
+   * @param head - Bytes already read past the end of the handshake.
    */
   constructor(
     socket: Socket,
-    rules: ConnectionRules,
-    owner: ConnectionOwner,
+    options: ConnectionOptions,
+    callbacks: ConnectionCallbacks,
     batch: FrameBatch = new FrameBatch(),
     head: Buffer = Buffer.alloc(0),
   ) {
     this.#socket = socket
-    this.#rules = rules
-    this.#owner = owner
+    this.#options = options
+    this.#callbacks = callbacks
     this.#batch = batch
-    this.#reader = new FrameReader(rules.limits, (type, payload) => this.#take(type, payload))
-    this.#tick = Math.max(5, Math.min(rules.pingInterval, Math.ceil(rules.frameTimeout / 2)))
-    this.#timer = setInterval(() => this.#watch(), this.#tick)
-    socket.on('data', (chunk: Buffer) => this.#push(chunk))
+    this.#reader = new FrameReader(options.limits, (type, payload) => this.#handleFrame(type, payload))
+    this.#tickMs = Math.max(5, Math.min(options.pingIntervalMs, Math.ceil(options.frameTimeoutMs / 2)))
+    this.#timer = setInterval(() => this.#tick(), this.#tickMs)
+    socket.on('data', (chunk: Buffer) => this.#handleData(chunk))
     socket.on('drain', () => this.#flush())
-    socket.on('error', (cause) => this.#fail(broken(cause.message, cause)))
-    socket.on('close', () => this.#fail(broken('the other side has closed it')))
-    // Not within the constructor: its owner does not know it yet.
+    socket.on('error', (cause) => this.#fail(connectionLost(cause.message, cause)))
+    socket.on('close', () => this.#fail(connectionLost('closed by the peer')))
+    // Deferred so that the owner has a reference to this connection before its callbacks run.
     setImmediate(() => {
       if (this.#isClosed) return
-      // Closed before anybody listened.
-      if (socket.destroyed) return this.#fail(broken('the other side has closed it'))
-      if (head.length > 0) this.#push(head)
+      // The socket closed before the listeners above were attached.
+      if (socket.destroyed) return this.#fail(connectionLost('closed by the peer'))
+      if (head.length > 0) this.#handleData(head)
       if (!this.#isPaused) socket.resume()
     })
-    if (batch.bytes > 0) this.#flushSoon()
-    // The first answer says how far away the peer is, and that it is alive.
-    if (rules.beat === FrameType.ping) this.#beat()
+    if (batch.bytes > 0) this.#scheduleFlush()
+    // Measure the round-trip time right away.
+    if (options.keepalive === FrameType.ping) this.#sendKeepalive()
   }
 
-  /** Bytes that wait here, the operating system's aside. */
+  /** Bytes not yet passed to the operating system. */
   get queuedBytes(): number {
     return this.#batch.bytes + this.#socket.writableLength
   }
 
-  /** Milliseconds from the last ping to its pong; `null` before the first. */
-  get roundTrip(): number | null {
-    return this.#roundTrip
+  /** The latest round-trip time, or `null` before the first pong. */
+  get rttMs(): number | null {
+    return this.#rttMs
   }
 
   /** Queues a frame. */
   send(type: FrameType, payload: Uint8Array): void {
     if (this.#isClosed) return
     this.#batch.add(type, payload)
-    this.#flushSoon()
+    this.#scheduleFlush()
   }
 
-  /** Reads nothing until `resume`: what the peer sends waits with the peer. */
+  /** Stops reading until `resume`, which applies backpressure to the peer. */
   pause(): void {
     this.#isPaused = true
     this.#socket.pause()
@@ -126,19 +124,19 @@ export class Connection {
     if (!this.#isClosed) this.#socket.resume()
   }
 
-  /** Ends it at once, and tells nobody. */
+  /** Closes the connection and discards queued frames. */
   close(): void {
-    if (this.#shut()) this.#socket.destroy()
+    if (this.#markClosed()) this.#socket.destroy()
   }
 
-  /** Ends it when what was sent has left, or after a moment, and tells nobody. */
+  /** Flushes queued frames, then closes the connection. */
   finish(): Promise<void> {
     if (!this.#isClosed && this.#batch.bytes > 0) this.#write(this.#batch.take())
     const socket = this.#socket
-    if (!this.#shut() || socket.destroyed) return Promise.resolve()
+    if (!this.#markClosed() || socket.destroyed) return Promise.resolve()
     return new Promise((resolve) => {
       // A peer that does not read must not keep it open.
-      const timer = setTimeout(() => socket.destroy(), grace)
+      const timer = setTimeout(() => socket.destroy(), closeGraceMs)
       socket.once('close', () => {
         clearTimeout(timer)
         resolve()
@@ -147,7 +145,8 @@ export class Connection {
     })
   }
 
-  #shut(): boolean {
+  /** Returns `false` if the connection was already closed. */
+  #markClosed(): boolean {
     if (this.#isClosed) return false
     this.#isClosed = true
     clearInterval(this.#timer)
@@ -156,115 +155,115 @@ export class Connection {
   }
 
   #fail(error: TransportError): void {
-    if (!this.#shut()) return
+    if (!this.#markClosed()) return
     this.#socket.destroy()
-    this.#owner.closed(error)
+    this.#callbacks.onClose(error)
   }
 
-  #push(chunk: Buffer): void {
+  #handleData(chunk: Buffer): void {
     if (this.#isClosed) return
     try {
       this.#reader.push(chunk)
     } catch (error) {
-      this.#refuse(error as TransportError)
+      this.#failProtocol(error as TransportError)
     }
   }
 
-  #refuse(error: TransportError): void {
-    this.#owner.unreadable(error)
+  #failProtocol(error: TransportError): void {
+    this.#callbacks.onProtocolError(error)
     this.#fail(error)
   }
 
-  #take(type: number, payload: Buffer): void {
-    if (type === FrameType.ping) return this.#pong(payload)
-    if (type !== FrameType.pong) return this.#owner.frame(type, payload)
-    if (payload.length === 4 && payload.readUInt32LE(0) === this.#pings && this.#pings > 0)
-      this.#roundTrip = performance.now() - this.#pingedAt
+  #handleFrame(type: number, payload: Buffer): void {
+    if (type === FrameType.ping) return this.#sendPong(payload)
+    if (type !== FrameType.pong) return this.#callbacks.onFrame(type, payload)
+    if (payload.length === 4 && payload.readUInt32LE(0) === this.#pingSequence && this.#pingSequence > 0)
+      this.#rttMs = performance.now() - this.#pingedAt
   }
 
-  #flushSoon(): void {
-    if (this.#isFlushDue) return
-    this.#isFlushDue = true
-    // Behind all that is being done just now, which leaves as one.
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return
+    this.#isFlushScheduled = true
+    // Coalesce all frames sent in this tick into one write.
     process.nextTick(() => this.#flush())
   }
 
   #flush(): void {
-    this.#isFlushDue = false
-    // 'drain' comes back to it.
+    this.#isFlushScheduled = false
+    // The 'drain' event flushes again.
     if (this.#isClosed || this.#socket.writableNeedDrain) return
-    const hasRoom = this.#batch.bytes === 0 || this.#write(this.#batch.take())
-    if (hasRoom) this.#owner.drained?.()
+    const canWriteMore = this.#batch.bytes === 0 || this.#write(this.#batch.take())
+    if (canWriteMore) this.#callbacks.onDrain?.()
   }
 
-  /** `false` if that was enough for now. */
-  #write(pieces: readonly Uint8Array[]): boolean {
-    if (pieces.length === 1) return this.#socket.write(pieces[0] as Uint8Array)
+  /** Returns `false` on backpressure, like `socket.write`. */
+  #write(buffers: readonly Uint8Array[]): boolean {
+    if (buffers.length === 1) return this.#socket.write(buffers[0] as Uint8Array)
     this.#socket.cork()
-    for (const piece of pieces) this.#socket.write(piece)
+    for (const buffer of buffers) this.#socket.write(buffer)
     this.#socket.uncork()
     return !this.#socket.writableNeedDrain
   }
 
-  #watch(): void {
-    const error = this.#unfinishedFrame() ?? this.#tooSilent()
-    // Who says nothing may just be away. Who stops within a frame is to be looked at.
-    if (error !== null) return this.#reader.begun > 0 ? this.#refuse(error) : this.#fail(error)
-    this.#sincePing += this.#tick
-    if (this.#sincePing >= this.#rules.pingInterval) this.#beat()
+  #tick(): void {
+    const error = this.#checkFrameTimeout() ?? this.#checkIdleTimeout()
+    // A peer that goes down is routine. A stall in the middle of a frame is reported to the operator.
+    if (error !== null)
+      return this.#reader.partialFrameSize > 0 ? this.#failProtocol(error) : this.#fail(error)
+    this.#sinceKeepaliveMs += this.#tickMs
+    if (this.#sinceKeepaliveMs >= this.#options.pingIntervalMs) this.#sendKeepalive()
   }
 
-  /** A frame that has begun has to arrive. While nothing is read, that is not the peer's fault. */
-  #unfinishedFrame(): TransportError | null {
-    const { begun, frames } = this.#reader
-    const isSame = begun > 0 && frames === this.#frames && !this.#isPaused
-    this.#frameAge = isSame ? this.#frameAge + this.#tick : 0
-    this.#frames = frames
-    const allowed = this.#rules.frameTimeout * Math.ceil(begun / 2 ** 20)
-    if (!isSame || this.#frameAge <= allowed) return null
+  /** Returns an error if the current frame has taken too long. Pausing restarts the timeout. */
+  #checkFrameTimeout(): TransportError | null {
+    const { partialFrameSize, frameCount } = this.#reader
+    const isSameFrame = partialFrameSize > 0 && frameCount === this.#lastFrameCount && !this.#isPaused
+    this.#frameAgeMs = isSameFrame ? this.#frameAgeMs + this.#tickMs : 0
+    this.#lastFrameCount = frameCount
+    const timeoutMs = this.#options.frameTimeoutMs * Math.ceil(partialFrameSize / 2 ** 20)
+    if (!isSameFrame || this.#frameAgeMs <= timeoutMs) return null
     return connectionError(
-      `A frame of ${begun} bytes has begun and not ended within ${allowed} ms`,
-      'Look at the network between the nodes, or raise `frameTimeout`',
+      `Timed out after ${timeoutMs} ms receiving a frame of ${partialFrameSize} bytes`,
+      'Check the network, or raise `frameTimeoutMs`',
     )
   }
 
   /**
-   * Whatever comes is a sign of life, and only that. What leaves is none: it may lie in buffers on the way, and while a long
-   * message does, with the pings behind it, a peer that reads slowly still says something by itself.
+   * Returns an error if nothing has been received for too long. Successful writes do not count, because they
+   * may only have reached a buffer.
    */
-  #tooSilent(): TransportError | null {
+  #checkIdleTimeout(): TransportError | null {
     const { bytesRead } = this.#socket
-    this.#silence = bytesRead !== this.#read || this.#isPaused ? 0 : this.#silence + this.#tick
-    this.#read = bytesRead
-    if (this.#silence < patience * this.#rules.pingInterval) return null
-    const { begun } = this.#reader
-    const where = begun > 0 ? `, in the middle of a frame of ${begun} bytes` : ''
+    this.#idleMs = bytesRead !== this.#lastBytesRead || this.#isPaused ? 0 : this.#idleMs + this.#tickMs
+    this.#lastBytesRead = bytesRead
+    if (this.#idleMs < maxIdleIntervals * this.#options.pingIntervalMs) return null
+    const { partialFrameSize } = this.#reader
+    const detail = partialFrameSize > 0 ? `, in the middle of a frame of ${partialFrameSize} bytes` : ''
     return connectionError(
-      `Nothing has been heard for ${this.#silence} ms${where}`,
-      'Look whether the node is alive, and at the network between the nodes',
+      `No data received for ${this.#idleMs} ms${detail}`,
+      'Check that the peer is running and reachable',
     )
   }
 
-  #beat(): void {
-    this.#sincePing = 0
+  #sendKeepalive(): void {
+    this.#sinceKeepaliveMs = 0
     const payload = Buffer.alloc(4)
-    if (this.#rules.beat === FrameType.pong) return this.#pong(payload)
-    this.#pings = (this.#pings + 1) % 2 ** 32
+    if (this.#options.keepalive === FrameType.pong) return this.#sendPong(payload)
+    this.#pingSequence = (this.#pingSequence + 1) % 2 ** 32
     this.#pingedAt = performance.now()
-    payload.writeUInt32LE(this.#pings, 0)
+    payload.writeUInt32LE(this.#pingSequence, 0)
     this.send(FrameType.ping, payload)
   }
 
-  /** Who does not read what comes back gets no more of it. */
-  #pong(payload: Buffer): void {
-    if (this.queuedBytes < maxPongs) this.send(FrameType.pong, payload)
+  #sendPong(payload: Buffer): void {
+    if (this.queuedBytes < maxPongBacklogBytes) this.send(FrameType.pong, payload)
   }
 }
 
-function broken(why: string, cause?: unknown): TransportError {
+function connectionLost(reason: string, cause?: unknown): TransportError {
   return connectionError(
-    `The connection broke: ${why}`,
-    'It is made again; look at the other node if that goes on',
+    `Connection lost: ${reason}`,
+    'The transport reconnects automatically; check the peer if this persists',
     cause,
   )
 }

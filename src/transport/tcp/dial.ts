@@ -1,151 +1,150 @@
-/** Makes a connection to a peer: TCP, TLS if there is any, and the handshake. */
-
 import { connect as connectTcp, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { insecure, isLoopback, type PeerAddress } from './address.ts'
-import { certificateFlaw } from './certificate.ts'
-import { readFirstWords } from './first-words.ts'
-import { decodeReply, encodeHello, type LaneName, versions } from './handshake.ts'
-import { lookup } from './lookup.ts'
-import type { Site } from './site.ts'
-import { checkSecure, credentials } from './tcp-options.ts'
-import { connectionError, handshakeError, TransportError } from './transport-error.ts'
+import { insecureError, isLoopback, lookup, type PeerAddress } from './address.ts'
+import {
+  validateCertificateName,
+  decodeReply,
+  encodeHello,
+  type StreamType,
+  readHandshake,
+  versions,
+} from './handshake.ts'
+import type { TransportContext } from './context.ts'
+import { checkSecure, tlsOptions } from './options.ts'
+import { connectionError, handshakeError, TransportError } from './errors.ts'
 
-/** A connection that is ready for frames. */
-export interface Dialled {
+/** A socket that has completed the handshake. */
+export interface DialResult {
   readonly socket: Socket
-  /** What has arrived behind the handshake. */
+  /** Bytes already read past the end of the handshake. */
   readonly head: Buffer
-  /** Of the process that has answered. */
+  /** The peer's incarnation. */
   readonly incarnation: number
 }
 
 /**
- * Dials, and calls back once: never from within, and not after it was called off.
- * @returns what calls it off
+ * Connects to a peer and performs the handshake. Calls `done` once, asynchronously, unless canceled.
+ * @returns a function that cancels the attempt
  */
 export function dial(
-  site: Site,
+  context: TransportContext,
   to: NodeId,
-  lane: LaneName,
-  done: (result: Dialled | TransportError) => void,
+  stream: StreamType,
+  done: (result: DialResult | TransportError) => void,
 ): () => void {
   let socket: Socket | null = null
   let address: PeerAddress | null = null
-  let isOver = false
-  const end = (result: Dialled | TransportError): void => {
-    if (isOver) return
-    isOver = true
+  let isSettled = false
+  const settle = (result: DialResult | TransportError): void => {
+    if (isSettled) return
+    isSettled = true
     clearTimeout(timer)
     if (result instanceof Error) {
       socket?.destroy()
-      if (address !== null) site.book.missed(to, address)
+      if (address !== null) context.addresses.reportDialFailure(to, address)
     }
     done(result)
   }
   const timer = setTimeout(() => {
-    end(
+    settle(
       connectionError(
-        `Node ${to} could not be connected to within ${site.options.connectTimeout} ms`,
-        'Look whether it is alive and at its address, or raise `connectTimeout`',
+        `Cannot connect to node ${to}: timed out after ${context.options.connectTimeoutMs} ms`,
+        'Check that it is running and its address is correct, or raise `connectTimeoutMs`',
       ),
     )
-  }, site.options.connectTimeout)
-  // An address that is missing or must not be dialled is found at once, and told later.
+  }, context.options.connectTimeoutMs)
+  // Deferred so that address errors also reach `done` asynchronously.
   const start = setImmediate(() => {
     try {
-      address = addressOf(site, to)
-      checkSecure(site.options, address.host, `A connection to node ${to}`)
-      socket = open(site, to, address)
-      converse(site, to, lane, socket, end)
+      address = addressOf(context, to)
+      checkSecure(context.options, address.host, `connect to node ${to}`)
+      socket = openSocket(context, to, address)
+      clientHandshake(context, to, stream, socket, settle)
     } catch (error) {
-      end(asTransportError(error, to))
+      settle(asTransportError(error, to))
     }
   })
   return () => {
-    isOver = true
+    isSettled = true
     clearTimeout(timer)
     clearImmediate(start)
     socket?.destroy()
   }
 }
 
-function addressOf(site: Site, to: NodeId): PeerAddress {
-  const address = site.book.find(to)
+function addressOf(context: TransportContext, to: NodeId): PeerAddress {
+  const address = context.addresses.find(to)
   if (address === undefined)
-    throw connectionError(
-      `There is no address for node ${to}`,
-      'Put it into `peers`, or call `setPeer`; a node that connects itself says where it is',
-    )
+    throw connectionError(`There is no address for node ${to}`, 'Add it to `peers`, or call `setPeer`')
   return address
 }
 
-function open(site: Site, to: NodeId, { host, port }: PeerAddress): Socket {
-  const { tls } = site
+function openSocket(context: TransportContext, to: NodeId, { host, port }: PeerAddress): Socket {
+  const { tls } = context
   if (tls === null) return connectTcp({ host, port, noDelay: true, lookup })
   return connectTls({
     host,
     port,
     lookup,
-    // Of the names in the certificate that of the node counts, and not that of a host: none is asked for.
+    // Certificates identify nodes, not hosts, so disable SNI and replace the host name check.
     servername: '',
-    ...credentials(tls),
+    ...tlsOptions(tls),
     checkServerIdentity: (_, { subjectaltname }) =>
-      certificateFlaw(subjectaltname, site.options.cluster, to) ?? undefined,
+      validateCertificateName(subjectaltname, context.options.cluster, to) ?? undefined,
   }).setNoDelay(true)
 }
 
-function converse(
-  site: Site,
+function clientHandshake(
+  context: TransportContext,
   to: NodeId,
-  lane: LaneName,
+  stream: StreamType,
   socket: Socket,
-  end: (result: Dialled | TransportError) => void,
+  settle: (result: DialResult | TransportError) => void,
 ): void {
-  const { options, self, listening } = site
-  const fail = (error: unknown): void => end(asTransportError(error, to))
-  readFirstWords(
+  const { options, self, listenAddress } = context
+  const fail = (error: unknown): void => settle(asTransportError(error, to))
+  readHandshake(
     socket,
-    (words, head) => {
+    (handshake, head) => {
       let incarnation: number
       try {
-        incarnation = checkReply(site, to, words)
+        incarnation = checkReply(context, to, handshake)
       } catch (error) {
         return fail(error)
       }
-      end({ socket, head, incarnation })
+      settle({ socket, head, incarnation })
     },
     fail,
   )
-  socket.once(site.tls === null ? 'connect' : 'secureConnect', () => {
-    // A name may lead anywhere.
-    if (site.tls === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
-      return fail(insecure(`A connection to node ${to}, ${socket.remoteAddress},`, socket.remoteAddress))
+  socket.once(context.tls === null ? 'connect' : 'secureConnect', () => {
+    // Even `localhost` can resolve to another machine.
+    if (context.tls === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
+      return fail(insecureError(`connect to node ${to}`, socket.remoteAddress ?? ''))
     const { cluster, incarnation, advertise } = options
-    const { host, port } = advertise ?? { host: '', port: listening?.port ?? 0 }
-    socket.write(encodeHello({ ...versions, lane, from: self, to, incarnation, cluster, host, port }))
+    const { host, port } = advertise ?? { host: '', port: listenAddress?.port ?? 0 }
+    socket.write(encodeHello({ ...versions, stream, from: self, to, incarnation, cluster, host, port }))
   })
 }
 
-/** @returns the incarnation of who has answered */
-function checkReply({ options }: Site, to: NodeId, words: Buffer): number {
-  const reply = decodeReply(words)
-  if (reply.status !== 'welcome')
+/** Validates the handshake reply and returns the peer's incarnation. */
+function checkReply({ options }: TransportContext, to: NodeId, handshake: Buffer): number {
+  const reply = decodeReply(handshake)
+  if (reply.status !== 'accepted')
     throw handshakeError(
-      `Node ${to} has turned this node down (${reply.status}): ${reply.text.slice(0, 400)}`,
-      'Mend what it says, on one of the two nodes',
+      `Node ${to} rejected the handshake (${reply.status}): ${reply.text.slice(0, 400)}`,
+      'Check the options of both nodes',
     )
   if (reply.version < versions.min || reply.version > versions.max)
     throw handshakeError(
-      `Node ${to} has chosen version ${reply.version} of the protocol, and this node speaks ${versions.min} to ${versions.max}`,
-      'Upgrade one node after the other, through releases that know each other',
+      `Node ${to} chose protocol version ${reply.version}, but this node supports ${versions.min} to ${versions.max}`,
+      'Run releases that share a protocol version',
     )
   if (reply.cluster !== options.cluster || reply.from !== to)
     throw handshakeError(
       `Expected node ${to} of cluster ${options.cluster}, got node ${reply.from} of cluster ${reply.cluster}`,
-      `Mend the address of node ${to} in \`peers\``,
+      `Correct the address of node ${to} in \`peers\``,
     )
   return reply.incarnation
 }
@@ -155,13 +154,37 @@ function asTransportError(error: unknown, to: NodeId): TransportError {
   const { code = '' } = (error ?? {}) as { readonly code?: string }
   if (/^(ERR_TLS|ERR_SSL|CERT_|SELF_SIGNED|DEPTH_ZERO|UNABLE_TO|ERR_OSSL)/.test(code))
     return handshakeError(
-      `TLS with node ${to} failed: ${describeCause(error)}`,
-      'Check `tls`: the certificates of both nodes have to be signed by the `ca` of the other, and be in date',
+      `TLS handshake with node ${to} failed: ${describeCause(error)}`,
+      'Check that both nodes have an unexpired certificate signed by a `ca` that the other trusts',
       error,
     )
   return connectionError(
-    `Node ${to} could not be connected to: ${describeCause(error)}`,
-    'Look whether it is alive, and at its address',
+    `Cannot connect to node ${to}: ${describeCause(error)}`,
+    'Check that it is running and its address is correct',
     error,
   )
+}
+
+/** Exponential backoff with jitter. */
+export class Backoff {
+  readonly #min: number
+  readonly #max: number
+  #next: number
+
+  constructor({ min, max }: { readonly min: number; readonly max: number }) {
+    this.#min = min
+    this.#max = max
+    this.#next = min
+  }
+
+  /** Returns 50 to 100 % of the current delay in milliseconds, then doubles the delay. */
+  nextDelay(): number {
+    const delay = this.#next
+    this.#next = Math.min(2 * delay, this.#max)
+    return delay * (0.5 + Math.random() / 2)
+  }
+
+  reset(): void {
+    this.#next = this.#min
+  }
 }

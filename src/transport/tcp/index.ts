@@ -1,13 +1,12 @@
 /**
- * quorate/tcp: nodes in different processes, over TCP with mutual TLS.
+ * A transport over TCP with mutual TLS. Requires Node.js.
  *
  * @module quorate/tcp
  */
 
 export { TcpTransport } from './tcp-transport.ts'
-export type { TcpOptions, TcpTlsOptions } from './tcp-options.ts'
+export type { MessageCodec, TcpOptions, TcpTlsOptions } from './options.ts'
 export type { PeerAddress, Peers } from './address.ts'
-export type { MessageCodec } from './message-codec.ts'
 export type { TcpPeerStatus } from './status.ts'
-export { TransportError, type TransportErrorCode } from './transport-error.ts'
-export { certificateName } from './certificate.ts'
+export { TransportError, type TransportErrorCode } from './errors.ts'
+export { certificateName } from './handshake.ts'

@@ -1,108 +1,111 @@
-/** Everything that goes to one peer: small messages and entries on connections of their own, snapshots, questions. */
-
 import { describeCause } from '../../core/errors.ts'
 import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import { FrameType } from './frame.ts'
-import { Lane } from './lane.ts'
-import { Questions } from './questions.ts'
-import type { Site } from './site.ts'
-import { SnapshotSender } from './snapshot-sender.ts'
-import type { TcpPeerStatus } from './status.ts'
-import type { Tally } from './tally.ts'
-import { connectionError, type TransportError } from './transport-error.ts'
+import { Backoff, dial, type DialResult } from './dial.ts'
+import { Connection } from './connection.ts'
+import { responseLimits, FrameBatch, FrameType, headerSize } from './framing.ts'
+import type { StreamType } from './handshake.ts'
+import { RpcClient } from './rpc-client.ts'
+import type { TransportContext } from './context.ts'
+import { SnapshotSender } from './snapshot-stream.ts'
+import type { PeerStats, TcpPeerStatus } from './status.ts'
+import { connectionError, TransportError } from './errors.ts'
 
-/** What is longer goes the way of the entries: it would hold up heartbeats. */
-const maxSmall = 64 * 1024
+/** Larger messages use the bulk stream so that they do not delay heartbeats. */
+const maxControlBytes = 64 * 1024
 
+/**
+ * All outbound traffic to one peer. Heartbeats and votes use the control stream, entries and requests use the
+ * bulk stream, and each snapshot gets its own connection.
+ */
 export class Peer {
   readonly id: NodeId
-  readonly #site: Site
-  readonly #tally: Tally
-  readonly #control: Lane
-  readonly #bulk: Lane
-  readonly #questions: Questions
+  readonly #context: TransportContext
+  readonly #stats: PeerStats
+  readonly #control: Stream
+  readonly #bulk: Stream
+  readonly #rpc: RpcClient
   readonly #snapshots: SnapshotSender
   #isReleased = false
   #lastError: TransportError | null = null
-  /** The last failure that an operator was told of: the same one again, at every attempt, says nothing new. */
-  #reported = ''
+  /** Suppresses repeats of the same error on every reconnect attempt. */
+  #lastReported = ''
 
-  constructor(site: Site, id: NodeId, tally: Tally) {
+  constructor(context: TransportContext, id: NodeId, stats: PeerStats) {
     this.id = id
-    this.#site = site
-    this.#tally = tally
-    this.#questions = new Questions(id, site.options.requestTimeout)
-    this.#control = new Lane(site, id, 'control', this.#laneOwner(false))
-    this.#bulk = new Lane(site, id, 'bulk', this.#laneOwner(true))
-    this.#snapshots = new SnapshotSender(site, id, (error) => {
-      if (error !== null) this.#note(error)
+    this.#context = context
+    this.#stats = stats
+    this.#rpc = new RpcClient(id, context.options.requestTimeoutMs)
+    this.#control = new Stream(context, id, 'control', this.#streamCallbacks(false))
+    this.#bulk = new Stream(context, id, 'bulk', this.#streamCallbacks(true))
+    this.#snapshots = new SnapshotSender(context, id, (error) => {
+      if (error !== null) this.#recordError(error)
     })
   }
 
-  /** Connects before there is anything to send: a node that comes back is found sooner. */
-  keep(): void {
+  /** Keeps the control stream connected even when idle, so that a restarted peer is found sooner. */
+  keepConnected(): void {
     this.#isReleased = false
-    this.#control.keep()
+    this.#control.keepConnected()
   }
 
-  /** Nobody need stay connected to it. */
+  /** Connects only on demand from now on. */
   release(): void {
     this.#isReleased = true
     this.#control.release()
   }
 
-  /** Was it released, and has it left since? */
-  get isGone(): boolean {
+  /** Whether the peer has been released and has disconnected. */
+  get hasLeft(): boolean {
     return this.#isReleased && !this.#control.isOpen && !this.#bulk.isOpen
   }
 
-  /** It has connected itself: a process of that age is there, and an earlier one is not it any more. */
-  met(incarnation: number): void {
-    for (const lane of [this.#control, this.#bulk]) {
-      if (lane.incarnation < incarnation)
-        lane.reset(connectionError(`Node ${this.id} was started anew`, 'Nothing needs to be done'))
-      lane.wake()
+  /** Drops connections to earlier incarnations and skips any backoff, since the peer is evidently up. */
+  onInboundConnection(incarnation: number): void {
+    for (const stream of [this.#control, this.#bulk]) {
+      if (stream.incarnation < incarnation)
+        stream.reset(connectionError(`Node ${this.id} restarted`, 'No action is needed'))
+      stream.skipBackoff()
     }
   }
 
   send(message: PeerMessage): void {
     if (message.type === 'MsgSnap') return this.#snapshots.send(message)
     const isBulk = message.type === 'MsgApp' || message.type === 'MsgProp'
-    const lane = isBulk ? this.#bulk : this.#control
-    if (lane.isWaiting) return this.#drop(lane)
+    const stream = isBulk ? this.#bulk : this.#control
+    if (stream.isBackingOff) return this.#drop(stream)
     const payload = this.#encode(message)
-    if (payload === null) return this.#drop(lane)
-    const fitting = payload.length > maxSmall ? this.#bulk : lane
-    if (fitting.send(FrameType.message, payload)) this.#tally.sent(payload.length)
-    else this.#tally.dropped++
+    if (payload === null) return this.#drop(stream)
+    const target = payload.length > maxControlBytes ? this.#bulk : stream
+    if (target.send(FrameType.message, payload)) this.#stats.recordSent(payload.length)
+    else this.#stats.dropped++
   }
 
-  ask(question: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    return this.#questions.ask(question, signal, (payload) => {
-      const isTaken = this.#bulk.send(FrameType.question, payload)
-      if (isTaken) this.#tally.sent(payload.length)
-      return isTaken
+  request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
+    return this.#rpc.request(request, signal, (payload) => {
+      const isQueued = this.#bulk.send(FrameType.request, payload)
+      if (isQueued) this.#stats.recordSent(payload.length)
+      return isQueued
     })
   }
 
-  /** Its address has changed. */
+  /** Drops all connections after an address change. */
   reset(error: TransportError): void {
     this.#control.reset(error)
     this.#bulk.reset(error)
     this.#snapshots.stop(error)
   }
 
-  /** Ends when what was sent has left, or had its time. */
+  /** Fails pending requests and snapshots, flushes queued messages and closes the connections. */
   async stop(reason: TransportError): Promise<void> {
-    const left = [this.#control.stop(), this.#bulk.stop()]
-    this.#questions.failAll(reason, true)
+    const closing = [this.#control.stop(), this.#bulk.stop()]
+    this.#rpc.failAll(reason, true)
     this.#snapshots.stop(reason)
-    await Promise.all(left)
+    await Promise.all(closing)
   }
 
   status(): TcpPeerStatus {
-    const { sentMessages, sentBytes, receivedMessages, receivedBytes, dropped } = this.#tally
+    const { sentMessages, sentBytes, receivedMessages, receivedBytes, dropped } = this.#stats
     return {
       id: this.id,
       address: this.#address(),
@@ -113,60 +116,254 @@ export class Peer {
       receivedMessages,
       receivedBytes,
       droppedMessages: dropped,
-      questions: this.#questions.size,
+      pendingRequests: this.#rpc.size,
       snapshot: this.#snapshots.progress,
-      roundTrip: this.#control.roundTrip ?? this.#bulk.roundTrip,
+      rttMs: this.#control.rttMs ?? this.#bulk.rttMs,
       lastError: this.#lastError?.message ?? null,
     }
   }
 
   #address(): TcpPeerStatus['address'] {
     try {
-      return this.#site.book.find(this.id) ?? null
+      return this.#context.addresses.find(this.id) ?? null
     } catch {
       return null
     }
   }
 
-  #laneOwner(hasQuestions: boolean): ConstructorParameters<typeof Lane>[3] {
+  #streamCallbacks(carriesRequests: boolean): StreamCallbacks {
     return {
-      frame: (_, payload) => {
-        this.#tally.received(payload.length)
-        this.#questions.answered(payload)
+      onFrame: (_, payload) => {
+        this.#stats.recordReceived(payload.length)
+        this.#rpc.handleResponse(payload)
       },
-      broken: (error, wasOpen) => {
-        this.#note(error)
-        if (hasQuestions) this.#questions.failAll(error, wasOpen)
+      onFailure: (error, wasOpen) => {
+        this.#recordError(error)
+        if (carriesRequests) this.#rpc.failAll(error, wasOpen)
       },
-      unreachable: () => this.#site.unreachable(this.id),
+      onUnreachable: () => this.#context.unreachable(this.id),
     }
   }
 
-  /** A peer that is away is part of life. One that turns us down, or is not the one we mean, needs somebody to look. */
-  #note(error: TransportError): void {
+  /** Records an error for `status`. Connection failures are routine; other errors also go to `onError`. */
+  #recordError(error: TransportError): void {
     this.#lastError = error
-    if (error.code === 'ERR_TRANSPORT_CONNECTION' || error.message === this.#reported) return
-    this.#reported = error.message
-    this.#site.report(error, this.id)
+    if (error.code === 'ERR_TRANSPORT_CONNECTION' || error.message === this.#lastReported) return
+    this.#lastReported = error.message
+    this.#context.report(error, this.id)
   }
 
-  #drop(lane: Lane): void {
-    this.#tally.dropped++
-    lane.drop()
+  #drop(stream: Stream): void {
+    this.#stats.dropped++
+    stream.reportDrop()
   }
 
   #encode(message: PeerMessage): Uint8Array | null {
-    const { codec, maxMessageBytes } = this.#site.options
-    const fix = 'Propose less at a time, or raise `maxMessageBytes` on all nodes above `maxSizePerMsg`'
+    const { codec, maxMessageBytes } = this.#context.options
+    const fix = 'Propose smaller entries, lower `maxSizePerMsg`, or raise `maxMessageBytes` on all nodes'
     try {
       const payload = codec.encode(message)
       if (payload.length <= maxMessageBytes) return payload
-      const what = `A ${message.type} has ${payload.length} bytes, and ${maxMessageBytes} is the limit`
-      this.#site.reportMessage(what, fix, this.id)
+      const problem = `Cannot send a ${message.type} of ${payload.length} bytes; the limit is ${maxMessageBytes}`
+      this.#context.reportMessageError(problem, fix, this.id)
     } catch (cause) {
-      const what = `A ${message.type} cannot be encoded: ${describeCause(cause)}`
-      this.#site.reportMessage(what, 'See that it is a message of this library', this.id, cause)
+      const problem = `Cannot encode a ${message.type}: ${describeCause(cause)}`
+      this.#context.reportMessageError(problem, 'Check the message and the `codec` option', this.id, cause)
     }
     return null
+  }
+}
+
+interface StreamCallbacks {
+  onFrame(type: number, payload: Buffer): void
+  /** Called when a connection or dial fails. If `wasOpen`, some frames may have been delivered. */
+  onFailure(error: TransportError, wasOpen: boolean): void
+  /** Called once per failure that broke a connection or dropped frames. */
+  onUnreachable(): void
+}
+
+type StreamState =
+  | { readonly name: 'idle' }
+  | { readonly name: 'dialing'; readonly batch: FrameBatch; readonly cancel: () => void }
+  | {
+      readonly name: 'open'
+      readonly connection: Connection
+      readonly openedAt: number
+      readonly incarnation: number
+    }
+  | { readonly name: 'backoff'; readonly timer: NodeJS.Timeout }
+
+const idle: StreamState = { name: 'idle' }
+
+/**
+ * An outbound connection that dials on demand and reconnects. Frames are queued while it dials, but dropped
+ * during backoff, because they would be stale by the next attempt.
+ */
+class Stream {
+  readonly #context: TransportContext
+  readonly #peer: NodeId
+  readonly #type: StreamType
+  readonly #callbacks: StreamCallbacks
+  readonly #backoff: Backoff
+  #state: StreamState = idle
+  /** Whether to be connected even if there is nothing to send. */
+  #keepConnected = false
+  #usedSinceDial = false
+  #reportedUnreachable = false
+
+  constructor(context: TransportContext, peer: NodeId, type: StreamType, callbacks: StreamCallbacks) {
+    this.#context = context
+    this.#peer = peer
+    this.#type = type
+    this.#callbacks = callbacks
+    this.#backoff = new Backoff(context.options.backoff)
+  }
+
+  get isOpen(): boolean {
+    return this.#state.name === 'open'
+  }
+
+  get isBackingOff(): boolean {
+    return this.#state.name === 'backoff'
+  }
+
+  get queuedBytes(): number {
+    const state = this.#state
+    if (state.name === 'open') return state.connection.queuedBytes
+    return state.name === 'dialing' ? state.batch.bytes : 0
+  }
+
+  /** The incarnation of the connected peer, or `Infinity` while disconnected. */
+  get incarnation(): number {
+    return this.#state.name === 'open' ? this.#state.incarnation : Infinity
+  }
+
+  get rttMs(): number | null {
+    return this.#state.name === 'open' ? this.#state.connection.rttMs : null
+  }
+
+  keepConnected(): void {
+    this.#keepConnected = true
+    if (this.#state.name === 'idle') this.#dial()
+  }
+
+  release(): void {
+    this.#keepConnected = false
+  }
+
+  /** Queues a frame. Returns `false` if it was dropped. */
+  send(type: FrameType, payload: Uint8Array): boolean {
+    if (this.#state.name === 'idle') this.#dial()
+    const state = this.#state
+    const size = payload.length + headerSize
+    if (state.name === 'backoff' || this.queuedBytes + size > this.#context.options.maxQueueBytes) {
+      this.reportDrop()
+      return false
+    }
+    if (state.name === 'open') state.connection.send(type, payload)
+    else if (state.name === 'dialing') state.batch.add(type, payload)
+    this.#usedSinceDial = true
+    return true
+  }
+
+  /** Reports the peer as unreachable, once per run of dropped frames. */
+  reportDrop(): void {
+    this.#usedSinceDial = true
+    if (this.#reportedUnreachable) return
+    this.#reportedUnreachable = true
+    this.#callbacks.onUnreachable()
+  }
+
+  skipBackoff(): void {
+    if (this.#state.name !== 'backoff') return
+    clearTimeout(this.#state.timer)
+    this.#backoff.reset()
+    this.#dial()
+  }
+
+  /** Drops the connection and its queued frames, without backing off. */
+  reset(error: TransportError): void {
+    const hadFrames = this.isOpen || this.queuedBytes > 0
+    const wasOpen = this.#disconnect()
+    this.#backoff.reset()
+    this.#callbacks.onFailure(error, wasOpen)
+    if (hadFrames) this.#callbacks.onUnreachable()
+    if (this.#keepConnected) this.#dial()
+  }
+
+  /** Flushes queued frames and closes the connection. */
+  stop(): Promise<void> {
+    this.#keepConnected = false
+    const closing = this.#state.name === 'open' ? this.#state.connection.finish() : Promise.resolve()
+    this.#disconnect()
+    return closing
+  }
+
+  /** Returns whether a connection was open. */
+  #disconnect(): boolean {
+    const state = this.#state
+    this.#state = idle
+    if (state.name === 'open') state.connection.close()
+    else if (state.name === 'dialing') state.cancel()
+    else if (state.name === 'backoff') clearTimeout(state.timer)
+    return state.name === 'open'
+  }
+
+  #dial(): void {
+    const batch = new FrameBatch()
+    const cancel = dial(this.#context, this.#peer, this.#type, (result) => {
+      if (result instanceof TransportError) this.#onDialError(result, batch.bytes > 0)
+      else this.#onOpen(result, batch)
+    })
+    this.#state = { name: 'dialing', batch, cancel }
+    this.#usedSinceDial = false
+  }
+
+  #onOpen({ socket, head, incarnation }: DialResult, batch: FrameBatch): void {
+    const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
+    const connectionOptions = {
+      limits: responseLimits(maxMessageBytes),
+      keepalive: FrameType.ping,
+      pingIntervalMs,
+      frameTimeoutMs,
+    }
+    const callbacks = {
+      onFrame: (type: number, payload: Buffer) => this.#callbacks.onFrame(type, payload),
+      onDrain: () => {
+        this.#reportedUnreachable = false
+      },
+      onProtocolError: (error: TransportError) => this.#context.report(error, this.#peer),
+      onClose: (error: TransportError) => this.#onClose(error),
+    }
+    const connection = new Connection(socket, connectionOptions, callbacks, batch, head)
+    this.#reportedUnreachable = false
+    this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation }
+  }
+
+  #onClose(error: TransportError): void {
+    const state = this.#state
+    // Keep backing off if the peer closes connections soon after accepting them.
+    if (state.name === 'open' && performance.now() - state.openedAt > this.#context.options.backoff.max)
+      this.#backoff.reset()
+    this.#reportedUnreachable = true
+    this.#backOff()
+    this.#callbacks.onFailure(error, true)
+    this.#callbacks.onUnreachable()
+  }
+
+  #onDialError(error: TransportError, hadFrames: boolean): void {
+    this.#backOff()
+    // A failed dial is reported only if it lost frames.
+    this.#reportedUnreachable = hadFrames
+    this.#callbacks.onFailure(error, false)
+    if (hadFrames) this.#callbacks.onUnreachable()
+  }
+
+  #backOff(): void {
+    const timer = setTimeout(() => {
+      this.#state = idle
+      if (this.#keepConnected || this.#usedSinceDial) this.#dial()
+    }, this.#backoff.nextDelay())
+    this.#state = { name: 'backoff', timer }
   }
 }

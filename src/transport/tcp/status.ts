@@ -1,31 +1,49 @@
-/** How things stand with one peer, for an operator or a dashboard. */
-
 import type { NodeId } from '../../core/types.ts'
 import type { PeerAddress } from './address.ts'
 
-/** How things stand with one peer. Counts begin with the transport. */
+/** Connection state and traffic counters for one peer. Counters start at zero with the transport. */
 export interface TcpPeerStatus {
   readonly id: NodeId
-  /** Where it is dialled; `null` if that is not known. */
+  /** The address to dial, or `null` if unknown. */
   readonly address: PeerAddress | null
-  /** Is there a connection to it, for messages? */
+  /** Whether an outbound connection for messages is open. */
   readonly isConnected: boolean
-  /** Bytes that wait to be sent, the operating system's and snapshots aside. */
+  /** Bytes queued for sending, excluding snapshots and kernel buffers. */
   readonly queuedBytes: number
-  /** Messages and questions, and their bytes. What was sent may have been lost since. */
+  /** Messages and requests accepted for sending. They may have been lost afterward. */
   readonly sentMessages: number
+  /** Payload bytes of `sentMessages`. */
   readonly sentBytes: number
-  /** Messages, questions, answers and snapshots, and their bytes. */
+  /** Messages, requests, responses and snapshots received. */
   readonly receivedMessages: number
+  /** Payload bytes of `receivedMessages`. */
   readonly receivedBytes: number
-  /** Messages that were not even sent. */
+  /** Messages dropped without being queued. */
   readonly droppedMessages: number
-  /** Questions that wait for an answer. */
-  readonly questions: number
-  /** The snapshot that is being sent; `null` without one. */
+  /** Requests awaiting a response. */
+  readonly pendingRequests: number
+  /** Progress of the snapshot being sent, or `null`. */
   readonly snapshot: { readonly sentBytes: number; readonly totalBytes: number } | null
-  /** Milliseconds there and back, at the last ping; `null` while there was none. */
-  readonly roundTrip: number | null
-  /** What went wrong last, even if it goes well by now; `null` if nothing has. */
+  /** Round-trip time of the latest ping, or `null` if none has completed on the current connection. */
+  readonly rttMs: number | null
+  /** The most recent error message, or `null`. Not cleared on recovery. */
   readonly lastError: string | null
+}
+
+export class PeerStats {
+  sentMessages = 0
+  sentBytes = 0
+  receivedMessages = 0
+  receivedBytes = 0
+  dropped = 0
+
+  recordSent(bytes: number): void {
+    this.sentMessages++
+    this.sentBytes += bytes
+  }
+
+  recordReceived(bytes: number): void {
+    this.receivedMessages++
+    this.receivedBytes += bytes
+  }
 }

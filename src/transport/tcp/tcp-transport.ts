@@ -1,187 +1,188 @@
-/** Carries messages over TCP, with TLS or inside one machine. docs/reference/transport.md says how, down to the bytes. */
-
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
 import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import { isNodeId } from '../../core/validity.ts'
+import { isNodeId } from '../../core/validate.ts'
 import type { SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { Transport, TransportHandler } from '../transport.ts'
-import { checkAddress, forget, maxStrangers, parseAddress, type PeerAddress } from './address.ts'
+import { checkAddress, evictOldest, maxUnknownPeers, parseAddress, type PeerAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
-import { Listener } from './listener.ts'
+import { Listener, InboundConnections } from './server.ts'
 import { Peer } from './peer.ts'
-import { Site } from './site.ts'
-import type { TcpPeerStatus } from './status.ts'
-import { Tally } from './tally.ts'
-import {
-  checkSecure,
-  checkTls,
-  resolveTcpOptions,
-  type TcpOptions,
-  type TcpTlsOptions,
-} from './tcp-options.ts'
-import { connectionError, noAnswer, notRunning } from './transport-error.ts'
-import { Visitors } from './visitors.ts'
+import { TransportContext } from './context.ts'
+import { PeerStats, type TcpPeerStatus } from './status.ts'
+import { checkSecure, checkTls, resolveTcpOptions, type TcpOptions, type TcpTlsOptions } from './options.ts'
+import { connectionError, requestError, notRunningError } from './errors.ts'
 
 /**
- * A {@link Transport} over TCP. Each node connects to each other one: messages go out over the connections that a node has made
- * itself, and only answers come back over them. There is one for what is small (heartbeats, votes), one for entries and
- * questions, and one for each snapshot while it is sent.
+ * A {@link Transport} over TCP with optional mutual TLS.
+ *
+ * Every node dials every other node and sends messages only on its outbound connections: one for heartbeats
+ * and votes, one for entries and requests, and one per snapshot transfer. See docs/reference/transport.md.
+ *
+ * @example
+ * ```ts
+ * const transport = new TcpTransport({
+ *   cluster: 'orders',
+ *   listen: { port: 7001 },
+ *   peers: new Map([
+ *     [2, { host: '127.0.0.1', port: 7002 }],
+ *     [3, { host: '127.0.0.1', port: 7003 }],
+ *   ]),
+ * })
+ * ```
  */
 export class TcpTransport implements Transport {
-  readonly #site: Site
+  readonly #context: TransportContext
   readonly #peers = new Map<NodeId, Peer>()
-  readonly #tallies = new Map<NodeId, Tally>()
-  readonly #visitors: Visitors
+  readonly #stats = new Map<NodeId, PeerStats>()
+  readonly #inbound: InboundConnections
   #listener: Listener | null = null
   #state: 'new' | 'running' | 'stopped' = 'new'
   #stopped: Promise<void> | null = null
 
   /**
    * @throws OptionsError if an option is unknown or out of range
-   * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if it would listen or connect beyond this machine without TLS
+   * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without TLS
    */
   constructor(options: TcpOptions) {
-    this.#site = new Site(resolveTcpOptions(options))
-    this.#visitors = new Visitors(this.#site, (id) => this.#tallyOf(id))
+    this.#context = new TransportContext(resolveTcpOptions(options))
+    this.#inbound = new InboundConnections(this.#context, (id) => this.#statsFor(id))
   }
 
-  /** Where it listens; `null` until it does. The port is the real one, also where the options say 0. */
+  /** The bound address, including the port picked for port 0. `null` before `start`. */
   get address(): PeerAddress | null {
-    return this.#site.listening
+    return this.#context.listenAddress
   }
 
   /**
-   * Listens, and connects to the peers that are known.
-   * @throws TransportError (`ERR_TRANSPORT_LISTEN`) if it cannot listen there; it can then be started again
-   * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is no node id, or it has been started before
+   * Starts listening and dials the known peers.
+   * @throws TransportError (`ERR_TRANSPORT_LISTEN`) if the address cannot be bound; `start` may be retried
+   * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `self` is not a node id or the transport was already
+   * started
    */
   async start(self: NodeId, handler: TransportHandler): Promise<void> {
-    if (!isNodeId(self)) throw argument('`self` to be a node id', self, 'Pass a safe integer >= 1')
+    if (!isNodeId(self)) throw argumentError('`self` to be a node id', self, 'Pass a safe integer >= 1')
     if (this.#state !== 'new')
-      throw argument('a transport that has not been started', this.#state, 'Make a new one for each start')
+      throw argumentError('a transport that has not been started', this.#state, 'Create a new transport')
     this.#state = 'running'
-    const site = this.#site
-    site.self = self
-    site.handler = handler
-    const listener = new Listener(
-      site,
-      (hello) => this.#visitors.refusal(hello),
-      (hello, socket, head) => {
-        this.#met(hello, socket.remoteAddress ?? '')
-        this.#visitors.enter(hello, socket, head)
-      },
+    const context = this.#context
+    context.self = self
+    context.handler = handler
+    const listener = new Listener(context, this.#inbound, (hello, socket) =>
+      this.#onAccept(hello, socket.remoteAddress ?? ''),
     )
     try {
-      site.listening = await listener.listen(site.options.listen)
+      context.listenAddress = await listener.listen(context.options.listen)
     } catch (error) {
-      // Unless it was stopped meanwhile.
+      // Allow a retry, unless `stop` was called in the meantime.
       if (this.#isRunning()) this.#state = 'new'
-      site.handler = null
+      context.handler = null
       throw error
     }
     this.#listener = listener
-    // `stop` may have been called meanwhile, with nothing there yet to close; and `setPeer`.
+    // A `stop` during the await had no listener to close.
     if (!this.#isRunning()) return listener.close()
-    for (const id of site.book.ids()) if (id !== self) this.#peerOf(id).keep()
+    for (const id of context.addresses.ids()) if (id !== self) this.#peerFor(id).keepConnected()
   }
 
   /**
-   * Sends each to its `to`. After `stop` it does nothing.
+   * Sends each message to its `to`. Does nothing after `stop`.
    * @throws TransportError (`ERR_TRANSPORT_STOPPED`) before `start`
    */
   send(messages: readonly PeerMessage[]): void {
-    if (this.#state === 'new') throw notRunning('The transport has not been started')
+    if (this.#state === 'new') throw notRunningError('The transport has not been started')
     if (this.#state === 'stopped') return
     for (const message of messages) {
-      if (message.to === this.#site.self) this.#refuseSelf(message)
-      else this.#peerOf(message.to).send(message)
+      if (message.to === this.#context.self) this.#dropSelfAddressed(message)
+      else this.#peerFor(message.to).send(message)
     }
   }
 
   get maxMessageBytes(): number {
-    return this.#site.options.maxMessageBytes
+    return this.#context.options.maxMessageBytes
   }
 
   get snapshotStore(): SnapshotStore | null {
-    return this.#site.options.snapshots
+    return this.#context.options.snapshotStore
   }
 
   /**
-   * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer cannot be reached, has no answer, or has not answered in time;
-   * its `mayHaveArrived` says whether the question may have been acted on
-   * @throws whatever `signal` was aborted with
+   * Sends a request and resolves with the response.
+   * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer is unreachable, its handler fails or
+   * the request times out; see `mayHaveArrived`
+   * @throws the abort reason of `signal`
    */
-  request(to: NodeId, question: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    if (this.#state !== 'running') return Promise.reject(notRunning('The transport is not running'))
-    const { maxMessageBytes } = this.#site.options
-    if (question.length > maxMessageBytes)
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    if (this.#state !== 'running') return Promise.reject(notRunningError('The transport is not running'))
+    const { maxMessageBytes } = this.#context.options
+    if (request.length > maxMessageBytes)
       return Promise.reject(
-        argument(
-          `a question of at most ${maxMessageBytes} bytes`,
-          question.length,
-          'Ask less, or raise `maxMessageBytes` on all nodes',
+        argumentError(
+          `a request of at most ${maxMessageBytes} bytes`,
+          request.length,
+          'Send a smaller request, or raise `maxMessageBytes` on all nodes',
         ),
       )
-    if (to === this.#site.self)
-      return Promise.reject(noAnswer('A node does not ask itself', 'Ask another one', false))
-    return this.#peerOf(to).ask(question, signal)
+    if (to === this.#context.self)
+      return Promise.reject(requestError(`Node ${to} cannot send a request to itself`, false))
+    return this.#peerFor(to).request(request, signal)
   }
 
-  /** Ends all connections. What was sent gets a moment to leave. */
+  /** Closes all connections, allowing up to 200 ms for queued messages to be written. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
     return this.#stopped
   }
 
   /**
-   * From now on `id` is at `address`: an object, or text like `10.0.0.1:7000`. Connections to another address end.
-   * @throws OptionsError if it is no address
-   * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if it is beyond this machine and there is no TLS
+   * Sets the address of node `id`, and reconnects if it changed.
+   * @param target - An address object, or a string such as `10.0.0.1:7000`.
+   * @throws OptionsError if the address is invalid
+   * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without TLS
    */
-  setPeer(id: NodeId, given: PeerAddress | string): void {
-    if (!isNodeId(id)) throw argument('`id` to be a node id', id, 'Pass a safe integer >= 1')
-    const address = typeof given === 'string' ? parseAddress(given) : given
+  setPeer(id: NodeId, target: PeerAddress | string): void {
+    if (!isNodeId(id)) throw argumentError('`id` to be a node id', id, 'Pass a safe integer >= 1')
+    const address = typeof target === 'string' ? parseAddress(target) : target
     checkAddress('address', address)
-    checkSecure(this.#site.options, address.host, `A connection to node ${id}`)
-    const { book, self } = this.#site
+    checkSecure(this.#context.options, address.host, `connect to node ${id}`)
+    const { addresses, self } = this.#context
     const peer = this.#peers.get(id)
     const before = peer?.status().address
-    book.set(id, { host: address.host, port: address.port })
+    addresses.set(id, { host: address.host, port: address.port })
     if (!this.#isRunning() || id === self) return
-    const now = peer?.status().address
-    if (before?.host !== now?.host || before?.port !== now?.port)
-      peer?.reset(connectionError(`Node ${id} has another address`, 'Nothing needs to be done'))
-    this.#peerOf(id).keep()
+    const after = peer?.status().address
+    if (before?.host !== after?.host || before?.port !== after?.port)
+      peer?.reset(connectionError(`The address of node ${id} changed`, 'No action is needed'))
+    this.#peerFor(id).keepConnected()
   }
 
-  /** Forgets where `id` is, and ends the connections to it. Those that it makes itself are still taken. */
+  /** Deletes the address of node `id` and closes the connections to it. Inbound ones are still accepted. */
   removePeer(id: NodeId): void {
-    this.#site.book.remove(id)
-    void this.#peers.get(id)?.stop(connectionError(`Node ${id} was removed`, 'Nothing needs to be done'))
+    this.#context.addresses.remove(id)
+    void this.#peers.get(id)?.stop(connectionError(`Node ${id} was removed`, 'No action is needed'))
     this.#peers.delete(id)
   }
 
-  /** `id` is no member any more: connections to it may end by themselves, and are made again only if there is something to send. */
+  /** Stops reconnecting to node `id`, except when there is a message to send. */
   releasePeer(id: NodeId): void {
     this.#peers.get(id)?.release()
   }
 
   /**
-   * Connections that are made from now on, in both directions, use these certificates; those that there are go on.
-   * @throws OptionsError if something is missing, or the transport was made without TLS
+   * Replaces the credentials for new inbound and outbound connections. Existing connections stay open.
+   * @throws OptionsError if the credentials are invalid or the transport was created without `tls`
    */
   setTls(tls: TcpTlsOptions): void {
-    if (this.#site.tls === null)
-      throw new OptionsError('tls', 'set from the beginning', tls, 'Make a transport with `tls`')
+    if (this.#context.tls === null)
+      throw new OptionsError('tls', 'passed to the constructor first', tls, 'Create the transport with `tls`')
     checkTls(tls)
     this.#listener?.setTls(tls)
-    this.#site.tls = tls
+    this.#context.tls = tls
   }
 
-  /** How things stand with each peer that is known, in the order of their ids. Who was released and is gone is left out. */
+  /** Returns the status of each peer, sorted by id. Omits released peers that have disconnected. */
   status(): readonly TcpPeerStatus[] {
-    const peers = [...this.#peers.values()].filter(({ isGone }) => !isGone)
+    const peers = [...this.#peers.values()].filter(({ hasLeft }) => !hasLeft)
     return peers.map((peer) => peer.status()).sort((a, b) => a.id - b.id)
   }
 
@@ -191,46 +192,50 @@ export class TcpTransport implements Transport {
 
   async #stop(): Promise<void> {
     this.#state = 'stopped'
-    this.#site.handler = null
-    const error = notRunning('The transport was stopped')
-    const left = Array.from(this.#peers.values(), (peer) => peer.stop(error))
-    const visitorsLeft = this.#visitors.stop(error)
-    await Promise.all([...left, visitorsLeft, this.#listener?.close(visitorsLeft)])
+    this.#context.handler = null
+    const error = notRunningError('The transport was stopped')
+    const closing = Array.from(this.#peers.values(), (peer) => peer.stop(error))
+    const inboundClosed = this.#inbound.stop(error)
+    await Promise.all([...closing, inboundClosed, this.#listener?.close(inboundClosed)])
   }
 
-  /** A peer has connected: it is there, and has said where. */
-  #met(hello: Hello, remoteAddress: string): void {
+  #onAccept(hello: Hello, remoteAddress: string): void {
     const host = hello.host === '' ? remoteAddress.replace(/^::ffff:/i, '') : hello.host
-    if (hello.port > 0 && host !== '') this.#site.book.learn(hello.from, { host, port: hello.port })
-    this.#peers.get(hello.from)?.met(hello.incarnation)
+    if (hello.port > 0 && host !== '')
+      this.#context.addresses.setAdvertised(hello.from, { host, port: hello.port })
+    this.#peers.get(hello.from)?.onInboundConnection(hello.incarnation)
   }
 
-  #peerOf(id: NodeId): Peer {
+  #peerFor(id: NodeId): Peer {
     let peer = this.#peers.get(id)
     if (peer === undefined) {
-      peer = new Peer(this.#site, id, this.#tallyOf(id))
+      peer = new Peer(this.#context, id, this.#statsFor(id))
       this.#peers.set(id, peer)
     }
     return peer
   }
 
-  #tallyOf(id: NodeId): Tally {
-    let tally = this.#tallies.get(id)
-    if (tally === undefined) {
-      tally = new Tally()
-      forget(this.#tallies, maxStrangers)
-      this.#tallies.set(id, tally)
+  #statsFor(id: NodeId): PeerStats {
+    let stats = this.#stats.get(id)
+    if (stats === undefined) {
+      stats = new PeerStats()
+      evictOldest(this.#stats, maxUnknownPeers)
+      this.#stats.set(id, stats)
     }
-    return tally
+    return stats
   }
 
-  #refuseSelf({ type, to }: PeerMessage): void {
-    this.#site.reportMessage(`A ${type} is for this node itself`, 'Step it into the node', to)
-    if (type === 'MsgSnap') this.#site.snapshotSent(to, 'failure')
+  #dropSelfAddressed({ type, to }: PeerMessage): void {
+    this.#context.reportMessageError(
+      `Node ${to} cannot send a ${type} to itself`,
+      'Pass it to `step` instead',
+      to,
+    )
+    if (type === 'MsgSnap') this.#context.snapshotSent(to, 'failure')
   }
 }
 
-function argument(expected: string, value: unknown, fix: string): UsageError {
+function argumentError(expected: string, value: unknown, fix: string): UsageError {
   return new UsageError(
     'ERR_INVALID_ARGUMENT',
     `Expected ${expected}, got ${describeValue(value)}`,

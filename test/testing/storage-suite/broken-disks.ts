@@ -1,33 +1,33 @@
-/** Storages with one mistake each, in what is left after a restart or a power cut. */
+/** Deliberately broken storages that mishandle restarts or power loss. */
 
 import type { ConfState, LogIndex, Snapshot, WriteBatch } from 'quorate'
-import { JournalStorage, type Line } from './journal-storage.ts'
+import { type BrokenStorage, JournalStorage, type JournalRecord } from './journal-storage.ts'
 
 class ForgetsAll extends JournalStorage {
-  override replay(_lines: readonly Line[]): this {
+  override replay(_records: readonly JournalRecord[]): this {
     return this
   }
 }
 
 class ForgetsLast extends JournalStorage {
-  override replay(lines: readonly Line[]): this {
-    return super.replay(lines.slice(0, -1))
+  override replay(records: readonly JournalRecord[]): this {
+    return super.replay(records.slice(0, -1))
   }
 }
 
-/** Skips some of what it has done when it is opened. */
-abstract class Sieve extends JournalStorage {
+/** Lets a subclass misbehave only while it replays the journal. */
+abstract class ReplayAware extends JournalStorage {
   protected isOpening = false
 
-  override replay(lines: readonly Line[]): this {
+  override replay(records: readonly JournalRecord[]): this {
     this.isOpening = true
-    super.replay(lines)
+    super.replay(records)
     this.isOpening = false
     return this
   }
 }
 
-class ForgetsVote extends Sieve {
+class ForgetsVote extends ReplayAware {
   override append(batch: WriteBatch): void {
     const { hardState } = batch
     super.append(
@@ -36,14 +36,14 @@ class ForgetsVote extends Sieve {
   }
 }
 
-class ForgetsHardState extends Sieve {
+class ForgetsHardState extends ReplayAware {
   override append(batch: WriteBatch): void {
     const isLost = this.isOpening && batch.snapshot === null
     super.append(isLost && batch.entries.length > 0 ? { ...batch, hardState: null } : batch)
   }
 }
 
-class BringsTailBack extends Sieve {
+class RestoresTruncated extends ReplayAware {
   override append(batch: WriteBatch): void {
     const [first, last] = [batch.entries[0]?.index ?? Infinity, batch.entries.at(-1)?.index ?? Infinity]
     const isConflict = batch.snapshot === null && first <= this.lastIndex() && last < this.lastIndex()
@@ -51,30 +51,30 @@ class BringsTailBack extends Sieve {
   }
 }
 
-class BringsLogBack extends Sieve {
+class RestoresCompacted extends ReplayAware {
   override compact(index: LogIndex): void {
     if (!this.isOpening) super.compact(index)
   }
 }
 
-class ForgetsOwnSnapshot extends Sieve {
+class ForgetsSnapshotData extends ReplayAware {
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     const empty = this.isOpening ? new Uint8Array() : data
     return super.createSnapshot(index, confState, empty)
   }
 }
 
-class ForgetsMembership extends Sieve {
+class ForgetsConfState extends ReplayAware {
   override saveConfState(confState: ConfState, index: LogIndex): void {
     if (!this.isOpening) super.saveConfState(confState, index)
   }
 }
 
-class ForgetsTermOfCompacted extends Sieve {
+class ForgetsTermOfCompacted extends ReplayAware {
   #isOpened = false
 
-  override replay(lines: readonly Line[]): this {
-    super.replay(lines)
+  override replay(records: readonly JournalRecord[]): this {
+    super.replay(records)
     this.#isOpened = true
     return this
   }
@@ -84,10 +84,10 @@ class ForgetsTermOfCompacted extends Sieve {
   }
 }
 
-class EmptyHasState extends Sieve {
-  override replay(lines: readonly Line[]): this {
-    super.replay(lines)
-    if (lines.length === 0)
+class InventsHardState extends ReplayAware {
+  override replay(records: readonly JournalRecord[]): this {
+    super.replay(records)
+    if (records.length === 0)
       this.append({
         hardState: { term: 0, vote: null, commit: 0 },
         entries: [],
@@ -98,11 +98,11 @@ class EmptyHasState extends Sieve {
   }
 }
 
-class NotesBeforeChecking extends Sieve {
+class JournalsBeforeValidating extends ReplayAware {
   override append(batch: WriteBatch): void {
     const { hardState } = batch
     if (!this.isOpening && hardState !== null)
-      this.note((storage) => {
+      this.journal((storage) => {
         storage.append({ hardState, entries: [], snapshot: null, mustSync: true })
       })
     super.append(batch)
@@ -112,14 +112,14 @@ class NotesBeforeChecking extends Sieve {
 class StopsWriting extends JournalStorage {
   #isOpened = false
 
-  override replay(lines: readonly Line[]): this {
-    super.replay(lines)
+  override replay(records: readonly JournalRecord[]): this {
+    super.replay(records)
     this.#isOpened = true
     return this
   }
 
-  protected override note(line: Line): void {
-    if (!this.#isOpened) super.note(line)
+  protected override journal(record: JournalRecord): void {
+    if (!this.#isOpened) super.journal(record)
   }
 }
 
@@ -127,7 +127,7 @@ class NeverSyncs extends JournalStorage {
   protected override sync(): void {}
 }
 
-class SyncsState extends JournalStorage {
+class SyncsNoEntries extends JournalStorage {
   override append(batch: WriteBatch): void {
     super.append(batch.hardState === null && batch.snapshot === null ? { ...batch, mustSync: false } : batch)
   }
@@ -141,8 +141,8 @@ class SyncsNoVotes extends JournalStorage {
   }
 }
 
-/** Gives the power cut another past. */
-abstract class OwnSync extends JournalStorage {
+/** Lets a subclass choose how much of the journal is durable. */
+abstract class CustomSync extends JournalStorage {
   override append(batch: WriteBatch): void {
     const before = this.durable
     super.append(batch)
@@ -152,45 +152,45 @@ abstract class OwnSync extends JournalStorage {
   protected abstract syncTo(batch: WriteBatch, before: number): number
 }
 
-class SyncsNoSnapshots extends OwnSync {
+class SyncsNoSnapshots extends CustomSync {
   protected syncTo(batch: WriteBatch, before: number): number {
     return batch.snapshot !== null && !batch.mustSync ? before : this.durable
   }
 }
 
-class SkipsNothing extends JournalStorage {
+class SkipsEmptyBatch extends JournalStorage {
   override append(batch: WriteBatch): void {
     if (batch.hardState !== null || batch.snapshot !== null || batch.entries.length > 0) super.append(batch)
   }
 }
 
-class SyncsOnlyItself extends JournalStorage {
-  readonly #lazy: number[] = []
+class SyncStopsEarly extends JournalStorage {
+  readonly #unsynced: number[] = []
 
   override append(batch: WriteBatch): void {
     super.append(batch)
     if (batch.snapshot !== null) return
-    if (!batch.mustSync) this.#lazy.push(this.lines.length - 1)
-    else if (batch.entries.length > 0) this.durable = this.#lazy[0] ?? this.durable
+    if (!batch.mustSync) this.#unsynced.push(this.records.length - 1)
+    else if (batch.entries.length > 0) this.durable = this.#unsynced[0] ?? this.durable
   }
 }
 
-class LosesOneInTheMiddle extends JournalStorage {
+class ReordersUnsynced extends JournalStorage {
   readonly #states: number[] = []
 
   override append(batch: WriteBatch): void {
     super.append(batch)
     const isLazyState = !batch.mustSync && batch.snapshot === null && batch.entries.length === 0
-    if (isLazyState) this.#states.push(this.lines.length - 1)
+    if (isLazyState) this.#states.push(this.records.length - 1)
     else if (!batch.mustSync && batch.snapshot === null)
-      // Entries go to another file, that happens to be there already.
-      for (const at of this.#states.splice(0)) this.lines[at] = () => {}
+      // As if entries were in a separate file that reached the disk first.
+      for (const i of this.#states.splice(0)) this.records[i] = () => {}
     if (!batch.mustSync && batch.snapshot === null && batch.entries.length > 0)
-      this.durable = this.lines.length
+      this.durable = this.records.length
   }
 }
 
-class TwoLines extends JournalStorage {
+class EntriesThenHardState extends JournalStorage {
   override append(batch: WriteBatch): void {
     const hasBoth = batch.hardState !== null && batch.entries.length > 0 && batch.snapshot === null
     if (hasBoth) super.append({ ...batch, hardState: null })
@@ -208,7 +208,7 @@ class TermThenVote extends JournalStorage {
   }
 }
 
-class CutsThenWrites extends JournalStorage {
+class TruncatesThenWrites extends JournalStorage {
   override append(batch: WriteBatch): void {
     const first = batch.entries[0]
     if (first !== undefined && first.index <= this.lastIndex() && batch.snapshot === null)
@@ -229,8 +229,8 @@ class CompactsBeforeSnapshot extends JournalStorage {
   #received: Snapshot | null = null
   #isOpened = false
 
-  override replay(lines: readonly Line[]): this {
-    super.replay(lines)
+  override replay(records: readonly JournalRecord[]): this {
+    super.replay(records)
     this.#isOpened = true
     return this
   }
@@ -250,11 +250,11 @@ class CompactsBeforeSnapshot extends JournalStorage {
   }
 }
 
-class WritesNoStateAnyMore extends JournalStorage {
+class IgnoresHardStateAfterRestart extends JournalStorage {
   #isOpened = false
 
-  override replay(lines: readonly Line[]): this {
-    super.replay(lines)
+  override replay(records: readonly JournalRecord[]): this {
+    super.replay(records)
     this.#isOpened = true
     return this
   }
@@ -264,115 +264,82 @@ class WritesNoStateAnyMore extends JournalStorage {
   }
 }
 
-/** The mistakes: name, class, and a test that must fail. */
-export const brokenDisks: readonly (readonly [string, new () => JournalStorage, string])[] = [
-  ['a restart forgets everything', ForgetsAll, 'log, hard state and snapshot are there after a restart'],
-  ['a restart forgets the last write', ForgetsLast, 'log, hard state and snapshot are there after a restart'],
+export const brokenDisks: readonly BrokenStorage[] = [
+  ['loses everything on restart', ForgetsAll, 'keeps the log, hard state and snapshot across a restart'],
+  ['loses the last write on restart', ForgetsLast, 'keeps the log, hard state and snapshot across a restart'],
+  ['loses the vote on restart', ForgetsVote, 'keeps the log, hard state and snapshot across a restart'],
   [
-    'a restart forgets whom it voted for',
-    ForgetsVote,
-    'log, hard state and snapshot are there after a restart',
-  ],
-  [
-    'a restart forgets hard states that came with entries',
+    'loses a hard state written with entries on restart',
     ForgetsHardState,
-    'log, hard state and snapshot are there after a restart',
+    'keeps the log, hard state and snapshot across a restart',
   ],
   [
-    'a restart brings replaced entries back',
-    BringsTailBack,
-    'what was replaced does not come back with a restart',
+    'restores truncated entries on restart',
+    RestoresTruncated,
+    'does not restore truncated entries on restart',
   ],
   [
-    'a restart brings compacted entries back',
-    BringsLogBack,
-    'what was compacted does not come back with a restart, and its term is still known',
+    'restores compacted entries on restart',
+    RestoresCompacted,
+    'keeps a snapshot and the compaction point across a restart',
   ],
   [
-    'a restart forgets the data of its own snapshot',
-    ForgetsOwnSnapshot,
-    'what was compacted does not come back with a restart, and its term is still known',
+    'loses the data of a created snapshot on restart',
+    ForgetsSnapshotData,
+    'keeps a snapshot and the compaction point across a restart',
   ],
   [
-    'a restart forgets a saved membership',
-    ForgetsMembership,
-    'a membership that was saved is there after a restart',
+    'loses a saved configuration on restart',
+    ForgetsConfState,
+    'keeps a saved configuration across a restart',
   ],
   [
-    'a restart forgets the term of what was compacted',
+    'loses the last compacted term on restart',
     ForgetsTermOfCompacted,
-    'what was compacted does not come back with a restart, and its term is still known',
+    'keeps a snapshot and the compaction point across a restart',
+  ],
+  ['invents a hard state on restart', InventsHardState, 'stays empty after a restart'],
+  ['journals a rejected batch', JournalsBeforeValidating, 'does not persist a rejected batch'],
+  ['persists nothing after a restart', StopsWriting, 'persists writes made after a restart'],
+  ['never syncs', NeverSyncs, 'keeps a synced batch after a power loss'],
+  [
+    'does not sync for an empty batch',
+    SkipsEmptyBatch,
+    'makes earlier batches durable with an empty synced batch',
+  ],
+  ['does not sync entries alone', SyncsNoEntries, 'makes earlier batches durable with a synced batch'],
+  ['does not sync a hard state alone', SyncsNoVotes, 'keeps a synced term and vote after a power loss'],
+  ['syncs a snapshot only with mustSync', SyncsNoSnapshots, 'syncs a snapshot regardless of mustSync'],
+  [
+    'syncs only up to the first unsynced batch',
+    SyncStopsEarly,
+    'makes earlier batches durable with a synced batch',
   ],
   [
-    'a restart gives an empty storage a hard state',
-    EmptyHasState,
-    'an empty storage is empty after a restart',
+    'persists unsynced batches out of order',
+    ReordersUnsynced,
+    'loses only a suffix of the unsynced batches in a power loss',
   ],
   [
-    'what is refused is in the journal',
-    NotesBeforeChecking,
-    'what was refused does not appear after a restart',
+    'writes entries and hard state separately',
+    EntriesThenHardState,
+    'writes entries and a hard state atomically',
   ],
+  ['writes term and vote separately', TermThenVote, 'writes the term and vote atomically'],
+  ['truncates and appends separately', TruncatesThenWrites, 'overwrites entries atomically'],
   [
-    'nothing is written after a restart',
-    StopsWriting,
-    'a storage goes on after a restart as if there had been none',
-  ],
-  ['nothing is ever synced', NeverSyncs, 'a batch that must be durable is there after a power cut'],
-  [
-    'a batch of nothing is passed over',
-    SkipsNothing,
-    'a batch of nothing that must be durable makes those before it durable',
-  ],
-  ['entries alone are not synced', SyncsState, 'a batch that must be durable makes those before it durable'],
-  [
-    'hard states alone are not synced',
-    SyncsNoVotes,
-    'a term and a vote that must be durable are there after a power cut',
-  ],
-  [
-    'a snapshot is synced only if mustSync says so',
-    SyncsNoSnapshots,
-    'a snapshot is durable, whatever mustSync says',
-  ],
-  [
-    'a sync stops at what was not synced before',
-    SyncsOnlyItself,
-    'a batch that must be durable makes those before it durable',
-  ],
-  [
-    'of what is not synced some is lost in the middle',
-    LosesOneInTheMiddle,
-    'what need not be durable is lost from the end, batch by batch',
-  ],
-  [
-    'entries and hard state are written one after the other',
-    TwoLines,
-    'entries and a hard state in whose midst the power fails are there together or not at all',
-  ],
-  [
-    'term and vote are written one after the other',
-    TermThenVote,
-    'a term and a vote in whose midst the power fails are never torn apart',
-  ],
-  [
-    'a tail is cut off before the new one is written',
-    CutsThenWrites,
-    'entries that replace others, in whose midst the power fails, do so as a whole or not at all',
-  ],
-  [
-    'a snapshot and the entries behind it are written one after the other',
+    'writes a snapshot and its entries separately',
     SnapshotThenEntries,
-    'a snapshot in whose midst the power fails has taken the place of the whole log or of nothing',
+    'installs a snapshot and its entries atomically',
   ],
   [
-    'the log is compacted before the snapshot is durable',
+    'compacts before the snapshot is durable',
     CompactsBeforeSnapshot,
-    'after a power cut a snapshot stands in for whatever was compacted',
+    'has a snapshot that covers the compacted entries after a power loss',
   ],
   [
-    'hard states alone are not written after a restart',
-    WritesNoStateAnyMore,
-    'a term and a vote in whose midst the power fails are never torn apart',
+    'ignores a lone hard state after a restart',
+    IgnoresHardStateAfterRestart,
+    'writes the term and vote atomically',
   ],
 ]

@@ -1,4 +1,4 @@
-/** Storages with one mistake each, in what they hold of the log and answer of it. */
+/** Deliberately broken storages that mishandle log bounds, overwrites or reads. */
 
 import {
   type Compacted,
@@ -10,7 +10,7 @@ import {
   type Unavailable,
   type WriteBatch,
 } from 'quorate'
-import { JournalStorage } from './journal-storage.ts'
+import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 type Slice = readonly Entry[] | Compacted | Unavailable
 
@@ -20,7 +20,7 @@ class WrongFirst extends JournalStorage {
   }
 }
 
-class FirstOfEmptyIsZero extends JournalStorage {
+class StartsAtZero extends JournalStorage {
   override firstIndex(): LogIndex {
     return super.firstIndex() === 1 && super.lastIndex() === 0 ? 0 : super.firstIndex()
   }
@@ -50,7 +50,7 @@ class WritesPartOfTail extends JournalStorage {
   }
 }
 
-class IgnoresSame extends JournalStorage {
+class IgnoresKnownEntries extends JournalStorage {
   override append(batch: WriteBatch): void {
     const isKnown = batch.entries.every(({ index, term }) => this.term(index) === term)
     super.append({ ...batch, entries: isKnown ? [] : batch.entries })
@@ -75,13 +75,13 @@ class StaleTerms extends JournalStorage {
   }
 }
 
-class ForgetsTermBefore extends JournalStorage {
+class LosesCompactedTerm extends JournalStorage {
   override term(index: LogIndex): Term | Compacted | Unavailable {
     return index > 0 && index < this.firstIndex() ? 'compacted' : super.term(index)
   }
 }
 
-class OldTerms extends JournalStorage {
+class CompactedTermsAreZero extends JournalStorage {
   override term(index: LogIndex): Term | Compacted | Unavailable {
     const term = super.term(index)
     return term === 'compacted' ? 0 : term
@@ -103,7 +103,7 @@ class ThrowsCompacted extends JournalStorage {
   }
 }
 
-class AnswersWhatThereIs extends JournalStorage {
+class ClampsRange extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     return super.entries(lo, Math.max(lo, Math.min(hi, this.lastIndex() + 1)), maxSize)
   }
@@ -115,8 +115,8 @@ class IgnoresLimit extends JournalStorage {
   }
 }
 
-/** Cuts by a measure of its own. */
-abstract class OwnLimit extends JournalStorage {
+/** Lets a subclass implement `maxSize`. */
+abstract class CustomLimit extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     const all = super.entries(lo, hi, Infinity)
     return typeof all === 'string' || maxSize === Infinity ? all : this.cut(all, maxSize)
@@ -125,14 +125,14 @@ abstract class OwnLimit extends JournalStorage {
   protected abstract cut(all: readonly Entry[], maxSize: number): readonly Entry[]
 }
 
-class LimitsPayload extends OwnLimit {
+class LimitsPayload extends CustomLimit {
   protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
-    return all.filter((entry, at) => (size += payloadSize(entry)) <= maxSize || at === 0)
+    return all.filter((entry, i) => (size += payloadSize(entry)) <= maxSize || i === 0)
   }
 }
 
-class OneTooMany extends OwnLimit {
+class OneTooMany extends CustomLimit {
   protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
     return all.filter(
@@ -141,14 +141,14 @@ class OneTooMany extends OwnLimit {
   }
 }
 
-class NoneIfTooLarge extends OwnLimit {
+class NoneIfTooLarge extends CustomLimit {
   protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
     return all.filter((entry) => (size += entrySize(entry)) <= maxSize)
   }
 }
 
-class LimitFromTheBeginning extends JournalStorage {
+class LimitsFromLogStart extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     const from = this.firstIndex()
     if (lo < from || hi > this.lastIndex() + 1 || maxSize === Infinity) return super.entries(lo, hi, maxSize)
@@ -157,35 +157,35 @@ class LimitFromTheBeginning extends JournalStorage {
   }
 }
 
-class MoreWithLimit extends JournalStorage {
+class ExceedsRange extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
-    const isIn = lo >= this.firstIndex() && hi <= this.lastIndex() + 1 && maxSize !== Infinity
-    return super.entries(lo, isIn ? this.lastIndex() + 1 : hi, maxSize)
+    const isInRange = lo >= this.firstIndex() && hi <= this.lastIndex() + 1 && maxSize !== Infinity
+    return super.entries(lo, isInRange ? this.lastIndex() + 1 : hi, maxSize)
   }
 }
 
-class SameArray extends JournalStorage {
-  readonly #answers = new Map<string, Slice>()
+class CachesArray extends JournalStorage {
+  readonly #cache = new Map<string, Slice>()
 
   override append(batch: WriteBatch): void {
     super.append(batch)
-    this.#answers.clear()
+    this.#cache.clear()
   }
 
   override compact(index: LogIndex): void {
     super.compact(index)
-    this.#answers.clear()
+    this.#cache.clear()
   }
 
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     const key = [lo, hi, maxSize].join(' ')
-    const found = this.#answers.get(key) ?? super.entries(lo, hi, maxSize)
-    this.#answers.set(key, found)
+    const found = this.#cache.get(key) ?? super.entries(lo, hi, maxSize)
+    this.#cache.set(key, found)
     return found
   }
 }
 
-class LiveArray extends JournalStorage {
+class ReusesArray extends JournalStorage {
   readonly #page: Entry[] = []
 
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
@@ -196,95 +196,82 @@ class LiveArray extends JournalStorage {
   }
 }
 
-class Backwards extends JournalStorage {
+class ReversesEntries extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     const found = super.entries(lo, hi, maxSize)
     return typeof found === 'string' ? found : found.toReversed()
   }
 }
 
-/** The mistakes: name, class, and a test that must fail. */
-export const brokenLogs: readonly (readonly [string, new () => JournalStorage, string])[] = [
+export const brokenLogs: readonly BrokenStorage[] = [
   [
-    'firstIndex is one too low',
+    'returns a firstIndex that is one too low',
     WrongFirst,
-    'the first and last index are those of the entries that are held',
+    'returns the first and last index of the stored entries',
   ],
-  ['an empty storage begins at 0', FirstOfEmptyIsZero, 'an empty storage begins at index 1 and ends at 0'],
-  ['lastIndex is 0 when there is no entry', WrongLast, 'the whole log can be dropped, and goes on behind'],
+  ['starts at index 0', StartsAtZero, 'has first index 1 and last index 0 when empty'],
+  ['returns lastIndex 0 for a fully compacted log', WrongLast, 'appends after the whole log is compacted'],
+  ['keeps the tail after overwritten entries', KeepsTail, 'truncates the log after overwritten entries'],
   [
-    'what lies beyond replaced entries stays',
-    KeepsTail,
-    'entries in the middle replace what is there, and what lies beyond is gone',
-  ],
-  [
-    'of entries that replace others only the first is written',
+    'writes only the first overwriting entry',
     WritesPartOfTail,
-    'entries that replace a part of the log and go on beyond its end are all there',
+    'overwrites and extends the log in one batch',
   ],
   [
-    'entries that are known already do not cut off what lies beyond',
-    IgnoresSame,
-    'what is replaced by the same again stays the same, but for what lies beyond',
+    'does not truncate after identical entries',
+    IgnoresKnownEntries,
+    'truncates the log even if the new entries equal the old ones',
+  ],
+  ['never overwrites the first entry', KeepsFirstEntry, 'overwrites the log from its first entry'],
+  ['caches the terms of truncated entries', StaleTerms, 'overwrites the tail repeatedly'],
+  [
+    'loses the last compacted term',
+    LosesCompactedTerm,
+    'returns the term of every entry and of the last compacted one',
+  ],
+  ['returns 0 for compacted terms', CompactedTermsAreZero, 'reports an earlier term as compacted'],
+  [
+    'returns 0 for unavailable terms',
+    UnknownTermsAreZero,
+    'reports a term past the last index as unavailable',
   ],
   [
-    'the first entry is never replaced',
-    KeepsFirstEntry,
-    'the whole log can be replaced from its first entry on',
+    'throws for compacted entries',
+    ThrowsCompacted,
+    'reports a range that starts before the first index as compacted',
   ],
-  ['terms are remembered of entries that are gone', StaleTerms, 'a tail can be replaced again and again'],
   [
-    'the term before the first entry is not known',
-    ForgetsTermBefore,
-    'the term of each entry is known, and of the one before the first',
+    'clamps a range to the last index',
+    ClampsRange,
+    'reports a range that ends past the last index as unavailable',
   ],
-  ['compacted terms are 0', OldTerms, 'a term further below is compacted'],
-  ['terms beyond the end are 0', UnknownTermsAreZero, 'a term beyond the end is unavailable'],
-  ['compacted entries throw', ThrowsCompacted, 'entries that begin before the first one are compacted'],
+  ['ignores maxSize', IgnoresLimit, 'returns as many entries as fit maxSize, measured by entrySize'],
   [
-    'beyond the end it answers what there is',
-    AnswersWhatThereIs,
-    'entries that go beyond the end are unavailable, not as many as there are',
-  ],
-  ['the limit is ignored', IgnoresLimit, 'as many entries are answered as fit the limit, by entrySize'],
-  [
-    'the limit is one of payloads',
+    'applies maxSize to payloads only',
     LimitsPayload,
-    'as many entries are answered as fit the limit, by entrySize',
+    'returns as many entries as fit maxSize, measured by entrySize',
   ],
   [
-    'one entry beyond the limit is answered',
+    'exceeds maxSize by one entry',
     OneTooMany,
-    'as many entries are answered as fit the limit, by entrySize',
+    'returns as many entries as fit maxSize, measured by entrySize',
   ],
   [
-    'an entry larger than the limit is not answered',
+    'returns nothing if the first entry exceeds maxSize',
     NoneIfTooLarge,
-    'one entry is answered even where it is larger than the limit',
+    'returns at least one entry even if it exceeds maxSize',
   ],
   [
-    'the limit counts from the first entry of the log',
-    LimitFromTheBeginning,
-    'the limit counts from the first entry that was asked for',
+    'applies maxSize from the start of the log',
+    LimitsFromLogStart,
+    'applies maxSize from the start of the requested range',
   ],
   [
-    'a limit lets more through than was asked for',
-    MoreWithLimit,
-    'no limit lets more through than was asked for',
+    'ignores the end of the range if maxSize is set',
+    ExceedsRange,
+    'stays within the requested range when maxSize is large',
   ],
-  [
-    'an array of entries is answered twice',
-    SameArray,
-    'an array of entries belongs to the caller, who may change it',
-  ],
-  [
-    'an array of entries is used again',
-    LiveArray,
-    'what was answered stays as it was, whatever is written later',
-  ],
-  [
-    'entries are answered in falling order',
-    Backwards,
-    'any part of the log is answered as it was written, in order',
-  ],
+  ['returns a cached array', CachesArray, 'returns an array of entries that the caller may mutate'],
+  ['reuses its result array', ReusesArray, 'does not mutate values that it returned earlier'],
+  ['returns entries in reverse', ReversesEntries, 'returns any range of entries in order'],
 ]

@@ -1,8 +1,9 @@
-/** Storages with one mistake each, in snapshots, memberships and compaction. */
+/** Deliberately broken storages that mishandle snapshots, configurations or compaction. */
 
 import type { ConfState, Entry, LogIndex, Snapshot, StoredConfState, Term, WriteBatch } from 'quorate'
-import { JournalStorage } from './journal-storage.ts'
-class SnapshotOfEmpty extends JournalStorage {
+import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
+
+class DefaultSnapshot extends JournalStorage {
   override snapshot(): Snapshot {
     const found = super.snapshot()
     if (typeof found !== 'string') return found
@@ -16,11 +17,11 @@ class NeverReady extends JournalStorage {
   }
 }
 
-class KeepsLogBeyond extends JournalStorage {
+class KeepsLogAfterSnapshot extends JournalStorage {
   override append(batch: WriteBatch): void {
-    const at = batch.snapshot?.index ?? Infinity
-    const isInside = at < this.lastIndex() && at >= this.firstIndex() && batch.entries.length === 0
-    const rest = isInside ? (this.entries(at + 1, this.lastIndex() + 1, Infinity) as readonly Entry[]) : []
+    const index = batch.snapshot?.index ?? Infinity
+    const isInside = index < this.lastIndex() && index >= this.firstIndex() && batch.entries.length === 0
+    const rest = isInside ? (this.entries(index + 1, this.lastIndex() + 1, Infinity) as readonly Entry[]) : []
     const term = batch.snapshot?.term ?? 1
     const kept = rest.map((entry) => Object.assign({}, entry, { term: Math.max(term, entry.term) }))
     super.append({ ...batch, entries: [...batch.entries, ...kept] })
@@ -42,7 +43,7 @@ class SnapshotForgetsEntries extends JournalStorage {
   }
 }
 
-class OldMembership extends JournalStorage {
+class KeepsFirstConfState extends JournalStorage {
   #first: StoredConfState | null = null
 
   override confState(): StoredConfState {
@@ -51,13 +52,13 @@ class OldMembership extends JournalStorage {
   }
 }
 
-class LosesMembershipIndex extends JournalStorage {
+class WrongConfStateIndex extends JournalStorage {
   override confState(): StoredConfState {
     return { confState: super.confState().confState, index: this.firstIndex() - 1 }
   }
 }
 
-class OwnSnapshotCompacts extends JournalStorage {
+class CompactsOnCreate extends JournalStorage {
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     const snapshot = super.createSnapshot(index, confState, data)
     super.compact(index)
@@ -69,20 +70,20 @@ class OwnSnapshotCompacts extends JournalStorage {
   }
 }
 
-class OwnSnapshotOfPresentTerm extends JournalStorage {
+class SnapshotUsesCurrentTerm extends JournalStorage {
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     return { ...super.createSnapshot(index, confState, data), term: this.hardState()?.term ?? 0 }
   }
 }
 
-class NeedsEntryBehind extends JournalStorage {
+class RejectsLastIndex extends JournalStorage {
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    if (index >= this.lastIndex()) throw new Error('there is no entry behind it')
+    if (index >= this.lastIndex()) throw new Error('no entry follows the snapshot')
     return super.createSnapshot(index, confState, data)
   }
 }
 
-class LastSnapshotCounts extends JournalStorage {
+class CreatesOlderSnapshot extends JournalStorage {
   #last: Snapshot | null = null
 
   override append(batch: WriteBatch): void {
@@ -102,7 +103,7 @@ class LastSnapshotCounts extends JournalStorage {
   }
 }
 
-class SnapshotOfTheFuture extends JournalStorage {
+class SnapshotsPastEnd extends JournalStorage {
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     if (index <= this.lastIndex()) return super.createSnapshot(index, confState, data)
     const snapshot = { index, term: 9, confState, data }
@@ -111,7 +112,7 @@ class SnapshotOfTheFuture extends JournalStorage {
   }
 }
 
-class OlderSnapshotInstalls extends JournalStorage {
+class ReturnsRejectedSnapshot extends JournalStorage {
   #older: Snapshot | null = null
 
   override append(batch: WriteBatch): void {
@@ -129,11 +130,11 @@ class OlderSnapshotInstalls extends JournalStorage {
   }
 }
 
-class SavesNoMembership extends JournalStorage {
+class IgnoresSaveConfState extends JournalStorage {
   override saveConfState(_confState: ConfState, _index: LogIndex): void {}
 }
 
-class SavedMembershipStays extends JournalStorage {
+class KeepsSavedConfState extends JournalStorage {
   #saved: StoredConfState | null = null
 
   override saveConfState(confState: ConfState, index: LogIndex): void {
@@ -146,22 +147,22 @@ class SavedMembershipStays extends JournalStorage {
   }
 }
 
-class SnapshotBeatsMembership extends JournalStorage {
-  #isBeaten = false
+class PrefersSnapshotConfState extends JournalStorage {
+  #hasCreatedSnapshot = false
 
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    this.#isBeaten = true
+    this.#hasCreatedSnapshot = true
     return super.createSnapshot(index, confState, data)
   }
 
   override confState(): StoredConfState {
     const snapshot = this.snapshot()
-    if (!this.#isBeaten || typeof snapshot === 'string') return super.confState()
+    if (!this.#hasCreatedSnapshot || typeof snapshot === 'string') return super.confState()
     return { confState: snapshot.confState, index: snapshot.index }
   }
 }
 
-class CompactionLosesMembership extends JournalStorage {
+class CompactionLosesConfState extends JournalStorage {
   #saved = true
 
   override compact(index: LogIndex): void {
@@ -203,7 +204,7 @@ class CompactsBeyondSnapshot extends JournalStorage {
   }
 }
 
-class CompactsAllToNothing extends JournalStorage {
+class FullCompactionLosesTerm extends JournalStorage {
   #isEmpty = false
 
   override compact(index: LogIndex): void {
@@ -234,104 +235,83 @@ class CompactionGoesBack extends JournalStorage {
   }
 }
 
-/** The mistakes: name, class, and a test that must fail. */
-export const brokenSnapshots: readonly (readonly [string, new () => JournalStorage, string])[] = [
-  ['an empty storage has a snapshot', SnapshotOfEmpty, 'an empty storage has no snapshot to give'],
+export const brokenSnapshots: readonly BrokenStorage[] = [
+  ['has a snapshot when empty', DefaultSnapshot, 'has no snapshot when empty'],
   [
-    'a snapshot is never ready',
+    'never returns a snapshot',
     NeverReady,
-    'a snapshot of its own is answered, with the term of its entry, and stored',
+    'createSnapshot stores and returns a snapshot with the term of its last entry',
   ],
   [
-    'what lies beyond a snapshot stays',
-    KeepsLogBeyond,
-    'a snapshot in the middle takes the place of the whole log, what lies beyond it too',
+    'keeps entries after an installed snapshot',
+    KeepsLogAfterSnapshot,
+    'discards the whole log when installing a snapshot inside it',
   ],
   [
-    'the hard state beside a snapshot is lost',
+    'drops a hard state written with a snapshot',
     SnapshotForgetsState,
-    'the hard state of the same batch is stored with a snapshot',
+    'stores a snapshot and a hard state from one batch',
   ],
   [
-    'of the entries beside a snapshot only the first is written',
+    'drops entries written with a snapshot',
     SnapshotForgetsEntries,
-    'entries of the same batch follow its snapshot',
+    'stores a snapshot and entries from one batch',
   ],
-  ['the first membership stays', OldMembership, 'every form of membership is kept'],
+  ['never updates the configuration', KeepsFirstConfState, 'round-trips every configuration variant'],
   [
-    'the index of the membership is that of the log',
-    LosesMembershipIndex,
-    'a membership that was saved gives way to a newer snapshot of its own',
+    'returns the wrong configuration index',
+    WrongConfStateIndex,
+    'replaces a saved configuration when a newer snapshot is created',
   ],
+  ['compacts in createSnapshot', CompactsOnCreate, 'createSnapshot does not change the log'],
   [
-    'a snapshot of its own compacts the log',
-    OwnSnapshotCompacts,
-    'a snapshot of its own leaves the log as it is',
+    'gives a snapshot the current term',
+    SnapshotUsesCurrentTerm,
+    'createSnapshot stores and returns a snapshot with the term of its last entry',
   ],
+  ['cannot snapshot the last index', RejectsLastIndex, 'createSnapshot accepts the last index'],
   [
-    'a snapshot of its own is of the present term',
-    OwnSnapshotOfPresentTerm,
-    'a snapshot of its own is answered, with the term of its entry, and stored',
-  ],
-  [
-    'a snapshot of its own needs an entry behind it',
-    NeedsEntryBehind,
-    'a snapshot of its own may be of the last entry',
+    'lets createSnapshot replace a newer snapshot',
+    CreatesOlderSnapshot,
+    'createSnapshot does not replace a newer snapshot',
   ],
   [
-    'the last snapshot is taken for the newest',
-    LastSnapshotCounts,
-    'an older snapshot of its own does not take the place of a newer one',
+    'creates a snapshot past the last index',
+    SnapshotsPastEnd,
+    'createSnapshot has no effect past the last index',
   ],
   [
-    'a snapshot of its own may be of what is not there',
-    SnapshotOfTheFuture,
-    'a snapshot of what is not stored is not made',
+    'returns a rejected snapshot',
+    ReturnsRejectedSnapshot,
+    'does not install a snapshot older than the current one',
+  ],
+  ['ignores saveConfState', IgnoresSaveConfState, 'returns the configuration saved by saveConfState'],
+  [
+    'never replaces a saved configuration',
+    KeepsSavedConfState,
+    'replaces a saved configuration when a newer snapshot is installed',
   ],
   [
-    'a snapshot that is refused is the one that is answered',
-    OlderSnapshotInstalls,
-    'an older snapshot does not take the place of a newer one',
+    'prefers the configuration of an older snapshot',
+    PrefersSnapshotConfState,
+    'keeps a saved configuration when an older snapshot is created',
   ],
   [
-    'a membership is not saved',
-    SavesNoMembership,
-    'a membership that is saved by itself is the one to go on from',
+    'loses a saved configuration on compaction',
+    CompactionLosesConfState,
+    'keeps a saved configuration across appends and compaction',
+  ],
+  ['compacts one entry too few', CompactsTooLittle, 'compact removes a prefix of the log and nothing else'],
+  ['ignores compact', CompactsNothing, 'compact removes a prefix of the log and nothing else'],
+  ['compacts past the snapshot', CompactsBeyondSnapshot, 'compact does not remove entries past the snapshot'],
+  [
+    'loses the last term of a fully compacted log',
+    FullCompactionLosesTerm,
+    'appends after the whole log is compacted',
   ],
   [
-    'a saved membership is never replaced',
-    SavedMembershipStays,
-    'a membership that was saved gives way to a newer snapshot of a leader',
-  ],
-  [
-    'an older snapshot replaces a saved membership',
-    SnapshotBeatsMembership,
-    'a membership that was saved is not lost to an older snapshot',
-  ],
-  [
-    'compacting loses a saved membership',
-    CompactionLosesMembership,
-    'a membership that was saved is kept while the log goes on and is compacted',
-  ],
-  [
-    'compacting leaves one entry too many',
-    CompactsTooLittle,
-    'compacting drops the beginning of the log, and nothing else',
-  ],
-  ['compacting does nothing', CompactsNothing, 'compacting drops the beginning of the log, and nothing else'],
-  [
-    'compacting goes beyond the snapshot',
-    CompactsBeyondSnapshot,
-    'nothing is dropped that no snapshot stands in for',
-  ],
-  [
-    'the term is lost when all is compacted',
-    CompactsAllToNothing,
-    'the whole log can be dropped, and goes on behind',
-  ],
-  [
-    'compacting less brings an entry back',
+    'moves the compaction point backward',
     CompactionGoesBack,
-    'compacting what is compacted already brings nothing back',
+    'compact has no effect on an already compacted index',
   ],
 ]

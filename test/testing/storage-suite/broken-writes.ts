@@ -1,7 +1,8 @@
-/** Storages with one mistake each, in what a batch does. */
+/** Deliberately broken storages that mishandle write batches or the hard state. */
 
 import type { Entry, HardState, WriteBatch } from 'quorate'
-import { JournalStorage } from './journal-storage.ts'
+import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
+
 class EmptiesBatch extends JournalStorage {
   override append(batch: WriteBatch): void {
     super.append({ ...batch, entries: [...batch.entries] })
@@ -27,49 +28,49 @@ class SnapshotFirst extends JournalStorage {
 class WritesUpToGap extends JournalStorage {
   override append(batch: WriteBatch): void {
     const first = batch.entries[0]?.index ?? 0
-    const gap = batch.entries.findIndex(({ index }, at) => index !== first + at)
+    const gap = batch.entries.findIndex(({ index }, i) => index !== first + i)
     if (gap > 0) super.append({ ...batch, entries: batch.entries.slice(0, gap) })
     super.append(batch)
   }
 }
 
-class Forgiving extends JournalStorage {
+class SwallowsErrors extends JournalStorage {
   override append(batch: WriteBatch): void {
     try {
       super.append(batch)
     } catch {
-      // As if it had never been.
+      // The bug: the error is swallowed.
     }
   }
 }
 
-class Sorting extends JournalStorage {
+class SortsEntries extends JournalStorage {
   override append(batch: WriteBatch): void {
     super.append({ ...batch, entries: batch.entries.toSorted((a, b) => a.index - b.index) })
   }
 }
 
-class BeginsAnywhere extends JournalStorage {
+class RenumbersEntries extends JournalStorage {
   override append(batch: WriteBatch): void {
     const first = batch.entries[0]?.index ?? 0
     if (this.lastIndex() > 0 || batch.snapshot !== null || first < 2) return super.append(batch)
     super.append({
       ...batch,
-      entries: batch.entries.map((entry, at) => Object.assign({}, entry, { index: at + 1 })),
+      entries: batch.entries.map((entry, i) => Object.assign({}, entry, { index: i + 1 })),
     })
   }
 }
 
-class LateReader extends JournalStorage {
-  readonly #late: WriteBatch[] = []
+class HidesUnsynced extends JournalStorage {
+  readonly #unsynced: WriteBatch[] = []
 
   override append(batch: WriteBatch): void {
-    if (!batch.mustSync && batch.snapshot === null) this.#late.push(batch)
-    else for (const one of [...this.#late.splice(0), batch]) super.append(one)
+    if (!batch.mustSync && batch.snapshot === null) this.#unsynced.push(batch)
+    else for (const queued of [...this.#unsynced.splice(0), batch]) super.append(queued)
   }
 }
 
-class LosesAtBorders extends JournalStorage {
+class LosesEvery5000th extends JournalStorage {
   override append(batch: WriteBatch): void {
     const entries = batch.entries.map((entry) =>
       entry.index % 5000 === 0 ? { ...entry, type: 'EntryNormal' as const, data: null } : entry,
@@ -85,15 +86,15 @@ class ForgetsState extends JournalStorage {
 }
 
 class ErasesState extends JournalStorage {
-  #isThere = false
+  #hasHardState = false
 
   override append(batch: WriteBatch): void {
     super.append(batch)
-    this.#isThere = batch.hardState !== null
+    this.#hasHardState = batch.hardState !== null
   }
 
   override hardState(): HardState | null {
-    return this.#isThere ? super.hardState() : null
+    return this.#hasHardState ? super.hardState() : null
   }
 }
 
@@ -105,7 +106,7 @@ class MergesVote extends JournalStorage {
   }
 }
 
-class StateWithoutCommit extends JournalStorage {
+class IgnoresCommit extends JournalStorage {
   override append(batch: WriteBatch): void {
     const isSame =
       batch.hardState?.term === this.hardState()?.term && batch.hardState?.vote === this.hardState()?.vote
@@ -120,13 +121,13 @@ class NoVoteIsZero extends JournalStorage {
   }
 }
 
-class StateOfEmpty extends JournalStorage {
+class DefaultHardState extends JournalStorage {
   override hardState(): HardState {
     return super.hardState() ?? { term: 0, vote: null, commit: 0 }
   }
 }
 
-class OneState extends JournalStorage {
+class ReusesHardState extends JournalStorage {
   readonly #state = { term: 0, vote: null, commit: 0 }
 
   override hardState(): HardState | null {
@@ -135,70 +136,45 @@ class OneState extends JournalStorage {
   }
 }
 
-/** The mistakes: name, class, and a test that must fail. */
-export const brokenWrites: readonly (readonly [string, new () => JournalStorage, string])[] = [
+export const brokenWrites: readonly BrokenStorage[] = [
+  ['mutates the batch', EmptiesBatch, 'does not mutate a batch'],
   [
-    'a batch is emptied by who writes it',
-    EmptiesBatch,
-    'a batch is left as it was, with everything in it: it is shared',
-  ],
-  [
-    'a hard state is written before the entries are looked at',
+    'writes the hard state before validating entries',
     StateFirst,
-    'a batch with a gap behind the end is refused, and nothing of it is stored',
+    'atomically rejects a batch with a gap after the last index',
   ],
   [
-    'a snapshot is installed before the entries are looked at',
+    'installs the snapshot before validating entries',
     SnapshotFirst,
-    'a batch with a gap behind its snapshot is refused, and nothing of it is stored',
+    'atomically rejects a batch with a gap after its snapshot',
   ],
   [
-    'entries are written up to a gap',
+    'writes the entries before a gap',
     WritesUpToGap,
-    'a batch with a gap within its entries is refused, and nothing of it is stored',
+    'atomically rejects a batch with a gap between its entries',
   ],
   [
-    'what does not fit is passed over in silence',
-    Forgiving,
-    'a batch with a gap behind the end is refused, and nothing of it is stored',
+    'silently ignores an invalid batch',
+    SwallowsErrors,
+    'atomically rejects a batch with a gap after the last index',
   ],
+  ['sorts entries', SortsEntries, 'atomically rejects a batch with descending indexes'],
+  ['renumbers the first entries', RenumbersEntries, 'rejects a first entry whose index is not 1'],
+  ['hides unsynced writes', HidesUnsynced, 'makes unsynced writes readable immediately'],
+  ['loses every 5,000th entry', LosesEvery5000th, 'stores 10,000 entries written in 1,000 batches'],
+  ['drops a hard state written with entries', ForgetsState, 'stores a hard state and entries from one batch'],
+  ['erases the hard state if a batch has none', ErasesState, 'keeps the hard state if a batch has none'],
   [
-    'entries are put in order',
-    Sorting,
-    'a batch with entries in falling order is refused, and nothing of it is stored',
-  ],
-  [
-    'an empty storage gives entries new indexes',
-    BeginsAnywhere,
-    'an empty storage refuses entries that do not begin at 1',
-  ],
-  [
-    'what is not synced cannot be read yet',
-    LateReader,
-    'what need not be durable yet can be read at once all the same',
-  ],
-  ['every 5000th entry is lost', LosesAtBorders, 'ten thousand entries in a thousand batches are all there'],
-  [
-    'a hard state is lost where there are entries',
-    ForgetsState,
-    'hard state and entries of one batch are both there',
-  ],
-  ['no hard state erases the stored one', ErasesState, 'a batch without a hard state leaves the stored one'],
-  [
-    'a vote for nobody leaves the vote of an earlier term',
+    'keeps the vote of an earlier term',
     MergesVote,
-    'a hard state replaces the one before as a whole, and nothing else',
+    'replaces every field of the hard state and changes nothing else',
   ],
   [
-    'a new commit index alone is not written',
-    StateWithoutCommit,
-    'a hard state replaces the one before as a whole, and nothing else',
+    'ignores a change of only the commit index',
+    IgnoresCommit,
+    'replaces every field of the hard state and changes nothing else',
   ],
-  ['a vote for nobody is one for 0', NoVoteIsZero, 'the first hard state may say that nobody was voted for'],
-  ['an empty storage has a hard state', StateOfEmpty, 'an empty storage has no hard state'],
-  [
-    'the hard state is one object that changes',
-    OneState,
-    'what was answered stays as it was, whatever is written later',
-  ],
+  ['turns a null vote into 0', NoVoteIsZero, 'stores a hard state without a vote'],
+  ['has a hard state when empty', DefaultHardState, 'has no hard state when empty'],
+  ['reuses its hard state object', ReusesHardState, 'does not mutate values that it returned earlier'],
 ]

@@ -1,29 +1,26 @@
-/** A storage with a disk that is a list: what was done, one line each, and up to which line it is durable. */
-
 import { type ConfState, type LogIndex, MemStorage, type Snapshot, type WriteBatch } from 'quorate'
 
-/** One thing that was done, to do again. */
-export type Line = (storage: MemStorage) => void
+/** Repeats one write. */
+export type JournalRecord = (storage: MemStorage) => void
 
-/** Opened again it does all lines anew. */
+/** A MemStorage with a simulated disk: a journal of writes, of which the first `durable` are synced. */
 export class JournalStorage extends MemStorage {
-  lines: Line[] = []
+  records: JournalRecord[] = []
   durable = 0
   #isReplaying = false
 
-  /** Opens what `lines` hold. */
-  replay(lines: readonly Line[]): this {
+  replay(records: readonly JournalRecord[]): this {
     this.#isReplaying = true
-    for (const line of lines) line(this)
+    for (const record of records) record(this)
     this.#isReplaying = false
-    this.lines = [...lines]
-    this.durable = lines.length
+    this.records = [...records]
+    this.durable = records.length
     return this
   }
 
   override append(batch: WriteBatch): void {
     super.append(batch)
-    this.note((storage) => {
+    this.journal((storage) => {
       storage.append(batch)
     })
     if (batch.mustSync || batch.snapshot !== null) this.sync()
@@ -31,7 +28,7 @@ export class JournalStorage extends MemStorage {
 
   override createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     const snapshot = super.createSnapshot(index, confState, data)
-    this.note((storage) => {
+    this.journal((storage) => {
       storage.createSnapshot(index, confState, data)
     })
     return snapshot
@@ -39,42 +36,43 @@ export class JournalStorage extends MemStorage {
 
   override saveConfState(confState: ConfState, index: LogIndex): void {
     super.saveConfState(confState, index)
-    this.note((storage) => {
+    this.journal((storage) => {
       storage.saveConfState(confState, index)
     })
   }
 
   override compact(index: LogIndex): void {
     super.compact(index)
-    this.note((storage) => {
+    this.journal((storage) => {
       storage.compact(index)
     })
   }
 
-  /** Writes a line. */
-  protected note(line: Line): void {
-    if (!this.#isReplaying) this.lines.push(line)
+  protected journal(record: JournalRecord): void {
+    if (!this.#isReplaying) this.records.push(record)
   }
 
-  /** Makes all lines durable. */
   protected sync(): void {
-    this.durable = this.lines.length
+    this.durable = this.records.length
   }
 }
 
-/** What the suite needs of a storage with a journal: restarts, power cuts, and those in the middle of a batch. */
-export function functionsOf<Kind extends JournalStorage>(make: () => Kind) {
+/** A bug's description, the storage that has it, and the name of a suite test that must detect it. */
+export type BrokenStorage = readonly [bug: string, Storage: new () => JournalStorage, detectedBy: string]
+
+/** Returns the `storageSuite` hooks for a JournalStorage. */
+export function hooksFor<S extends JournalStorage>(make: () => S) {
   return {
     create: make,
-    reopen: (storage: Kind): Kind => make().replay(storage.lines),
-    crash: (storage: Kind): Kind => make().replay(storage.lines.slice(0, storage.durable)),
-    // The steps of a batch: its lines, and the sync.
-    crashDuring: (storage: Kind, batch: WriteBatch, steps: number): Kind | null => {
-      const before = storage.lines.length
+    reopen: (storage: S): S => make().replay(storage.records),
+    crash: (storage: S): S => make().replay(storage.records.slice(0, storage.durable)),
+    // Each journal record is one step, and the sync is the last.
+    crashDuring: (storage: S, batch: WriteBatch, steps: number): S | null => {
+      const before = storage.records.length
       storage.append(batch)
-      const written = storage.lines.length - before
+      const written = storage.records.length - before
       if (steps > written) return null
-      return make().replay(storage.lines.slice(0, before + steps))
+      return make().replay(storage.records.slice(0, before + steps))
     },
   }
 }

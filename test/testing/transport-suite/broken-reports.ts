@@ -1,101 +1,102 @@
-/** Transports with one mistake each, in when and what they report, and in how they stop. */
+/** Deliberately broken transports that mishandle failure reports, reconnection or shutdown. */
 
 import type { NodeId, PeerMessage, TransportHandler } from 'quorate'
-import { type MemNetwork, MemTransport } from './mem-network.ts'
-class CallsAtOnce extends MemTransport {
+import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
+
+class DeliversSynchronously extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
-    if (message.type === 'MsgVote') this.carry(message)
+    if (message.type === 'MsgVote') this.deliver(message)
     else super.enqueue(message)
   }
 }
 
-class ReportsAtOnce extends MemTransport {
+class ReportsSynchronously extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
     if (this.network.running.has(message.to)) super.enqueue(message)
     else this.report(message, false)
   }
 }
 
-class ThrowsIfAway extends MemTransport {
+class ThrowsIfPeerDown extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
     if (!this.network.running.has(message.to)) throw new Error('no connection')
     super.enqueue(message)
   }
 }
 
-class SaysNothing extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    if (isSent) super.report(message, isSent)
+class NeverReportsUnreachable extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    if (delivered) super.report(message, delivered)
     else if (message.type === 'MsgSnap') this.handler?.snapshotSent(message.to, 'failure')
   }
 }
 
-class BlamesAll extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    super.report(message, isSent)
-    if (!isSent) for (const id of this.network.running.keys()) this.handler?.unreachable(id)
+class ReportsAllPeers extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    super.report(message, delivered)
+    if (!delivered) for (const id of this.network.running.keys()) this.handler?.unreachable(id)
   }
 }
 
-class WaitsForSlowest extends MemTransport {
+class BlocksOnDownPeer extends FakeTransport {
   #isStuck = false
 
   protected override enqueue(message: PeerMessage): void {
     if (!this.network.running.has(message.to)) this.#isStuck = true
     if (!this.#isStuck) super.enqueue(message)
-    else this.later(() => this.handler?.unreachable(message.to))
+    else this.schedule(() => this.handler?.unreachable(message.to))
   }
 }
 
-class KeepsAll extends MemTransport {
+class UnboundedQueue extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
-    const look = (): void => {
-      if (this.handler !== null && !this.network.running.has(message.to)) this.later(look)
-      else this.carry(message)
+    const poll = (): void => {
+      if (this.handler !== null && !this.network.running.has(message.to)) this.schedule(poll)
+      else this.deliver(message)
     }
-    if (message.type === 'MsgApp') look()
+    if (message.type === 'MsgApp') poll()
     else super.enqueue(message)
   }
 }
 
-class ReportsTwice extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    super.report(message, isSent)
-    if (message.type === 'MsgSnap') this.later(() => this.handler?.snapshotSent(message.to, 'finish'))
+class ReportsTwice extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    super.report(message, delivered)
+    if (message.type === 'MsgSnap') this.schedule(() => this.handler?.snapshotSent(message.to, 'finish'))
   }
 }
 
-class NeverReports extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    if (!isSent) this.handler?.unreachable(message.to)
+class NeverReportsSnapshot extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    if (!delivered) this.handler?.unreachable(message.to)
   }
 }
 
-class ReportsOncePerPeer extends MemTransport {
+class ReportsOncePerPeer extends FakeTransport {
   readonly #reported = new Set<NodeId>()
 
-  protected override report(message: PeerMessage, isSent: boolean): void {
+  protected override report(message: PeerMessage, delivered: boolean): void {
     if (message.type === 'MsgSnap' && this.#reported.has(message.to)) return
-    super.report(message, isSent)
+    super.report(message, delivered)
     if (message.type === 'MsgSnap') this.#reported.add(message.to)
   }
 }
 
-class AlwaysFinished extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    if (!isSent) this.handler?.unreachable(message.to)
+class AlwaysFinished extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    if (!delivered) this.handler?.unreachable(message.to)
     if (message.type === 'MsgSnap') this.handler?.snapshotSent(message.to, 'finish')
   }
 }
 
-class ReportsAppends extends MemTransport {
-  protected override report(message: PeerMessage, isSent: boolean): void {
-    super.report(message, isSent)
+class ReportsAppends extends FakeTransport {
+  protected override report(message: PeerMessage, delivered: boolean): void {
+    super.report(message, delivered)
     if (message.type === 'MsgApp') this.handler?.snapshotSent(message.to, 'finish')
   }
 }
 
-class DropsFullInSilence extends MemTransport {
+class DropsSilently extends FakeTransport {
   #waiting = 0
 
   protected override enqueue(message: PeerMessage): void {
@@ -104,13 +105,13 @@ class DropsFullInSilence extends MemTransport {
     super.enqueue(message)
   }
 
-  protected override carry(message: PeerMessage): void {
+  protected override deliver(message: PeerMessage): void {
     this.#waiting--
-    super.carry(message)
+    super.deliver(message)
   }
 }
 
-class HearsAfterStop extends MemTransport {
+class ReceivesAfterStop extends FakeTransport {
   #last: TransportHandler | null = null
 
   override stop(): Promise<void> {
@@ -118,41 +119,41 @@ class HearsAfterStop extends MemTransport {
     return super.stop().then(() => void this.network.running.set(this.self, this))
   }
 
-  override take(message: PeerMessage): void {
+  override receive(message: PeerMessage): void {
     ;(this.handler ?? this.#last)?.receive(message)
   }
 }
 
-class ReportsAfterStop extends MemTransport {
+class ReportsAfterStop extends FakeTransport {
   override stop(): Promise<void> {
     const { handler } = this
-    if (handler !== null) this.later(() => handler.unreachable(2))
+    if (handler !== null) this.schedule(() => handler.unreachable(2))
     return super.stop()
   }
 }
 
-class NeverReconnects extends MemTransport {
+class NeverReconnects extends FakeTransport {
   readonly #gone = new Set<NodeId>()
 
-  protected override carry(message: PeerMessage): void {
+  protected override deliver(message: PeerMessage): void {
     if (!this.network.running.has(message.to)) this.#gone.add(message.to)
-    if (!this.#gone.has(message.to)) super.carry(message)
+    if (!this.#gone.has(message.to)) super.deliver(message)
     else this.report(message, false)
   }
 }
 
-class HoldsOldPeer extends MemTransport {
-  readonly #known = new Map<NodeId, MemTransport>()
+class HoldsOldPeer extends FakeTransport {
+  readonly #known = new Map<NodeId, FakeTransport>()
 
-  protected override carry(message: PeerMessage): void {
+  protected override deliver(message: PeerMessage): void {
     const target = this.#known.get(message.to) ?? this.network.running.get(message.to)
     if (target !== undefined) this.#known.set(message.to, target)
-    target?.take(message)
+    target?.receive(message)
     this.report(message, this.network.running.has(message.to))
   }
 }
 
-class NotFromWithin extends MemTransport {
+class NotReentrant extends FakeTransport {
   #isBusy = false
 
   override send(messages: readonly PeerMessage[]): void {
@@ -160,83 +161,54 @@ class NotFromWithin extends MemTransport {
     super.send(messages)
   }
 
-  override take(message: PeerMessage): void {
+  override receive(message: PeerMessage): void {
     this.#isBusy = true
-    super.take(message)
+    super.receive(message)
     this.#isBusy = false
   }
 }
 
-/** The mistakes: name, class, and a test that must fail. */
-export const brokenReports: readonly (readonly [
-  string,
-  new (network: MemNetwork) => MemTransport,
-  string,
-])[] = [
-  ['the handler is called from within send', CallsAtOnce, 'no handler is called from within send'],
+export const brokenReports: readonly BrokenTransport[] = [
+  ['delivers synchronously', DeliversSynchronously, 'never calls a handler synchronously from send'],
+  ['reports failures synchronously', ReportsSynchronously, 'never calls a handler synchronously from send'],
+  ['throws if the peer is down', ThrowsIfPeerDown, 'does not throw when sending to a peer that is down'],
   [
-    'a peer that is away is reported from within send',
-    ReportsAtOnce,
-    'no handler is called from within send',
+    'never reports an unreachable peer',
+    NeverReportsUnreachable,
+    'reports a peer that is down as unreachable',
   ],
-  ['send throws if the peer is away', ThrowsIfAway, 'sending to a peer that is away does not throw'],
-  ['a peer that is away is not reported', SaysNothing, 'a peer that is away is reported as unreachable'],
+  ['reports all peers when one is down', ReportsAllPeers, 'reports only the stopped peer as unreachable'],
+  ['blocks all peers when one is down', BlocksOnDownPeer, 'delivers to other peers while one is down'],
+  ['has an unbounded queue', UnboundedQueue, 'bounds the queue for a peer that is down'],
+  ['reports a snapshot twice', ReportsTwice, 'reports a delivered snapshot once, as finished'],
   [
-    'all peers are reported when one is away',
-    BlamesAll,
-    'a peer that has stopped is reported as unreachable, and the others are not',
-  ],
-  [
-    'a peer that is away holds up everything',
-    WaitsForSlowest,
-    'a peer that is away does not keep messages from the others',
+    'never reports a snapshot',
+    NeverReportsSnapshot,
+    'reports a snapshot for a peer that is down once, as failed',
   ],
   [
-    'the queue has no bound',
-    KeepsAll,
-    'the queue for a peer that is away is bounded, and drops what is beyond',
-  ],
-  [
-    'a snapshot is reported twice',
-    ReportsTwice,
-    'a snapshot that was sent is reported once, and has arrived if it was reported as finished',
-  ],
-  [
-    'a snapshot is never reported',
-    NeverReports,
-    'a snapshot for a peer that is away is reported once, as failed',
-  ],
-  [
-    'only the first snapshot is reported',
+    'reports only the first snapshot',
     ReportsOncePerPeer,
-    'each of several snapshots is reported once, with the peer it was sent to',
+    'reports each of several snapshots once, with its peer',
   ],
   [
-    'every snapshot is reported as finished',
+    'reports every snapshot as finished',
     AlwaysFinished,
-    'a snapshot for a peer that is away is reported once, as failed',
+    'reports a snapshot for a peer that is down once, as failed',
   ],
-  ['entries are reported as snapshots', ReportsAppends, 'no other message is reported as a snapshot'],
+  ['reports appends as snapshots', ReportsAppends, 'calls snapshotSent only for snapshots'],
   [
-    'a snapshot that the full queue drops is not reported',
-    DropsFullInSilence,
-    'snapshots beyond the bound of the queue are reported too, once each',
+    'does not report snapshots dropped by a full queue',
+    DropsSilently,
+    'reports each snapshot dropped by a full queue',
   ],
-  ['a stopped transport goes on hearing', HearsAfterStop, 'nothing is received any more when stop has ended'],
+  ['receives after stop', ReceivesAfterStop, 'receives nothing after stop'],
+  ['reports after stop', ReportsAfterStop, 'reports nothing after stop'],
+  ['never reconnects', NeverReconnects, 'connects to a peer that starts late'],
   [
-    'a stopped transport goes on reporting',
-    ReportsAfterStop,
-    'nothing is reported any more when stop has ended',
-  ],
-  [
-    'a connection is never made again',
-    NeverReconnects,
-    'a peer that starts late is reached when it is there',
-  ],
-  [
-    'the address of a peer is asked for once',
+    'keeps sending to a stopped instance of a peer',
     HoldsOldPeer,
-    'a peer that was restarted hears, and is heard again',
+    'reconnects to a restarted peer in both directions',
   ],
-  ['a handler may not send', NotFromWithin, 'a handler may send when it is called'],
+  ['throws if a handler calls send', NotReentrant, 'allows a handler to call send'],
 ]

@@ -1,49 +1,137 @@
-import { describe, expect, test } from 'vitest'
-import { AddressBook, parseAddress } from '../../../src/transport/tcp/address.ts'
+import dns from 'node:dns'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { AddressBook, lookup, parseAddress } from '../../../src/transport/tcp/address.ts'
 
 test.each([
   ['node-1:7000', { host: 'node-1', port: 7000 }],
   ['10.0.0.1:1', { host: '10.0.0.1', port: 1 }],
   ['[::1]:7000', { host: '::1', port: 7000 }],
   ['[fe80::1%eth0]:80', { host: 'fe80::1%eth0', port: 80 }],
-])('%s is an address', (text, address) => {
+])('parses %s', (text, address) => {
   expect(parseAddress(text)).toEqual(address)
 })
 
-test.each(['', 'host', 'host:', 'host:port', 'host:7000x', 'host:-1', 'host:1e3'])('"%s" is none', (text) => {
-  expect(parseAddress(text).port).toBeNaN()
-})
+test.each(['', 'host', 'host:', 'host:port', 'host:7000x', 'host:-1', 'host:1e3'])(
+  'finds no port in "%s"',
+  (text) => {
+    expect(parseAddress(text).port).toBeNaN()
+  },
+)
 
-describe('a peer that the group has told of', () => {
-  const at = (port: number) => ({ host: '10.0.0.1', port })
+describe('AddressBook', () => {
+  const address = (port: number) => ({ host: '10.0.0.1', port })
 
-  test('is looked for there first, then where the user says, then where it has said itself', () => {
-    // Given a function that makes its answer anew each time
-    const book = new AddressBook(() => at(2))
-    book.learn(7, at(3))
-    book.set(7, at(1))
-    const places: (number | undefined)[] = []
+  test('rotates through the membership, configured and advertised addresses', () => {
+    // The function returns a new object on every call.
+    const book = new AddressBook(() => address(2))
+    book.setAdvertised(7, address(3))
+    book.set(7, address(1))
+    const ports: (number | undefined)[] = []
     for (let i = 0; i < 4; i++) {
-      const place = book.find(7)
-      places.push(place?.port)
-      // Several connections look there, and somebody looks at the status meanwhile.
+      const candidate = book.find(7)
+      ports.push(candidate?.port)
+      // Extra lookups and concurrent failures must advance the rotation only once.
       book.find(7)
-      book.missed(7, place!)
-      book.missed(7, place!)
+      book.reportDialFailure(7, candidate!)
+      book.reportDialFailure(7, candidate!)
     }
-    expect(places).toEqual([1, 2, 3, 1])
-    // What is told anew counts again.
-    book.set(7, at(4))
-    expect(book.find(7)).toEqual(at(4))
+    expect(ports).toEqual([1, 2, 3, 1])
+    // A new membership address resets the rotation.
+    book.set(7, address(4))
+    expect(book.find(7)).toEqual(address(4))
   })
 
-  test('is found also if the user knows nothing of it, and says so by throwing', () => {
+  test('keeps using the membership address if the peers function throws', () => {
     const book = new AddressBook(() => {
       throw new Error('not in my table')
     })
     expect(() => book.find(7)).toThrow('not in my table')
-    book.set(7, at(1))
-    book.missed(7, at(1))
-    expect(book.find(7)).toEqual(at(1))
+    book.set(7, address(1))
+    book.reportDialFailure(7, address(1))
+    expect(book.find(7)).toEqual(address(1))
   })
+})
+
+type Callback = (error: NodeJS.ErrnoException | null, address?: string, family?: number) => void
+
+/** DNS queries in flight. */
+let queries: { readonly host: string; readonly respond: Callback }[]
+beforeEach(() => {
+  queries = []
+  vi.useFakeTimers()
+  vi.spyOn(dns, 'lookup').mockImplementation(((host: string, _: object, respond: Callback) => {
+    queries.push({ host, respond })
+  }) as unknown as typeof dns.lookup)
+})
+afterEach(() => {
+  vi.useRealTimers()
+  vi.restoreAllMocks()
+})
+
+const notFound = Object.assign(new Error('getaddrinfo EAI_AGAIN'), { code: 'EAI_AGAIN' })
+
+/** Starts a lookup and returns an array that will receive its result. */
+function dial(host: string): unknown[] {
+  const results: unknown[] = []
+  lookup(host, {}, (error, address) => void results.push(error?.code ?? address))
+  return results
+}
+
+const hosts = (): readonly string[] => queries.map(({ host }) => host)
+
+test('concurrent lookups of a host share one query', () => {
+  const dials = [dial('a.one'), dial('a.one'), dial('b.one')]
+  expect(hosts()).toEqual(['a.one', 'b.one'])
+  queries[0]!.respond(null, '10.0.0.1', 4)
+  expect(dials).toEqual([['10.0.0.1'], ['10.0.0.1'], []])
+})
+
+test('resolves previously slow hosts one at a time without delaying other hosts', () => {
+  for (const host of ['a.two', 'b.two', 'c.two']) {
+    const results = dial(host)
+    vi.advanceTimersByTime(5000)
+    queries.shift()!.respond(notFound)
+    expect(results).toEqual(['EAI_AGAIN'])
+  }
+  const again = ['a.two', 'b.two', 'c.two'].map(dial)
+  const healthy = dial('d.two')
+  expect(hosts()).toEqual(['a.two', 'd.two'])
+  queries[1]!.respond(null, '10.0.0.4', 4)
+  expect(healthy).toEqual(['10.0.0.4'])
+  queries[0]!.respond(null, '10.0.0.1', 4)
+  expect(hosts()).toEqual(['a.two', 'd.two', 'b.two'])
+  queries[2]!.respond(notFound)
+  queries[3]!.respond(null, '10.0.0.3', 4)
+  expect(again).toEqual([['10.0.0.1'], ['EAI_AGAIN'], ['10.0.0.3']])
+})
+
+test('does not treat a host whose lookup failed quickly as slow', () => {
+  dial('gone.four')
+  vi.advanceTimersByTime(5000)
+  queries.shift()!.respond(notFound)
+  dial('moved.four')
+  queries.shift()!.respond(notFound)
+  dial('gone.four')
+  const again = dial('moved.four')
+  expect(hosts()).toEqual(['gone.four', 'moved.four'])
+  queries[1]!.respond(null, '10.0.0.9', 4)
+  expect(again).toEqual(['10.0.0.9'])
+})
+
+test('falls back to the previous result when a lookup is slow or fails', () => {
+  dial('a.three')
+  queries.shift()!.respond(null, '10.0.0.1', 4)
+  const late = dial('a.three')
+  expect(late).toEqual([])
+  vi.advanceTimersByTime(500)
+  expect(late).toEqual(['10.0.0.1'])
+  // A later caller joins the query that is still in flight.
+  const next = dial('a.three')
+  expect(hosts()).toEqual(['a.three'])
+  queries.shift()!.respond(notFound)
+  expect([late, next]).toEqual([['10.0.0.1'], ['10.0.0.1']])
+  // A successful lookup replaces the previous result.
+  const moved = dial('a.three')
+  queries.shift()!.respond(null, '10.0.0.2', 4)
+  expect(moved).toEqual(['10.0.0.2'])
 })

@@ -1,5 +1,3 @@
-/** TCP inside one machine keeps the contract. */
-
 import { setTimeout } from 'node:timers/promises'
 import { transportSuite } from 'quorate/testing'
 import { test } from 'vitest'
@@ -9,7 +7,7 @@ transportSuite({
   test,
   create: (ids) => tcpNetwork(ids, () => ({ maxQueueBytes: 2 ** 24 })),
   wait: setTimeout,
-  patience: 5000,
-  quiet: 30,
-  overload: 2 ** 25,
+  timeoutMs: 5000,
+  quietMs: 30,
+  overloadBytes: 2 ** 25,
 })

@@ -1,9 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { FrameBatch } from '../../../src/transport/tcp/frame-batch.ts'
-import { FrameReader } from '../../../src/transport/tcp/frame-reader.ts'
-import { bytesHeld } from '../../support/garbage.ts'
-import { type FrameLimits, FrameType, headerSize, messageLimits } from '../../../src/transport/tcp/frame.ts'
+import {
+  FrameBatch,
+  type FrameLimits,
+  FrameReader,
+  FrameType,
+  headerSize,
+  messageLimits,
+} from '../../../src/transport/tcp/framing.ts'
+import { retainedBytes } from '../../support/gc.ts'
 
 const limits: FrameLimits = { ...messageLimits(70_000), [FrameType.end]: 0 }
 
@@ -17,7 +22,7 @@ const frames = fc.array(
     {
       weight: 8,
       arbitrary: fc.record({
-        type: fc.constantFrom<FrameType>(FrameType.message, FrameType.question),
+        type: fc.constantFrom<FrameType>(FrameType.message, FrameType.request),
         payload: fc.uint8Array({ maxLength: 40 }),
       }),
     },
@@ -30,10 +35,9 @@ const frames = fc.array(
   { maxLength: 12 },
 )
 
-/** The bytes of these frames. */
-function written(all: readonly Frame[]): Buffer {
+function encodeFrames(input: readonly Frame[]): Buffer {
   const batch = new FrameBatch()
-  for (const { type, payload } of all) batch.add(type, payload)
+  for (const { type, payload } of input) batch.add(type, payload)
   const { bytes } = batch
   const stream = Buffer.concat(batch.take())
   expect(stream.length).toBe(bytes)
@@ -41,52 +45,51 @@ function written(all: readonly Frame[]): Buffer {
   return stream
 }
 
-/** The frames that a reader finds in these pieces. Payloads are copied: they are views. */
-function read(pieces: readonly Buffer[], allowed = limits): Frame[] {
+/** Decodes frames and copies their payloads, which are views of the input. */
+function read(chunks: readonly Buffer[], allowed = limits): Frame[] {
   const found: Frame[] = []
   const reader = new FrameReader(allowed, (type, payload) => {
     found.push({ type: type as FrameType, payload: new Uint8Array(payload) })
   })
-  for (const piece of pieces) reader.push(piece)
-  expect(reader.frames).toBe(found.length)
+  for (const chunk of chunks) reader.push(chunk)
+  expect(reader.frameCount).toBe(found.length)
   return found
 }
 
-/** Cut at these places. */
-function cut(stream: Buffer, places: readonly number[]): Buffer[] {
+function splitAt(stream: Buffer, offsets: readonly number[]): Buffer[] {
   const sorted = [
     0,
-    ...places.map((place) => place % (stream.length + 1)).sort((a, b) => a - b),
+    ...offsets.map((offset) => offset % (stream.length + 1)).sort((a, b) => a - b),
     stream.length,
   ]
-  return sorted.slice(1).map((end, at) => stream.subarray(sorted[at], end))
+  return sorted.slice(1).map((end, i) => stream.subarray(sorted[i], end))
 }
 
-/** Long payloads are compared as text, which is quicker by far. */
-function textOf(all: readonly Frame[]): string[] {
-  return all.map(({ type, payload }) => `${type} ${Buffer.from(payload).toString('latin1')}`)
+/** Strings compare much faster than large byte arrays. */
+function textOf(input: readonly Frame[]): string[] {
+  return input.map(({ type, payload }) => `${type} ${Buffer.from(payload).toString('latin1')}`)
 }
 
 describe('frames', () => {
-  test('come out as they went in, however the stream of bytes is cut', () => {
+  test('round-trips frames wherever the stream is split', () => {
     fc.assert(
-      fc.property(frames, fc.array(fc.nat(), { maxLength: 40 }), (all, places) => {
-        expect(textOf(read(cut(written(all), places)))).toEqual(textOf(all))
+      fc.property(frames, fc.array(fc.nat(), { maxLength: 40 }), (input, offsets) => {
+        expect(textOf(read(splitAt(encodeFrames(input), offsets)))).toEqual(textOf(input))
       }),
       { numRuns: 200 },
     )
   })
 
-  test('come out as they went in, byte by byte', () => {
-    const all: Frame[] = [
+  test('round-trips frames delivered byte by byte', () => {
+    const input: Frame[] = [
       { type: FrameType.message, payload: Uint8Array.of(1, 2, 3) },
       { type: FrameType.end, payload: new Uint8Array() },
-      { type: FrameType.question, payload: Uint8Array.of(4) },
+      { type: FrameType.request, payload: Uint8Array.of(4) },
     ]
-    expect(read([...written(all)].map((byte) => Buffer.of(byte)))).toEqual(all)
+    expect(read([...encodeFrames(input)].map((byte) => Buffer.of(byte)))).toEqual(input)
   })
 
-  test('that are written in several batches follow one another, and what was taken out stays as it was', () => {
+  test('does not overwrite the buffers of an earlier batch', () => {
     const batch = new FrameBatch()
     batch.add(FrameType.message, Uint8Array.of(1))
     const first = batch.take()
@@ -94,16 +97,16 @@ describe('frames', () => {
     batch.add(FrameType.message, Uint8Array.of(2))
     const second = batch.take()
     expect(Buffer.concat(first)).toEqual(before)
-    const found = read([...first, ...second].map((piece) => Buffer.from(piece)))
+    const found = read([...first, ...second].map((chunk) => Buffer.from(chunk)))
     expect(found.map(({ payload }) => payload[0])).toEqual([1, 2])
   })
 
-  test('are refused if any one bit of them is another', () => {
-    const stream = written([{ type: FrameType.message, payload: Uint8Array.of(1, 2, 3, 4) }])
+  test('never delivers a frame with a flipped bit', () => {
+    const stream = encodeFrames([{ type: FrameType.message, payload: Uint8Array.of(1, 2, 3, 4) }])
     for (let bit = 0; bit < 8 * stream.length; bit++) {
       const altered = Buffer.from(stream)
       altered[bit >> 3]! ^= 1 << (bit & 7)
-      // A length that has grown waits for more, which the deadline of the connection ends.
+      // If the flip increases the length, the reader waits for more data instead of throwing.
       let found: Frame[] = []
       try {
         found = read([altered])
@@ -116,7 +119,6 @@ describe('frames', () => {
 })
 
 describe('limits', () => {
-  /** A header alone. */
   function header(type: number, length: number): Buffer {
     const bytes = Buffer.alloc(headerSize)
     bytes.writeUInt32LE(length, 4)
@@ -124,40 +126,40 @@ describe('limits', () => {
     return bytes
   }
 
-  test('are looked at as soon as the header is there, whole or in pieces', () => {
-    for (const pieces of [[header(1, 70_001)], cut(header(1, 70_001), [3, 7])])
-      expect(() => read(pieces)).toThrow(/claims 70001 bytes, and 70000 is the limit/)
+  test('rejects an oversized frame as soon as its header is complete', () => {
+    for (const chunks of [[header(1, 70_001)], splitAt(header(1, 70_001), [3, 7])])
+      expect(() => read(chunks)).toThrow(/has 70001 bytes; the limit is 70000/)
     expect(() => read([header(1, 2 ** 32 - 1)])).toThrow(/limit/)
     expect(read([header(1, 70_000)])).toEqual([])
   })
 
-  test('hold for each type by itself, and a type without one has no place', () => {
-    expect(() => read([header(FrameType.ping, 5)])).toThrow(/claims 5 bytes, and 4 is the limit/)
-    expect(() => read([header(FrameType.answer, 5)])).toThrow(/type 3, which has no place/)
-    expect(() => read([header(200, 0)])).toThrow(/type 200, which has no place/)
+  test('applies a limit per type and rejects types without one', () => {
+    expect(() => read([header(FrameType.ping, 5)])).toThrow(/has 5 bytes; the limit is 4/)
+    expect(() => read([header(FrameType.response, 5)])).toThrow(/Unexpected frame type 3/)
+    expect(() => read([header(200, 0)])).toThrow(/Unexpected frame type 200/)
   })
 
-  test('a frame that claims much and sends little takes no more memory than it sends', () => {
+  test('does not allocate the length declared in a header', () => {
     const reader = new FrameReader(messageLimits(2 ** 30), () => {})
     const before = process.memoryUsage().arrayBuffers
     reader.push(header(1, 2 ** 30))
     reader.push(Buffer.alloc(1000))
-    expect(reader.begun).toBe(2 ** 30 + headerSize)
+    expect(reader.partialFrameSize).toBe(2 ** 30 + headerSize)
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(2 ** 24)
   })
 
-  test('frames that trickle in byte by byte take little more memory than has come', () => {
+  test('uses little extra memory for frames that arrive byte by byte', () => {
     const readers = Array.from({ length: 100 }, () => new FrameReader(limits, () => {}))
-    const stream = written([{ type: FrameType.message, payload: new Uint8Array(60_000) }])
-    const before = bytesHeld()
-    // As they come from a socket: each in memory of its own.
+    const stream = encodeFrames([{ type: FrameType.message, payload: new Uint8Array(60_000) }])
+    const before = retainedBytes()
+    // Give each byte its own ArrayBuffer, as a socket would.
     for (const byte of stream.subarray(0, 5000))
       for (const reader of readers) reader.push(Buffer.from(Uint8Array.of(byte).buffer))
-    expect(readers.map(({ begun }) => begun)).toEqual(readers.map(() => stream.length))
-    expect(bytesHeld() - before).toBeLessThan(5 * 100 * 5000)
+    expect(readers.map(({ partialFrameSize }) => partialFrameSize)).toEqual(readers.map(() => stream.length))
+    expect(retainedBytes() - before).toBeLessThan(5 * 100 * 5000)
   })
 
-  test('garbage is refused, and never delivered', () => {
+  test('never delivers random bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 9, maxLength: 200 }), (bytes) => {
         try {
@@ -170,14 +172,14 @@ describe('limits', () => {
   })
 })
 
-test('a reader that is closed from within hands nothing on any more', () => {
+test('stops delivering when the sink closes the reader', () => {
   const found: number[] = []
   const reader = new FrameReader(limits, (_, payload) => {
     found.push(payload[0]!)
     reader.close()
   })
-  const all = [1, 2, 3].map((value): Frame => ({ type: FrameType.message, payload: Uint8Array.of(value) }))
-  reader.push(written(all))
-  reader.push(written(all))
+  const input = [1, 2, 3].map((value): Frame => ({ type: FrameType.message, payload: Uint8Array.of(value) }))
+  reader.push(encodeFrames(input))
+  reader.push(encodeFrames(input))
   expect(found).toEqual([1])
 })

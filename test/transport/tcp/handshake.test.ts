@@ -1,20 +1,21 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { certificateFlaw, certificateName } from '../../../src/transport/tcp/certificate.ts'
 import {
+  validateCertificateName,
+  certificateName,
   decodeHello,
   decodeReply,
   encodeHello,
   encodeReply,
   handshakeSize,
   type Hello,
-  maxHandshake,
+  maxHandshakeBytes,
 } from '../../../src/transport/tcp/handshake.ts'
 
 const hello: Hello = {
   min: 1,
   max: 1,
-  lane: 'bulk',
+  stream: 'bulk',
   from: 3,
   to: Number.MAX_SAFE_INTEGER,
   incarnation: 2 ** 41,
@@ -23,13 +24,13 @@ const hello: Hello = {
   port: 7000,
 }
 
-describe('the first words', () => {
-  test('say what they were told to', () => {
+describe('handshake encoding', () => {
+  test('round-trips a hello', () => {
     const id = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
     const hellos = fc.record({
       min: fc.constant(1),
       max: fc.integer({ min: 1, max: 255 }),
-      lane: fc.constantFrom('control', 'bulk', 'snapshot'),
+      stream: fc.constantFrom('control', 'bulk', 'snapshot'),
       from: id,
       to: id,
       incarnation: fc.nat(Number.MAX_SAFE_INTEGER),
@@ -38,48 +39,48 @@ describe('the first words', () => {
       port: fc.nat(65_535),
     }) satisfies fc.Arbitrary<Hello>
     fc.assert(
-      fc.property(hellos, (one) => {
-        const bytes = encodeHello(one)
-        expect(bytes.length).toBeLessThanOrEqual(maxHandshake)
+      fc.property(hellos, (original) => {
+        const bytes = encodeHello(original)
+        expect(bytes.length).toBeLessThanOrEqual(maxHandshakeBytes)
         expect(handshakeSize(bytes)).toBe(bytes.length)
-        expect(decodeHello(bytes)).toEqual(one)
+        expect(decodeHello(bytes)).toEqual(original)
       }),
     )
   })
 
-  test('answer a welcome, or why not', () => {
-    const welcome = {
-      status: 'welcome',
+  test('round-trips an acceptance and a rejection', () => {
+    const acceptance = {
+      status: 'accepted',
       version: 1,
       from: 2 ** 40,
       incarnation: 7,
       cluster: 'orders',
     } as const
-    expect(decodeReply(encodeReply(welcome))).toEqual(welcome)
-    const refusal = { status: 'cluster', text: 'The peer belongs to cluster "other"' } as const
-    expect(decodeReply(encodeReply(refusal))).toEqual(refusal)
+    expect(decodeReply(encodeReply(acceptance))).toEqual(acceptance)
+    const rejection = { status: 'cluster', text: 'The peer belongs to cluster "other"' } as const
+    expect(decodeReply(encodeReply(rejection))).toEqual(rejection)
     expect(decodeReply(encodeReply({ status: 'node', text: 'x'.repeat(5000) }))).toMatchObject({
       status: 'node',
     })
   })
 
-  test('of a version of the future say which versions it is, whatever else has changed', () => {
+  test('decodes only the version range of an unsupported hello', () => {
     const future = encodeHello({ ...hello, min: 2, max: 9 })
     expect(decodeHello(future)).toEqual({ min: 2, max: 9 })
   })
 
-  test('are not awaited any longer once they cannot be any', () => {
+  test('rejects invalid magic bytes or an excessive length immediately', () => {
     const bytes = encodeHello(hello)
     for (let length = 0; length < bytes.length; length++)
       expect([0, bytes.length]).toContain(handshakeSize(bytes.subarray(0, length)))
-    expect(() => handshakeSize(Buffer.from('G'))).toThrow(/does not begin as a node of quorate does/)
-    expect(() => handshakeSize(Buffer.of(22, 3, 1))).toThrow(/speaks TLS, and this side does not/)
+    expect(() => handshakeSize(Buffer.from('G'))).toThrow(/did not send a quorate handshake/)
+    expect(() => handshakeSize(Buffer.of(22, 3, 1))).toThrow(/uses TLS, but this node does not/)
     const long = Buffer.from(bytes)
     long.writeUInt16LE(5000, 6)
-    expect(() => handshakeSize(long)).toThrow(/claims 5012 bytes, and 1024 is the limit/)
+    expect(() => handshakeSize(long)).toThrow(/has 5012 bytes; the limit is 1024/)
   })
 
-  test('are refused if any one bit of them is another', () => {
+  test('rejects a hello with any bit flipped', () => {
     const bytes = encodeHello(hello)
     for (let bit = 0; bit < 8 * bytes.length; bit++) {
       const altered = Buffer.from(bytes)
@@ -92,29 +93,29 @@ describe('the first words', () => {
   })
 })
 
-describe('a certificate', () => {
-  test('belongs to the node whose name it holds, among others', () => {
+describe('certificate names', () => {
+  test('finds the URI of the node among other names', () => {
     const names = 'DNS:localhost, URI:https://example.com/a, URI:quorate://orders/3, IP Address:127.0.0.1'
-    expect(certificateFlaw(names, 'orders', 3)).toBeNull()
+    expect(validateCertificateName(names, 'orders', 3)).toBeNull()
     expect(certificateName('orders', 3)).toBe('quorate://orders/3')
   })
 
   test.each([
-    ['of another node', 'URI:quorate://orders/33'],
-    ['of another cluster', 'URI:quorate://other/3'],
-    ['with the name of the node as that of a host', 'DNS:quorate://orders/3'],
-    ['with a name that only begins like it', 'URI:quorate://orders/3/4'],
+    ['for another node', 'URI:quorate://orders/33'],
+    ['for another cluster', 'URI:quorate://other/3'],
+    ['with the URI as a DNS name', 'DNS:quorate://orders/3'],
+    ['with a longer URI', 'URI:quorate://orders/3/4'],
     ['without names', ''],
-    ['with names that cannot be read', 'nonsense'],
-  ])('%s is refused', (_, names) => {
-    expect(certificateFlaw(names, 'orders', 3)?.message).toContain(
+    ['with malformed names', 'nonsense'],
+  ])('rejects a certificate %s', (_, names) => {
+    expect(validateCertificateName(names, 'orders', 3)?.message).toContain(
       'Expected a certificate for quorate://orders/3',
     )
   })
 
-  test('with a comma in a name does not pass for one with two names', () => {
-    expect(certificateFlaw('URI:"x, URI:quorate://orders/3, y"', 'orders', 3)).not.toBeNull()
-    expect(certificateFlaw('DNS:"a\\", URI:quorate://orders/3, \\"b"', 'orders', 3)).not.toBeNull()
-    expect(certificateFlaw('DNS:"a, b", URI:quorate://orders/3', 'orders', 3)).toBeNull()
+  test('does not split a quoted name at a comma', () => {
+    expect(validateCertificateName('URI:"x, URI:quorate://orders/3, y"', 'orders', 3)).not.toBeNull()
+    expect(validateCertificateName('DNS:"a\\", URI:quorate://orders/3, \\"b"', 'orders', 3)).not.toBeNull()
+    expect(validateCertificateName('DNS:"a, b", URI:quorate://orders/3', 'orders', 3)).toBeNull()
   })
 })

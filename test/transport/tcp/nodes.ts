@@ -1,4 +1,4 @@
-/** Nodes for one test, which are stopped after it. */
+/** Loopback nodes and clients that are closed when the current test finishes. */
 
 import { connect, type Socket } from 'node:net'
 import type { NodeId } from 'quorate'
@@ -9,11 +9,11 @@ import { Recorder } from '../../support/recorder.ts'
 import { freePorts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
 
-/** What node 2 says to node 1 first. */
+/** A valid hello from node 2 to node 1. */
 export const hello: Hello = {
   min: 1,
   max: 1,
-  lane: 'control',
+  stream: 'control',
   from: 2,
   to: 1,
   incarnation: 5,
@@ -22,8 +22,7 @@ export const hello: Hello = {
   port: 0,
 }
 
-/** A node that runs. */
-export interface Running {
+export interface TestNode {
   readonly id: NodeId
   readonly transport: TcpTransport
   readonly recorder: Recorder
@@ -31,8 +30,8 @@ export interface Running {
   readonly port: number
 }
 
-/** Starts node `id`; without more it knows nobody, and nobody knows it. */
-export async function startNode(id: NodeId, options: Partial<TcpOptions> = {}): Promise<Running> {
+/** Starts a node, by default on a random port and without peers. */
+export async function startNode(id: NodeId, options: Partial<TcpOptions> = {}): Promise<TestNode> {
   const recorder = new Recorder()
   const errors: TransportError[] = []
   const transport = new TcpTransport({
@@ -49,16 +48,16 @@ export async function startNode(id: NodeId, options: Partial<TcpOptions> = {}): 
   return { id, transport, recorder, errors, port: transport.address!.port }
 }
 
-/** Two nodes that know each other. */
-export async function pair(
+/** Starts nodes 1 and 2 as peers of each other. */
+export async function startPair(
   optionsOf: (id: NodeId) => Partial<TcpOptions> = () => ({}),
-): Promise<readonly [Running, Running]> {
+): Promise<readonly [TestNode, TestNode]> {
   const [first = 0, second = 0] = await freePorts(2)
   const peers = new Map([
     [1, local(first)],
     [2, local(second)],
   ])
-  const start = (id: NodeId, port: number): Promise<Running> =>
+  const start = (id: NodeId, port: number): Promise<TestNode> =>
     startNode(id, { listen: { port }, peers, ...optionsOf(id) })
   return [await start(1, first), await start(2, second)]
 }
@@ -67,8 +66,8 @@ export function local(port: number): PeerAddress {
   return { host: '127.0.0.1', port }
 }
 
-/** Somebody who is no node connects. It takes down what comes back, and whether it was turned away. */
-export class Stranger {
+/** A plain socket for sending arbitrary bytes to a node. */
+export class RawClient {
   readonly socket: Socket
   received: Buffer = Buffer.alloc(0)
   isClosed = false
@@ -85,7 +84,7 @@ export class Stranger {
     onTestFinished(() => void this.socket.destroy())
   }
 
-  say(bytes: Uint8Array | string): void {
+  write(bytes: Uint8Array | string): void {
     this.socket.write(bytes)
   }
 }

@@ -1,0 +1,362 @@
+/** Shrinks a non-linearizable history to a small counterexample and formats it as a timeline. */
+
+import { checkKey, relevantOperations } from './check-key.ts'
+import { describeOperation, keyTypes, type Operation, show, showList, type Value } from './history.ts'
+
+/** A counterexample for a key that is not linearizable. */
+export interface Violation {
+  readonly key: string
+  /** The first operation whose response makes the history non-linearizable. */
+  readonly culprit: Operation
+  /** Number of operations on the key that completed before the culprit. */
+  readonly completedBefore: number
+  /**
+   * A small, not always minimal, set of operations with no linearization, sorted by invocation time. It
+   * includes the culprit. Later or irrelevant responses and irrelevant list elements are omitted.
+   */
+  readonly window: readonly Operation[]
+  /**
+   * A linearization of `window` without the culprit's response. Empty if none was found within the budget.
+   */
+  readonly order: readonly Operation[]
+  /** Observations that help to diagnose the violation, one sentence each. */
+  readonly hints: readonly string[]
+  /** A human-readable report with a timeline. */
+  readonly text: string
+}
+
+/** Total work allowed for shrinking one counterexample. */
+const limits = { checks: 1000, placements: 2_000_000 }
+
+/**
+ * Builds the counterexample for a key that is not linearizable.
+ * @param operations - All operations on the key.
+ * @param placements - The cost of the original check, which scales the budget of each shrink attempt.
+ */
+export function explainViolation(operations: readonly Operation[], placements: number): Violation {
+  const isViolation = boundedCheck(10_000 + 2 * placements)
+  const completed = operations.filter((op) => op.returned !== null && op.failed !== true)
+  completed.sort((a, b) => (a.returned as number) - (b.returned as number))
+  const completedBefore = longestPrefix(operations, completed, isViolation)
+  const culprit = completed[completedBefore] as Operation
+  const items = historyAt(operations, completed.slice(0, completedBefore + 1)).map((op): ShrinkItem => ({
+    shown: op,
+    checked: op,
+    isCulprit: op === culprit,
+  }))
+  const remaining = [...shrink(items, isViolation)].sort((a, b) => a.shown.invoked - b.shown.invoked)
+  const window = remaining.map(({ shown }) => shown)
+  const relaxed = remaining.map(({ shown, isCulprit }) => (isCulprit ? withoutResponse(shown) : shown))
+  const order = checkKey(relaxed, limits.placements, 'search').order ?? []
+  const shownCulprit = remaining.find(({ isCulprit }) => isCulprit)?.shown ?? culprit
+  const hints = [...hintsOf(shownCulprit, order, operations)]
+  if (hasErasedElements(shownCulprit, culprit)) hints.push('Irrelevant list elements are omitted.')
+  const originals = new Set(operations)
+  if (window.some((op) => op.returned === null && !originals.has(op)))
+    hints.push('A question mark stands for a response that came later or is irrelevant.')
+  const text = formatReport({
+    culprit,
+    completedBefore,
+    rows: remaining.map(({ shown, isCulprit }) => ({ operation: shown, isCulprit })),
+    order,
+    hints,
+  })
+  return { key: culprit.key, culprit, completedBefore, window, order, hints, text }
+}
+
+function hasErasedElements(shown: Operation, original: Operation): boolean {
+  if (shown.kind !== 'read-list' || original.kind !== 'read-list') return false
+  return shown.output?.length !== original.output?.length
+}
+
+/** Returns the length of the longest linearizable prefix of `completed`, by binary search. */
+function longestPrefix(
+  operations: readonly Operation[],
+  completed: readonly Operation[],
+  isViolation: IsViolation,
+): number {
+  let lo = 0
+  let hi = completed.length
+  // Invariant: the first `hi` responses contain a violation; none was found in the first `lo`.
+  while (hi - lo > 1) {
+    const middle = Math.floor((lo + hi) / 2)
+    if (isViolation(historyAt(operations, completed.slice(0, middle)))) hi = middle
+    else lo = middle
+  }
+  return hi - 1
+}
+
+/** Returns the history as it stood at the last response in `prefix`. */
+function historyAt(operations: readonly Operation[], prefix: readonly Operation[]): Operation[] {
+  const completed = new Set(prefix)
+  const now = prefix.at(-1)?.returned ?? -Infinity
+  return operations
+    .filter((op) => op.failed !== true && op.invoked <= now)
+    .map((op) => (completed.has(op) ? op : withoutResponse(op)))
+}
+
+/**
+ * Returns a violation test that spends at most `budget` per call, and returns `false` once `limits` is
+ * reached.
+ */
+function boundedCheck(budget: number): IsViolation {
+  let checks = 0
+  let placements = 0
+  return (operations) => {
+    if (checks >= limits.checks || placements >= limits.placements) return false
+    const result = checkKey(operations, Math.min(budget, limits.placements - placements))
+    checks++
+    placements += result.placements
+    return result.outcome === 'none'
+  }
+}
+
+interface ShrinkItem {
+  /** The operation to display: the original, minus erased list elements. */
+  readonly shown: Operation
+  /** The operation to check: `shown`, possibly without its response. */
+  readonly checked: Operation
+  readonly isCulprit: boolean
+}
+
+/** Returns `true` only if the operations are definitely not linearizable. */
+type IsViolation = (operations: readonly Operation[]) => boolean
+
+/**
+ * Simplifies the history for as long as it remains a violation. Each step only removes constraints, so a
+ * violation in the result implies one in the original:
+ * - A read-only operation is removed.
+ * - A write loses its response, so it may or may not take effect.
+ * - A list element is erased from all reads, together with its appends.
+ */
+function shrink(items: readonly ShrinkItem[], isViolation: IsViolation): readonly ShrinkItem[] {
+  const accepts = (candidate: readonly ShrinkItem[]): boolean =>
+    isViolation(candidate.map(({ checked }) => checked))
+  let remaining = items
+  if (items.some(({ shown }) => keyTypes[shown.kind] === 'list')) {
+    const values = [...new Set(items.flatMap(({ shown }) => elementsOf(shown)))]
+    removeInChunks(values, (chunk) => {
+      const erased = erase(remaining, new Set(chunk))
+      if (!accepts(erased)) return false
+      remaining = erased
+      return true
+    })
+  }
+  removeInChunks(remaining, (chunk) => {
+    const weaker = weaken(remaining, new Set(chunk))
+    if (!accepts(weaker)) return false
+    remaining = weaker
+    return true
+  })
+  // A cas mismatch may be explained only by a write whose response was removed, so show such writes as
+  // pending.
+  const isStrict = remaining.some(({ shown }) => shown.kind === 'cas' && shown.output === false)
+  return isStrict
+    ? remaining.map(({ checked, isCulprit }) => ({ shown: checked, checked, isCulprit }))
+    : remaining
+}
+
+export function withoutResponse(operation: Operation): Operation {
+  if (operation.returned === null) return operation
+  const { output: _, ...pending } = { output: null, ...operation, returned: null }
+  return pending
+}
+
+/** Offers halves, then quarters, down to single items, to `accepts`. Accepted items are not offered again. */
+function removeInChunks<Part>(parts: readonly Part[], accepts: (chunk: readonly Part[]) => boolean): void {
+  let remaining = parts
+  for (let size = Math.ceil(parts.length / 2); remaining.length > 0; size = Math.ceil(size / 2)) {
+    const kept: Part[] = []
+    for (let lo = 0; lo < remaining.length; lo += size) {
+      const chunk = remaining.slice(lo, lo + size)
+      if (!accepts(chunk)) for (const part of chunk) kept.push(part)
+    }
+    remaining = kept
+    if (size === 1) return
+  }
+}
+
+function weaken(items: readonly ShrinkItem[], chunk: ReadonlySet<ShrinkItem>): readonly ShrinkItem[] {
+  const remaining: ShrinkItem[] = []
+  for (const item of items) {
+    if (item.isCulprit || !chunk.has(item)) remaining.push(item)
+    else if (!isReadOnly(item.checked)) remaining.push({ ...item, checked: withoutResponse(item.checked) })
+  }
+  const useful = new Set(relevantOperations(remaining.map(({ checked }) => checked)))
+  return remaining.filter(({ checked, isCulprit }) => isCulprit || useful.has(checked))
+}
+
+function erase(items: readonly ShrinkItem[], values: ReadonlySet<Value>): readonly ShrinkItem[] {
+  return items.flatMap((item) => {
+    if (item.shown.kind === 'append' && values.has(item.shown.input)) return item.isCulprit ? [item] : []
+    const shown = withoutElements(item.shown, values)
+    return [
+      {
+        ...item,
+        shown,
+        checked: item.checked === item.shown ? shown : withoutElements(item.checked, values),
+      },
+    ]
+  })
+}
+
+function withoutElements(operation: Operation, values: ReadonlySet<Value>): Operation {
+  if (operation.kind !== 'read-list' || operation.output === undefined) return operation
+  return { ...operation, output: operation.output.filter((value) => !values.has(value)) }
+}
+
+function elementsOf(operation: Operation): readonly Value[] {
+  if (operation.kind === 'append') return [operation.input]
+  return operation.kind === 'read-list' ? (operation.output ?? []) : []
+}
+
+function isReadOnly(operation: Operation): boolean {
+  return (
+    operation.kind === 'read' ||
+    operation.kind === 'read-list' ||
+    (operation.kind === 'cas' && operation.output === false)
+  )
+}
+
+/**
+ * Returns diagnostic hints about the culprit.
+ * @param order - A linearization of the rest of the window.
+ * @param operations - All operations on the key, including failed ones.
+ */
+function hintsOf(
+  culprit: Operation,
+  order: readonly Operation[],
+  operations: readonly Operation[],
+): readonly string[] {
+  const originHints = [...new Set(valuesSeen(culprit))].flatMap(
+    (value) => originHint(value, culprit, operations) ?? [],
+  )
+  return [
+    ...originHints,
+    ...duplicateHints(culprit, operations),
+    ...(order.length > 0 ? [finalStateHint(culprit, order)] : []),
+  ]
+}
+
+/** Returns a hint if no write could have produced `value` before the culprit returned. */
+function originHint(value: Value, culprit: Operation, operations: readonly Operation[]): string | null {
+  const sources = operations.filter((op) => writes(op, value))
+  const effective = sources.filter(({ failed }) => failed !== true)
+  if (effective.some(({ invoked }) => invoked <= (culprit.returned as number))) return null
+  const first = effective[0] ?? sources[0]
+  if (first === undefined) return `No operation wrote ${show(value)}.`
+  const client = `client ${String(first.client)}`
+  if (first.failed === true)
+    return `The ${first.kind} of ${show(value)} by ${client} failed, so it must not take effect.`
+  return `The ${first.kind} of ${show(value)} by ${client} was not invoked until ${first.invoked}.`
+}
+
+function duplicateHints(culprit: Operation, operations: readonly Operation[]): string[] {
+  const values = culprit.kind === 'read-list' ? (culprit.output ?? []) : []
+  return [...new Set(values)].flatMap((value) => {
+    const seen = values.filter((element) => element === value).length
+    const written = operations.filter((op) => op.failed !== true && writes(op, value)).length
+    if (seen <= written || written === 0) return []
+    return `${show(value)} is in the list ${seen} times, but was appended ${written === 1 ? 'once' : `${written} times`}.`
+  })
+}
+
+function finalStateHint(culprit: Operation, order: readonly Operation[]): string {
+  if (culprit.kind === 'read-list') {
+    const list = order.flatMap((op) => (op.kind === 'append' ? [op.input] : []))
+    return `The list is then ${showList(list)}.`
+  }
+  let current: Value = null
+  for (const op of order) {
+    if (op.kind === 'write') current = op.input
+    else if (op.kind === 'cas' && op.output !== false && op.input.from === current) current = op.input.to
+  }
+  return `The register then holds ${show(current)}.`
+}
+
+/** Returns the values that the operation observed, except the initial `null`. */
+function valuesSeen(culprit: Operation): readonly Value[] {
+  if (culprit.kind === 'read-list') return culprit.output ?? []
+  const value = culprit.kind === 'read' ? culprit.output : null
+  const current = culprit.kind === 'cas' && culprit.output === true ? culprit.input.from : value
+  return current === null || current === undefined ? [] : [current]
+}
+
+function writes(operation: Operation, value: Value): boolean {
+  if (operation.kind === 'write' || operation.kind === 'append') return operation.input === value
+  return operation.kind === 'cas' && operation.output !== false && operation.input.to === value
+}
+
+interface Report {
+  readonly culprit: Operation
+  readonly completedBefore: number
+  /** Sorted by invocation time. */
+  readonly rows: readonly { readonly operation: Operation; readonly isCulprit: boolean }[]
+  readonly order: readonly Operation[]
+  readonly hints: readonly string[]
+}
+
+const maxRows = 24
+
+function formatReport({ culprit, completedBefore, rows, order, hints }: Report): string {
+  const key = show(culprit.key)
+  const lines = [
+    `Key ${key} is not linearizable: no order explains ${rows.length === 1 ? 'this operation' : `these ${rows.length} operations`}.`,
+    '',
+    ...drawRows(rows),
+    '',
+  ]
+  if (order.length > 0) lines.push(`  A valid order for the others: ${describeOrder(order)}.`)
+  lines.push(...hints.map((hint) => `  ${hint}`))
+  lines.push(
+    `  The marked operation returned at ${String(culprit.returned)}. Until then the key was linearizable (${completedBefore} completed).`,
+  )
+  return lines.join('\n')
+}
+
+/** Draws one row per operation. Distinct timestamps are evenly spaced, not to scale. */
+function drawRows(rows: Report['rows']): string[] {
+  let excess = rows.length - maxRows
+  const shown = rows.filter(({ isCulprit }) => isCulprit || excess-- <= 0)
+  const times = new Set(
+    shown.flatMap(({ operation }) => [operation.invoked, operation.returned ?? operation.invoked]),
+  )
+  const sorted = [...times].sort((a, b) => a - b)
+  const width = sorted.length > 16 ? 2 : 4
+  const columns = new Map(sorted.map((time, i) => [time, i * width]))
+  const end = sorted.length * width
+  const names = shown.map(({ operation }) => `client ${String(operation.client)}`)
+  const texts = shown.map(({ operation }) => describeOperation(operation))
+  const [nameWidth, textWidth] = [widest(names), widest(texts)]
+  const lines = shown.map(({ operation, isCulprit }, i) => {
+    const bar = drawBar(operation, columns, end, isCulprit ? '=' : '-')
+    const label = `  ${names[i]?.padEnd(nameWidth)}  ${texts[i]?.padEnd(textWidth)}`
+    return `${label}  ${isCulprit ? `${bar.padEnd(end + 1)} <- cannot be placed` : bar}`
+  })
+  return shown.length === rows.length
+    ? lines
+    : [`  (${rows.length - shown.length} earlier operations)`, ...lines]
+}
+
+/** Draws a bar from invocation to response, ending in `?` if there is no response. */
+function drawBar(
+  operation: Operation,
+  columns: ReadonlyMap<number, number>,
+  end: number,
+  line: string,
+): string {
+  const from = columns.get(operation.invoked) ?? 0
+  if (operation.returned === null) return `${' '.repeat(from)}|${line.repeat(Math.max(0, end - from - 1))}?`
+  const to = columns.get(operation.returned) ?? from
+  return `${' '.repeat(from)}|${to > from ? `${line.repeat(to - from - 1)}|` : ''}`
+}
+
+/** Lists only the last six operations, which are the closest to the culprit. */
+function describeOrder(order: readonly Operation[]): string {
+  const texts = order.slice(-6).map((op) => `${describeOperation(op)} (client ${String(op.client)})`)
+  return `${order.length > 6 ? `${order.length - 6} others, ` : ''}${texts.join(', ')}`
+}
+
+function widest(texts: readonly string[]): number {
+  return Math.max(0, ...texts.map((text) => text.length))
+}

@@ -1,0 +1,298 @@
+/** Tests that run an in-process cluster of RawNodes on the storage under test. */
+
+import { invariants } from '../../core/invariants.ts'
+import type { PeerMessage } from '../../core/messages.ts'
+import { RawNode } from '../../core/raw-node.ts'
+import type { ConfChangeProposal, ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
+import type { Storage } from '../../storage/storage.ts'
+import { ConformanceError, withContext, assert, assertEqual } from '../assert.ts'
+import type { StorageFixture, StorageCase } from './fixture.ts'
+import { bytes, entriesIn, members, write } from './helpers.ts'
+
+/** A node whose state machine is the list of applied commands. */
+class Member {
+  readonly id: NodeId
+  storage: Storage
+  raw: RawNode
+  applied: readonly string[] = []
+  appliedIndex: number
+  #confState: ConfState
+
+  constructor(id: NodeId, storage: Storage) {
+    this.id = id
+    this.storage = storage
+    this.raw = this.#start(storage)
+    this.appliedIndex = snapshotIndex(storage)
+    this.#confState = storage.confState().confState
+    this.#restoreStored()
+  }
+
+  /** Restarts from storage, losing the in-memory state machine. */
+  restart(storage: Storage): void {
+    this.storage = storage
+    this.raw = this.#start(storage)
+    this.appliedIndex = snapshotIndex(storage)
+    this.applied = []
+    this.#confState = storage.confState().confState
+    this.#restoreStored()
+  }
+
+  /** Processes all pending Readys and returns the messages to send. */
+  processReady(): readonly PeerMessage[] {
+    const sent: PeerMessage[] = []
+    while (this.raw.hasReady()) {
+      const ready = this.raw.ready()
+      sent.push(...ready.messages)
+      // Applications pass the Ready itself as the batch, extra fields included.
+      this.storage.append(ready)
+      sent.push(...ready.persistedMessages)
+      if (ready.snapshot !== null) this.#restore(ready.snapshot)
+      for (const entry of ready.committedEntries) this.#apply(entry)
+      this.raw.advance(ready)
+    }
+    return sent
+  }
+
+  /** Takes a snapshot and compacts all but the last `trailing` applied entries. */
+  compact(trailing: number): void {
+    this.storage.createSnapshot(this.appliedIndex, this.#confState, bytes(this.applied.join('\n')))
+    this.storage.compact(this.appliedIndex - trailing)
+  }
+
+  #start(storage: Storage): RawNode {
+    return new RawNode({ id: this.id, storage, invariants, maxSizePerMsg: 200 })
+  }
+
+  #restoreStored(): void {
+    const snapshot = this.storage.snapshot()
+    if (typeof snapshot !== 'string') this.#restore(snapshot)
+  }
+
+  #restore({ index, data, confState }: Snapshot): void {
+    this.applied = data.length === 0 ? [] : text(data).split('\n')
+    this.appliedIndex = index
+    this.#confState = confState
+  }
+
+  #apply(entry: Entry): void {
+    this.appliedIndex = entry.index
+    if (entry.type !== 'EntryNormal') this.#confState = this.raw.applyConfChange(entry)
+    else if (entry.data !== null) this.applied = [...this.applied, text(entry.data)]
+  }
+}
+
+function snapshotIndex(storage: Storage): number {
+  const snapshot = storage.snapshot()
+  return typeof snapshot === 'string' ? 0 : snapshot.index
+}
+
+function text(data: Uint8Array): string {
+  return String.fromCharCode(...data)
+}
+
+class Cluster {
+  readonly members: Member[]
+  readonly isolated: Set<NodeId> = new Set()
+
+  constructor(storages: readonly Storage[]) {
+    this.members = storages.map((storage, i) => new Member(i + 1, storage))
+  }
+
+  add(storage: Storage): Member {
+    const member = new Member(this.members.length + 1, storage)
+    this.members.push(member)
+    return member
+  }
+
+  get leader(): Member | undefined {
+    const leaders = this.#connected.filter(({ raw }) => raw.status().role === 'leader')
+    return leaders.sort((a, b) => b.raw.status().term - a.raw.status().term)[0]
+  }
+
+  get #connected(): readonly Member[] {
+    return this.members.filter(({ id }) => !this.isolated.has(id))
+  }
+
+  /** Ticks and delivers messages until the condition holds. */
+  runUntil(description: string, condition: () => boolean): void {
+    withContext(`waiting until ${description}`, () => {
+      for (let tick = 0; !condition(); tick++) {
+        if (tick > 300) throw new ConformanceError(`Timed out after 300 ticks; ${this.#describe()}`)
+        this.deliver()
+        for (const { raw } of this.members) raw.tick()
+      }
+      this.deliver()
+    })
+  }
+
+  /** Proposes `count` commands and waits until all connected nodes have applied them. */
+  propose(name: string, count: number): void {
+    for (let i = 1; i <= count; i++) {
+      this.leader?.raw.propose(bytes(`${name} ${i}`))
+      if (i % 3 === 0) this.deliver()
+    }
+    const last = `${name} ${count}`
+    this.runUntil(`all connected nodes have applied "${last}"`, () =>
+      this.#connected.every(({ applied }) => applied.at(-1) === last),
+    )
+  }
+
+  change(change: ConfChangeProposal): void {
+    this.leader?.raw.proposeConfChange(change)
+    const changeIndex = this.leader?.raw.status().lastIndex ?? 0
+    this.runUntil('all connected nodes have applied the configuration change', () =>
+      this.#connected.every(({ appliedIndex }) => appliedIndex >= changeIndex),
+    )
+  }
+
+  /** Delivers messages until there are none. */
+  deliver(): void {
+    let messages = this.members.flatMap((member) => this.#drain(member))
+    for (let round = 1; messages.length > 0; round++) {
+      if (round > 300)
+        throw new ConformanceError(`Nodes are still sending ${messages[0]?.type ?? ''} after 300 rounds`)
+      for (const message of messages) this.#deliverOne(message)
+      messages = this.members.flatMap((member) => this.#drain(member))
+    }
+  }
+
+  #drain(member: Member): readonly PeerMessage[] {
+    return withContext(`node ${member.id}`, () => member.processReady())
+  }
+
+  #deliverOne(message: PeerMessage): void {
+    const { from, to } = message
+    const target = this.members[to - 1]
+    const isLost = target === undefined || this.isolated.has(from) || this.isolated.has(to)
+    if (!isLost)
+      withContext(`node ${to} handling a ${message.type} from node ${from}`, () => target.raw.step(message))
+    if (message.type === 'MsgSnap')
+      this.members[from - 1]?.raw.reportSnapshot(to, isLost ? 'failure' : 'finish')
+  }
+
+  #describe(): string {
+    return this.members
+      .map(({ id, raw, appliedIndex }) => `node ${id}: ${raw.status().role}, applied ${appliedIndex}`)
+      .join('; ')
+  }
+}
+
+/** Bootstraps three voters and waits for a leader. */
+async function startCluster(fixture: StorageFixture): Promise<Cluster> {
+  const storages: Storage[] = []
+  for (let id = 1; id <= 3; id++) {
+    const storage = await fixture.open()
+    write(storage, { snapshot: { index: 1, term: 1, confState: members([1, 2, 3]), data: new Uint8Array() } })
+    storages.push(storage)
+  }
+  const cluster = new Cluster(storages)
+  cluster.runUntil('there is a leader', () => cluster.leader !== undefined)
+  return cluster
+}
+
+/** Asserts that all nodes have applied the same commands and that their logs match where they overlap. */
+function assertConverged(cluster: Cluster): void {
+  const [first, ...others] = cluster.members as [Member, ...Member[]]
+  for (const other of others) {
+    assertEqual(`the commands applied by node ${other.id}`, other.applied, first.applied)
+    assertEqual(`lastIndex() of node ${other.id}`, other.storage.lastIndex(), first.storage.lastIndex())
+    const lo = Math.max(first.storage.firstIndex(), other.storage.firstIndex())
+    const hi = first.storage.lastIndex() + 1
+    if (lo < hi)
+      assertEqual(
+        `the log of node ${other.id}`,
+        entriesIn(other.storage, lo, hi),
+        entriesIn(first.storage, lo, hi),
+      )
+  }
+}
+
+function isolateFollower(cluster: Cluster): Member {
+  const follower = cluster.members.find((member) => member !== cluster.leader) as Member
+  cluster.isolated.add(follower.id)
+  return follower
+}
+
+export const clusterCases: readonly StorageCase[] = [
+  {
+    name: 'a cluster elects a leader and replicates',
+    async run(fixture) {
+      const cluster = await startCluster(fixture)
+      cluster.propose('first', 20)
+      assertEqual('the number of commands applied', cluster.leader?.applied.length, 20)
+      assertConverged(cluster)
+    },
+  },
+  {
+    name: 'a cluster overwrites the uncommitted entries of a deposed leader',
+    async run(fixture) {
+      const cluster = await startCluster(fixture)
+      cluster.propose('first', 5)
+      const old = cluster.leader as Member
+      cluster.isolated.add(old.id)
+      for (let i = 0; i < 7; i++) old.raw.propose(Uint8Array.of(i))
+      cluster.runUntil(
+        'there is another leader',
+        () => cluster.leader !== undefined && cluster.leader !== old,
+      )
+      cluster.propose('second', 4)
+      cluster.isolated.clear()
+      cluster.propose('third', 3)
+      assertEqual('the number of commands applied', old.applied.length, 12)
+      assertConverged(cluster)
+    },
+  },
+  {
+    name: 'a cluster catches up a lagging follower with a snapshot',
+    async run(fixture) {
+      const cluster = await startCluster(fixture)
+      cluster.propose('first', 5)
+      const isolated = isolateFollower(cluster)
+      cluster.propose('second', 10)
+      for (const member of cluster.members) if (member !== isolated) member.compact(3)
+      cluster.isolated.clear()
+      cluster.propose('third', 5)
+      assert(
+        isolated.storage.firstIndex() > 10,
+        'the isolated node to have installed a snapshot',
+        `a log that starts at ${isolated.storage.firstIndex()}`,
+      )
+      assertConverged(cluster)
+    },
+  },
+  {
+    name: 'a cluster catches up a new node with an empty storage',
+    async run(fixture) {
+      const cluster = await startCluster(fixture)
+      cluster.propose('first', 10)
+      for (const member of cluster.members) member.compact(0)
+      const joining = cluster.add(await fixture.open())
+      cluster.leader?.raw.proposeConfChange({ version: 1, type: 'AddNode', nodeId: 4 })
+      cluster.propose('second', 5)
+      assertEqual('the voters', joining.raw.status().confState.voters, [1, 2, 3, 4])
+      assertConverged(cluster)
+    },
+  },
+  {
+    name: 'a cluster resumes after all nodes restart',
+    needs: 'reopen',
+    async run(fixture) {
+      const cluster = await startCluster(fixture)
+      cluster.propose('first', 10)
+      const isolated = isolateFollower(cluster)
+      cluster.propose('second', 10)
+      for (const member of cluster.members) if (member !== isolated) member.compact(4)
+      cluster.change({ version: 1, type: 'AddLearnerNode', nodeId: 9 })
+      cluster.isolated.clear()
+      cluster.propose('third', 5)
+      const { applied } = cluster.members[0] as Member
+      for (const member of cluster.members) member.restart(await fixture.reopen(member.storage))
+      cluster.runUntil('there is a leader again', () => cluster.leader !== undefined)
+      cluster.propose('fourth', 5)
+      const { applied: appliedAfter, raw } = cluster.members[0] as Member
+      assertEqual('the commands applied before the restart', appliedAfter.slice(0, applied.length), applied)
+      assertEqual('the learners', raw.status().confState.learners, [9])
+      assertConverged(cluster)
+    },
+  },
+]

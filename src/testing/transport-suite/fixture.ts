@@ -1,0 +1,220 @@
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { Transport, TransportHandler } from '../../transport/transport.ts'
+import { ConformanceError, difference, show } from '../assert.ts'
+import type { MaybePromise, TestCase } from '../runner.ts'
+
+/** Creates the transports for one test of {@link transportSuite}. */
+export interface TransportNetwork {
+  /**
+   * Returns an unstarted transport for node `id` that can reach the other nodes. It is called again to
+   * restart a stopped node, and must then reuse the node's address.
+   */
+  readonly open: (id: NodeId) => MaybePromise<Transport>
+  /** Releases the network's resources after all its transports have stopped. */
+  readonly destroy?: (() => MaybePromise<void>) | undefined
+}
+
+/** The hooks through which {@link transportSuite} creates networks and waits. */
+export interface TransportHooks {
+  /** Creates a network for the given node ids. */
+  readonly create: (ids: readonly NodeId[]) => MaybePromise<TransportNetwork>
+  /**
+   * Waits for the given time. Pass `setTimeout` from `node:timers/promises`, or a function that advances a
+   * simulated clock.
+   */
+  readonly wait: (milliseconds: number) => PromiseLike<unknown>
+}
+
+export interface Timeouts {
+  readonly timeoutMs: number
+  readonly quietMs: number
+}
+
+/** A node that records every call to its transport handler. */
+export class Peer implements TransportHandler {
+  readonly id: NodeId
+  readonly transport: Transport
+  /** Called synchronously at the end of `receive`. */
+  onReceive: () => void = () => {}
+  readonly received: PeerMessage[] = []
+  readonly unreachables: NodeId[] = []
+  readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
+  readonly #fixture: TransportFixture
+
+  constructor(id: NodeId, transport: Transport, fixture: TransportFixture) {
+    this.id = id
+    this.transport = transport
+    this.#fixture = fixture
+  }
+
+  get callCount(): number {
+    return this.received.length + this.unreachables.length + this.snapshots.length
+  }
+
+  send(messages: readonly PeerMessage[]): void {
+    this.#fixture.send(this, messages)
+  }
+
+  receive(message: PeerMessage): void {
+    this.received.push(message)
+    this.#fixture.checkNotSending(`receive of node ${this.id}`)
+    this.#fixture.checkReceived(this, message)
+    this.onReceive()
+  }
+
+  unreachable(peer: NodeId): void {
+    this.unreachables.push(peer)
+    this.#fixture.checkNotSending(`unreachable of node ${this.id}`)
+  }
+
+  snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void {
+    this.snapshots.push({ peer, outcome })
+    this.#fixture.checkNotSending(`snapshotSent of node ${this.id}`)
+  }
+}
+
+/** Manages the nodes of one test, and checks that every received message was sent to that node, unaltered. */
+export class TransportFixture {
+  readonly timeouts: Timeouts
+  readonly overloadBytes: number
+  readonly #hooks: TransportHooks
+  #network: TransportNetwork | null = null
+  readonly #running = new Set<Peer>()
+  readonly #sent = new Map<NodeId, PeerMessage[]>()
+  #isSending = false
+  /** The first violation seen in a handler. It is thrown later, because transports may swallow exceptions. */
+  #violation: ConformanceError | null = null
+
+  constructor(hooks: TransportHooks, timeouts: Timeouts, overloadBytes: number) {
+    this.#hooks = hooks
+    this.timeouts = timeouts
+    this.overloadBytes = overloadBytes
+  }
+
+  /** Creates a network for `ids` and starts the nodes in `started`. */
+  async peers(ids: readonly NodeId[], started: readonly NodeId[] = ids): Promise<readonly Peer[]> {
+    this.#network = await this.#hooks.create(ids)
+    const peers: Peer[] = []
+    for (const id of started) peers.push(await this.start(id))
+    return peers
+  }
+
+  async start(id: NodeId): Promise<Peer> {
+    const network = this.#network as TransportNetwork
+    const peer = new Peer(id, await network.open(id), this)
+    this.#running.add(peer)
+    await peer.transport.start(id, peer)
+    return peer
+  }
+
+  async stop(peer: Peer): Promise<void> {
+    this.#running.delete(peer)
+    await peer.transport.stop()
+  }
+
+  /** Polls until the condition holds, calling `retry` periodically. Throws on timeout. */
+  async until(description: string, condition: () => boolean, retry: () => void = () => {}): Promise<void> {
+    let elapsed = 0
+    let sinceRetry = 0
+    for (let pause = 1; !condition(); pause = Math.min(2 * pause, 16)) {
+      this.check()
+      if (elapsed >= this.timeouts.timeoutMs)
+        throw new ConformanceError(`Timed out after ${this.timeouts.timeoutMs} ms waiting for ${description}`)
+      await this.#hooks.wait(pause)
+      elapsed += pause
+      sinceRetry += pause
+      if (sinceRetry < this.timeouts.timeoutMs / 8) continue
+      sinceRetry = 0
+      if (!condition()) retry()
+    }
+    this.check()
+  }
+
+  /** Waits long enough for an unwanted event to show up. */
+  async waitQuiet(): Promise<void> {
+    await this.#hooks.wait(this.timeouts.quietMs)
+    this.check()
+  }
+
+  /** Sends the messages and resends them until all have arrived, because a transport may lose some. */
+  async deliver(from: Peer, to: Peer, messages: readonly PeerMessage[]): Promise<void> {
+    let missing = messages
+    const allArrived = (): boolean => {
+      missing = missing.filter(
+        (message) => !to.received.some((received) => difference(received, message) === null),
+      )
+      return missing.length === 0
+    }
+    from.send(messages)
+    try {
+      await this.until('all messages to arrive', allArrived, () => {
+        from.send(missing)
+      })
+    } catch (error) {
+      this.check()
+      throw new ConformanceError(
+        `${missing.length} of ${messages.length} messages did not arrive at node ${to.id}, including ${show(missing[0])}`,
+        undefined,
+        undefined,
+        error,
+      )
+    }
+  }
+
+  send({ transport }: Peer, messages: readonly PeerMessage[]): void {
+    for (const message of messages) this.#sentTo(message.to).push(message)
+    this.#isSending = true
+    try {
+      transport.send(messages)
+    } finally {
+      this.#isSending = false
+    }
+    this.check()
+  }
+
+  /** Registers a message that the test passes to the transport directly. */
+  allow(message: PeerMessage): void {
+    this.#sentTo(message.to).push(message)
+  }
+
+  /** Throws the recorded violation, if any. */
+  check(): void {
+    if (this.#violation !== null) throw this.#violation
+  }
+
+  checkNotSending(description: string): void {
+    if (this.#isSending)
+      this.#violation ??= new ConformanceError(
+        `Expected ${description} to be called asynchronously, got a call from within send`,
+      )
+  }
+
+  /** Records a violation unless the message was sent to this node. Duplicates are allowed. */
+  checkReceived({ id }: Peer, message: PeerMessage): void {
+    if (this.#violation !== null || this.#sentTo(id).some((sent) => difference(message, sent) === null))
+      return
+    const nearest = this.#sentTo(id).find(({ type }) => type === (message as PeerMessage | undefined)?.type)
+    const diff = nearest === undefined ? null : difference(message, nearest)
+    const detail =
+      diff === null ? '' : `; a sent message of that type has ${diff.path} = ${show(diff.expected)}`
+    this.#violation = new ConformanceError(
+      `Expected node ${id} to receive only messages sent to it, got ${show(message)}${detail}`,
+      message,
+      nearest,
+    )
+  }
+
+  async tearDown(): Promise<void> {
+    for (const peer of this.#running) await this.stop(peer)
+    await this.#network?.destroy?.()
+  }
+
+  #sentTo(id: NodeId): PeerMessage[] {
+    const sent = this.#sent.get(id) ?? []
+    this.#sent.set(id, sent)
+    return sent
+  }
+}
+
+export type TransportCase = TestCase<TransportFixture>

@@ -1,0 +1,93 @@
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId } from '../../core/types.ts'
+import { describeCause } from '../../core/errors.ts'
+import type { TransportHandler } from '../transport.ts'
+import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
+import type { ResolvedTcpOptions, TcpTlsOptions } from './options.ts'
+import { TransportError } from './errors.ts'
+
+/** Minimum interval between identical error reports. A rejected peer redials about once a second. */
+const reportIntervalMs = 60_000
+
+/** State shared by the parts of one TcpTransport, and their access to the user's callbacks. */
+export class TransportContext {
+  readonly options: ResolvedTcpOptions
+  readonly addresses: AddressBook
+  /** The current credentials; `setTls` replaces them. */
+  tls: TcpTlsOptions | null
+  self: NodeId = 0
+  /** `null` unless the transport is running. */
+  handler: TransportHandler | null = null
+  listenAddress: PeerAddress | null = null
+  /** Keyed by error message. */
+  readonly #lastReportedAt = new Map<string, number>()
+  readonly #deferred: (() => void)[] = []
+
+  constructor(options: ResolvedTcpOptions) {
+    this.options = options
+    this.addresses = new AddressBook(options.peers)
+    this.tls = options.tls
+  }
+
+  /** Delivers a message. Returns `false` if the transport has stopped or the handler threw. */
+  receive(message: PeerMessage, peer: NodeId): boolean {
+    const { handler } = this
+    return handler !== null && this.#callHandler('receive', peer, () => handler.receive(message))
+  }
+
+  unreachable(peer: NodeId): void {
+    this.#defer(() => {
+      const { handler } = this
+      if (handler !== null) this.#callHandler('unreachable', peer, () => handler.unreachable(peer))
+    })
+  }
+
+  snapshotSent(peer: NodeId, outcome: 'finish' | 'failure'): void {
+    this.#defer(() => {
+      const { handler } = this
+      if (handler !== null) this.#callHandler('snapshotSent', peer, () => handler.snapshotSent(peer, outcome))
+    })
+  }
+
+  /** Calls `onError`, unless the same error was reported recently. */
+  report(error: TransportError, peer: NodeId | null): void {
+    if (this.handler === null) return
+    const now = performance.now()
+    // Ignore the random part of snapshot file names.
+    const key = error.message.replaceAll(/[0-9a-f]{16,}/g, '')
+    if (now - (this.#lastReportedAt.get(key) ?? -Infinity) < reportIntervalMs) return
+    evictOldest(this.#lastReportedAt, maxUnknownPeers)
+    this.#lastReportedAt.set(key, now)
+    try {
+      this.options.onError(error, peer)
+    } catch {
+      // An exception from `onError` has nowhere to be reported.
+    }
+  }
+
+  /** Reports a failure that affects a single message, not the connection. */
+  reportMessageError(problem: string, fix: string, peer: NodeId, cause?: unknown): void {
+    this.report(new TransportError('ERR_TRANSPORT_MESSAGE', problem, fix, { cause }), peer)
+  }
+
+  #callHandler(name: string, peer: NodeId, callback: () => void): boolean {
+    try {
+      callback()
+      return true
+    } catch (cause) {
+      const problem = `The handler's \`${name}\` threw: ${describeCause(cause)}`
+      const fix = 'Catch the error in the handler; the transport does not repeat the call'
+      this.report(new TransportError('ERR_TRANSPORT_HANDLER', problem, fix, { cause }), peer)
+      return false
+    }
+  }
+
+  /** Defers a callback, because `send` must not call the handler synchronously. */
+  #defer(callback: () => void): void {
+    this.#deferred.push(callback)
+    if (this.#deferred.length > 1) return
+    setImmediate(() => {
+      for (const deferred of this.#deferred.splice(0)) deferred()
+    })
+  }
+}

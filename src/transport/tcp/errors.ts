@@ -1,0 +1,52 @@
+import { RaftError, type RaftErrorCode } from '../../core/errors.ts'
+
+/** The codes of a {@link TransportError}. */
+export type TransportErrorCode = Extract<RaftErrorCode, `ERR_TRANSPORT_${string}`>
+
+/**
+ * An error from the TCP transport. `code` is one of:
+ *
+ * - `ERR_TRANSPORT_LISTEN`: the transport cannot listen or accept connections.
+ * - `ERR_TRANSPORT_INSECURE`: a non-loopback address was used without `tls` or `insecure: true`.
+ * - `ERR_TRANSPORT_HANDSHAKE`: the peer has the wrong identity, certificate or protocol.
+ * - `ERR_TRANSPORT_CONNECTION`: a connection failed, timed out or delivered an invalid frame.
+ * - `ERR_TRANSPORT_MESSAGE`: a single message or snapshot could not be sent or received.
+ * - `ERR_TRANSPORT_HANDLER`: this node's handler threw.
+ * - `ERR_TRANSPORT_REQUEST_FAILED`: a request failed or timed out; see `mayHaveArrived`.
+ * - `ERR_TRANSPORT_STOPPED`: the transport is not running.
+ */
+export class TransportError extends RaftError {
+  static override readonly name = 'TransportError'
+  declare readonly code: TransportErrorCode
+  /** For a failed request, whether it may have reached the peer's handler. If not, it is safe to retry. */
+  readonly mayHaveArrived: boolean
+
+  constructor(
+    code: TransportErrorCode,
+    problem: string,
+    fix: string,
+    details: { readonly cause?: unknown; readonly value?: unknown; readonly mayHaveArrived?: boolean } = {},
+  ) {
+    super(code, problem, fix, details.value, details.cause)
+    this.mayHaveArrived = details.mayHaveArrived ?? false
+  }
+}
+
+export function connectionError(problem: string, fix: string, cause?: unknown): TransportError {
+  return new TransportError('ERR_TRANSPORT_CONNECTION', problem, fix, { cause })
+}
+
+export function handshakeError(problem: string, fix: string, cause?: unknown): TransportError {
+  return new TransportError('ERR_TRANSPORT_HANDSHAKE', problem, fix, { cause })
+}
+
+export function requestError(problem: string, mayHaveArrived: boolean): TransportError {
+  const fix = mayHaveArrived
+    ? 'The request may have taken effect; retry only if it is idempotent'
+    : 'The request had no effect'
+  return new TransportError('ERR_TRANSPORT_REQUEST_FAILED', problem, fix, { mayHaveArrived })
+}
+
+export function notRunningError(problem: string): TransportError {
+  return new TransportError('ERR_TRANSPORT_STOPPED', problem, 'Use it between `start` and `stop`')
+}

@@ -1,0 +1,263 @@
+/**
+ * The frame format used after the handshake. Integers are little-endian.
+ *
+ *     frame   = crc length type payload
+ *     crc     u32   CRC-32 of the rest of the frame
+ *     length  u32   payload size in bytes
+ *     type    u8    a FrameType
+ *
+ * Raft does not tolerate corrupted messages, and TCP's 16-bit checksum misses about one corrupted segment in
+ * 65,536, so every frame has its own CRC.
+ */
+
+import { crc32 } from 'node:zlib'
+import { connectionError } from './errors.ts'
+
+/** Frame types and their payloads. The numbers are part of the wire format; never reuse one. */
+export const FrameType = {
+  /** An encoded message. Sent by the dialer. */
+  message: 1,
+  /** u32 request id, body. Sent by the dialer. */
+  request: 2,
+  /** u32 request id, u8 {@link ResponseStatus}, body. Sent by the listener. */
+  response: 3,
+  /** u32 sequence number. Sent by the dialer. */
+  ping: 4,
+  /** u32 sequence number of the ping, or 0 if unsolicited. Sent by the listener. */
+  pong: 5,
+  /**
+   * u8 source (0 inline, 1 store), u64 data size, the encoded MsgSnap without its data. Sent by the dialer.
+   */
+  snapshot: 6,
+  /** Snapshot data. Sent by the dialer. */
+  chunk: 7,
+  /** Empty; marks the end of the snapshot data. Sent by the dialer. */
+  end: 8,
+  /** u8 (0 delivered, 1 failed), UTF-8 reason. Sent by the listener. */
+  outcome: 9,
+} as const
+
+export type FrameType = (typeof FrameType)[keyof typeof FrameType]
+
+/** `failed`: the handler ran but produced no usable response. `rejected`: the handler did not run. */
+export const ResponseStatus = { ok: 0, failed: 1, rejected: 2 } as const
+
+export const headerSize = 9
+
+export const maxChunkBytes: number = 256 * 1024
+
+/** Maximum payload size by frame type. Types that are not listed are rejected. */
+export type FrameLimits = Readonly<Partial<Record<number, number>>>
+
+/** Returns the listener's limits on a control or bulk stream. */
+export function messageLimits(maxMessageBytes: number): FrameLimits {
+  return {
+    [FrameType.message]: maxMessageBytes,
+    [FrameType.request]: maxMessageBytes + 4,
+    [FrameType.ping]: 4,
+  }
+}
+
+/** Returns the dialer's limits on a control or bulk stream. */
+export function responseLimits(maxMessageBytes: number): FrameLimits {
+  return { [FrameType.response]: maxMessageBytes + 5, [FrameType.pong]: 4 }
+}
+
+/** The listener's limits on a snapshot stream. */
+export const snapshotLimits: FrameLimits = {
+  [FrameType.snapshot]: 2 ** 20,
+  [FrameType.chunk]: maxChunkBytes,
+  [FrameType.end]: 0,
+  [FrameType.ping]: 4,
+}
+
+/** The dialer's limits on a snapshot stream. */
+export const outcomeLimits: FrameLimits = { [FrameType.outcome]: 1024, [FrameType.pong]: 4 }
+
+/** Fills in the header at `offset`. The payload must already follow it in `buffer`. */
+function writeHeader(buffer: Buffer, offset: number, type: FrameType, length: number): void {
+  buffer.writeUInt32LE(length, offset + 4)
+  buffer[offset + 8] = type
+  buffer.writeUInt32LE(crc32(buffer.subarray(offset + 4, offset + headerSize + length)), offset)
+}
+
+function encodeHeader(type: FrameType, payload: Uint8Array): Buffer {
+  const header = Buffer.allocUnsafe(headerSize)
+  header.writeUInt32LE(payload.length, 4)
+  header[8] = type
+  header.writeUInt32LE(crc32(payload, crc32(header.subarray(4))), 0)
+  return header
+}
+
+/** Receives a frame. The payload is a view that keeps the socket's read buffer alive. */
+type FrameSink = (type: number, payload: Buffer) => void
+
+/** Small chunks are concatenated up to this size, because each Buffer has about 200 bytes of overhead. */
+const concatThreshold = 1024
+
+/** Splits a byte stream into frames. Memory use follows the bytes received, not the length in the header. */
+export class FrameReader {
+  readonly #limits: FrameLimits
+  readonly #sink: FrameSink
+  /** The chunks of an incomplete frame. */
+  #partial: Buffer[] = []
+  #partialBytes = 0
+  /** The size of that frame, or `headerSize` until its header is complete. */
+  #expectedBytes = headerSize
+  #isClosed = false
+  #frameCount = 0
+
+  constructor(limits: FrameLimits, sink: FrameSink) {
+    this.#limits = limits
+    this.#sink = sink
+  }
+
+  get frameCount(): number {
+    return this.#frameCount
+  }
+
+  /** Expected size of the incomplete frame, or 0 between frames. */
+  get partialFrameSize(): number {
+    return this.#partialBytes === 0 ? 0 : this.#expectedBytes
+  }
+
+  /** Stops delivering frames, including buffered ones. */
+  close(): void {
+    this.#isClosed = true
+    this.#partial = []
+    this.#partialBytes = 0
+  }
+
+  /**
+   * Consumes a chunk and delivers every frame that it completes.
+   * @throws TransportError if a frame is invalid or too large; the reader is unusable afterward
+   */
+  push(chunk: Buffer): void {
+    let rest = chunk
+    while (rest.length > 0 && !this.#isClosed) {
+      if (this.#partialBytes > 0) {
+        rest = this.#appendPartial(rest)
+        continue
+      }
+      const frameSize = rest.length < headerSize ? headerSize : this.#frameSize(rest)
+      if (rest.length < frameSize) {
+        this.#expectedBytes = frameSize
+        rest = this.#appendPartial(rest)
+        continue
+      }
+      const frame = rest.subarray(0, frameSize)
+      rest = rest.subarray(frameSize)
+      this.#deliver(frame)
+    }
+  }
+
+  /** Appends to the incomplete frame and returns the unused rest of the chunk. */
+  #appendPartial(chunk: Buffer): Buffer {
+    const part = chunk.subarray(0, this.#expectedBytes - this.#partialBytes)
+    this.#storeChunk(part)
+    this.#partialBytes += part.length
+    if (this.#partialBytes < this.#expectedBytes) return chunk.subarray(part.length)
+    const [first = part] = this.#partial
+    const bytes = this.#partial.length === 1 ? first : Buffer.concat(this.#partial, this.#partialBytes)
+    if (this.#expectedBytes === headerSize) {
+      // The header is complete. Validate it before buffering any payload.
+      this.#expectedBytes = this.#frameSize(bytes)
+      if (this.#expectedBytes > headerSize) {
+        this.#partial = [bytes]
+        return chunk.subarray(part.length)
+      }
+    }
+    this.#partial = []
+    this.#partialBytes = 0
+    this.#expectedBytes = headerSize
+    this.#deliver(bytes)
+    return chunk.subarray(part.length)
+  }
+
+  #storeChunk(part: Buffer): void {
+    const last = this.#partial.at(-1)
+    if (last !== undefined && last.length + part.length <= concatThreshold)
+      this.#partial[this.#partial.length - 1] = Buffer.concat([last, part])
+    else this.#partial.push(part)
+  }
+
+  /** Validates a header and returns the size of the whole frame. */
+  #frameSize(header: Buffer): number {
+    const length = header.readUInt32LE(4)
+    const type = header[8] ?? 0
+    const limit = this.#limits[type]
+    if (limit === undefined)
+      throw connectionError(`Unexpected frame type ${type}`, 'Check that both nodes run compatible releases')
+    if (length > limit)
+      throw connectionError(
+        `Frame of type ${type} has ${length} bytes; the limit is ${limit}`,
+        'Use the same `maxMessageBytes` on all nodes',
+      )
+    return headerSize + length
+  }
+
+  #deliver(frame: Buffer): void {
+    const expected = frame.readUInt32LE(0)
+    const actual = crc32(frame.subarray(4))
+    if (actual !== expected)
+      throw connectionError(
+        `Frame checksum mismatch: expected ${expected}, got ${actual}`,
+        'Check proxies and network hardware for data corruption',
+      )
+    this.#frameCount++
+    this.#sink(frame[8] ?? 0, frame.subarray(headerSize))
+  }
+}
+
+/** Payloads up to this size are copied into a shared slab. Larger ones are cheaper to write in place. */
+const copyThreshold = 16 * 1024
+const slabSize = 64 * 1024
+
+/** Collects frames for a single socket write. */
+export class FrameBatch {
+  #buffers: Uint8Array[] = []
+  #bytes = 0
+  #slab: Buffer = Buffer.alloc(0)
+  /** The filled range of the slab that is not yet in `#buffers`. */
+  #start = 0
+  #end = 0
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Adds a frame. The caller must not modify the payload afterward. */
+  add(type: FrameType, payload: Uint8Array): void {
+    const size = headerSize + payload.length
+    this.#bytes += size
+    if (payload.length > copyThreshold) {
+      this.#flushSlab()
+      this.#buffers.push(encodeHeader(type, payload), payload)
+      return
+    }
+    if (this.#end + size > this.#slab.length) {
+      this.#flushSlab()
+      this.#slab = Buffer.allocUnsafeSlow(slabSize)
+      this.#start = 0
+      this.#end = 0
+    }
+    this.#slab.set(payload, this.#end + headerSize)
+    writeHeader(this.#slab, this.#end, type, payload.length)
+    this.#end += size
+  }
+
+  /** Empties the batch and returns its buffers. */
+  take(): readonly Uint8Array[] {
+    this.#flushSlab()
+    const buffers = this.#buffers
+    this.#buffers = []
+    this.#bytes = 0
+    return buffers
+  }
+
+  #flushSlab(): void {
+    // The socket may still be writing earlier ranges, so the slab is append-only.
+    if (this.#end > this.#start) this.#buffers.push(this.#slab.subarray(this.#start, this.#end))
+    this.#start = this.#end
+  }
+}

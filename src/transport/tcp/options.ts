@@ -1,0 +1,280 @@
+import { createSecureContext } from 'node:tls'
+import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
+import { describeCause, describeValue, OptionsError } from '../../core/errors.ts'
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { SnapshotStore } from '../../storage/snapshot-store.ts'
+import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
+import { maxChunkBytes } from './framing.ts'
+import type { TransportError } from './errors.ts'
+
+/** Serializes messages for the TCP transport. */
+export interface MessageCodec {
+  /** Encodes a message. The transport takes ownership of the returned bytes. */
+  encode(message: PeerMessage): Uint8Array
+  /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
+  decode(bytes: Uint8Array): PeerMessage
+}
+
+/** Credentials for mutual TLS, in PEM format. */
+export interface TcpTlsOptions {
+  /** Trusted CA certificates. Use a CA dedicated to this cluster. */
+  readonly ca: string | Buffer | readonly (string | Buffer)[]
+  /** This node's certificate, with `URI:quorate://<cluster>/<node id>` among its subject alternative names. */
+  readonly cert: string | Buffer
+  /** The private key of `cert`. */
+  readonly key: string | Buffer
+}
+
+/** Options of a {@link TcpTransport}. */
+export interface TcpOptions {
+  /**
+   * A unique name for the cluster: 1 to 64 letters, digits, `.`, `_` or `-`. Connections from other clusters
+   * are rejected.
+   */
+  readonly cluster: string
+  /**
+   * The address to listen on. Port 0 picks a free port; read it from {@link TcpTransport.address}.
+   * @defaultValue `host` is 127.0.0.1
+   */
+  readonly listen: { readonly host?: string | undefined; readonly port: number }
+  /**
+   * Addresses of the other nodes; an entry for this node is ignored. They take precedence over addresses that
+   * peers advertise. An address from the cluster's membership (`setPeer`) is tried before either.
+   */
+  readonly peers: Peers
+  /**
+   * The message encoding. Must be the same on all nodes.
+   * @defaultValue etcd's raftpb protobuf format, from `quorate/codec`
+   */
+  readonly codec?: MessageCodec | undefined
+  /** Enables mutual TLS 1.3. Required for non-loopback addresses, unless `insecure` is set. */
+  readonly tls?: TcpTlsOptions | undefined
+  /**
+   * Allows plaintext TCP on non-loopback addresses. Any host that can reach the port can then read and write
+   * the log.
+   * @defaultValue false
+   */
+  readonly insecure?: boolean | undefined
+  /**
+   * The store to stream snapshots from and to. Unless both nodes have one, a snapshot is buffered in memory
+   * and limited by `maxSnapshotBytes`.
+   */
+  readonly snapshotStore?: SnapshotStore | undefined
+  /**
+   * The address that this node advertises to peers when it connects.
+   * @defaultValue the source address of the connection and the listening port
+   */
+  readonly advertise?: PeerAddress | undefined
+  /**
+   * Receives errors that need an operator's attention: rejected handshakes, invalid or incomplete frames,
+   * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
+   * if it has not been identified. Identical errors are reported at most once a minute.
+   */
+  readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
+  /**
+   * Maximum size of a message, request or response. Must be the same on all nodes, and exceed `maxSizePerMsg`
+   * by the size of the largest entry.
+   * @defaultValue 16 MiB
+   */
+  readonly maxMessageBytes?: number | undefined
+  /**
+   * Maximum bytes queued on each connection to a peer. Further messages are dropped and the peer is reported
+   * as unreachable.
+   * @defaultValue 64 MiB
+   */
+  readonly maxQueueBytes?: number | undefined
+  /**
+   * Maximum size of a snapshot that is sent from or received into memory.
+   * @defaultValue 1 GiB
+   */
+  readonly maxSnapshotBytes?: number | undefined
+  /**
+   * Snapshot bandwidth per peer in bytes per second: at least 256 KiB, or `Infinity`. The limit leaves
+   * capacity for replication.
+   * @defaultValue 32 MiB
+   */
+  readonly maxSnapshotRate?: number | undefined
+  /**
+   * Timeout for establishing a connection, including TLS and the handshake.
+   * @defaultValue 3000
+   */
+  readonly connectTimeoutMs?: number | undefined
+  /**
+   * Timeout for receiving the rest of a frame after its first byte, per MiB of frame size (rounded up).
+   * @defaultValue 5000
+   */
+  readonly frameTimeoutMs?: number | undefined
+  /**
+   * Keepalive interval. Must be the same on all nodes. A connection is closed after four intervals without
+   * incoming data.
+   * @defaultValue 1000
+   */
+  readonly pingIntervalMs?: number | undefined
+  /**
+   * Timeout for requests made without an abort signal.
+   * @defaultValue 5000
+   */
+  readonly requestTimeoutMs?: number | undefined
+  /**
+   * Reconnect delay in milliseconds. It starts at `min` and doubles up to `max`; jitter shortens it by up to
+   * half.
+   * @defaultValue `{ min: 50, max: 1000 }`
+   */
+  readonly backoff?: { readonly min: number; readonly max: number } | undefined
+  /**
+   * A number that increases with every restart of this node. If two processes claim the same node id, peers
+   * accept the higher incarnation.
+   * @defaultValue `Date.now()`
+   */
+  readonly incarnation?: number | undefined
+}
+
+export interface ResolvedTcpOptions {
+  readonly cluster: string
+  readonly listen: { readonly host: string; readonly port: number }
+  readonly peers: Peers
+  readonly codec: MessageCodec
+  readonly tls: TcpTlsOptions | null
+  readonly insecure: boolean
+  readonly snapshotStore: SnapshotStore | null
+  readonly advertise: PeerAddress | null
+  readonly onError: (error: TransportError, peer: NodeId | null) => void
+  readonly maxMessageBytes: number
+  readonly maxQueueBytes: number
+  readonly maxSnapshotBytes: number
+  readonly maxSnapshotRate: number
+  readonly connectTimeoutMs: number
+  readonly frameTimeoutMs: number
+  readonly pingIntervalMs: number
+  readonly requestTimeoutMs: number
+  readonly backoff: { readonly min: number; readonly max: number }
+  readonly incarnation: number
+}
+
+/**
+ * Applies defaults and validates the options.
+ * @throws OptionsError if an option is unknown or out of range
+ * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without TLS
+ */
+export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
+  checkRequired(options)
+  const resolved: ResolvedTcpOptions = {
+    cluster: options.cluster,
+    listen: { host: options.listen.host ?? '127.0.0.1', port: options.listen.port },
+    peers: options.peers,
+    codec: options.codec ?? new RaftpbCodec(),
+    tls: options.tls ?? null,
+    insecure: options.insecure ?? false,
+    snapshotStore: options.snapshotStore ?? null,
+    advertise: options.advertise ?? null,
+    onError: options.onError ?? (() => {}),
+    maxMessageBytes: options.maxMessageBytes ?? 16 * 2 ** 20,
+    maxQueueBytes: options.maxQueueBytes ?? 64 * 2 ** 20,
+    maxSnapshotBytes: options.maxSnapshotBytes ?? 2 ** 30,
+    maxSnapshotRate: options.maxSnapshotRate ?? 32 * 2 ** 20,
+    connectTimeoutMs: options.connectTimeoutMs ?? 3000,
+    frameTimeoutMs: options.frameTimeoutMs ?? 5000,
+    pingIntervalMs: options.pingIntervalMs ?? 1000,
+    requestTimeoutMs: options.requestTimeoutMs ?? 5000,
+    backoff: options.backoff ?? { min: 50, max: 1000 },
+    incarnation: options.incarnation ?? Date.now(),
+  }
+  const names = Object.keys(resolved)
+  for (const [name, value] of Object.entries(options))
+    if (!names.includes(name))
+      throw new OptionsError(name, `one of ${names.join(', ')}`, value, 'Check the spelling')
+  checkObjects(resolved)
+  checkNumbers(resolved)
+  checkSecure(resolved, resolved.listen.host, 'listen')
+  if (typeof resolved.peers !== 'function')
+    for (const [id, { host }] of resolved.peers) checkSecure(resolved, host, `connect to node ${id}`)
+  return resolved
+}
+
+function checkRequired(options: unknown): void {
+  if (typeof options !== 'object' || options === null)
+    throw new OptionsError('options', 'an object', options, 'Pass at least { cluster, listen, peers }')
+  const { cluster, listen } = options as { readonly cluster?: unknown; readonly listen?: unknown }
+  if (typeof cluster !== 'string' || !/^[\w.-]{1,64}$/.test(cluster))
+    throw new OptionsError('cluster', '1 to 64 letters, digits, ".", "_" or "-"', cluster)
+  if (typeof listen !== 'object' || listen === null)
+    throw new OptionsError('listen', 'an address like { host: "127.0.0.1", port: 7000 }', listen)
+}
+
+function checkObjects(options: ResolvedTcpOptions): void {
+  checkAddress('listen', options.listen, true)
+  if (options.advertise !== null) checkAddress('advertise', options.advertise)
+  const { peers } = options as { readonly peers: unknown }
+  if (peers instanceof Map) for (const [id, address] of peers) checkAddress(`peers(${id})`, address)
+  else if (typeof peers !== 'function')
+    throw new OptionsError('peers', 'a Map or a function from node id to address', peers)
+  const { encode, decode } = (options as { readonly codec?: Partial<MessageCodec> }).codec ?? {}
+  if (typeof encode !== 'function' || typeof decode !== 'function')
+    throw new OptionsError('codec', 'an object with the functions encode and decode', options.codec)
+  if (typeof options.onError !== 'function') throw new OptionsError('onError', 'a function', options.onError)
+  if (typeof options.insecure !== 'boolean') throw new OptionsError('insecure', 'a boolean', options.insecure)
+  if (options.tls !== null) checkTls(options.tls)
+}
+
+/** @throws OptionsError if a credential is missing or invalid, or the key does not match the certificate */
+export function checkTls(tls: TcpTlsOptions): void {
+  // With a missing or empty `ca`, Node would trust every public CA.
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const value: unknown = tls[name]
+    const parts: readonly unknown[] = name === 'ca' && Array.isArray(value) ? value : [value]
+    if (
+      parts.length > 0 &&
+      parts.every((part) => (typeof part === 'string' || Buffer.isBuffer(part)) && part.length > 0)
+    )
+      continue
+    throw new OptionsError(`tls.${name}`, 'PEM, as a string or a Buffer', describeValue(value))
+  }
+  try {
+    createSecureContext(tlsOptions(tls))
+  } catch (cause) {
+    throw new OptionsError(
+      'tls',
+      'valid PEM credentials',
+      describeCause(cause),
+      'Check that `key` matches `cert` and that no file is corrupted',
+    )
+  }
+}
+
+/** Returns the `node:tls` options shared by the dialer and the listener. */
+export function tlsOptions({ ca, cert, key }: TcpTlsOptions): {
+  ca: string | Buffer | (string | Buffer)[]
+  cert: string | Buffer
+  key: string | Buffer
+  minVersion: 'TLSv1.3'
+  rejectUnauthorized: true
+} {
+  const authorities = typeof ca === 'string' || Buffer.isBuffer(ca) ? ca : [...ca]
+  return { ca: authorities, cert, key, minVersion: 'TLSv1.3', rejectUnauthorized: true }
+}
+
+function checkNumbers(options: ResolvedTcpOptions): void {
+  const { maxMessageBytes, maxQueueBytes, maxSnapshotBytes, maxSnapshotRate, incarnation, backoff } = options
+  checkRange('maxMessageBytes', maxMessageBytes, 1024, 2 ** 30)
+  checkRange('maxQueueBytes', maxQueueBytes, maxMessageBytes, Number.MAX_SAFE_INTEGER)
+  checkRange('maxSnapshotBytes', maxSnapshotBytes, 0, Number.MAX_SAFE_INTEGER)
+  // Below one chunk per second, a transfer would appear stalled.
+  if (maxSnapshotRate !== Infinity)
+    checkRange('maxSnapshotRate', maxSnapshotRate, maxChunkBytes, Number.MAX_SAFE_INTEGER)
+  checkRange('incarnation', incarnation, 0, Number.MAX_SAFE_INTEGER)
+  for (const name of ['connectTimeoutMs', 'frameTimeoutMs', 'pingIntervalMs', 'requestTimeoutMs'] as const)
+    checkRange(name, options[name], 1, 2 ** 31 - 1)
+  checkRange('backoff.min', backoff.min, 1, 2 ** 31 - 1)
+  checkRange('backoff.max', backoff.max, backoff.min, 2 ** 31 - 1)
+}
+
+function checkRange(name: string, value: number, min: number, max: number): void {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return
+  throw new OptionsError(name, `an integer from ${min} to ${max}`, value)
+}
+
+/** @throws TransportError (`ERR_TRANSPORT_INSECURE`) if the options do not allow plaintext TCP with `host` */
+export function checkSecure(options: ResolvedTcpOptions, host: string, operation: string): void {
+  if (options.tls === null && !options.insecure && !isLoopback(host)) throw insecureError(operation, host)
+}

@@ -1,0 +1,100 @@
+import type { NodeId } from '../../core/types.ts'
+import { describeValue } from '../../core/errors.ts'
+import { requestError, type TransportError } from './errors.ts'
+import { ResponseStatus } from './framing.ts'
+
+interface PendingRequest {
+  readonly resolve: (response: Uint8Array) => void
+  readonly reject: (error: Error) => void
+}
+
+/** Tracks the requests in flight to one peer and matches responses to them. */
+export class RpcClient {
+  readonly #peer: NodeId
+  readonly #timeoutMs: number
+  readonly #pending = new Map<number, PendingRequest>()
+  #lastId = 0
+
+  constructor(peer: NodeId, timeoutMs: number) {
+    this.#peer = peer
+    this.#timeoutMs = timeoutMs
+  }
+
+  get size(): number {
+    return this.#pending.size
+  }
+
+  /**
+   * Sends a request and resolves with the response.
+   * @param signal - Cancels the request, and replaces the default timeout.
+   * @param send - Queues the frame payload; returns `false` if it was dropped.
+   */
+  request(
+    request: Uint8Array,
+    signal: AbortSignal | undefined,
+    send: (payload: Uint8Array) => boolean,
+  ): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      if (signal?.aborted === true) return reject(asError(signal.reason))
+      const id = this.#nextId()
+      const payload = Buffer.allocUnsafe(4 + request.length)
+      payload.writeUInt32LE(id, 0)
+      payload.set(request, 4)
+      if (!send(payload))
+        return reject(
+          requestError(
+            `Cannot send a request to node ${this.#peer}: it is unreachable or its queue is full`,
+            false,
+          ),
+        )
+      const cleanUp = (): void => {
+        this.#pending.delete(id)
+        clearTimeout(timer)
+        signal?.removeEventListener('abort', abort)
+      }
+      const fail = (error: Error): void => {
+        cleanUp()
+        reject(error)
+      }
+      const abort = (): void => fail(asError(signal?.reason))
+      const onTimeout = (): void =>
+        fail(requestError(`Request to node ${this.#peer} timed out after ${this.#timeoutMs} ms`, true))
+      const timer = signal === undefined ? setTimeout(onTimeout, this.#timeoutMs) : undefined
+      signal?.addEventListener('abort', abort, { once: true })
+      const succeed = (response: Uint8Array): void => {
+        cleanUp()
+        resolve(response)
+      }
+      this.#pending.set(id, { resolve: succeed, reject: fail })
+    })
+  }
+
+  /** Settles the matching request. Ignores a response that arrives after a timeout or an abort. */
+  handleResponse(payload: Buffer): void {
+    if (payload.length < 5) return
+    const request = this.#pending.get(payload.readUInt32LE(0))
+    if (request === undefined) return
+    const status = payload[4]
+    if (status === ResponseStatus.ok) request.resolve(payload.subarray(5))
+    else if (status === ResponseStatus.failed)
+      request.reject(requestError(`Node ${this.#peer} failed to handle the request`, true))
+    else request.reject(requestError(`Node ${this.#peer} is overloaded or does not handle requests`, false))
+  }
+
+  failAll(cause: TransportError, mayHaveArrived: boolean): void {
+    // `reject` removes the request from the map.
+    for (const request of this.#pending.values())
+      request.reject(requestError(`Request to node ${this.#peer} failed: ${cause.message}`, mayHaveArrived))
+  }
+
+  #nextId(): number {
+    do this.#lastId = (this.#lastId + 1) % 2 ** 32
+    while (this.#pending.has(this.#lastId))
+    return this.#lastId
+  }
+}
+
+function asError(reason: unknown): Error {
+  if (reason instanceof Error) return reason
+  return requestError(`The request was aborted: ${describeValue(reason)}`, true)
+}

@@ -1,0 +1,420 @@
+/** The inbound side of the transport: accepts connections and delivers their messages and requests. */
+
+import { createServer as createTcp, type Server, type Socket } from 'node:net'
+import { createServer as createTls, type Server as TlsServer, TLSSocket } from 'node:tls'
+import { describeCause } from '../../core/errors.ts'
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId } from '../../core/types.ts'
+import type { PeerAddress } from './address.ts'
+import { Connection } from './connection.ts'
+import { FrameType, messageLimits, ResponseStatus, snapshotLimits } from './framing.ts'
+import {
+  decodeHello,
+  encodeReply,
+  type Hello,
+  validateHello,
+  type StreamType,
+  readHandshake,
+  type RejectReason,
+  rejection,
+  type Rejection,
+  validateSender,
+  validateCertificateChain,
+} from './handshake.ts'
+import type { TransportContext } from './context.ts'
+import { SnapshotReceiver } from './snapshot-stream.ts'
+import type { PeerStats } from './status.ts'
+import { tlsOptions, type TcpTlsOptions } from './options.ts'
+import { connectionError, handshakeError, TransportError } from './errors.ts'
+
+const maxPendingHandshakes = 64
+
+interface PendingHandshake {
+  readonly socket: Socket
+  readonly timer: NodeJS.Timeout
+}
+
+/** Accepts sockets, performs the handshake and adds them to {@link InboundConnections}. */
+export class Listener {
+  readonly #context: TransportContext
+  readonly #inbound: InboundConnections
+  readonly #onAccept: (hello: Hello, socket: Socket) => void
+  readonly #server: Server | TlsServer
+  readonly #sockets = new Set<Socket>()
+  /** Keyed by remote address and port, because a TLS connection has two socket objects. */
+  readonly #pendingHandshakes = new Map<string, PendingHandshake>()
+
+  constructor(
+    context: TransportContext,
+    inbound: InboundConnections,
+    onAccept: (hello: Hello, socket: Socket) => void,
+  ) {
+    this.#context = context
+    this.#inbound = inbound
+    this.#onAccept = onAccept
+    if (context.tls === null) this.#server = createTcp({ noDelay: true })
+    else {
+      // With `rejectUnauthorized`, Node drops a bad certificate without explanation. `#handleHello` verifies
+      // it instead and sends the reason to the peer.
+      const options = {
+        ...tlsOptions(context.tls),
+        requestCert: true,
+        rejectUnauthorized: false,
+        noDelay: true,
+      }
+      this.#server = createTls(options)
+      this.#server.on('tlsClientError', (cause: NodeJS.ErrnoException, socket: Socket) => {
+        // The peer hung up, or this node closed the socket and has already reported why.
+        if (cause.code === 'ECONNRESET') return
+        context.report(
+          handshakeError(
+            `TLS handshake with ${hostOf(socket)} failed: ${describeCause(cause)}`,
+            'Check that all nodes set `tls` and that nothing else connects to this port',
+            cause,
+          ),
+          null,
+        )
+      })
+    }
+    // Order matters: `#readHello` closes sockets that are not tracked.
+    this.#server.on('connection', (socket: Socket) => this.#track(socket))
+    const readyEvent = context.tls === null ? 'connection' : 'secureConnection'
+    this.#server.on(readyEvent, (socket: Socket) => this.#readHello(socket))
+  }
+
+  /** @throws TransportError (`ERR_TRANSPORT_LISTEN`) if the address cannot be bound */
+  listen({ host, port }: PeerAddress): Promise<PeerAddress> {
+    return new Promise((resolve, reject) => {
+      const fail = (cause: NodeJS.ErrnoException): void => {
+        const fix =
+          cause.code === 'EADDRINUSE'
+            ? 'Stop the process that uses this port, or choose another port'
+            : 'Use an address of this machine and a port that this process may bind'
+        const problem = `Cannot listen on ${host} port ${port}: ${describeCause(cause)}`
+        reject(new TransportError('ERR_TRANSPORT_LISTEN', problem, fix, { cause }))
+      }
+      this.#server.once('error', fail)
+      this.#server.listen(port, host, () => {
+        this.#server.off('error', fail)
+        // Accept errors such as EMFILE are not fatal: the dialer retries.
+        this.#server.on('error', (cause: Error) =>
+          this.#context.report(
+            new TransportError(
+              'ERR_TRANSPORT_LISTEN',
+              `Cannot accept a connection: ${cause.message}`,
+              'Check the file descriptor and memory limits',
+              { cause },
+            ),
+            null,
+          ),
+        )
+        const address = this.#server.address()
+        resolve({ host, port: typeof address === 'object' && address !== null ? address.port : port })
+      })
+    })
+  }
+
+  setTls(tls: TcpTlsOptions): void {
+    if ('setSecureContext' in this.#server) this.#server.setSecureContext(tlsOptions(tls))
+  }
+
+  /** Stops accepting connections, and destroys the remaining sockets once `finished` settles. */
+  close(finished: Promise<unknown> = Promise.resolve()): Promise<void> {
+    for (const { timer } of this.#pendingHandshakes.values()) clearTimeout(timer)
+    this.#pendingHandshakes.clear()
+    return new Promise((resolve) => {
+      this.#server.close(() => resolve())
+      void finished.finally(() => {
+        for (const socket of this.#sockets) socket.destroy()
+      })
+    })
+  }
+
+  #track(socket: Socket): void {
+    this.#sockets.add(socket)
+    const key = keyOf(socket)
+    socket.once('close', () => {
+      this.#sockets.delete(socket)
+      // A new connection may already have reused the remote port.
+      if (this.#pendingHandshakes.get(key)?.socket === socket) this.#removePending(key)
+    })
+    // Without a listener, an immediate reset would crash the process.
+    socket.on('error', () => {})
+    if (this.#pendingHandshakes.size >= maxPendingHandshakes) this.#evictPending()
+    const timer = setTimeout(() => {
+      this.#closeWithError(
+        socket,
+        handshakeError(
+          `Handshake with ${hostOf(socket)} timed out after ${this.#context.options.connectTimeoutMs} ms`,
+          'Check that only nodes of this cluster connect to this port',
+        ),
+      )
+    }, this.#context.options.connectTimeoutMs)
+    this.#pendingHandshakes.set(key, { socket, timer })
+  }
+
+  /**
+   * Closes a random pending handshake, so that idle clients cannot lock out real nodes. In a flood, attackers
+   * mostly evict each other, and a real node needs to survive only for the length of its handshake.
+   */
+  #evictPending(): void {
+    const index = Math.floor(Math.random() * this.#pendingHandshakes.size)
+    const [key, { socket }] = [...this.#pendingHandshakes][index] as [string, PendingHandshake]
+    this.#removePending(key)
+    this.#closeWithError(
+      socket,
+      handshakeError(
+        `Closed a connection from ${hostOf(socket)}: more than ${maxPendingHandshakes} pending handshakes`,
+        'Check that only nodes of this cluster connect to this port',
+      ),
+    )
+  }
+
+  #removePending(key: string): void {
+    clearTimeout(this.#pendingHandshakes.get(key)?.timer)
+    this.#pendingHandshakes.delete(key)
+  }
+
+  #readHello(socket: Socket): void {
+    const key = keyOf(socket)
+    // The connection was evicted or timed out during the TLS handshake.
+    if (!this.#pendingHandshakes.has(key)) return void socket.destroy()
+    readHandshake(
+      socket,
+      (handshake, head) => {
+        this.#removePending(key)
+        this.#handleHello(socket, handshake, head)
+      },
+      (error) => this.#closeWithError(socket, error),
+    )
+  }
+
+  #handleHello(socket: Socket, handshake: Buffer, head: Buffer): void {
+    const certificateError =
+      socket instanceof TLSSocket ? validateCertificateChain(socket, hostOf(socket)) : null
+    if (certificateError !== null) return this.#reject(socket, 'identity', certificateError)
+    let hello: ReturnType<typeof decodeHello>
+    try {
+      hello = decodeHello(handshake)
+    } catch (error) {
+      return this.#reject(socket, 'malformed', error as TransportError)
+    }
+    const altNames = socket instanceof TLSSocket ? (socket.getPeerCertificate().subjectaltname ?? '') : null
+    const result = validateHello(this.#context, hello, altNames)
+    if (result.status !== 'accepted') return this.#reject(socket, result.status, result.error)
+    const denied = this.#inbound.checkAdmission(result.hello)
+    if (denied !== null) return this.#reject(socket, denied.status, denied.error)
+    const { cluster, incarnation } = this.#context.options
+    const { self: from } = this.#context
+    socket.write(encodeReply({ status: 'accepted', version: result.version, from, incarnation, cluster }))
+    this.#onAccept(result.hello, socket)
+    this.#inbound.add(result.hello, socket, head)
+  }
+
+  #reject(socket: Socket, status: RejectReason, error: TransportError): void {
+    socket.write(encodeReply({ status, text: error.message }))
+    this.#closeWithError(socket, error)
+  }
+
+  #closeWithError(socket: Socket, error: Error): void {
+    if (socket.destroyed) return
+    socket.destroySoon()
+    this.#context.report(
+      error instanceof TransportError
+        ? error
+        : handshakeError(
+            `Connection lost during the handshake: ${error.message}`,
+            'Check the log of the peer',
+            error,
+          ),
+      null,
+    )
+  }
+}
+
+function hostOf({ remoteAddress }: Socket): string {
+  return remoteAddress?.replace(/^::ffff:/i, '') ?? 'an unknown host'
+}
+
+function keyOf({ remoteAddress, remotePort }: Socket): string {
+  return `${remoteAddress}|${remotePort}`
+}
+
+/** Limit across all peers. Without TLS, a client can claim any number of node ids. */
+const maxInboundConnections = 1024
+
+interface InboundConnection {
+  readonly peer: NodeId
+  readonly stream: StreamType
+  readonly incarnation: number
+  readonly connection: Connection
+  readonly receiver: SnapshotReceiver | null
+}
+
+/** The accepted connections: one per peer and stream type, from the peer's latest incarnation only. */
+export class InboundConnections {
+  readonly #context: TransportContext
+  readonly #statsFor: (peer: NodeId) => PeerStats
+  readonly #connections = new Set<InboundConnection>()
+  /** Snapshots still being written to the store after their connection closed. */
+  readonly #pendingSnapshots = new Set<Promise<void>>()
+
+  constructor(context: TransportContext, statsFor: (peer: NodeId) => PeerStats) {
+    this.#context = context
+    this.#statsFor = statsFor
+  }
+
+  /** Returns a rejection if the dialer has been superseded or the connection limit is reached. */
+  checkAdmission({ from, incarnation }: Hello): Rejection | null {
+    for (const inbound of this.#connections)
+      if (inbound.peer === from && inbound.incarnation > incarnation)
+        return rejection(
+          'superseded',
+          `A newer incarnation of node ${from} is connected`,
+          'Stop the older process; node ids must be unique',
+        )
+    if (this.#connections.size >= maxInboundConnections)
+      return rejection(
+        'busy',
+        `The limit of ${maxInboundConnections} inbound connections is reached`,
+        'Check that only nodes of this cluster connect to this port',
+      )
+    return null
+  }
+
+  /** Adds a connection, closing the peer's previous one of that type and any from earlier incarnations. */
+  add(hello: Hello, socket: Socket, head: Buffer): void {
+    const { from: peer, stream, incarnation } = hello
+    for (const other of this.#connections)
+      if (other.peer === peer && (other.stream === stream || other.incarnation < incarnation))
+        this.#remove(other, connectionError(`Node ${peer} reconnected`, 'No action is needed'))
+    const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
+    const isSnapshot = stream === 'snapshot'
+    const connectionOptions = {
+      limits: isSnapshot ? snapshotLimits : messageLimits(maxMessageBytes),
+      keepalive: FrameType.pong,
+      pingIntervalMs,
+      frameTimeoutMs,
+    }
+    const callbacks = {
+      onFrame: (type: number, payload: Buffer) => sink.onFrame(type, payload),
+      onProtocolError: (error: TransportError) => this.#context.report(error, peer),
+      onClose: (error: TransportError) => this.#remove(inbound, error),
+    }
+    const connection = new Connection(socket, connectionOptions, callbacks, undefined, head)
+    const stats = this.#statsFor(peer)
+    const receiver = isSnapshot ? new SnapshotReceiver(this.#context, peer, stats, connection) : null
+    const sink = receiver ?? new MessageReceiver(this.#context, peer, stats, connection)
+    const inbound: InboundConnection = { peer, stream, incarnation, connection, receiver }
+    this.#connections.add(inbound)
+  }
+
+  /** Flushes responses, closes all connections and waits for snapshot writes to settle. */
+  async stop(reason: TransportError): Promise<void> {
+    // Let request handlers that have already resolved queue their responses.
+    await new Promise((resolve) => setImmediate(resolve))
+    const closing = Array.from(
+      this.#connections,
+      ({ receiver, connection }) => receiver === null && connection.finish(),
+    )
+    for (const inbound of this.#connections) this.#remove(inbound, reason)
+    await Promise.allSettled([...closing, ...this.#pendingSnapshots])
+  }
+
+  #remove(inbound: InboundConnection, error: TransportError): void {
+    this.#connections.delete(inbound)
+    inbound.connection.close()
+    if (inbound.receiver === null) return
+    inbound.receiver.onClose(error)
+    const { done } = inbound.receiver
+    this.#pendingSnapshots.add(done)
+    void done.finally(() => this.#pendingSnapshots.delete(done))
+  }
+}
+
+/** Per connection. Further requests are rejected without calling the handler. */
+const maxConcurrentRequests = 4096
+const noBytes = new Uint8Array()
+
+/** Handles the messages and requests on one control or bulk stream. */
+class MessageReceiver {
+  readonly #context: TransportContext
+  readonly #peer: NodeId
+  readonly #stats: PeerStats
+  readonly #connection: Connection
+  #activeRequests = 0
+  #activeRequestBytes = 0
+
+  constructor(context: TransportContext, peer: NodeId, stats: PeerStats, connection: Connection) {
+    this.#context = context
+    this.#peer = peer
+    this.#stats = stats
+    this.#connection = connection
+  }
+
+  onFrame(type: number, payload: Buffer): void {
+    this.#stats.recordReceived(payload.length)
+    if (type === FrameType.message) this.#receive(payload)
+    else void this.#handleRequest(payload)
+  }
+
+  /** Delivers a message. An invalid one is reported and dropped, and the connection stays open. */
+  #receive(payload: Buffer): void {
+    let message: PeerMessage
+    try {
+      message = this.#context.options.codec.decode(payload)
+    } catch (cause) {
+      return this.#context.reportMessageError(
+        `Cannot decode a message of ${payload.length} bytes from node ${this.#peer}: ${describeCause(cause)}`,
+        'Use the same codec and compatible releases on all nodes',
+        this.#peer,
+        cause,
+      )
+    }
+    if (message.to !== this.#context.self)
+      return this.#context.reportMessageError(
+        `A ${message.type} from node ${this.#peer} is for node ${message.to}, but this is node ${this.#context.self}`,
+        'Check how the peer routes its messages',
+        this.#peer,
+      )
+    const problem = validateSender(message, this.#peer)
+    if (problem === null) this.#context.receive(message, this.#peer)
+    else this.#context.reportMessageError(problem, 'Use the same id for a node and its transport', this.#peer)
+  }
+
+  async #handleRequest(payload: Buffer): Promise<void> {
+    if (payload.length < 4) return
+    const id = payload.subarray(0, 4)
+    const { handler, options } = this.#context
+    let response: Uint8Array | null = null
+    // Bound the memory that a peer's requests can hold.
+    const hasCapacity =
+      this.#activeRequests < maxConcurrentRequests &&
+      this.#activeRequestBytes + payload.length <= options.maxQueueBytes
+    let status: number = ResponseStatus.rejected
+    if (handler?.handleRequest !== undefined && hasCapacity) {
+      status = ResponseStatus.failed
+      this.#activeRequests++
+      this.#activeRequestBytes += payload.length
+      try {
+        response = await handler.handleRequest(this.#peer, payload.subarray(4))
+      } catch {
+        // The peer learns only that the request failed; the error may contain private details.
+      }
+      this.#activeRequests--
+      this.#activeRequestBytes -= payload.length
+    }
+    if (response !== null && response.length > options.maxMessageBytes) {
+      this.#context.reportMessageError(
+        `Cannot send a response of ${response.length} bytes to node ${this.#peer}; the limit is ${options.maxMessageBytes}`,
+        'Return a smaller response, or raise `maxMessageBytes` on all nodes',
+        this.#peer,
+      )
+      response = null
+    }
+    // Drop the response if the peer is not reading.
+    if (this.#connection.queuedBytes > options.maxQueueBytes) return
+    if (response !== null) status = ResponseStatus.ok
+    this.#connection.send(FrameType.response, Buffer.concat([id, Buffer.of(status), response ?? noBytes]))
+  }
+}

@@ -1,0 +1,45 @@
+/** Pairs each contract suite with the deliberately broken implementations that it must reject. */
+
+import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing'
+import { brokenContents } from './storage-suite/broken-contents.ts'
+import { brokenDisks } from './storage-suite/broken-disks.ts'
+import { brokenLogs } from './storage-suite/broken-logs.ts'
+import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
+import { brokenWrites } from './storage-suite/broken-writes.ts'
+import { hooksFor } from './storage-suite/journal-storage.ts'
+import { brokenReports } from './transport-suite/broken-reports.ts'
+import { brokenTransports } from './transport-suite/broken-transports.ts'
+import { FakeNetwork, SimulatedClock } from './transport-suite/fake-transport.ts'
+
+type BrokenImplementation = readonly [
+  description: string,
+  registerSuite: (test: TestFunction) => void,
+  detectedBy: string,
+]
+
+const storages = [...brokenLogs, ...brokenWrites, ...brokenContents, ...brokenSnapshots, ...brokenDisks].map(
+  ([bug, Broken, detectedBy]): BrokenImplementation => [
+    `a storage that ${bug}`,
+    (test) => storageSuite({ test, ...hooksFor(() => new Broken()), seeds: [1] }),
+    detectedBy,
+  ],
+)
+
+const transports = [...brokenTransports, ...brokenReports].map(
+  ([bug, Broken, detectedBy]): BrokenImplementation => [
+    `a transport that ${bug}`,
+    (test) => {
+      const clock = new SimulatedClock()
+      transportSuite({
+        test,
+        create: () => new FakeNetwork(clock, Broken),
+        wait: (ms) => clock.wait(ms),
+        timeoutMs: 200,
+        overloadBytes: 2 ** 24,
+      })
+    },
+    detectedBy,
+  ],
+)
+
+export const brokenImplementations: readonly BrokenImplementation[] = [...storages, ...transports]

@@ -1,0 +1,3 @@
+import { randomizedTests } from './randomized.ts'
+
+randomizedTests(0.2)

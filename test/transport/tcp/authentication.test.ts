@@ -1,0 +1,337 @@
+/** Tests over real sockets that nodes verify each other's cluster, id, version and certificate. */
+
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { connect as connectTcp, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { connect, type TLSSocket } from 'node:tls'
+import type { NodeId } from 'quorate'
+import { type TcpOptions, TcpTransport } from 'quorate/tcp'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { decodeReply, encodeHello, encodeReply, type Reply } from '../../../src/transport/tcp/handshake.ts'
+import { TestCa } from '../../support/certificates.ts'
+import { heartbeat, until } from '../../support/recorder.ts'
+import { freePorts } from '../../support/tcp-network.ts'
+import { testCodec } from '../../support/test-codec.ts'
+import { hello, local, startNode, startPair, type TestNode } from './nodes.ts'
+
+const authority = new TestCa()
+const foreignCa = new TestCa('foreign CA')
+const tlsOf = {
+  1: authority.issue('URI:quorate://test/1'),
+  2: authority.issue('URI:quorate://test/2, DNS:localhost'),
+  foreign: foreignCa.issue('URI:quorate://test/2'),
+  expired: authority.issue('URI:quorate://test/2', -1),
+}
+afterAll(() => {
+  authority.remove()
+  foreignCa.remove()
+})
+
+/** Starts node 1 with `port` as the address of node 2, sends a message and waits for an error. */
+async function dialUntilError(port: number, options: Partial<TcpOptions> = {}): Promise<TestNode> {
+  const node = await startNode(1, { peers: new Map([[2, local(port)]]), ...options })
+  node.transport.send([heartbeat(1, 2)])
+  await until(() => node.errors.length > 0, 'an error')
+  return node
+}
+
+describe('handshake validation', () => {
+  test('rejects a node of another cluster', async () => {
+    const peer = await startNode(2, { cluster: 'other' })
+    const node = await dialUntilError(peer.port)
+    expect(node.errors[0]).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
+    expect(node.errors[0]?.message).toMatch(/rejected the handshake \(cluster\).*"test".*"other"/)
+    expect(peer.errors[0]?.message).toMatch(/is in cluster "test", but node 2 is in "other"/)
+    expect(node.recorder.unreachables).toContain(2)
+    expect(peer.recorder.received).toEqual([])
+  })
+
+  test('rejects a connection meant for another node', async () => {
+    const peer = await startNode(3)
+    const node = await dialUntilError(peer.port)
+    expect(node.errors[0]?.message).toMatch(/dialed node 2, but this is node 3/)
+    expect(peer.recorder.received).toEqual([])
+  })
+
+  test('rejects a connection from a node to itself', async () => {
+    const [port = 0] = await freePorts(1)
+    const node = await dialUntilError(port, { listen: { port } })
+    expect(node.errors.map(({ message }) => message).join()).toMatch(/Node 1 connected to itself/)
+  })
+
+  test('rejects another process with the same node id', async () => {
+    const first = await startNode(1, { incarnation: 1 })
+    const second = await dialUntilError(first.port, { incarnation: 2 })
+    expect(second.errors[0]?.message).toMatch(/Another process claims to be node 1/)
+  })
+
+  test('reports a version rejection from a newer listener', async () => {
+    const server = createServer((socket) => {
+      socket.on('error', () => {})
+      // Reply like a release that supports only versions 4 and 5.
+      socket.once('data', () =>
+        socket.end(encodeReply({ status: 'version', text: 'node 2 supports 4 to 5' })),
+      )
+    })
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    const node = await dialUntilError((server.address() as { port: number }).port)
+    expect(node.errors[0]?.message).toMatch(/rejected the handshake \(version\).*4 to 5/)
+    await node.transport.stop()
+    server.close()
+  })
+
+  test('rejects a dialer with only newer protocol versions', async () => {
+    const node = await startNode(1)
+    const socket = connectTcp(node.port, '127.0.0.1')
+    socket.write(encodeHello({ ...hello, min: 4, max: 5 }))
+    await until(() => node.errors.length > 0, 'an error')
+    expect(node.errors[0]?.message).toMatch(/supports protocol versions 4 to 5, but node 1 supports 1 to 1/)
+    socket.destroy()
+  })
+
+  test('reports a repeated rejection once on each side and keeps it in the status', async () => {
+    const peer = await startNode(3)
+    const node = await dialUntilError(peer.port)
+    await until(() => node.errors.length > 0, 'a rejection')
+    // Allow several more attempts.
+    await setTimeout(200)
+    expect([node.errors.length, peer.errors.length]).toEqual([1, 1])
+    expect(node.transport.status()).toMatchObject([
+      { id: 2, isConnected: false, lastError: node.errors[0]?.message },
+    ])
+  })
+})
+
+describe('incarnations', () => {
+  test('rejects an earlier incarnation while a later one is connected', async () => {
+    const node = await startNode(1)
+    const peers = new Map([[1, local(node.port)]])
+    const earlier = await startNode(2, { peers, incarnation: 1 })
+    await until(() => earlier.transport.status()[0]?.isConnected === true, 'a connection')
+    const later = await startNode(2, { peers, incarnation: 2 })
+    await until(() => earlier.errors.length > 0, 'the earlier incarnation to be rejected')
+    expect(earlier.errors[0]?.message).toMatch(/superseded.*newer incarnation of node 2/)
+    later.transport.send([heartbeat(2, 1, 9)])
+    await until(() => node.recorder.heartbeatTerms.includes(9), 'a message from the later incarnation')
+  })
+
+  test('accepts a lower incarnation after the higher one has disconnected', async () => {
+    const node = await startNode(1)
+    const peers = new Map([[1, local(node.port)]])
+    const first = await startNode(2, { peers, incarnation: 2 })
+    await until(() => first.transport.status()[0]?.isConnected === true, 'a connection')
+    await first.transport.stop()
+    const second = await startNode(2, { peers, incarnation: 1 })
+    second.transport.send([heartbeat(2, 1, 9)])
+    await until(() => second.transport.status()[0]?.isConnected === true, 'a connection')
+  })
+})
+
+describe('with TLS', () => {
+  test('delivers between nodes with valid certificates', async () => {
+    const [node, peer] = await startPair((id) => ({ tls: tlsOf[id as 1 | 2] }))
+    node.transport.send([heartbeat(1, 2, 5)])
+    peer.transport.send([heartbeat(2, 1, 6)])
+    await until(
+      () => node.recorder.heartbeatTerms.includes(6) && peer.recorder.heartbeatTerms.includes(5),
+      'both messages',
+    )
+  })
+
+  test('rejects a listener with the certificate of another node', async () => {
+    const peer = await startNode(2, { tls: tlsOf[1] })
+    const node = await dialUntilError(peer.port, { tls: tlsOf[1] })
+    expect(node.errors[0]?.message).toMatch(
+      /Expected a certificate for quorate:\/\/test\/2, got one for quorate:\/\/test\/1/,
+    )
+    expect(peer.recorder.received).toEqual([])
+  })
+
+  test('rejects a dialer with the certificate of another node', async () => {
+    const peer = await startNode(2, { tls: tlsOf[2] })
+    // Node 3 presents the certificate of node 1.
+    const impostor = await startNode(3, { tls: tlsOf[1], peers: new Map([[2, local(peer.port)]]) })
+    impostor.transport.send([heartbeat(3, 2)])
+    await until(() => impostor.errors.length > 0 && peer.errors.length > 0, 'errors')
+    expect(impostor.errors[0]?.message).toMatch(/rejected the handshake \(identity\)/)
+    expect(peer.errors[0]?.message).toMatch(/quorate:\/\/test\/3, got one for quorate:\/\/test\/1/)
+    expect(peer.recorder.received).toEqual([])
+  })
+
+  test('rejects a listener with a certificate from another CA', async () => {
+    const peer = await startNode(2, { tls: tlsOf.foreign })
+    const node = await dialUntilError(peer.port, { tls: tlsOf[1] })
+    expect(node.errors[0]).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
+    expect(node.errors[0]?.message).toMatch(/TLS handshake with node 2 failed/)
+  })
+
+  test.each([
+    ['a plaintext dialer cannot connect to a TLS listener', { 1: undefined, 2: tlsOf[2] }],
+    ['a TLS dialer cannot connect to a plaintext listener', { 1: tlsOf[1], 2: undefined }],
+  ])('%s', async (_, { 1: dialerTls, 2: listenerTls }) => {
+    const peer = await startNode(2, { tls: listenerTls, connectTimeoutMs: 300 })
+    const node = await startNode(1, {
+      tls: dialerTls,
+      connectTimeoutMs: 300,
+      peers: new Map([[2, local(peer.port)]]),
+    })
+    node.transport.send([heartbeat(1, 2)])
+    await until(() => node.recorder.unreachables.length > 0 && peer.errors.length > 0, 'both to notice')
+    expect(peer.recorder.received).toEqual([])
+  })
+
+  test('setTls replaces the certificate of a running node', async () => {
+    const [node, peer] = await startPair((id) => ({ tls: id === 1 ? tlsOf[1] : tlsOf.foreign }))
+    node.transport.send([heartbeat(1, 2)])
+    await until(() => node.errors.length > 0, 'an error')
+    peer.transport.setTls(tlsOf[2])
+    await until(() => {
+      node.transport.send([heartbeat(1, 2, 3)])
+      return peer.recorder.heartbeatTerms.includes(3)
+    }, 'a message')
+  })
+})
+
+describe('without TLS', () => {
+  const options: TcpOptions = { cluster: 'test', listen: { port: 0 }, peers: new Map(), codec: testCodec }
+  const remote = { host: '192.0.2.1', port: 7000 }
+
+  test('requires `insecure` to listen on a non-loopback address', () => {
+    expect(() => new TcpTransport({ ...options, listen: { host: '0.0.0.0', port: 0 } })).toThrow(
+      /Cannot listen without TLS: 0\.0\.0\.0.*`insecure: true`/s,
+    )
+    expect(
+      () => new TcpTransport({ ...options, listen: { host: '0.0.0.0', port: 0 }, insecure: true }),
+    ).not.toThrow()
+    expect(
+      () => new TcpTransport({ ...options, listen: { host: '::', port: 0 }, tls: tlsOf[1] }),
+    ).not.toThrow()
+  })
+
+  test('requires `insecure` to dial a non-loopback address', async () => {
+    const insecure = { code: 'ERR_TRANSPORT_INSECURE' }
+    expect(() => new TcpTransport({ ...options, peers: new Map([[2, remote]]) })).toThrow(
+      expect.objectContaining(insecure),
+    )
+    const transport = new TcpTransport(options)
+    expect(() => transport.setPeer(2, remote)).toThrow(expect.objectContaining(insecure))
+    const node = await startNode(1, { peers: () => remote })
+    node.transport.send([heartbeat(1, 2)])
+    await until(() => node.errors.length > 0, 'an error')
+    expect(node.errors).toMatchObject([insecure])
+  })
+
+  test('dials localhost', async () => {
+    const peer = await startNode(2)
+    const node = await startNode(1, { peers: new Map([[2, { host: 'localhost', port: peer.port }]]) })
+    node.transport.send([heartbeat(1, 2, 4)])
+    await until(() => peer.recorder.heartbeatTerms.includes(4), 'a message')
+    await setTimeout(1)
+  })
+})
+
+describe('a dialer with an untrusted certificate', () => {
+  test.each([
+    ['expired', tlsOf.expired, /presented an untrusted certificate: CERT_HAS_EXPIRED/],
+    [
+      'foreign CA',
+      { ...tlsOf.foreign, ca: tlsOf[1].ca },
+      /presented an untrusted certificate: UNABLE_TO_VERIFY_LEAF_SIGNATURE/,
+    ],
+  ])('is rejected, and both sides report the reason: %s', async (_, tls, reason) => {
+    const node = await startNode(1, { tls: tlsOf[1] })
+    const node2 = await startNode(2, { tls, peers: new Map([[1, local(node.port)]]) })
+    node2.transport.send([heartbeat(2, 1)])
+    await until(() => node.errors.length > 0 && node2.errors.length > 0, 'both to notice')
+    expect(node.errors[0]).toMatchObject({ code: 'ERR_TRANSPORT_HANDSHAKE' })
+    expect(node.errors[0]?.message).toMatch(reason)
+    expect(node.errors[0]?.message).toMatch(
+      /^127\.0\.0\.1 presented .* a valid certificate from this cluster's `ca`/,
+    )
+    expect(node2.transport.status()[0]?.lastError).toMatch(/Node 1 rejected the handshake \(identity\)/)
+    expect(node2.transport.status()[0]?.lastError).toMatch(reason)
+    expect(node.recorder.received).toEqual([])
+  })
+})
+
+describe('a raw TLS client that claims to be node 2', () => {
+  /** Sends a hello, waits for the connection to close, and returns the reply and the TLS session ticket. */
+  async function attemptHandshake(
+    node: TestNode,
+    options: object,
+  ): Promise<{ reply: Reply; session: Buffer }> {
+    const socket: TLSSocket = connect({
+      port: node.port,
+      host: '127.0.0.1',
+      rejectUnauthorized: false,
+      ...options,
+    })
+    onTestFinished(() => void socket.destroy())
+    let reply: Buffer = Buffer.alloc(0)
+    let session: Buffer = Buffer.alloc(0)
+    let isClosed = false
+    socket.on('error', () => {})
+    socket.on('secureConnect', () => void socket.write(encodeHello(hello)))
+    socket.on('session', (ticket: Buffer) => {
+      session = ticket
+    })
+    socket.on('data', (chunk: Buffer) => {
+      reply = Buffer.concat([reply, chunk])
+    })
+    socket.on('close', () => {
+      isClosed = true
+    })
+    await until(() => isClosed, 'the connection to close')
+    return { reply: decodeReply(reply), session }
+  }
+
+  test.each([
+    [
+      'with a certificate from another CA',
+      { cert: tlsOf.foreign.cert, key: tlsOf.foreign.key },
+      /an untrusted certificate/,
+    ],
+    ['without a certificate', {}, /presented no certificate/],
+  ])('is rejected %s, even on a resumed session', async (_, credentials, reason) => {
+    const node = await startNode(1, { tls: tlsOf[1] })
+    const { reply, session } = await attemptHandshake(node, credentials)
+    expect(reply).toMatchObject({ status: 'identity', text: expect.stringMatching(reason) as string })
+    expect(session.length).toBeGreaterThan(0)
+    expect((await attemptHandshake(node, { ...credentials, session })).reply).toEqual(reply)
+    expect(node.errors.map(({ message }) => message)).toEqual([expect.stringMatching(reason)])
+  })
+})
+
+test('a TLS listener reports a plaintext dialer', async () => {
+  const node = await startNode(1, { tls: tlsOf[1] })
+  const node2 = await startNode(2, { peers: new Map([[1, local(node.port)]]) })
+  node2.transport.send([heartbeat(2, 1)])
+  await until(() => node.errors.length > 0, 'an error')
+  expect(node.errors[0]?.message).toMatch(/^TLS handshake with 127\.0\.0\.1 failed/)
+})
+
+test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
+  const page = readFileSync(new URL('../../../docs/reference/transport.md', import.meta.url), 'utf8')
+  const [, commands = ''] = /^```sh\n(.*?)^```$/ms.exec(page) ?? []
+  expect(commands).toContain('subjectAltName=URI:quorate://orders/')
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-page-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  execFileSync('sh', ['-e'], { cwd: folder, input: commands, stdio: 'pipe' })
+  const file = (name: string): Buffer => readFileSync(join(folder, name))
+  const optionsOf = (id: NodeId): Partial<TcpOptions> => ({
+    cluster: 'orders',
+    tls: { ca: file('ca.crt'), cert: file(`node-${id}.crt`), key: file(`node-${id}.key`) },
+  })
+  const mixed = {
+    ...optionsOf(1),
+    tls: { ca: file('ca.crt'), cert: file('node-1.crt'), key: file('node-2.key') },
+  }
+  await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches `cert`/)
+  const [node1, node2] = await startPair(optionsOf)
+  node1.transport.send([heartbeat(1, 2, 4)])
+  await until(() => node2.recorder.heartbeatTerms.includes(4), 'a message')
+  expect([...node1.errors, ...node2.errors]).toEqual([])
+})

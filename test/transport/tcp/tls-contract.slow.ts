@@ -1,0 +1,31 @@
+import { setTimeout } from 'node:timers/promises'
+import type { NodeId } from 'quorate'
+import { certificateName, type TcpTlsOptions } from 'quorate/tcp'
+import { transportSuite } from 'quorate/testing'
+import { afterAll, test } from 'vitest'
+import { TestCa } from '../../support/certificates.ts'
+import { tcpNetwork } from '../../support/tcp-network.ts'
+
+const authority = new TestCa()
+const issued = new Map<NodeId, TcpTlsOptions>()
+
+function credentialsOf(id: NodeId): TcpTlsOptions {
+  const tls = issued.get(id) ?? authority.issue(`URI:${certificateName('test', id)}`)
+  issued.set(id, tls)
+  return tls
+}
+
+afterAll(() => authority.remove())
+
+transportSuite({
+  test,
+  create: (ids) =>
+    tcpNetwork(ids, (id) => ({
+      tls: credentialsOf(id),
+      maxQueueBytes: 2 ** 24,
+    })),
+  wait: setTimeout,
+  timeoutMs: 5000,
+  quietMs: 30,
+  overloadBytes: 2 ** 25,
+})
