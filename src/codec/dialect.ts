@@ -1,29 +1,29 @@
-/** The numbers that stand for names on the wire, and where the implementations differ in them. */
+/** Protobuf enums. Each array is indexed by the enum's number. */
 
 import type { ConfChangeTransition, ConfChangeType, Entry } from '../core/types.ts'
-import { unwritable } from './codec-error.ts'
+import { encodeError } from './codec-error.ts'
 
 /**
- * Whose protobuf is spoken. They agree but for a few fields of votes and, which is worse, for a number: what etcd calls
- * `UpdateNode` is `AddLearnerNode` in raft-rs. docs/reference/wire-format.md has the table.
+ * The protobuf schema to use: etcd's raftpb or raft-rs's eraftpb. They differ in some vote fields and in
+ * `ConfChangeType` 2, which is `UpdateNode` in etcd and `AddLearnerNode` in raft-rs. See docs/reference/wire-format.md.
  */
 export type Dialect = 'etcd' | 'raft-rs'
 
-/** By number, as in raftpb.EntryType. */
+/** raftpb.EntryType. */
 export const entryTypes: readonly Entry['type'][] = ['EntryNormal', 'EntryConfChange', 'EntryConfChangeV2']
 
-/** By number, as in raftpb.ConfChangeTransition. */
+/** raftpb.ConfChangeTransition. */
 export const transitions: readonly ConfChangeTransition[] = ['auto', 'implicit', 'explicit']
 
-/** By number, as in raftpb.ConfChangeType and in eraftpb.ConfChangeType. */
+/** raftpb.ConfChangeType and eraftpb.ConfChangeType. */
 export const changeTypes: Readonly<Record<Dialect, readonly ConfChangeType[]>> = {
   etcd: ['AddNode', 'RemoveNode', 'UpdateNode', 'AddLearnerNode'],
   'raft-rs': ['AddNode', 'RemoveNode', 'AddLearnerNode'],
 }
 
-/** The number of a name. Throws if it has none. */
-export function numberOf<T extends string>(table: readonly T[], name: T, what: string): number {
-  const number = table.indexOf(name)
-  if (number < 0) throw unwritable(`${what} to be one of ${table.join(', ')}`, name)
+/** Returns the number of an enum value. `label` names the enum in the error for an unknown value. */
+export function enumNumber<T extends string>(values: readonly T[], value: T, label: string): number {
+  const number = values.indexOf(value)
+  if (number < 0) throw encodeError(`${label} to be one of ${values.join(', ')}`, value)
   return number
 }

@@ -1,63 +1,92 @@
-/** raftpb.Entry: what travels in messages, and what a log on disk consists of. */
+/** Encoding of raftpb.Entry and its configuration changes. Hex literals are field tags; see `wireType` in bytes.ts. */
 
-import { confChangeSize, entrySize } from '../core/entry-size.ts'
+import { confChangeSize, entrySize, varintSize } from '../core/entry-size.ts'
 import type { ProposedEntry } from '../core/messages.ts'
-import type { Entry, LogIndex, Term } from '../core/types.ts'
-import { ByteReader } from './byte-reader.ts'
-import { ByteWriter } from './byte-writer.ts'
-import { putConfChange, readConfChange, readConfChangeV2 } from './conf-change.ts'
-import { type Dialect, entryTypes, numberOf } from './dialect.ts'
-import { putBytes, putVarint } from './put.ts'
+import type {
+  ConfChange,
+  ConfChangeSingle,
+  ConfChangeType,
+  ConfChangeV1,
+  ConfChangeV2,
+  Entry,
+} from '../core/types.ts'
+import { ByteReader, ByteWriter, putBytes, putVarint } from './bytes.ts'
+import { decodeError } from './codec-error.ts'
+import { changeTypes, type Dialect, entryTypes, enumNumber, transitions } from './dialect.ts'
 
-/** Puts an entry where there is room for `entrySize` bytes. */
-export function putEntry(bytes: Uint8Array, at: number, entry: Entry, dialect: Dialect): number {
-  let to = entry.type === 'EntryNormal' ? at : putType(bytes, at, entry.type)
-  bytes[to++] = 0x10
-  to = putVarint(bytes, to, entry.term)
-  bytes[to++] = 0x18
-  to = putVarint(bytes, to, entry.index)
-  return putData(bytes, to, entry, dialect)
+/**
+ * The limit on entries per message, and on the configuration changes in them. It bounds memory use:
+ * an empty entry takes 2 bytes on the wire and about 50 when decoded.
+ */
+export const maxEntries: number = 2 ** 20
+
+// eraftpb's entry fields 5 (`sync_log`) and 6 (`context`) are skipped as unknown.
+const entryFields: ReadonlySet<number> = new Set([1, 2, 3, 4])
+const changeFields: ReadonlySet<number> = new Set([2, 3, 4])
+const changeV2Fields: ReadonlySet<number> = new Set([1, 2, 3])
+const singleFields: ReadonlySet<number> = new Set([1, 2])
+
+/** Encodes an entry in `entrySize` bytes. */
+export function putEntry(bytes: Uint8Array, start: number, entry: Entry, dialect: Dialect): number {
+  let offset = entry.type === 'EntryNormal' ? start : putType(bytes, start, entry.type)
+  bytes[offset++] = 0x10
+  offset = putVarint(bytes, offset, entry.term)
+  bytes[offset++] = 0x18
+  offset = putVarint(bytes, offset, entry.index)
+  return putData(bytes, offset, entry, dialect)
 }
 
-/** Puts an entry that has no place in a log yet where there is room for `contentSize` bytes. */
-export function putProposal(bytes: Uint8Array, at: number, entry: ProposedEntry, dialect: Dialect): number {
-  const to = entry.type === 'EntryNormal' ? at : putType(bytes, at, entry.type)
-  return putData(bytes, to, entry, dialect)
+/** Encodes a proposed entry, which has no term or index, in `contentSize` bytes. */
+export function putProposal(
+  bytes: Uint8Array,
+  start: number,
+  entry: ProposedEntry,
+  dialect: Dialect,
+): number {
+  const offset = entry.type === 'EntryNormal' ? start : putType(bytes, start, entry.type)
+  return putData(bytes, offset, entry, dialect)
 }
 
 /**
- * Writes a raftpb.Entry, without its length, and answers how many bytes it took.
- * @throws CodecError if it is not of its type; nothing is written then
+ * Appends a raftpb.Entry without a length prefix and returns its size in bytes.
+ * @throws CodecError if the entry is invalid; nothing is written
  */
 export function writeEntry(writer: ByteWriter, entry: Entry): number {
-  return writer.append(entrySize(entry), entry, putOwnEntry)
+  return writer.append(entrySize(entry), entry, putEtcdEntry)
 }
 
-/** Reads a raftpb.Entry up to the end of what is being read. An entry of a proposal has index and term 0. */
+/** Reads a raftpb.Entry. A proposed entry decodes with index and term 0. */
 export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
   let type: Entry['type'] = 'EntryNormal'
   let term = 0
   let index = 0
-  let dataAt = -1
+  let dataOffset = -1
   let data: Uint8Array | null = null
   while (!reader.isAtEnd) {
     const tag = reader.tag()
-    if (tag === 0x10) term = reader.uint()
-    else if (tag === 0x18) index = reader.uint()
+    if (tag === 0x10) term = reader.uvarint()
+    else if (tag === 0x18) index = reader.uvarint()
     else if (tag === 0x22) {
-      // Fields may come in any order: what the data is shows at the end.
-      dataAt = reader.at
-      data = reader.view()
-    } else if (tag === 0x08) type = reader.member(entryTypes, 'a known type of entry')
+      // The type may follow the data, so a configuration change is decoded after the loop.
+      dataOffset = reader.offset
+      data = reader.bytes()
+    } else if (tag === 0x08) type = reader.enum(entryTypes, 'a known entry type')
     else reader.skip(tag, entryFields)
   }
   if (type === 'EntryNormal') return { type, term, index, data }
-  return readChange(reader, type, { term, index, dataAt }, dialect)
+  // Missing data means an empty change. An empty ConfChangeV2 leaves a joint configuration.
+  if (type === 'EntryConfChange') {
+    const read = (nested: ByteReader) => readConfChange(nested, dialect)
+    const empty = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
+    return { type, term, index, change: dataOffset < 0 ? empty : reader.readNestedAt(dataOffset, read) }
+  }
+  const read = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested, dialect))
+  return { type, term, index, change: dataOffset < 0 ? null : reader.readNestedAt(dataOffset, read) }
 }
 
 /**
- * An entry as a raftpb.Entry.
- * @throws CodecError if it is not of its type
+ * Encodes an entry as a raftpb.Entry.
+ * @throws CodecError if the entry is invalid
  */
 export function encodeEntry(entry: Entry): Uint8Array {
   const writer = new ByteWriter(entrySize(entry))
@@ -66,49 +95,142 @@ export function encodeEntry(entry: Entry): Uint8Array {
 }
 
 /**
- * Reads a raftpb.Entry that is all of `bytes`. The payload is a view of them: they must not be written to any more.
- * @throws CodecError if it is none
+ * Decodes a raftpb.Entry. The payload is a view of `bytes`, so do not modify them afterwards.
+ * @throws CodecError if the input is malformed
  */
 export function decodeEntry(bytes: Uint8Array): Entry {
   return readEntry(new ByteReader(bytes), 'etcd')
 }
 
-/** 5 and 6 are of eraftpb: `sync_log`, which nobody reads any more, and a `context`, which has no place here. */
-const entryFields: ReadonlySet<number> = new Set([1, 2, 3, 4])
-
-function putOwnEntry(bytes: Uint8Array, at: number, entry: Entry): number {
-  return putEntry(bytes, at, entry, 'etcd')
+function putEtcdEntry(bytes: Uint8Array, start: number, entry: Entry): number {
+  return putEntry(bytes, start, entry, 'etcd')
 }
 
-function putType(bytes: Uint8Array, at: number, type: Entry['type']): number {
-  bytes[at] = 0x08
-  bytes[at + 1] = numberOf(entryTypes, type, 'the type of an entry')
-  return at + 2
+function putType(bytes: Uint8Array, start: number, type: Entry['type']): number {
+  bytes[start] = 0x08
+  bytes[start + 1] = enumNumber(entryTypes, type, 'the entry type')
+  return start + 2
 }
 
-function putData(bytes: Uint8Array, at: number, entry: ProposedEntry, dialect: Dialect): number {
+function putData(bytes: Uint8Array, start: number, entry: ProposedEntry, dialect: Dialect): number {
   if (entry.type === 'EntryNormal') {
-    if (entry.data === null) return at
-    bytes[at] = 0x22
-    return putBytes(bytes, at + 1, entry.data)
+    if (entry.data === null) return start
+    bytes[start] = 0x22
+    return putBytes(bytes, start + 1, entry.data)
   }
-  if (entry.change === null) return at
-  bytes[at] = 0x22
-  return putConfChange(bytes, putVarint(bytes, at + 1, confChangeSize(entry.change)), entry.change, dialect)
+  if (entry.change === null) return start
+  bytes[start] = 0x22
+  return putConfChange(
+    bytes,
+    putVarint(bytes, start + 1, confChangeSize(entry.change)),
+    entry.change,
+    dialect,
+  )
 }
 
-/** Without data a change is the empty one, which for version 2 asks to leave a joint configuration. */
-function readChange(
-  reader: ByteReader,
-  type: 'EntryConfChange' | 'EntryConfChangeV2',
-  { term, index, dataAt }: { readonly term: Term; readonly index: LogIndex; readonly dataAt: number },
-  dialect: Dialect,
-): Entry {
-  if (type === 'EntryConfChange') {
-    const read = (inner: ByteReader) => readConfChange(inner, dialect)
-    const none = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
-    return { type, term, index, change: dataAt < 0 ? none : reader.revisit(dataAt, read) }
+/** Encodes a change in `confChangeSize` bytes. Like etcd, it writes numeric fields even when they are 0. */
+function putConfChange(bytes: Uint8Array, start: number, change: ConfChange, dialect: Dialect): number {
+  let offset = start
+  if (change.version === 1) {
+    bytes[offset++] = 0x10
+    bytes[offset++] = changeTypeNumber(change.type, dialect)
+    bytes[offset++] = 0x18
+    offset = putVarint(bytes, offset, change.nodeId)
+    if (change.context === null) return offset
+    bytes[offset++] = 0x22
+    return putBytes(bytes, offset, change.context)
   }
-  const read = (inner: ByteReader) => (inner.isAtEnd ? null : readConfChangeV2(inner, dialect))
-  return { type, term, index, change: dataAt < 0 ? null : reader.revisit(dataAt, read) }
+  bytes[offset++] = 0x08
+  bytes[offset++] = enumNumber(transitions, change.transition, 'the conf change transition')
+  for (const { type, nodeId } of change.changes) {
+    bytes[offset++] = 0x12
+    bytes[offset++] = 3 + varintSize(nodeId)
+    bytes[offset++] = 0x08
+    bytes[offset++] = changeTypeNumber(type, dialect)
+    bytes[offset++] = 0x10
+    offset = putVarint(bytes, offset, nodeId)
+  }
+  if (change.context === null) return offset
+  bytes[offset++] = 0x1a
+  return putBytes(bytes, offset, change.context)
+}
+
+function readConfChange(reader: ByteReader, dialect: Dialect): ConfChangeV1 {
+  let type: ConfChangeType = 'AddNode'
+  let nodeId = 0
+  let context: Uint8Array | null = null
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    if (tag === 0x10) type = readChangeType(reader, dialect)
+    else if (tag === 0x18) nodeId = reader.uvarint()
+    else if (tag === 0x22) context = reader.bytes()
+    // Field 1 is a request id that only the etcd server uses.
+    else reader.skip(tag, changeFields)
+  }
+  return { version: 1, type, nodeId, context }
+}
+
+function readConfChangeV2(reader: ByteReader, dialect: Dialect): ConfChangeV2 {
+  let transition = transitions[0] as ConfChangeV2['transition']
+  const changes: ConfChangeSingle[] = []
+  let context: Uint8Array | null = null
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    if (tag === 0x08) transition = reader.enum(transitions, 'a known conf change transition')
+    else if (tag === 0x12) changes.push(readConfChangeSingle(reader, dialect))
+    else if (tag === 0x1a) context = reader.bytes()
+    else reader.skip(tag, changeV2Fields)
+  }
+  return { version: 2, transition, changes, context }
+}
+
+/**
+ * Encodes a configuration change as a raftpb.ConfChange (version 1) or raftpb.ConfChangeV2 (version 2).
+ * @throws CodecError if the change is invalid
+ */
+export function encodeConfChange(change: ConfChange): Uint8Array {
+  const size = confChangeSize(change)
+  const writer = new ByteWriter(size)
+  writer.append(size, change, (bytes, start, value) => putConfChange(bytes, start, value, 'etcd'))
+  return writer.view()
+}
+
+/**
+ * Decodes a raftpb.ConfChange. Only the entry type distinguishes it from a ConfChangeV2. `context` is a view of `bytes`.
+ * @throws CodecError if the input is malformed
+ */
+export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
+  return readConfChange(new ByteReader(bytes), 'etcd')
+}
+
+/**
+ * Decodes a raftpb.ConfChangeV2. `context` is a view of `bytes`.
+ * @throws CodecError if the input is malformed
+ */
+export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
+  return readConfChangeV2(new ByteReader(bytes), 'etcd')
+}
+
+function readConfChangeSingle(reader: ByteReader, dialect: Dialect): ConfChangeSingle {
+  let type: ConfChangeType = 'AddNode'
+  let nodeId = 0
+  if (++reader.confChangeCount > maxEntries)
+    throw decodeError(`at most ${maxEntries} conf changes`, reader.offset)
+  const outerEnd = reader.enter()
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    if (tag === 0x08) type = readChangeType(reader, dialect)
+    else if (tag === 0x10) nodeId = reader.uvarint()
+    else reader.skip(tag, singleFields)
+  }
+  reader.leave(outerEnd)
+  return { type, nodeId }
+}
+
+function readChangeType(reader: ByteReader, dialect: Dialect): ConfChangeType {
+  return reader.enum(changeTypes[dialect], 'a known conf change type')
+}
+
+function changeTypeNumber(type: ConfChangeType, dialect: Dialect): number {
+  return enumNumber(changeTypes[dialect], type, `the ${dialect} conf change type`)
 }

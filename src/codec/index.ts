@@ -1,15 +1,29 @@
 /**
- * Messages, entries and states as bytes, in the protobuf of etcd's raftpb: a node on etcd-io/raft or raft-rs can be a peer.
- * What it consists of, byte by byte, and where the implementations differ, is in docs/reference/wire-format.md.
+ * Encodes messages, entries and state as etcd's raftpb protobuf, so that peers can run etcd/raft or raft-rs.
+ * See docs/reference/wire-format.md.
+ *
+ * @example
+ * ```ts
+ * import { decodeMessage, encodeMessage } from 'quorate/codec'
+ *
+ * const bytes = encodeMessage({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 })
+ * const message = decodeMessage(bytes)
+ * ```
  *
  * @module quorate/codec
  */
 
-export { ByteWriter } from './byte-writer.ts'
+export { ByteWriter } from './bytes.ts'
 export { CodecError } from './codec-error.ts'
-export { decodeConfChange, decodeConfChangeV2, encodeConfChange } from './conf-change.ts'
 export type { Dialect } from './dialect.ts'
-export { decodeEntry, encodeEntry, writeEntry } from './entry.ts'
+export {
+  decodeConfChange,
+  decodeConfChangeV2,
+  decodeEntry,
+  encodeConfChange,
+  encodeEntry,
+  writeEntry,
+} from './entry.ts'
 export {
   decodeMessage,
   encodeMessage,
@@ -18,11 +32,13 @@ export {
   messageSize,
   writeMessage,
 } from './message-codec.ts'
-export { decodeSnapshot, encodeSnapshot, writeSnapshot } from './snapshot.ts'
 export {
   decodeConfState,
   decodeHardState,
+  decodeSnapshot,
   encodeConfState,
   encodeHardState,
+  encodeSnapshot,
   writeHardState,
-} from './state.ts'
+  writeSnapshot,
+} from './snapshot.ts'

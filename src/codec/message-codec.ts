@@ -1,77 +1,83 @@
-/** Messages to bytes and back. */
+/** The message codec, and the mapping between `PeerMessage` and the fields of raftpb.Message. */
 
 import { isRaftError, OptionsError } from '../core/errors.ts'
-import type { PeerMessage } from '../core/messages.ts'
-import type { ByteCount } from '../core/types.ts'
-import { ByteWriter } from './byte-writer.ts'
-import { type CodecError, unwritable } from './codec-error.ts'
+import type { HeartbeatContext, MsgAppResp, PeerMessage, ProposedEntry } from '../core/messages.ts'
+import type { ByteCount, Entry, EntryId } from '../core/types.ts'
+import { isUint } from '../core/validate.ts'
+import { ByteWriter } from './bytes.ts'
+import { decodeError, encodeError } from './codec-error.ts'
 import { changeTypes, type Dialect } from './dialect.ts'
-import { fromWire, toWire } from './peer-message.ts'
-import { readWire } from './read-wire.ts'
-import type { WireMessage } from './wire-message.ts'
-import { putWire, type Wire, wireSize } from './write-wire.ts'
+import { maxEntries } from './entry.ts'
+import { newSnapshot } from './snapshot.ts'
+import { putWire, readWire, type WireOptions, WireMessage, wireSize } from './wire-message.ts'
 
-/** How a {@link MessageCodec} speaks. */
+/** Options of {@link MessageCodec}. */
 export interface MessageCodecOptions {
-  /** Whose protobuf. All nodes of a cluster speak the same; `etcd` by default, `raft-rs` where one of them runs on that. */
+  /** Must be the same on all nodes. Defaults to `etcd`; use `raft-rs` if any node runs raft-rs. */
   readonly dialect?: Dialect
   /**
-   * The name of the cluster, written into each message, 1 character or more. A message that names another is not decoded; one
-   * that names none is, since other implementations name none. Without it nothing is written and nothing is looked at, which
-   * is right where the connection itself has told which cluster it is of.
+   * A non-empty cluster name to write into each message. `decode` rejects a message that names another cluster, and accepts
+   * one without a name, because other implementations send none. Omit it if the transport's handshake checks the cluster.
    */
   readonly cluster?: string
 }
 
 const slabSize = 64 * 1024
-/** What is larger has a buffer of its own: the end of a slab that it does not fit into would be wasted. */
-const slabShare = 8 * 1024
+/** Larger messages get their own buffer, so that little of a slab is wasted. */
+const maxPooledSize = 8 * 1024
 
-/** Writes and reads messages, each by itself: nothing is remembered from one to the next. */
+/**
+ * Encodes and decodes messages as raftpb.Message. Each message is self-contained; framing is up to the transport.
+ *
+ * @example
+ * ```ts
+ * const codec = new MessageCodec({ dialect: 'raft-rs' })
+ * const decoded = codec.decode(codec.encode(message))
+ * ```
+ */
 export class MessageCodec {
-  readonly #wire: Wire
-  /** Where small messages go, one behind the other; when it is full it belongs to them alone. */
+  readonly #options: WireOptions
+  /** Small messages share this buffer, because allocating one costs more than encoding them. It is replaced when full. */
   readonly #slab: ByteWriter = new ByteWriter(0)
 
-  /** @throws OptionsError if an option is not one of those above */
+  /** @throws OptionsError if an option is invalid */
   constructor(options: MessageCodecOptions = {}) {
     const { dialect = 'etcd', cluster } = options
     if (!Object.hasOwn(changeTypes, dialect)) throw new OptionsError('dialect', 'etcd or raft-rs', dialect)
     if (cluster !== undefined && (typeof cluster !== 'string' || cluster === ''))
-      throw new OptionsError('cluster', 'a string of 1 character or more', cluster)
-    this.#wire = { dialect, cluster: cluster === undefined ? null : new TextEncoder().encode(cluster) }
+      throw new OptionsError('cluster', 'a non-empty string', cluster)
+    this.#options = { dialect, cluster: cluster === undefined ? null : new TextEncoder().encode(cluster) }
   }
 
   /**
-   * The bytes that `message` takes.
-   * @throws CodecError if it is no message between nodes
+   * Returns the encoded size of `message` in bytes.
+   * @throws CodecError if it is not a peer message
    */
   size(message: PeerMessage): ByteCount {
-    return this.#guard(message, () => wireSize(toWire(message, this.#wire.dialect), this.#wire))
+    return this.#wrapErrors(message, () => wireSize(toWire(message, this.#options.dialect), this.#options))
   }
 
   /**
-   * Writes `message`, without its length, behind what the writer holds.
-   * @returns the bytes it took
-   * @throws CodecError if it is no message between nodes, or holds what has no place on the wire; nothing is written then
+   * Appends `message` without a length prefix and returns its size in bytes.
+   * @throws CodecError if it is not a valid peer message; nothing is written
    */
   write(writer: ByteWriter, message: PeerMessage): ByteCount {
-    return this.#guard(message, () => {
-      const wire = toWire(message, this.#wire.dialect)
-      return writer.append(wireSize(wire, this.#wire), wire, this.#put)
+    return this.#wrapErrors(message, () => {
+      const wire = toWire(message, this.#options.dialect)
+      return writer.append(wireSize(wire, this.#options), wire, this.#put)
     })
   }
 
   /**
-   * `message` as bytes, which nobody writes to any more. Small ones share a buffer with others, as those of Node do: to
-   * transfer one to another thread, pass a copy.
-   * @throws CodecError as {@link MessageCodec.write}
+   * Encodes `message`. The codec never overwrites the result. Small results share an `ArrayBuffer`, like Node's pooled
+   * Buffers, so copy one before transferring it to another thread.
+   * @throws CodecError if it is not a valid peer message
    */
   encode(message: PeerMessage): Uint8Array {
-    return this.#guard(message, () => {
-      const wire = toWire(message, this.#wire.dialect)
-      const size = wireSize(wire, this.#wire)
-      const writer = size > slabShare ? new ByteWriter(size) : this.#slabFor(size)
+    return this.#wrapErrors(message, () => {
+      const wire = toWire(message, this.#options.dialect)
+      const size = wireSize(wire, this.#options)
+      const writer = size > maxPooledSize ? new ByteWriter(size) : this.#slabFor(size)
       const start = writer.length
       writer.append(size, wire, this.#put)
       return writer.view(start)
@@ -79,66 +85,311 @@ export class MessageCodec {
   }
 
   /**
-   * The message that is all of `bytes`. Its payloads are views of them, for nothing is copied: they must not be written to any
-   * more, and stay in memory as long as one payload does. To use them again, pass a copy, `new Uint8Array(bytes)`.
+   * Decodes one message. Payloads are views of `bytes` and keep them in memory. To reuse or modify the buffer,
+   * pass a copy: `new Uint8Array(bytes)`.
    *
-   * It is a message by its form. Whether it makes sense `RawNode.step` will see.
-   * @throws CodecError if it is none, whatever the bytes are
+   * Only the encoding is checked. `RawNode.step` validates the contents.
+   * @throws CodecError if the input is malformed or names another cluster
    */
   decode(bytes: Uint8Array): PeerMessage {
-    return fromWire(readWire(bytes, this.#wire), this.#wire.dialect)
+    return fromWire(readWire(bytes, this.#options), this.#options.dialect)
   }
 
-  /** To allocate a buffer for each small message takes longer than to write it. */
   #slabFor(size: number): ByteWriter {
     if (this.#slab.length + size > this.#slab.capacity) this.#slab.take(slabSize)
     return this.#slab
   }
 
-  readonly #put = (bytes: Uint8Array, at: number, m: WireMessage): number => putWire(bytes, at, m, this.#wire)
+  readonly #put = (bytes: Uint8Array, offset: number, m: WireMessage): number =>
+    putWire(bytes, offset, m, this.#options)
 
-  /** Whatever is wrong with what plain JavaScript passes, it is the message that is wrong. */
-  #guard<T>(message: PeerMessage, work: () => T): T {
+  /** Converts errors caused by an ill-typed message to `CodecError`. */
+  #wrapErrors<T>(message: PeerMessage, work: () => T): T {
     try {
       return work()
     } catch (error) {
       if (isRaftError(error)) throw error
-      throw unwritable('a message whose fields are of their types', message, error) satisfies CodecError
+      throw encodeError('a message with valid field types', message, error)
     }
   }
 }
 
-const plain = new MessageCodec()
+const defaultCodec = new MessageCodec()
 
 /**
- * A message as a raftpb.Message.
- * @throws CodecError if it is no message between nodes, or holds what has no place on the wire
+ * Encodes a message with the default options. See {@link MessageCodec.encode}.
+ * @throws CodecError if it is not a valid peer message
  */
 export function encodeMessage(message: PeerMessage): Uint8Array {
-  return plain.encode(message)
+  return defaultCodec.encode(message)
 }
 
 /**
- * The message that is all of `bytes`. Its payloads are views of them; see {@link MessageCodec.decode}.
- * @throws CodecError if it is none, whatever the bytes are
+ * Decodes a message with the default options. Payloads are views of `bytes`; see {@link MessageCodec.decode}.
+ * @throws CodecError if the input is malformed
  */
 export function decodeMessage(bytes: Uint8Array): PeerMessage {
-  return plain.decode(bytes)
+  return defaultCodec.decode(bytes)
 }
 
 /**
- * Writes a message behind what the writer holds, without its length: see {@link MessageCodec.write}.
- * @returns the bytes it took
- * @throws CodecError if it is no message between nodes, or holds what has no place on the wire; nothing is written then
+ * Appends a message without a length prefix and returns its size in bytes. Uses the default options.
+ * @throws CodecError if it is not a valid peer message; nothing is written
  */
 export function writeMessage(writer: ByteWriter, message: PeerMessage): ByteCount {
-  return plain.write(writer, message)
+  return defaultCodec.write(writer, message)
 }
 
 /**
- * The bytes that a message takes on the wire.
- * @throws CodecError if it is no message between nodes
+ * Returns the encoded size of a message in bytes, with the default options.
+ * @throws CodecError if it is not a peer message
  */
 export function messageSize(message: PeerMessage): ByteCount {
-  return plain.size(message)
+  return defaultCodec.size(message)
+}
+
+/** raftpb.MessageType, without the local messages. */
+const typeNumbers: Readonly<Record<PeerMessage['type'], number>> = {
+  MsgProp: 2,
+  MsgApp: 3,
+  MsgAppResp: 4,
+  MsgVote: 5,
+  MsgVoteResp: 6,
+  MsgSnap: 7,
+  MsgHeartbeat: 8,
+  MsgHeartbeatResp: 9,
+  MsgTransferLeader: 13,
+  MsgTimeoutNow: 14,
+  MsgReadIndex: 15,
+  MsgReadIndexResp: 16,
+  MsgPreVote: 17,
+  MsgPreVoteResp: 18,
+}
+const typeNames: ReadonlyMap<number, string> = new Map(
+  Object.entries(typeNumbers).map(([name, number]) => [number, name]),
+)
+const localTypeNames: ReadonlyMap<number, string> = new Map([
+  [0, 'MsgHup'],
+  [1, 'MsgBeat'],
+  [10, 'MsgUnreachable'],
+  [11, 'MsgSnapStatus'],
+  [12, 'MsgCheckQuorum'],
+  [19, 'MsgStorageAppend'],
+  [20, 'MsgStorageAppendResp'],
+  [21, 'MsgStorageApply'],
+  [22, 'MsgStorageApplyResp'],
+  [23, 'MsgForgetLeader'],
+])
+
+/** The context that marks a vote request as part of a leadership transfer. */
+const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.charCodeAt(0))
+
+/** Maps a message to raftpb fields. Zero values are present or absent exactly as in etcd. */
+function toWire(m: PeerMessage, dialect: Dialect): WireMessage {
+  const number: unknown = typeNumbers[m.type]
+  if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
+  const wire = new WireMessage(number, m.from, m.to)
+  // Forwarded proposals and reads carry no term.
+  if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') wire.term = m.term
+  switch (m.type) {
+    case 'MsgProp':
+      wire.proposals = checkEntryCount(m.entries)
+      break
+    case 'MsgApp':
+      wire.session = m.session
+      wire.index = m.prevLogIndex
+      wire.logTerm = m.prevLogTerm
+      wire.entries = checkEntryCount(m.entries)
+      wire.commit = m.commit
+      break
+    case 'MsgAppResp':
+      wire.session = m.session
+      wire.reject = m.reject
+      if (m.reject) {
+        wire.index = m.rejected
+        wire.rejectHint = m.hint.index
+        wire.logTerm = m.hint.term
+      } else wire.index = m.match
+      break
+    case 'MsgVote':
+    case 'MsgPreVote':
+      wire.index = m.lastLogIndex
+      wire.logTerm = m.lastLogTerm
+      wire.priority = m.priority
+      if (m.transfer) wire.context = campaignTransfer
+      setCommitted(wire, m.committed, dialect)
+      break
+    case 'MsgVoteResp':
+    case 'MsgPreVoteResp':
+      wire.reject = m.reject
+      setCommitted(wire, m.committed, dialect)
+      break
+    case 'MsgHeartbeat':
+      wire.commit = m.commit
+      wire.context = encodeHeartbeatContext(m.context)
+      break
+    case 'MsgHeartbeatResp':
+      wire.context = encodeHeartbeatContext(m.context)
+      break
+    case 'MsgSnap':
+      wire.session = m.session
+      wire.snapshot = m.snapshot
+      break
+    case 'MsgReadIndex':
+      wire.proposals = contextEntry(m.context)
+      wire.requireQuorum = m.requireQuorum === true
+      break
+    case 'MsgReadIndexResp':
+      wire.index = m.index
+      wire.proposals = contextEntry(m.context)
+      break
+    case 'MsgTransferLeader':
+    case 'MsgTimeoutNow':
+  }
+  return wire
+}
+
+/** Fails on the sender if the receiver would reject this many entries. */
+function checkEntryCount<List extends readonly ProposedEntry[]>(entries: List): List {
+  if (entries.length > maxEntries)
+    throw encodeError(`a message of at most ${maxEntries} entries`, entries.length)
+  return entries
+}
+
+function setCommitted(wire: WireMessage, committed: EntryId | null, dialect: Dialect): void {
+  if (committed === null) return
+  if (dialect === 'raft-rs') {
+    wire.commit = committed.index
+    wire.commitTerm = committed.term
+  } else {
+    wire.committedIndex = committed.index
+    wire.committedTerm = committed.term
+  }
+}
+
+/** Wraps a read context in an entry, which is how raftpb carries it. */
+function contextEntry(context: Uint8Array): readonly ProposedEntry[] {
+  return [{ type: 'EntryNormal', data: context }]
+}
+
+/** Maps raftpb fields to a message. Throws for a local or unknown message type. */
+function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
+  const type = typeNames.get(wire.type) as PeerMessage['type'] | undefined
+  if (type === undefined) throw messageTypeError(wire.type)
+  const { from, to, session } = wire
+  const term = wire.term ?? 0
+  switch (type) {
+    case 'MsgProp':
+      return { type, from, to, entries: wire.entries.map(toProposedEntry) }
+    case 'MsgApp': {
+      const { entries } = wire
+      const [prevLogIndex, prevLogTerm, commit] = [wire.index ?? 0, wire.logTerm ?? 0, wire.commit ?? 0]
+      return { type, from, to, term, session, prevLogIndex, prevLogTerm, entries, commit }
+    }
+    case 'MsgAppResp':
+      return appendResponse(wire)
+    case 'MsgVote':
+    case 'MsgPreVote':
+      return voteRequest(type, wire, dialect)
+    case 'MsgVoteResp':
+    case 'MsgPreVoteResp':
+      return { type, from, to, term, reject: wire.reject, committed: committedOf(wire, dialect) }
+    case 'MsgHeartbeat':
+      return { type, from, to, term, commit: wire.commit ?? 0, context: decodeHeartbeatContext(wire.context) }
+    case 'MsgHeartbeatResp':
+      return { type, from, to, term, context: decodeHeartbeatContext(wire.context) }
+    case 'MsgSnap':
+      return { type, from, to, term, session, snapshot: wire.snapshot ?? newSnapshot() }
+    case 'MsgTransferLeader':
+    case 'MsgTimeoutNow':
+      return { type, from, to, term }
+    case 'MsgReadIndex':
+      return {
+        type,
+        from,
+        to,
+        context: readContext(type, wire.entries),
+        ...(wire.requireQuorum && { requireQuorum: true }),
+      }
+    case 'MsgReadIndexResp':
+      return { type, from, to, term, index: wire.index ?? 0, context: readContext(type, wire.entries) }
+  }
+}
+
+function messageTypeError(number: number): Error {
+  const local = localTypeNames.get(number)
+  if (local === undefined) return decodeError('a known message type', 0, number)
+  return decodeError(`a peer message (${local} is local)`, 0, number)
+}
+
+function appendResponse(wire: WireMessage): MsgAppResp {
+  const { from, to, session } = wire
+  const type = 'MsgAppResp'
+  const term = wire.term ?? 0
+  const index = wire.index ?? 0
+  if (!wire.reject) return { type, from, to, term, session, reject: false, match: index }
+  const hint = { term: wire.logTerm ?? 0, index: wire.rejectHint ?? 0 }
+  return { type, from, to, term, session, reject: true, rejected: index, hint }
+}
+
+function voteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, dialect: Dialect): PeerMessage {
+  const { from, to, context, priority } = wire
+  return {
+    type,
+    from,
+    to,
+    term: wire.term ?? 0,
+    lastLogIndex: wire.index ?? 0,
+    lastLogTerm: wire.logTerm ?? 0,
+    transfer:
+      context?.length === campaignTransfer.length &&
+      context.every((byte, offset) => byte === campaignTransfer[offset]),
+    priority,
+    committed: committedOf(wire, dialect),
+  }
+}
+
+function committedOf(wire: WireMessage, dialect: Dialect): EntryId | null {
+  const [index, term] =
+    dialect === 'raft-rs' ? [wire.commit, wire.commitTerm] : [wire.committedIndex, wire.committedTerm]
+  if (index === null && term === null) return null
+  return { term: term ?? 0, index: index ?? 0 }
+}
+
+function toProposedEntry(entry: Entry): ProposedEntry {
+  if (entry.type === 'EntryNormal') return { type: entry.type, data: entry.data }
+  if (entry.type === 'EntryConfChange') return { type: entry.type, change: entry.change }
+  return { type: entry.type, change: entry.change }
+}
+
+function readContext(type: string, entries: readonly Entry[]): Uint8Array {
+  const [entry] = entries
+  if (entry?.type !== 'EntryNormal' || entries.length !== 1)
+    throw decodeError(`exactly one context entry in ${type}`, 0, entries)
+  return entry.data ?? new Uint8Array(0)
+}
+
+/** Encodes a heartbeat context. A quorate leader's round number becomes eight big-endian bytes. */
+function encodeHeartbeatContext(context: HeartbeatContext): Uint8Array | null {
+  if (typeof context !== 'number') return context
+  if (!isUint(context)) throw encodeError('the heartbeat context to be a safe integer >= 0', context)
+  const bytes = new Uint8Array(8)
+  let rest = context
+  for (let offset = 7; rest > 0; offset--) {
+    bytes[offset] = rest % 0x100
+    rest = Math.floor(rest / 0x100)
+  }
+  return bytes
+}
+
+/**
+ * Decodes a heartbeat context as a round number if possible, and otherwise keeps the bytes. Both forms encode to the
+ * original bytes, so a leader of another implementation gets its context back unchanged.
+ */
+function decodeHeartbeatContext(bytes: Uint8Array | null): HeartbeatContext {
+  if (bytes === null || bytes.length === 0) return null
+  if (bytes.length !== 8) return bytes
+  let value = 0
+  for (const byte of bytes) value = value * 0x100 + byte
+  return value <= Number.MAX_SAFE_INTEGER ? value : bytes
 }

@@ -1,74 +1,199 @@
-/** raftpb.Snapshot and its metadata. */
+/** Encoding of raftpb.HardState, ConfState and Snapshot. Hex literals are field tags; see `wireType` in bytes.ts. */
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'
-import type { ByteCount, LogIndex, Snapshot, Term } from '../core/types.ts'
-import { ByteReader } from './byte-reader.ts'
-import { ByteWriter } from './byte-writer.ts'
-import { putBytes, putVarint } from './put.ts'
-import { confStateSize, type ConfStateParts, noConfState, putConfState, readConfState } from './state.ts'
+import type { ByteCount, ConfState, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import { ByteReader, ByteWriter, putBytes, putVarint, wireType } from './bytes.ts'
 
-/** The bytes of a snapshot on the wire. */
+/** ConfState fields 1 to 4. */
+const idLists = ['voters', 'learners', 'votersOutgoing', 'learnersNext'] as const
+
+const hardStateFields: ReadonlySet<number> = new Set([1, 2, 3])
+const confStateFields: ReadonlySet<number> = new Set([1, 2, 3, 4, 5])
+const snapshotFields: ReadonlySet<number> = new Set([1, 2])
+const metadataFields: ReadonlySet<number> = new Set([1, 2, 3])
+
+function hardStateSize(state: HardState): ByteCount {
+  return 3 + varintSize(state.term) + varintSize(state.vote ?? 0) + varintSize(state.commit)
+}
+
+/** Encodes all fields, even those that are 0, as etcd does. */
+function putHardState(bytes: Uint8Array, start: number, state: HardState): number {
+  bytes[start] = 0x08
+  let offset = putVarint(bytes, start + 1, state.term)
+  bytes[offset] = 0x10
+  offset = putVarint(bytes, offset + 1, state.vote ?? 0)
+  bytes[offset] = 0x18
+  return putVarint(bytes, offset + 1, state.commit)
+}
+
+/**
+ * Appends a raftpb.HardState without a length prefix and returns its size in bytes.
+ * @throws CodecError if the state is invalid; nothing is written
+ */
+export function writeHardState(writer: ByteWriter, state: HardState): number {
+  return writer.append(hardStateSize(state), state, putHardState)
+}
+
+/**
+ * Encodes a raftpb.HardState. A `null` vote is encoded as 0.
+ * @throws CodecError if the state is invalid
+ */
+export function encodeHardState(state: HardState): Uint8Array {
+  const writer = new ByteWriter(hardStateSize(state))
+  writeHardState(writer, state)
+  return writer.view()
+}
+
+/**
+ * Decodes a raftpb.HardState.
+ * @throws CodecError if the input is malformed
+ */
+export function decodeHardState(bytes: Uint8Array): HardState {
+  const reader = new ByteReader(bytes)
+  let term = 0
+  let vote = 0
+  let commit = 0
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    if (tag === 0x08) term = reader.uvarint()
+    else if (tag === 0x10) vote = reader.uvarint()
+    else if (tag === 0x18) commit = reader.uvarint()
+    else reader.skip(tag, hardStateFields)
+  }
+  return { term, vote: vote === 0 ? null : vote, commit }
+}
+
+function confStateSize(state: ConfState): ByteCount {
+  let size = 2
+  for (const list of idLists) for (const id of state[list]) size += 1 + varintSize(id)
+  return size
+}
+
+/** Encodes the lists unpacked, because raftpb is proto2. */
+function putConfState(bytes: Uint8Array, start: number, state: ConfState): number {
+  let offset = start
+  for (const [i, list] of idLists.entries()) {
+    for (const id of state[list]) {
+      bytes[offset] = (i + 1) << 3
+      offset = putVarint(bytes, offset + 1, id)
+    }
+  }
+  bytes[offset] = 0x28
+  bytes[offset + 1] = state.autoLeave ? 1 : 0
+  return offset + 2
+}
+
+/** Accumulates a ConfState: protobuf merges repeated occurrences of a nested message. */
+interface MutableConfState {
+  readonly voters: NodeId[]
+  readonly votersOutgoing: NodeId[]
+  readonly learners: NodeId[]
+  readonly learnersNext: NodeId[]
+  autoLeave: boolean
+}
+
+function newConfState(): MutableConfState {
+  return { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+}
+
+function readConfState(reader: ByteReader, state: MutableConfState): void {
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    const list = idLists[(tag >>> 3) - 1]
+    if (list !== undefined && (tag & 7) === wireType.varint) state[list].push(reader.uvarint())
+    else if (list !== undefined && (tag & 7) === wireType.bytes) readPacked(reader, state[list])
+    else if (tag === 0x28) state.autoLeave = reader.bool()
+    else reader.skip(tag, confStateFields)
+  }
+}
+
+/**
+ * Encodes a raftpb.ConfState.
+ * @throws CodecError if the state is invalid
+ */
+export function encodeConfState(state: ConfState): Uint8Array {
+  const size = confStateSize(state)
+  const writer = new ByteWriter(size)
+  writer.append(size, state, putConfState)
+  return writer.view()
+}
+
+/**
+ * Decodes a raftpb.ConfState. The lists are neither sorted nor validated.
+ * @throws CodecError if the input is malformed
+ */
+export function decodeConfState(bytes: Uint8Array): ConfState {
+  const state = newConfState()
+  readConfState(new ByteReader(bytes), state)
+  return state
+}
+
+function readPacked(reader: ByteReader, ids: NodeId[]): void {
+  const outerEnd = reader.enter()
+  while (!reader.isAtEnd) ids.push(reader.uvarint())
+  reader.leave(outerEnd)
+}
+
 export function snapshotSize(snapshot: Snapshot): ByteCount {
   const { length } = snapshot.data
   return (length === 0 ? 0 : bytesSize(length)) + bytesSize(metadataSize(snapshot))
 }
 
-/** Puts a snapshot where there is room for `snapshotSize` bytes. */
-export function putSnapshot(bytes: Uint8Array, at: number, snapshot: Snapshot): number {
+/** Encodes a snapshot in `snapshotSize` bytes. */
+export function putSnapshot(bytes: Uint8Array, start: number, snapshot: Snapshot): number {
   const { data, confState, index, term } = snapshot
-  let to = at
+  let offset = start
   if (data.length > 0) {
-    bytes[to] = 0x0a
-    to = putBytes(bytes, to + 1, data)
+    bytes[offset] = 0x0a
+    offset = putBytes(bytes, offset + 1, data)
   }
-  bytes[to] = 0x12
-  to = putVarint(bytes, to + 1, metadataSize(snapshot))
-  bytes[to] = 0x0a
-  to = putVarint(bytes, to + 1, confStateSize(confState))
-  to = putConfState(bytes, to, confState)
-  bytes[to] = 0x10
-  to = putVarint(bytes, to + 1, index)
-  bytes[to] = 0x18
-  return putVarint(bytes, to + 1, term)
+  bytes[offset] = 0x12
+  offset = putVarint(bytes, offset + 1, metadataSize(snapshot))
+  bytes[offset] = 0x0a
+  offset = putVarint(bytes, offset + 1, confStateSize(confState))
+  offset = putConfState(bytes, offset, confState)
+  bytes[offset] = 0x10
+  offset = putVarint(bytes, offset + 1, index)
+  bytes[offset] = 0x18
+  return putVarint(bytes, offset + 1, term)
 }
 
-/** A snapshot that is being read: a message may come in parts, and what comes later adds to what came before. */
-export interface SnapshotParts {
+/** Accumulates a snapshot during decoding. */
+export interface MutableSnapshot {
   index: LogIndex
   term: Term
-  readonly confState: ConfStateParts
+  readonly confState: MutableConfState
   data: Uint8Array
 }
 
-/** Nothing, so far. */
-export function noSnapshot(): SnapshotParts {
-  return { index: 0, term: 0, confState: noConfState(), data: new Uint8Array(0) }
+export function newSnapshot(): MutableSnapshot {
+  return { index: 0, term: 0, confState: newConfState(), data: new Uint8Array(0) }
 }
 
-/** Reads a Snapshot up to the end of what is being read, into `snapshot`. */
-export function readSnapshot(reader: ByteReader, snapshot: SnapshotParts): void {
+/** Reads a raftpb.Snapshot and merges it into `snapshot`. */
+export function readSnapshot(reader: ByteReader, snapshot: MutableSnapshot): void {
   while (!reader.isAtEnd) {
     const tag = reader.tag()
-    if (tag === 0x0a) snapshot.data = reader.view()
+    if (tag === 0x0a) snapshot.data = reader.bytes()
     else if (tag === 0x12) {
-      const outer = reader.enter()
+      const outerEnd = reader.enter()
       readMetadata(reader, snapshot)
-      reader.leave(outer)
+      reader.leave(outerEnd)
     } else reader.skip(tag, snapshotFields)
   }
 }
 
 /**
- * Writes a raftpb.Snapshot, without its length, and answers how many bytes it took.
- * @throws CodecError if it is not of its type; nothing is written then
+ * Appends a raftpb.Snapshot without a length prefix and returns its size in bytes.
+ * @throws CodecError if the snapshot is invalid; nothing is written
  */
 export function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): number {
   return writer.append(snapshotSize(snapshot), snapshot, putSnapshot)
 }
 
 /**
- * A snapshot as a raftpb.Snapshot.
- * @throws CodecError if it is not of its type
+ * Encodes a raftpb.Snapshot.
+ * @throws CodecError if the snapshot is invalid
  */
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
   const writer = new ByteWriter(snapshotSize(snapshot))
@@ -77,11 +202,11 @@ export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
 }
 
 /**
- * Reads a raftpb.Snapshot. Its `data` is a view of `bytes`: they must not be written to any more.
- * @throws CodecError if it is none
+ * Decodes a raftpb.Snapshot. `data` is a view of `bytes`, so do not modify them afterwards.
+ * @throws CodecError if the input is malformed
  */
 export function decodeSnapshot(bytes: Uint8Array): Snapshot {
-  const snapshot = noSnapshot()
+  const snapshot = newSnapshot()
   readSnapshot(new ByteReader(bytes), snapshot)
   return snapshot
 }
@@ -90,18 +215,15 @@ function metadataSize({ confState, index, term }: Snapshot): ByteCount {
   return bytesSize(confStateSize(confState)) + 2 + varintSize(index) + varintSize(term)
 }
 
-function readMetadata(reader: ByteReader, snapshot: SnapshotParts): void {
+function readMetadata(reader: ByteReader, snapshot: MutableSnapshot): void {
   while (!reader.isAtEnd) {
     const tag = reader.tag()
     if (tag === 0x0a) {
-      const outer = reader.enter()
+      const outerEnd = reader.enter()
       readConfState(reader, snapshot.confState)
-      reader.leave(outer)
-    } else if (tag === 0x10) snapshot.index = reader.uint()
-    else if (tag === 0x18) snapshot.term = reader.uint()
+      reader.leave(outerEnd)
+    } else if (tag === 0x10) snapshot.index = reader.uvarint()
+    else if (tag === 0x18) snapshot.term = reader.uvarint()
     else reader.skip(tag, metadataFields)
   }
 }
-
-const snapshotFields: ReadonlySet<number> = new Set([1, 2])
-const metadataFields: ReadonlySet<number> = new Set([1, 2, 3])

@@ -1,18 +1,18 @@
 /**
- * raftpb.Message as it is: one record with a field for everything that any message has. `null` is a field that is not there.
- * Field numbers above 1000 are quorate's own; docs/reference/wire-format.md says what each is for.
+ * Encoding of raftpb.Message. Field numbers above 1000 are quorate extensions (docs/reference/wire-format.md).
+ * Hex literals are field tags; see `wireType` in bytes.ts.
  */
 
+import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
 import type { ProposedEntry, ReplicationSessionId } from '../core/messages.ts'
-import type { Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import type { ByteCount, Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import { ByteReader, intSize, putBytes, putInt, putVarint } from './bytes.ts'
+import { decodeError } from './codec-error.ts'
+import type { Dialect } from './dialect.ts'
+import { maxEntries, putEntry, putProposal, readEntry } from './entry.ts'
+import { newSnapshot, putSnapshot, readSnapshot, type MutableSnapshot, snapshotSize } from './snapshot.ts'
 
-/**
- * Entries of one message, at most, and changes of the membership in them: each takes two bytes if it is empty, and some fifty when
- * it has been read.
- */
-export const maxEntries: number = 2 ** 20
-
-/** By the names of raft.proto, in the order of their numbers. */
+/** A raftpb.Message, with the field names of raft.proto. An absent field is `null`. */
 export class WireMessage {
   /** Field 1, raftpb.MessageType. */
   type: number
@@ -26,9 +26,9 @@ export class WireMessage {
   logTerm: Term | null = null
   /** Field 6. */
   index: LogIndex | null = null
-  /** Field 7, of entries that have their place in a log; whatever is read is read as such. */
+  /** Field 7. The decoder also puts proposed entries here. */
   entries: readonly Entry[] = []
-  /** Field 7, of those that have none yet. */
+  /** Field 7, for encoding entries that have no term or index yet. */
   proposals: readonly ProposedEntry[] = []
   /** Field 8. */
   commit: LogIndex | null = null
@@ -40,9 +40,9 @@ export class WireMessage {
   rejectHint: LogIndex | null = null
   /** Field 12. */
   context: Uint8Array | null = null
-  /** Field 15 of eraftpb. etcd has none; its 13 and 14 are of messages to its own threads. */
+  /** Field 15, in eraftpb only. */
   commitTerm: Term | null = null
-  /** Field 16 of eraftpb, and 1002 else. */
+  /** Field 16 in eraftpb, otherwise 1002. */
   priority = 0
   /** Field 1001. */
   session: ReplicationSessionId = null
@@ -60,22 +60,280 @@ export class WireMessage {
   }
 }
 
-/** The tags above 1000, and those of eraftpb: `number * 8 + wire type`. */
-export const tags = {
-  /** eraftpb 15, a varint. */
-  commitTerm: 120,
-  /** eraftpb 16, a varint. */
-  eraftPriority: 128,
-  /** 1001, a varint. */
-  session: 8008,
-  /** 1002, a varint. */
-  priority: 8016,
-  /** 1003, a varint. */
-  committedIndex: 8024,
-  /** 1004, a varint. */
-  committedTerm: 8032,
-  /** 1005, bytes. */
-  cluster: 8042,
-  /** 1006, a varint. */
-  requireQuorum: 8048,
+/** Tags of the fields that etcd does not have: `fieldNumber * 8 + wireType`. */
+const tags = {
+  commitTerm: 15 * 8,
+  eraftPriority: 16 * 8,
+  session: 1001 * 8,
+  priority: 1002 * 8,
+  committedIndex: 1003 * 8,
+  committedTerm: 1004 * 8,
+  cluster: 1005 * 8 + 2,
+  requireQuorum: 1006 * 8,
 } as const
+
+/** Settings that apply to every message of a codec. */
+export interface WireOptions {
+  readonly dialect: Dialect
+  /** The cluster name in UTF-8, or `null` to neither send nor check it. */
+  readonly cluster: Uint8Array | null
+}
+
+/** Returns the encoded size of a message. */
+export function wireSize(m: WireMessage, { cluster }: WireOptions): ByteCount {
+  let size = 3 + varintSize(m.type) + varintSize(m.to) + varintSize(m.from)
+  if (m.term !== null) size += 1 + varintSize(m.term)
+  if (m.logTerm !== null) size += 1 + varintSize(m.logTerm)
+  if (m.index !== null) size += 1 + varintSize(m.index)
+  for (const entry of m.entries) size += bytesSize(entrySize(entry))
+  for (const entry of m.proposals) size += bytesSize(contentSize(entry))
+  if (m.commit !== null) size += 1 + varintSize(m.commit)
+  if (m.snapshot !== null) size += bytesSize(snapshotSize(m.snapshot))
+  if (m.reject) size += 2
+  if (m.rejectHint !== null) size += 1 + varintSize(m.rejectHint)
+  if (m.context !== null) size += bytesSize(m.context.length)
+  if (m.commitTerm !== null) size += 1 + varintSize(m.commitTerm)
+  if (m.priority !== 0) size += 2 + intSize(m.priority)
+  if (m.session !== null) size += 2 + varintSize(m.session)
+  if (m.requireQuorum) size += 3
+  if (m.committedIndex !== null) size += 2 + varintSize(m.committedIndex)
+  if (m.committedTerm !== null) size += 2 + varintSize(m.committedTerm)
+  return cluster === null ? size : size + 1 + bytesSize(cluster.length)
+}
+
+/** Encodes a message in `wireSize` bytes, in field number order. */
+export function putWire(
+  bytes: Uint8Array,
+  start: number,
+  m: WireMessage,
+  { dialect, cluster }: WireOptions,
+): number {
+  let offset = putField(bytes, start, 0x08, m.type)
+  offset = putField(bytes, offset, 0x10, m.to)
+  offset = putField(bytes, offset, 0x18, m.from)
+  if (m.term !== null) offset = putField(bytes, offset, 0x20, m.term)
+  if (m.logTerm !== null) offset = putField(bytes, offset, 0x28, m.logTerm)
+  if (m.index !== null) offset = putField(bytes, offset, 0x30, m.index)
+  for (const entry of m.entries) {
+    offset = putEntry(bytes, putField(bytes, offset, 0x3a, entrySize(entry)), entry, dialect)
+  }
+  for (const entry of m.proposals) {
+    offset = putProposal(bytes, putField(bytes, offset, 0x3a, contentSize(entry)), entry, dialect)
+  }
+  if (m.commit !== null) offset = putField(bytes, offset, 0x40, m.commit)
+  if (m.snapshot !== null)
+    offset = putSnapshot(bytes, putField(bytes, offset, 0x4a, snapshotSize(m.snapshot)), m.snapshot)
+  if (m.reject) offset = putField(bytes, offset, 0x50, 1)
+  if (m.rejectHint !== null) offset = putField(bytes, offset, 0x58, m.rejectHint)
+  if (m.context !== null) {
+    bytes[offset] = 0x62
+    offset = putBytes(bytes, offset + 1, m.context)
+  }
+  if (m.commitTerm !== null) offset = putField(bytes, offset, tags.commitTerm, m.commitTerm)
+  if (dialect === 'raft-rs' && m.priority !== 0)
+    offset = putInt(bytes, putVarint(bytes, offset, tags.eraftPriority), m.priority)
+  if (m.session !== null) offset = putField(bytes, offset, tags.session, m.session)
+  if (dialect === 'etcd' && m.priority !== 0)
+    offset = putInt(bytes, putVarint(bytes, offset, tags.priority), m.priority)
+  if (m.committedIndex !== null) offset = putField(bytes, offset, tags.committedIndex, m.committedIndex)
+  if (m.committedTerm !== null) offset = putField(bytes, offset, tags.committedTerm, m.committedTerm)
+  if (cluster !== null) offset = putBytes(bytes, putVarint(bytes, offset, tags.cluster), cluster)
+  return m.requireQuorum ? putField(bytes, offset, tags.requireQuorum, 1) : offset
+}
+
+function putField(bytes: Uint8Array, start: number, tag: number, value: number): number {
+  return putVarint(bytes, putVarint(bytes, start, tag), value)
+}
+
+/**
+ * Decodes a message. Fields may come in any order; the last occurrence of a scalar field wins.
+ * @throws CodecError if the input is malformed or names another cluster
+ */
+export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): WireMessage {
+  const reader = new ByteReader(bytes)
+  const m = new WireMessage(0, 0, 0)
+  const entries: Entry[] = []
+  let snapshot: MutableSnapshot | null = null
+  while (!reader.isAtEnd) {
+    const tag = reader.tag()
+    switch (tag) {
+      case 0x08:
+        m.type = reader.uvarint()
+        break
+      case 0x10:
+        m.to = reader.uvarint()
+        break
+      case 0x18:
+        m.from = reader.uvarint()
+        break
+      case 0x20:
+        m.term = reader.uvarint()
+        break
+      case 0x28:
+        m.logTerm = reader.uvarint()
+        break
+      case 0x30:
+        m.index = reader.uvarint()
+        break
+      case 0x3a:
+        if (!decodeEntriesFast(reader, entries))
+          entries.push(readNestedEntry(reader, entries.length, dialect))
+        break
+      case 0x40:
+        m.commit = reader.uvarint()
+        break
+      case 0x4a: {
+        snapshot ??= newSnapshot()
+        const outerEnd = reader.enter()
+        readSnapshot(reader, snapshot)
+        reader.leave(outerEnd)
+        break
+      }
+      case 0x50:
+        m.reject = reader.bool()
+        break
+      case 0x58:
+        m.rejectHint = reader.uvarint()
+        break
+      case 0x62:
+        m.context = reader.bytes()
+        break
+      case tags.session:
+        m.session = reader.uvarint()
+        break
+      case tags.cluster:
+        checkCluster(reader, cluster)
+        break
+      case tags.requireQuorum:
+        m.requireQuorum = reader.bool()
+        break
+      default:
+        if (dialect === 'etcd') readEtcdExtension(reader, tag, m)
+        else readRaftRsExtension(reader, tag, m)
+    }
+  }
+  m.entries = entries
+  m.snapshot = snapshot
+  return m
+}
+
+function readNestedEntry(reader: ByteReader, entryCount: number, dialect: Dialect): Entry {
+  if (entryCount >= maxEntries) throw decodeError(`at most ${maxEntries} entries`, reader.offset)
+  const outerEnd = reader.enter()
+  const entry = readEntry(reader, dialect)
+  reader.leave(outerEnd)
+  return entry
+}
+
+function readEtcdExtension(reader: ByteReader, tag: number, m: WireMessage): void {
+  if (tag === tags.priority) m.priority = reader.int()
+  else if (tag === tags.committedIndex) m.committedIndex = reader.uvarint()
+  else if (tag === tags.committedTerm) m.committedTerm = reader.uvarint()
+  else reader.skip(tag, etcdFields)
+}
+
+function readRaftRsExtension(reader: ByteReader, tag: number, m: WireMessage): void {
+  if (tag === tags.commitTerm) m.commitTerm = reader.uvarint()
+  else if (tag === tags.eraftPriority) m.priority = reader.int()
+  else reader.skip(tag, raftRsFields)
+}
+
+/** Validates the cluster name. The field is optional, because other implementations do not send it. */
+function checkCluster(reader: ByteReader, cluster: Uint8Array | null): void {
+  const start = reader.offset
+  const name = reader.bytes()
+  if (cluster === null) return
+  const isSame = name.length === cluster.length && name.every((byte, i) => byte === cluster[i])
+  if (!isSame) throw decodeError('a message from the same cluster', start, new TextDecoder().decode(name))
+}
+
+// Fields 13 and 14 differ between the implementations and are skipped whatever their wire type.
+const etcdFields: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006,
+])
+const raftRsFields: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 16, 1001, 1005, 1006,
+])
+
+/**
+ * Decodes a run of normal entries under 16 KiB whose fields are term, index and data, in that order.
+ * This fast path halves the time to decode a typical MsgApp. The caller has consumed the first entry's tag.
+ * @returns false if the next entry needs the general decoder; the reader is then just past that entry's tag
+ */
+function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
+  const { source: bytes, buffer, byteOffset, end: limit } = reader
+  let start = reader.offset
+  while (entries.length < maxEntries) {
+    let offset = start
+    // Varints of up to two bytes are decoded inline. Reading past the end gives `undefined`, which ends the loop.
+    let size = bytes[offset++] as number
+    if (size > 0x7f) {
+      const highByte = bytes[offset++] as number
+      if (!(highByte < 0x80)) break
+      size = (size & 0x7f) | (highByte << 7)
+    }
+    const end = offset + size
+
+    if (bytes[offset++] !== 0x10) break
+    let term = bytes[offset++] as number
+    if (term > 0x7f) {
+      const highByte = bytes[offset++] as number
+      if (!(highByte < 0x80)) break
+      term = (term & 0x7f) | (highByte << 7)
+    }
+
+    if (bytes[offset++] !== 0x18) break
+    const index = decodeShortVarint(bytes, offset)
+    if (index < 0) break
+    offset += shortVarintSize(index)
+
+    if (bytes[offset++] !== 0x22) break
+    let length = bytes[offset++] as number
+    if (length > 0x7f) {
+      const highByte = bytes[offset++] as number
+      if (!(highByte < 0x80)) break
+      length = (length & 0x7f) | (highByte << 7)
+    }
+
+    // This single bounds check covers all reads above.
+    if (offset + length !== end || end > limit) break
+    const data = new Uint8Array(buffer, byteOffset + offset, length)
+    entries.push({ type: 'EntryNormal', term, index, data })
+    start = end + 1
+    if (end === limit || bytes[end] !== entryTag) {
+      reader.offset = end
+      return true
+    }
+  }
+  reader.offset = start
+  return false
+}
+
+/** Field 7 of a message. */
+const entryTag = 0x3a
+
+/** Decodes a varint of up to five bytes. Returns -1 for a longer one. */
+function decodeShortVarint(bytes: Uint8Array, offset: number): number {
+  let byte = bytes[offset] as number
+  if (byte < 0x80) return byte
+  let value = byte & 0x7f
+  byte = bytes[offset + 1] as number
+  if (byte < 0x80) return value | (byte << 7)
+  value |= (byte & 0x7f) << 7
+  byte = bytes[offset + 2] as number
+  if (byte < 0x80) return value | (byte << 14)
+  value |= (byte & 0x7f) << 14
+  byte = bytes[offset + 3] as number
+  if (byte < 0x80) return value | (byte << 21)
+  value |= (byte & 0x7f) << 21
+  byte = bytes[offset + 4] as number
+  return byte < 0x80 ? value + byte * 0x1000_0000 : -1
+}
+
+/** Returns the minimal size of a varint. A padded varint fails the caller's next tag check. */
+function shortVarintSize(value: number): number {
+  if (value < 0x80) return 1
+  if (value < 0x4000) return 2
+  if (value < 0x20_0000) return 3
+  return value < 0x1000_0000 ? 4 : 5
+}

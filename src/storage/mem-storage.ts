@@ -1,7 +1,3 @@
-/**
- * A storage in memory, for tests, examples and simulations: what it holds is as durable as the process.
- */
-
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
 import { assertValid } from '../core/errors.ts'
 import { EntryList } from '../core/entry-list.ts'
@@ -16,28 +12,30 @@ import type {
   Snapshot,
   Term,
 } from '../core/types.ts'
-import { checkIndex, checkMaxSize, type InitialMembership, flawOf, membersFlaw } from './check-argument.ts'
 import {
+  checkBatch,
   checkCompact,
   checkConfState,
-  checkOwnSnapshot,
-  withFittingBatch,
-  type Outline,
-} from './check-fit.ts'
+  checkIndex,
+  checkMaxSize,
+  checkLocalSnapshot,
+  type InitialMembership,
+  validateInitialMembership,
+  type LogBounds,
+} from './validate.ts'
 import type { Storage, WriteBatch } from './storage.ts'
 
-/** Slots for entries that are kept when there are fewer: as many as most services have between two snapshots. */
-const mostKept = 16_384
+/** Entry slots that stay allocated after compaction: enough for a typical snapshot interval. */
+const maxRetainedCapacity = 16_384
 
-/** What is held. */
-class Held implements Outline {
+class MemLog implements LogBounds {
   hardState: HardState | null = null
   snapshot: Snapshot | null = null
-  /** A membership that was saved by itself; `null` if none was. */
+  /** Set by `saveConfState`. */
   confState: StoredConfState | null = null
-  /** The entry before the first one that is held. */
+  /** The last compacted entry. */
   compacted: EntryId = { index: 0, term: 0 }
-  readonly entries = new EntryList(1, mostKept)
+  readonly entries = new EntryList(1, maxRetainedCapacity)
 
   get lastIndex(): LogIndex {
     return this.entries.next - 1
@@ -49,18 +47,31 @@ class Held implements Outline {
   }
 }
 
-/** The log of one node, in an array. */
+/**
+ * An in-memory {@link Storage} for tests, examples and simulations. Its contents are lost when the process exits.
+ *
+ * @example
+ * ```ts
+ * const initialMember = MemStorage.bootstrap({ voters: [1, 2, 3] })
+ * const joiningMember = new MemStorage()
+ * ```
+ */
 export class MemStorage implements Storage {
-  readonly #held = new Held()
+  readonly #log = new MemLog()
 
   /**
-   * The storage of a first member of a new group. It begins with a snapshot of the membership at index 1, so that whoever
-   * joins later, with an empty storage, is sent that and never believes to be alone.
+   * Creates the storage of an initial cluster member. The configuration is stored as a snapshot at index 1, so a node
+   * that joins later with an empty storage receives the whole configuration at once.
+   * @throws UsageError if `members` is invalid
    */
   static bootstrap(members: InitialMembership): MemStorage {
     const storage = new MemStorage()
-    const flaw = flawOf(() => membersFlaw(members))
-    assertValid(flaw, 'proper first members', 'List each node once, with an id >= 1', members)
+    assertValid(
+      validateInitialMembership(members),
+      'a valid initial membership',
+      'List each node once, with an id >= 1',
+      members,
+    )
     const { voters, learners = [] } = members
     const confState = { ...emptyConfState, voters, learners }
     storage.append({
@@ -73,93 +84,86 @@ export class MemStorage implements Storage {
   }
 
   hardState(): HardState | null {
-    return this.#held.hardState
+    return this.#log.hardState
   }
 
   confState(): StoredConfState {
-    const { snapshot, confState: saved } = this.#held
+    const { snapshot, confState: saved } = this.#log
     const { confState, index } = snapshot ?? { confState: emptyConfState, index: 0 }
     return saved !== null && saved.index > index ? saved : { confState, index }
   }
 
   firstIndex(): LogIndex {
-    return this.#held.compacted.index + 1
+    return this.#log.compacted.index + 1
   }
 
   lastIndex(): LogIndex {
-    return this.#held.lastIndex
+    return this.#log.lastIndex
   }
 
   term(index: LogIndex): Term | Compacted | Unavailable {
     checkIndex('index', index)
-    return this.#held.term(index)
+    return this.#log.term(index)
   }
 
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
     checkIndex('lo', lo)
     checkIndex('hi', hi)
     checkMaxSize(maxSize)
-    const { compacted, entries } = this.#held
+    const { compacted, entries } = this.#log
     if (lo <= compacted.index) return 'compacted'
     if (hi > entries.next) return 'unavailable'
     return entries.slice(lo, hi, maxSize)
   }
 
   snapshot(): Snapshot | 'temporarily-unavailable' {
-    return this.#held.snapshot ?? 'temporarily-unavailable'
+    return this.#log.snapshot ?? 'temporarily-unavailable'
   }
 
-  /** @throws UsageError if entries leave a gap or fall in term, or the snapshot is no newer than the stored one; nothing has changed then */
+  /** @throws UsageError if the entries leave a gap or their terms decrease, or the snapshot is stale; nothing is written */
   append(batch: WriteBatch): void {
-    withFittingBatch(this.#held, batch, write)
+    checkBatch(this.#log, batch)
+    const { hardState, entries, snapshot } = batch
+    if (snapshot !== null) installSnapshot(this.#log, snapshot)
+    if (entries.length > 0) replaceTail(this.#log, entries)
+    if (hardState !== null) this.#log.hardState = hardState
   }
 
-  /** @throws UsageError if `index` is not stored, or not beyond the last snapshot, or `confState` is no proper one */
+  /** @throws UsageError if `index` is not in the log or not after the last snapshot, or `confState` is invalid */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    const term = checkOwnSnapshot(this.#held, index, confState, data)
+    const term = checkLocalSnapshot(this.#log, index, confState, data)
     const snapshot = { index, term, confState: canonicalConfState(confState), data }
-    this.#held.snapshot = snapshot
+    this.#log.snapshot = snapshot
     return snapshot
   }
 
-  /** @throws UsageError if `index` is not stored, or `confState` is no proper one */
+  /** @throws UsageError if `index` is beyond the log, or `confState` is invalid */
   saveConfState(confState: ConfState, index: LogIndex): void {
-    checkConfState(this.#held, confState, index)
-    this.#held.confState = { confState: canonicalConfState(confState), index }
+    checkConfState(this.#log, confState, index)
+    this.#log.confState = { confState: canonicalConfState(confState), index }
   }
 
-  /** @throws UsageError if `index` is compacted already, or no snapshot stands in for it */
+  /** @throws UsageError if `index` is already compacted or not covered by a snapshot */
   compact(index: LogIndex): void {
-    const term = checkCompact(this.#held, index)
-    this.#held.entries.dropBefore(index + 1)
-    this.#held.compacted = { index, term }
+    const term = checkCompact(this.#log, index)
+    this.#log.entries.dropBefore(index + 1)
+    this.#log.compacted = { index, term }
   }
 }
 
-function write(
-  held: Held,
-  hardState: HardState | null,
-  entries: readonly Entry[],
-  snapshot: Snapshot | null,
-): void {
-  if (snapshot !== null) install(held, snapshot)
-  if (entries.length > 0) replaceTail(held, entries)
-  if (hardState !== null) held.hardState = hardState
-}
-
-function install(held: Held, snapshot: Snapshot): void {
+function installSnapshot(log: MemLog, snapshot: Snapshot): void {
   const { index, term } = snapshot
-  held.snapshot = snapshot
-  held.confState = null
-  held.compacted = { index, term }
-  held.entries.restartAt(index + 1)
+  log.snapshot = snapshot
+  log.confState = null
+  log.compacted = { index, term }
+  log.entries.reset(index + 1)
 }
 
-function replaceTail({ compacted, entries: own }: Held, entries: readonly Entry[]): void {
+function replaceTail({ compacted, entries: stored }: MemLog, entries: readonly Entry[]): void {
   const first = (entries[0] as Entry).index
-  // A late write may begin before what has been compacted since: that part of it is in the snapshot.
+  // A delayed write may include entries that were compacted since. The snapshot covers them.
   const skipped = Math.max(0, compacted.index + 1 - first)
   if (skipped >= entries.length) return
-  own.cutOff(first + skipped)
-  for (let i = skipped; i < entries.length; i++) own.push(entries[i] as Entry)
+  stored.truncateFrom(first + skipped)
+  for (let i = skipped; i < entries.length; i++) stored.push(entries[i] as Entry)
 }

@@ -1,36 +1,32 @@
-/** Snapshots that are too large to be carried in memory and in messages: their bytes lie here, and travel in pieces. */
-
 import type { Snapshot } from '../core/types.ts'
 
+/** A few opaque bytes that identify snapshot data in a {@link SnapshotStore} and allow the store to verify it. */
+export type SnapshotRef = Uint8Array
+
 /**
- * Where the bytes of snapshots are. The node itself sees only a ticket: `data` of such a {@link Snapshot} is a few bytes that say
- * which bytes are meant, and how to tell that they are the right ones. A transport that has such a store sends the bytes along
- * with the MsgSnap, and its peer puts them into its own store before the message is handed to the node.
+ * Stores snapshots that are too large for memory or for one message. {@link Snapshot.data} then holds only a
+ * {@link SnapshotRef}. The transport streams the data along with MsgSnap, and the receiver saves it to its own store
+ * before delivering the message.
  */
 export interface SnapshotStore {
+  /** Stores a local snapshot. Resolves to its reference when the data is durable. */
+  save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef>
+  /** Returns the size in bytes. Throws if the data is missing or does not match the reference. */
+  size(ref: SnapshotRef): number
   /**
-   * Puts bytes away: those of a snapshot that this node makes.
-   * @returns the ticket, when the bytes are durable
+   * Reads the data in chunks, which the caller owns.
+   * @param start - byte offset; 0 by default
+   * @param getBuffer - supplies the buffer for the next chunk, so that the caller can reuse buffers. A store may ignore it
    */
-  save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<Uint8Array>
-  /** The number of bytes behind a ticket. Throws if there are none, or they are not those that the ticket means. */
-  size(ticket: Uint8Array): number
+  read(ref: SnapshotRef, start?: number, getBuffer?: () => Uint8Array): AsyncIterable<Uint8Array>
   /**
-   * The bytes behind a ticket, in order, in pieces of a moderate size; from `start` on. The pieces are the reader's.
-   * @param memory - gives an array for the next piece, which may be a part of it: for a reader that can use a few again and again, where to
-   * allocate as much as a large snapshot has would keep the garbage collector busy. A store need not ask for it
-   */
-  read(ticket: Uint8Array, start?: number, memory?: () => Uint8Array): AsyncIterable<Uint8Array>
-  /**
-   * Puts away what a peer sends for one of its snapshots. Rejects, and keeps nothing, if the chunks fail, or end and are not what
-   * the ticket means.
-   * @returns the snapshot to hand to the node, with a ticket of this store, when the bytes are durable
+   * Stores a snapshot from a peer. Rejects and stores nothing if the stream fails or does not match the peer's reference.
+   * @returns the snapshot with a reference into this store, when the data is durable
    */
   receive(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<Snapshot>
   /**
-   * Nothing but what these tickets stand for is needed any more. What is being read or received meanwhile stays. One that was put away
-   * since the last call stays once more: the node may not have heard of it yet. Without any ticket: a node begins a
-   * group, and whatever is there is that of another log.
+   * Deletes all snapshots except `refs`, those being read or received, and those stored since the previous call, which the
+   * node may not know of yet. An empty list means that the node is bootstrapping, so existing snapshots belong to another log.
    */
-  keep(tickets: readonly Uint8Array[]): Promise<void>
+  retain(refs: readonly SnapshotRef[]): Promise<void>
 }

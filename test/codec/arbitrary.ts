@@ -1,4 +1,4 @@
-/** Messages, entries and states at random, with everything in them that the types allow. */
+/** fast-check generators for every value that the message, entry and state types allow. */
 
 import fc from 'fast-check'
 import type {
@@ -15,26 +15,26 @@ import type {
   Snapshot,
 } from 'quorate'
 
-const largest = Number.MAX_SAFE_INTEGER
+const maxSafe = Number.MAX_SAFE_INTEGER
 
-/** Where the length of a varint changes, and everything between. */
-const anyCount: fc.Arbitrary<number> = fc.oneof(
+/** Biased toward the values at which the length of a varint changes. */
+const anyUint: fc.Arbitrary<number> = fc.oneof(
   fc.nat(300),
-  fc.nat({ max: largest }),
+  fc.nat({ max: maxSafe }),
   fc.integer({ min: 0, max: 53 }).map((bits) => 2 ** bits - 1),
   fc.integer({ min: 0, max: 52 }).map((bits) => 2 ** bits),
 )
 
-/** Payloads, now and then one that is a view of something larger. */
+/** Includes views with a nonzero byte offset. */
 const anyBytes: fc.Arbitrary<Uint8Array> = fc
   .tuple(fc.uint8Array({ maxLength: 300 }), fc.nat(3))
   .map(([content, skip]) => content.subarray(skip))
 
-const orNull = <T>(some: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(some, { nil: null })
+const orNull = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
 
 const anySingle: fc.Arbitrary<ConfChangeSingle> = fc.record({
   type: fc.constantFrom('AddNode' as const, 'RemoveNode', 'UpdateNode', 'AddLearnerNode'),
-  nodeId: anyCount,
+  nodeId: anyUint,
 })
 
 const anyV1: fc.Arbitrary<ConfChangeV1> = fc
@@ -55,10 +55,10 @@ const anyProposal: fc.Arbitrary<ProposedEntry> = fc.oneof(
 )
 
 export const anyEntry: fc.Arbitrary<Entry> = fc
-  .tuple(anyProposal, anyCount, anyCount)
+  .tuple(anyProposal, anyUint, anyUint)
   .map(([proposal, term, index]) => Object.assign({ term, index }, proposal))
 
-const ids = fc.array(anyCount, { maxLength: 5 })
+const ids = fc.array(anyUint, { maxLength: 5 })
 
 export const anyConfState: fc.Arbitrary<ConfState> = fc.record({
   voters: ids,
@@ -69,81 +69,96 @@ export const anyConfState: fc.Arbitrary<ConfState> = fc.record({
 })
 
 export const anyHardState: fc.Arbitrary<HardState> = fc.record({
-  term: anyCount,
-  vote: orNull(anyCount.map((id) => Math.max(1, id))),
-  commit: anyCount,
+  term: anyUint,
+  vote: orNull(anyUint.map((id) => Math.max(1, id))),
+  commit: anyUint,
 })
 
 export const anySnapshot: fc.Arbitrary<Snapshot> = fc.record({
-  index: anyCount,
-  term: anyCount,
+  index: anyUint,
+  term: anyUint,
   confState: anyConfState,
   data: anyBytes,
 })
 
-/** Bytes that could not be a number of ours: those are read as the number. */
+/** Excludes the contexts that decode as a round number. */
 const foreignContext = fc
   .uint8Array({ minLength: 1, maxLength: 20 })
   .filter((content) => content.length !== 8 || (content[0] as number) > 0 || (content[1] as number) > 0x1f)
-const anyContext: fc.Arbitrary<HeartbeatContext> = fc.oneof(fc.constant(null), anyCount, foreignContext)
+const anyContext: fc.Arbitrary<HeartbeatContext> = fc.oneof(fc.constant(null), anyUint, foreignContext)
 
-const committed: fc.Arbitrary<EntryId | null> = orNull(fc.record({ term: anyCount, index: anyCount }))
-const ends = { from: anyCount, to: anyCount }
-const inTerm = { ...ends, term: anyCount }
-const session = orNull(anyCount)
-const is = <T extends string>(type: T): { type: fc.Arbitrary<T> } => ({ type: fc.constant(type) })
+const committed: fc.Arbitrary<EntryId | null> = orNull(fc.record({ term: anyUint, index: anyUint }))
+const route = { from: anyUint, to: anyUint }
+const routeAndTerm = { ...route, term: anyUint }
+const session = orNull(anyUint)
+const ofType = <T extends string>(type: T): { type: fc.Arbitrary<T> } => ({ type: fc.constant(type) })
 const vote = {
-  ...inTerm,
-  lastLogIndex: anyCount,
-  lastLogTerm: anyCount,
+  ...routeAndTerm,
+  lastLogIndex: anyUint,
+  lastLogTerm: anyUint,
   transfer: fc.boolean(),
   priority: fc.oneof(fc.constant(0), fc.maxSafeInteger()),
   committed,
 }
 
-/** By type: nothing is forgotten when one is added, or this does not compile. */
+/** The mapped type forces a generator for every message type. */
 const byType: { readonly [T in PeerMessage['type']]: fc.Arbitrary<Extract<PeerMessage, { type: T }>> } = {
-  MsgProp: fc.record({ ...is('MsgProp'), ...ends, entries: fc.array(anyProposal, { maxLength: 6 }) }),
+  MsgProp: fc.record({ ...ofType('MsgProp'), ...route, entries: fc.array(anyProposal, { maxLength: 6 }) }),
   MsgApp: fc.record({
-    ...is('MsgApp'),
-    ...inTerm,
+    ...ofType('MsgApp'),
+    ...routeAndTerm,
     session,
-    prevLogIndex: anyCount,
-    prevLogTerm: anyCount,
+    prevLogIndex: anyUint,
+    prevLogTerm: anyUint,
     entries: fc.array(anyEntry, { maxLength: 6 }),
-    commit: anyCount,
+    commit: anyUint,
   }),
   MsgAppResp: fc.oneof(
     fc.record({
-      ...is('MsgAppResp'),
-      ...inTerm,
+      ...ofType('MsgAppResp'),
+      ...routeAndTerm,
       session,
       reject: fc.constant(false as const),
-      match: anyCount,
+      match: anyUint,
     }),
     fc.record({
-      ...is('MsgAppResp'),
-      ...inTerm,
+      ...ofType('MsgAppResp'),
+      ...routeAndTerm,
       session,
       reject: fc.constant(true as const),
-      rejected: anyCount,
-      hint: fc.record({ term: anyCount, index: anyCount }),
+      rejected: anyUint,
+      hint: fc.record({ term: anyUint, index: anyUint }),
     }),
   ),
-  MsgVote: fc.record({ ...is('MsgVote'), ...vote }),
-  MsgPreVote: fc.record({ ...is('MsgPreVote'), ...vote }),
-  MsgVoteResp: fc.record({ ...is('MsgVoteResp'), ...inTerm, reject: fc.boolean(), committed }),
-  MsgPreVoteResp: fc.record({ ...is('MsgPreVoteResp'), ...inTerm, reject: fc.boolean(), committed }),
-  MsgHeartbeat: fc.record({ ...is('MsgHeartbeat'), ...inTerm, commit: anyCount, context: anyContext }),
-  MsgHeartbeatResp: fc.record({ ...is('MsgHeartbeatResp'), ...inTerm, context: anyContext }),
-  MsgSnap: fc.record({ ...is('MsgSnap'), ...inTerm, session, snapshot: anySnapshot }),
-  MsgTransferLeader: fc.record({ ...is('MsgTransferLeader'), ...inTerm }),
-  MsgTimeoutNow: fc.record({ ...is('MsgTimeoutNow'), ...inTerm }),
+  MsgVote: fc.record({ ...ofType('MsgVote'), ...vote }),
+  MsgPreVote: fc.record({ ...ofType('MsgPreVote'), ...vote }),
+  MsgVoteResp: fc.record({ ...ofType('MsgVoteResp'), ...routeAndTerm, reject: fc.boolean(), committed }),
+  MsgPreVoteResp: fc.record({
+    ...ofType('MsgPreVoteResp'),
+    ...routeAndTerm,
+    reject: fc.boolean(),
+    committed,
+  }),
+  MsgHeartbeat: fc.record({
+    ...ofType('MsgHeartbeat'),
+    ...routeAndTerm,
+    commit: anyUint,
+    context: anyContext,
+  }),
+  MsgHeartbeatResp: fc.record({ ...ofType('MsgHeartbeatResp'), ...routeAndTerm, context: anyContext }),
+  MsgSnap: fc.record({ ...ofType('MsgSnap'), ...routeAndTerm, session, snapshot: anySnapshot }),
+  MsgTransferLeader: fc.record({ ...ofType('MsgTransferLeader'), ...routeAndTerm }),
+  MsgTimeoutNow: fc.record({ ...ofType('MsgTimeoutNow'), ...routeAndTerm }),
   MsgReadIndex: fc.record(
-    { ...is('MsgReadIndex'), ...ends, context: anyBytes, requireQuorum: fc.constant(true) },
+    { ...ofType('MsgReadIndex'), ...route, context: anyBytes, requireQuorum: fc.constant(true) },
     { requiredKeys: ['type', 'from', 'to', 'context'] },
   ),
-  MsgReadIndexResp: fc.record({ ...is('MsgReadIndexResp'), ...inTerm, index: anyCount, context: anyBytes }),
+  MsgReadIndexResp: fc.record({
+    ...ofType('MsgReadIndexResp'),
+    ...routeAndTerm,
+    index: anyUint,
+    context: anyBytes,
+  }),
 }
 
 export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(...Object.values(byType))

@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest'
 import { OptionsError, type PeerMessage } from 'quorate'
 import { ByteWriter, CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate/codec'
-import { difference } from '../../src/testing/difference.ts'
+import { difference } from '../../src/testing/assert.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 
 const message: PeerMessage = { type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 }
 
-describe('a codec with a cluster', () => {
+describe('cluster option', () => {
   const orders = new MessageCodec({ cluster: 'orders' })
 
-  test('names it in each message, and takes those that name it', () => {
+  test('round-trips every message with the cluster name', () => {
     for (const m of everyMessage(2, 3, 4)) {
       const bytes = orders.encode(m)
       expect(bytes.length).toBe(orders.size(m))
@@ -20,22 +20,22 @@ describe('a codec with a cluster', () => {
     }
   })
 
-  test.each(['order', 'orders!', 'Orders', 'örders'])('refuses a message of %s', (cluster) => {
+  test.each(['order', 'orders!', 'Orders', 'örders'])('rejects a message from cluster %s', (cluster) => {
     const bytes = new MessageCodec({ cluster }).encode(message)
     expect(() => orders.decode(bytes)).toThrow(`got "${cluster}" (string)`)
     expect(() => orders.decode(bytes)).toThrow(CodecError)
   })
 
-  test('takes a message that names none: those of other implementations do not', () => {
+  test('accepts a message without a cluster name', () => {
     expect(orders.decode(encodeMessage(message))).toEqual(message)
   })
 
-  test('is understood by who does not ask for it', () => {
+  test('ignores the cluster name if the option is not set', () => {
     expect(decodeMessage(orders.encode(message))).toEqual(message)
   })
 })
 
-describe('the bytes of messages', () => {
+describe('buffer pooling', () => {
   const withPayload = (i: number): PeerMessage => ({
     type: 'MsgProp',
     from: 1,
@@ -44,7 +44,7 @@ describe('the bytes of messages', () => {
     entries: [{ type: 'EntryNormal', data: new Uint8Array((i * 397) % 12_000).fill(i) }],
   })
 
-  test('stay what they are, whatever is encoded after them or cannot be', () => {
+  test('never overwrites an earlier result, even after a failed encode', () => {
     const codec = new MessageCodec()
     const encoded = Array.from({ length: 100 }, (__, i) => {
       expect(() => codec.encode({ ...message, term: -1 })).toThrow(CodecError)
@@ -54,7 +54,7 @@ describe('the bytes of messages', () => {
       expect(difference(codec.decode(bytes), withPayload(i))).toBeNull()
   })
 
-  test('keep no more memory than a slab alive', () => {
+  test('retains at most one 64 KiB slab per result', () => {
     const codec = new MessageCodec()
     for (let i = 0; i < 100; i++)
       expect(codec.encode(withPayload(i)).buffer.byteLength).toBeLessThanOrEqual(64 * 1024)
@@ -66,7 +66,7 @@ test.each([
   [{ dialect: 'toString' }, 'dialect'],
   [{ cluster: '' }, 'cluster'],
   [{ cluster: 7 }, 'cluster'],
-])('the options %o are refused', (options, option) => {
+])('rejects the options %o', (options, option) => {
   expect(() => new MessageCodec(options as never)).toThrow(OptionsError)
   expect(() => new MessageCodec(options as never)).toThrow(`\`${option}\``)
 })

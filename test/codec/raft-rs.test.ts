@@ -3,25 +3,24 @@ import type { ConfChange, Entry, PeerMessage, ProposedEntry } from 'quorate'
 import { CodecError, decodeMessage, MessageCodec } from 'quorate/codec'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { bytes, entry } from '../support/entries.ts'
-import { snapshot } from './expected.ts'
-import { goldenFile, goldenLines, hex, unhex } from './golden-files.ts'
+import { snapshot } from './etcd-expected.ts'
+import { goldenFile, goldenLines, hex, unhex } from './helpers.ts'
 
 const codec = new MessageCodec({ dialect: 'raft-rs' })
-const way = { from: 1, to: 2, term: 5 }
+const route = { from: 1, to: 2, term: 5 }
 
-/** What a Rust program has written with eraftpb. */
+/** Messages encoded with eraftpb by the Rust program. */
 const golden = new Map(
-  (JSON.parse(goldenFile('raft-rs.json')) as { name: string; hex: string }[]).map((one) => [
-    one.name,
-    unhex(one.hex),
+  (JSON.parse(goldenFile('raft-rs.json')) as { name: string; hex: string }[]).map((item) => [
+    item.name,
+    unhex(item.hex),
   ]),
 )
 
-/** What each of them is to us. */
 const expected: Readonly<Record<string, PeerMessage>> = {
-  'MsgVote with a priority and what is committed': {
+  'MsgVote with a priority and commit information': {
     type: 'MsgVote',
-    ...way,
+    ...route,
     lastLogIndex: 303,
     lastLogTerm: 4,
     transfer: false,
@@ -30,31 +29,31 @@ const expected: Readonly<Record<string, PeerMessage>> = {
   },
   'MsgPreVote with a priority below 0': {
     type: 'MsgPreVote',
-    ...way,
+    ...route,
     lastLogIndex: 303,
     lastLogTerm: 4,
     transfer: false,
     priority: -7,
     committed: null,
   },
-  'MsgVoteResp with what is committed': {
+  'MsgVoteResp with commit information': {
     type: 'MsgVoteResp',
-    ...way,
+    ...route,
     reject: true,
     committed: { index: 300, term: 4 },
   },
   'MsgAppResp that asks for a snapshot': {
     type: 'MsgAppResp',
-    ...way,
+    ...route,
     session: null,
     reject: true,
     rejected: 303,
     hint: { index: 200, term: 3 },
   },
-  'MsgHeartbeatResp with a commit index': { type: 'MsgHeartbeatResp', ...way, context: bytes('ctx') },
+  'MsgHeartbeatResp with a commit index': { type: 'MsgHeartbeatResp', ...route, context: bytes('ctx') },
   'MsgApp with an entry that has a context': {
     type: 'MsgApp',
-    ...way,
+    ...route,
     session: null,
     prevLogIndex: 0,
     prevLogTerm: 0,
@@ -63,7 +62,7 @@ const expected: Readonly<Record<string, PeerMessage>> = {
   },
   'MsgApp with changes': {
     type: 'MsgApp',
-    ...way,
+    ...route,
     session: null,
     prevLogIndex: 0,
     prevLogTerm: 0,
@@ -93,20 +92,20 @@ const expected: Readonly<Record<string, PeerMessage>> = {
     ],
     commit: 0,
   },
-  MsgSnap: { type: 'MsgSnap', ...way, session: null, snapshot },
+  MsgSnap: { type: 'MsgSnap', ...route, session: null, snapshot },
 }
 
-describe('messages that raft-rs has written', () => {
-  test('are all expected to be something', () => {
+describe('messages encoded by raft-rs', () => {
+  test('has an expectation for every case', () => {
     expect([...golden.keys()].toSorted()).toEqual(Object.keys(expected).toSorted())
   })
 
-  test.each(Object.entries(expected))('%s', (name, message) => {
+  test.each(Object.entries(expected))('round-trips %s', (name, message) => {
     expect(codec.decode(golden.get(name) as Uint8Array)).toEqual(message)
     expect(codec.decode(codec.encode(message))).toEqual(message)
   })
 
-  test('mean something else in the dialect of etcd, whose number of a learner is that of an update', () => {
+  test('misreads AddLearnerNode as UpdateNode with the etcd dialect', () => {
     const misread = decodeMessage(golden.get('MsgApp with changes') as Uint8Array)
     expect(misread).toMatchObject({ entries: [{ change: { type: 'UpdateNode' } }, {}, {}] })
   })
@@ -114,27 +113,29 @@ describe('messages that raft-rs has written', () => {
 
 /** raft-rs has no `UpdateNode`. */
 function withoutUpdates(m: PeerMessage): PeerMessage {
-  const changed = <T extends { type: string }>(one: T): T =>
-    one.type === 'UpdateNode' ? { ...one, type: 'AddLearnerNode' } : one
-  const ofChange = (change: ConfChange | null): ConfChange | null =>
-    change?.version === 2 ? { ...change, changes: change.changes.map(changed) } : change && changed(change)
-  const ofEntry = <E extends Entry | ProposedEntry>(one: E): E =>
-    one.type === 'EntryNormal' ? one : { ...one, change: ofChange(one.change) }
-  if (m.type === 'MsgProp') return { ...m, entries: m.entries.map(ofEntry) }
-  return m.type === 'MsgApp' ? { ...m, entries: m.entries.map(ofEntry) } : m
+  const replaceUpdate = <T extends { type: string }>(item: T): T =>
+    item.type === 'UpdateNode' ? { ...item, type: 'AddLearnerNode' } : item
+  const mapChange = (change: ConfChange | null): ConfChange | null =>
+    change?.version === 2
+      ? { ...change, changes: change.changes.map(replaceUpdate) }
+      : change && replaceUpdate(change)
+  const mapEntry = <E extends Entry | ProposedEntry>(item: E): E =>
+    item.type === 'EntryNormal' ? item : { ...item, change: mapChange(item.change) }
+  if (m.type === 'MsgProp') return { ...m, entries: m.entries.map(mapEntry) }
+  return m.type === 'MsgApp' ? { ...m, entries: m.entries.map(mapEntry) } : m
 }
 
-/** To proto3 no bytes are as good as none, and so is 0. */
+/** Normalizes as proto3 does, which treats zero and empty values as absent. */
 function withoutZeros(m: PeerMessage): PeerMessage {
-  const ofEntry = <E extends Entry | ProposedEntry>(one: E): E =>
-    one.type === 'EntryNormal' && one.data?.length === 0 ? { ...one, data: null } : one
+  const mapEntry = <E extends Entry | ProposedEntry>(item: E): E =>
+    item.type === 'EntryNormal' && item.data?.length === 0 ? { ...item, data: null } : item
   if ('committed' in m && m.committed?.index === 0) return { ...m, committed: null }
-  if (m.type === 'MsgProp') return { ...m, entries: m.entries.map(ofEntry) }
-  return m.type === 'MsgApp' ? { ...m, entries: m.entries.map(ofEntry) } : m
+  if (m.type === 'MsgProp') return { ...m, entries: m.entries.map(mapEntry) }
+  return m.type === 'MsgApp' ? { ...m, entries: m.entries.map(mapEntry) } : m
 }
 
-/** What the reader in Rust says of one message: what it saw of it, and in what bytes it writes it again. */
-interface Read {
+/** The Rust program's result for one message. `hex` is its re-encoding. */
+interface DecodeReport {
   readonly name: string
   readonly type: string
   readonly changes: string
@@ -143,42 +144,42 @@ interface Read {
   readonly hex: string
 }
 
-describe('what quorate has written for raft-rs', () => {
+describe('messages encoded by quorate for raft-rs', () => {
   const messages = everyMessage(2, 3, 4).map(withoutUpdates)
-  const read = goldenLines<Read>('read-by-raft-rs.jsonl')
+  const reports = goldenLines<DecodeReport>('read-by-raft-rs.jsonl')
 
-  test('is what the reader in Rust was given', async () => {
-    const given = messages.map((m, i) =>
+  test('produces the bytes that the Rust program was given', async () => {
+    const lines = messages.map((m, i) =>
       JSON.stringify({ name: `${i} ${m.type}`, hex: hex(codec.encode(m)) }),
     )
-    await expect(`${given.join('\n')}\n`).toMatchFileSnapshot('golden/quorate-raft-rs.jsonl')
-    expect(read.map(({ name }) => name)).toEqual(messages.map((m, i) => `${i} ${m.type}`))
+    await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot('golden/quorate-raft-rs.jsonl')
+    expect(reports.map(({ name }) => name)).toEqual(messages.map((m, i) => `${i} ${m.type}`))
   })
 
   test.each(messages.map((m, i) => [i, m.type, m] as const))(
-    'is understood: %s, a %s, comes back as it was',
+    'round-trips case %s (%s) through raft-rs',
     (i, _, m) => {
-      expect(codec.decode(unhex(read[i]?.hex as string))).toEqual(withoutZeros(m))
+      expect(codec.decode(unhex(reports[i]?.hex as string))).toEqual(withoutZeros(m))
     },
   )
 
-  test('has learners, priorities and what is committed where raft-rs looks for them', () => {
+  test('encodes learners, priority and commit information as raft-rs expects', () => {
     for (const [i, m] of messages.entries()) {
-      const seen = read[i] as Read
+      const report = reports[i] as DecodeReport
       if (m.type === 'MsgVote') {
         const { index, term } = m.committed ?? { index: 0, term: 0 }
-        expect(seen).toMatchObject({ priority: String(m.priority), commit: `${index}@${term}` })
+        expect(report).toMatchObject({ priority: String(m.priority), commit: `${index}@${term}` })
       }
       if (m.type === 'MsgProp' && m.entries.length > 1) {
-        expect(seen.changes).toContain('[AddLearnerNode 3]')
-        expect(seen.changes).toContain(
+        expect(report.changes).toContain('[AddLearnerNode 3]')
+        expect(report.changes).toContain(
           '[Explicit, AddNode 8589934592, RemoveNode 1, AddLearnerNode 0, AddLearnerNode 5]',
         )
       }
     }
   })
 
-  test('is no update of a node: raft-rs would take it for another change', () => {
+  test('rejects UpdateNode, which raft-rs does not have', () => {
     const change = { version: 1, type: 'UpdateNode', nodeId: 2, context: null } as const
     const m: PeerMessage = { type: 'MsgProp', from: 1, to: 2, entries: [{ type: 'EntryConfChange', change }] }
     expect(() => codec.encode(m)).toThrow(CodecError)

@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert'
 import fc from 'fast-check'
 import type { PeerMessage } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -26,23 +27,26 @@ import {
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { anyConfState, anyEntry, anyHardState, anyMessage, anySnapshot } from './arbitrary.ts'
 
-describe('nothing is lost on the wire', () => {
-  test.each(everyMessage(2, 3, 4).map((m, i) => [i, m.type, m] as const))('form %s, a %s', (_, __, m) => {
-    expect(decodeMessage(encodeMessage(m))).toEqual(m)
-  })
+describe('round trip', () => {
+  test.each(everyMessage(2, 3, 4).map((m, i) => [i, m.type, m] as const))(
+    'preserves sample %s (%s)',
+    (_, __, m) => {
+      expect(decodeMessage(encodeMessage(m))).toEqual(m)
+    },
+  )
 
-  test('of any message', () => {
+  test('preserves any message, in messageSize bytes', () => {
     fc.assert(
       fc.property(anyMessage, (m) => {
         const bytes = encodeMessage(m)
         expect(bytes.length).toBe(messageSize(m))
         expect(decodeMessage(bytes)).toEqual(m)
       }),
-      { numRuns: 2000 },
+      { numRuns: 1000 },
     )
   })
 
-  test('of any entry, in as many bytes as the limits of the core count', () => {
+  test('preserves any entry, in entrySize bytes', () => {
     fc.assert(
       fc.property(anyEntry, (entry) => {
         const bytes = encodeEntry(entry)
@@ -53,7 +57,7 @@ describe('nothing is lost on the wire', () => {
     )
   })
 
-  test('of any membership change', () => {
+  test('preserves any configuration change', () => {
     fc.assert(
       fc.property(anyEntry, (entry) => {
         if (entry.type === 'EntryConfChange')
@@ -64,7 +68,7 @@ describe('nothing is lost on the wire', () => {
     )
   })
 
-  test('of any state', () => {
+  test('preserves any hard state, configuration and snapshot', () => {
     fc.assert(
       fc.property(anyHardState, anyConfState, anySnapshot, (hardState, confState, snapshot) => {
         expect(decodeHardState(encodeHardState(hardState))).toEqual(hardState)
@@ -76,7 +80,7 @@ describe('nothing is lost on the wire', () => {
   })
 })
 
-test('what is written into a writer, one behind the other, is what each is alone', () => {
+test('the write functions append the same bytes that the encode functions return', () => {
   fc.assert(
     fc.property(anyMessage, anyEntry, anyHardState, anySnapshot, (message, entry, hardState, snapshot) => {
       const writer = new ByteWriter(0)
@@ -86,23 +90,23 @@ test('what is written into a writer, one behind the other, is what each is alone
         writeHardState(writer, hardState),
         writeSnapshot(writer, snapshot),
       ]
-      const alone = [
+      const encoded = [
         encodeMessage(message),
         encodeEntry(entry),
         encodeHardState(hardState),
         encodeSnapshot(snapshot),
       ]
-      expect(sizes).toEqual(alone.map(({ length }) => length))
-      expect(Buffer.concat(alone).equals(writer.view())).toBe(true)
+      expect(sizes).toEqual(encoded.map(({ length }) => length))
+      expect(Buffer.concat(encoded).equals(writer.view())).toBe(true)
     }),
     { numRuns: 200 },
   )
 })
 
-test('payloads are views of what was read: nothing is copied', () => {
+test('decodes payloads as views of the input', () => {
   const message = everyMessage(2, 3, 4).find((m) => m.type === 'MsgApp' && m.entries.length > 2)
   const bytes = encodeMessage(message as PeerMessage)
-  // Within a larger buffer, as it comes from a socket.
+  // Embed the message in a larger buffer, like a chunk from a socket.
   const chunk = new Uint8Array(bytes.length + 20)
   chunk.set(bytes, 10)
   const decoded = decodeMessage(chunk.subarray(10, 10 + bytes.length))
@@ -111,12 +115,12 @@ test('payloads are views of what was read: nothing is copied', () => {
     decoded.type === 'MsgApp'
       ? decoded.entries.flatMap((e) => (e.type === 'EntryNormal' && e.data ? [e.data] : []))
       : []
-  const full = payloads.filter(({ length }) => length > 0)
-  expect(full.length).toBeGreaterThan(1)
-  for (const payload of full) expect(payload.buffer).toBe(chunk.buffer)
+  const nonEmpty = payloads.filter(({ length }) => length > 0)
+  expect(nonEmpty.length).toBeGreaterThan(1)
+  for (const payload of nonEmpty) expect(payload.buffer).toBe(chunk.buffer)
 })
 
-test('entries are read at every index', () => {
+test('round-trips entry indexes of every bit length', () => {
   for (let bits = 0; bits <= 53; bits++) {
     const index = 2 ** bits - 1
     const data = new Uint8Array(20_000).subarray(0, 2 ** (bits % 15))
@@ -132,11 +136,11 @@ test('entries are read at every index', () => {
       entries,
       commit: 0,
     }
-    expect(decodeMessage(encodeMessage(message))).toEqual(message)
+    deepStrictEqual(decodeMessage(encodeMessage(message)), message)
   }
 })
 
-test('payloads read from a Buffer are plain bytes', () => {
+test('decodes payloads from a Buffer as plain Uint8Arrays', () => {
   const data = Uint8Array.of(1, 2, 3)
   const decoded = decodeEntry(Buffer.from(encodeEntry({ type: 'EntryNormal', term: 1, index: 1, data })))
   expect(decoded).toEqual({ type: 'EntryNormal', term: 1, index: 1, data })

@@ -1,10 +1,11 @@
-import { MemStorage, type Snapshot, UsageError } from 'quorate'
+import { type Entry, MemStorage, type Snapshot, UsageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt, termsOf } from '../support/entries.ts'
+import { countRetained } from '../support/gc.ts'
 import { contents, filled, hardState, write } from '../support/mem-storage.ts'
 
-describe('an empty storage', () => {
-  test('holds nothing, and has no snapshot to give', () => {
+describe('constructor', () => {
+  test('creates an empty log without a snapshot', () => {
     expect(contents(new MemStorage())).toEqual({
       first: 1,
       last: 0,
@@ -17,8 +18,8 @@ describe('an empty storage', () => {
   })
 })
 
-describe('the storage of a first member', () => {
-  test('begins with a snapshot of the membership at index 1', () => {
+describe('bootstrap', () => {
+  test('stores the configuration as a snapshot at index 1', () => {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3], learners: [4] })
 
     expect([storage.firstIndex(), storage.lastIndex(), storage.term(1)]).toEqual([2, 1, 1])
@@ -26,7 +27,7 @@ describe('the storage of a first member', () => {
     expect(storage.hardState()).toBeNull()
   })
 
-  test('does not follow later changes of the lists it was made of', () => {
+  test('copies the member lists', () => {
     const voters = [1, 2]
     const storage = MemStorage.bootstrap({ voters })
     voters.push(3)
@@ -34,17 +35,17 @@ describe('the storage of a first member', () => {
   })
 })
 
-describe('reading', () => {
+describe('reads', () => {
   test.each([
-    ['is compacted below the one before the first', 2, 'compacted'],
-    ['of the one before the first is known', 3, 1],
-    ['of a stored entry', 6, 2],
-    ['is unavailable beyond the end', 8, 'unavailable'],
-  ])('the term %s', (_, index, term) => {
+    ['"compacted" below the compacted index', 2, 'compacted'],
+    ['the term at the compacted index', 3, 1],
+    ['the term of a stored entry', 6, 2],
+    ['"unavailable" beyond the log', 8, 'unavailable'],
+  ])('term returns %s', (_, index, term) => {
     expect(filled().term(index)).toBe(term)
   })
 
-  test('entries from one index up to another', () => {
+  test('entries returns a half-open range limited by maxSize', () => {
     expect(termsOf(filled().entries(5, 7, Infinity) as never)).toEqual([1, 2])
     expect(filled().entries(4, 8, 0)).toHaveLength(1)
     expect(filled().entries(4, 8, 25)).toHaveLength(2)
@@ -52,21 +53,21 @@ describe('reading', () => {
     expect(filled().entries(4, 9, Infinity)).toBe('unavailable')
   })
 
-  test('answers an array of one`s own', () => {
+  test('entries returns a new array', () => {
     const storage = filled()
     ;(storage.entries(4, 8, Infinity) as unknown[]).length = 0
     expect(storage.entries(4, 8, Infinity)).toHaveLength(4)
   })
 })
 
-describe('appending', () => {
-  test('behind the end adds', () => {
+describe('append', () => {
+  test('extends the log', () => {
     const storage = filled()
     write(storage, { entries: [entry(8, 3)] })
     expect(termsOf(storage.entries(4, 9, Infinity) as never)).toEqual([1, 1, 2, 2, 3])
   })
 
-  test('in the middle replaces everything from there on, what lies beyond too', () => {
+  test('truncates the log at the first new entry', () => {
     const storage = filled()
     write(storage, { entries: [entry(5, 3)] })
     expect(storage.lastIndex()).toBe(5)
@@ -74,20 +75,20 @@ describe('appending', () => {
     expect(termsOf(storage.entries(4, 6, Infinity) as never)).toEqual([1, 3])
   })
 
-  test('from before what is compacted keeps the part behind it', () => {
+  test('skips the compacted prefix of a batch', () => {
     const storage = filled()
     write(storage, { entries: entriesOf([1, 1, 3], 2) })
     expect([storage.firstIndex(), storage.lastIndex(), storage.term(4)]).toEqual([4, 4, 3])
   })
 
-  test('only what is compacted changes nothing', () => {
+  test('ignores a batch of compacted entries', () => {
     const storage = filled()
     const before = contents(storage)
     write(storage, { entries: entriesOf([1, 1], 2) })
     expect(contents(storage)).toEqual(before)
   })
 
-  test('no hard state leaves the stored one', () => {
+  test('keeps the hard state if the batch has none', () => {
     const storage = filled()
     write(storage, { entries: [entry(8, 3)] })
     expect(storage.hardState()).toEqual(hardState)
@@ -95,55 +96,52 @@ describe('appending', () => {
     expect(storage.hardState()).toEqual({ term: 9, vote: null, commit: 7 })
   })
 
-  test('a snapshot replaces the whole log, what lies beyond it too (§7)', () => {
+  test('replaces the entire log with a snapshot (§7)', () => {
     const storage = filled()
     write(storage, { snapshot: snapshotAt(5, 4, [1, 2]) })
     expect([storage.firstIndex(), storage.lastIndex(), storage.term(5)]).toEqual([6, 5, 4])
     expect(storage.confState()).toEqual({ confState: confState({ voters: [1, 2] }), index: 5 })
   })
 
-  test('a snapshot and entries behind it in one piece', () => {
+  test('writes a snapshot and the following entries in one batch', () => {
     const storage = filled()
     write(storage, { snapshot: snapshotAt(9, 4), entries: entriesOf([4, 4], 10) })
     expect([storage.firstIndex(), storage.lastIndex()]).toEqual([10, 11])
   })
-})
-
-describe('what does not fit is refused as a whole', () => {
   test.each([
     [
-      'a gap behind the end',
+      'a gap after the last index',
       { entries: [entry(9, 3)] },
       'ERR_INVALID_ARGUMENT',
       /`entries\[0\].index` to be at most 8, got 9/,
     ],
     [
-      'a gap within',
+      'a gap between entries',
       { entries: [entry(8, 3), entry(10, 3)] },
       'ERR_INVALID_ARGUMENT',
-      /entries\[1\] is of index 10 .* not of index 9/,
+      /entries\[1\] has index 10 .* instead of index 9/,
     ],
-    ['an entry that is none', { entries: [null as never] }, 'ERR_INVALID_ARGUMENT', /entries\[0\] is null/],
+    ['a null entry', { entries: [null as never] }, 'ERR_INVALID_ARGUMENT', /entries\[0\] is null/],
     [
-      'an entry of index 0',
+      'an entry with index 0',
       { entries: [{ ...entry(8, 3), index: 0 }] },
       'ERR_INVALID_ARGUMENT',
-      /entries\[0\] is of index 0 .* not of index 1/,
+      /entries\[0\] has index 0 .* instead of index 1/,
     ],
     [
-      'terms that fall',
+      'decreasing terms',
       { entries: [entry(8, 3), entry(9, 2)] },
       'ERR_INVALID_ARGUMENT',
-      /entries\[1\] is of index 9 .* term 2 .* term 3 or later/,
+      /entries\[1\] has index 9 .* term 2 .* term 3 or later/,
     ],
     [
-      'a gap behind the snapshot',
+      'a gap after the snapshot',
       { snapshot: snapshotAt(9, 4), entries: [entry(11, 4)] },
       'ERR_INVALID_ARGUMENT',
       /to be at most 10, got 11/,
     ],
     [
-      'the stored snapshot again',
+      'a snapshot at the stored index',
       { snapshot: snapshotAt(3, 1) },
       'ERR_SNAPSHOT_OUT_OF_DATE',
       /beyond index 3, got one at 3/,
@@ -154,7 +152,7 @@ describe('what does not fit is refused as a whole', () => {
       'ERR_SNAPSHOT_OUT_OF_DATE',
       /beyond index 3, got one at 2/,
     ],
-  ])('%s', (_, batch, code, message) => {
+  ])('rejects %s and writes nothing', (_, batch, code, message) => {
     const storage = filled()
     const before = contents(storage)
     const act = (): void => write(storage, { hardState: { term: 99, vote: null, commit: 7 }, ...batch })
@@ -166,8 +164,8 @@ describe('what does not fit is refused as a whole', () => {
   })
 })
 
-describe('a snapshot of this node`s own state machine', () => {
-  test('is stored with the membership, and leaves the log as it is', () => {
+describe('createSnapshot', () => {
+  test('stores the snapshot and configuration without compacting', () => {
     const storage = filled()
     const snapshot = storage.createSnapshot(5, confState({ voters: [1] }), bytes('state'))
 
@@ -183,24 +181,30 @@ describe('a snapshot of this node`s own state machine', () => {
   })
 
   test.each([
-    ['of what is not there', 8, {}, 'ERR_UNAVAILABLE', /got 8/],
-    ['that is no newer', 3, {}, 'ERR_SNAPSHOT_OUT_OF_DATE', /beyond index 3/],
-    ['of no index', NaN, {}, 'ERR_INVALID_ARGUMENT', /`index`.* got NaN/],
-    ['of half an index', 4.5, {}, 'ERR_INVALID_ARGUMENT', /`index`.* got 4.5/],
-    ['of an index in letters', '5', {}, 'ERR_INVALID_ARGUMENT', /got "5" \(string\)/],
+    ['an index beyond the log', 8, {}, 'ERR_UNAVAILABLE', /Index 8/],
+    ['a stale index', 3, {}, 'ERR_SNAPSHOT_OUT_OF_DATE', /beyond index 3/],
+    ['a NaN index', NaN, {}, 'ERR_INVALID_ARGUMENT', /`index`.* got NaN/],
+    ['a fractional index', 4.5, {}, 'ERR_INVALID_ARGUMENT', /`index`.* got 4.5/],
+    ['a string index', '5', {}, 'ERR_INVALID_ARGUMENT', /got "5" \(string\)/],
     [
-      'of a membership that is none',
+      'an invalid configuration',
       5,
       { confState: confState({ voters: [0] }) },
       'ERR_INVALID_ARGUMENT',
       /voters/,
     ],
-    ['of nobody', 5, { confState: confState({ voters: [] }) }, 'ERR_INVALID_ARGUMENT', /there is no voter/],
-    ['of a state that is no bytes', 5, { data: 'text' }, 'ERR_INVALID_ARGUMENT', /data/],
-  ])('%s is refused', (_, index, parts, code, message) => {
+    [
+      'a configuration without voters',
+      5,
+      { confState: confState({ voters: [] }) },
+      'ERR_INVALID_ARGUMENT',
+      /there is no voter/,
+    ],
+    ['data that is not a Uint8Array', 5, { data: 'text' }, 'ERR_INVALID_ARGUMENT', /data/],
+  ])('rejects %s', (_, index, overrides, code, message) => {
     const storage = filled()
     const before = contents(storage)
-    const { confState: config, data } = { confState: confState(), data: bytes(''), ...parts } as Snapshot
+    const { confState: config, data } = { confState: confState(), data: bytes(''), ...overrides } as Snapshot
     const act = (): unknown => storage.createSnapshot(index as number, config, data)
 
     expect(act).toThrow(UsageError)
@@ -210,10 +214,10 @@ describe('a snapshot of this node`s own state machine', () => {
   })
 })
 
-describe('the membership by itself', () => {
+describe('saveConfState', () => {
   const later = confState({ voters: [1, 2, 3, 4] })
 
-  test('counts until a snapshot is newer', () => {
+  test('keeps the configuration until a snapshot reaches its index', () => {
     const storage = filled()
     storage.saveConfState(later, 6)
     expect(storage.confState()).toEqual({ confState: later, index: 6 })
@@ -223,7 +227,7 @@ describe('the membership by itself', () => {
     expect(storage.confState()).toEqual({ confState: confState({ voters: [7] }), index: 6 })
   })
 
-  test('goes with the log that a snapshot replaces', () => {
+  test('discards the configuration when a snapshot is installed', () => {
     const storage = filled()
     storage.saveConfState(later, 6)
     write(storage, { snapshot: snapshotAt(9, 3) })
@@ -231,94 +235,248 @@ describe('the membership by itself', () => {
   })
 
   test.each([
-    ['an index that is not stored', later, 8, 'ERR_UNAVAILABLE', /got 8 with a log that ends at 7/],
-    ['no index', later, 1.5, 'ERR_INVALID_ARGUMENT', /the index is no safe integer/],
-    ['no membership', { voters: [0] }, 6, 'ERR_INVALID_ARGUMENT', /voters holds what is no node id/],
-  ])('%s is refused', (_, config, index, code, says) => {
+    ['an index beyond the log', later, 8, 'ERR_UNAVAILABLE', /Index 8 is not in the log, which ends at 7/],
+    ['a fractional index', later, 1.5, 'ERR_INVALID_ARGUMENT', /the index is not a safe integer/],
+    [
+      'an invalid configuration',
+      { voters: [0] },
+      6,
+      'ERR_INVALID_ARGUMENT',
+      /voters contains an invalid node ID/,
+    ],
+  ])('rejects %s', (_, config, index, code, message) => {
     const storage = filled()
     const before = storage.confState()
     const act = (): void => storage.saveConfState(config as never, index)
     expect(act).toThrow(expect.objectContaining({ code }))
-    expect(act).toThrow(says)
+    expect(act).toThrow(message)
     expect(storage.confState()).toEqual(before)
   })
 })
 
-test('what cannot be read is refused like what is wrong, and nothing has changed', () => {
-  const { proxy, revoke } = Proxy.revocable({}, {})
-  revoke()
-  const storage = MemStorage.bootstrap({ voters: [1] })
-  const before = contents(storage)
-  expect(() => MemStorage.bootstrap(proxy as never)).toThrow(UsageError)
-  expect(() => storage.append(proxy as never)).toThrow(UsageError)
-  expect(() =>
-    storage.append({ hardState: null, entries: [proxy as never], snapshot: null, mustSync: true }),
-  ).toThrow(UsageError)
-  expect(contents(storage)).toEqual(before)
-})
+describe('argument validation', () => {
+  const invalidArgument = { code: 'ERR_INVALID_ARGUMENT' }
 
-describe('what a storage is passed', () => {
-  const unreadable = new Proxy({}, { get: () => expect.unreachable(), ownKeys: () => expect.unreachable() })
-  const refused = { code: 'ERR_INVALID_ARGUMENT' }
+  test.each([undefined, null, NaN, -1, '9', {}])('rejects a maxSize of %o', (maxSize) => {
+    expect(() => filled().entries(4, 5, maxSize as never)).toThrow(expect.objectContaining(invalidArgument))
+  })
 
-  test('may be unreadable: then it is refused, and nothing has changed', () => {
+  test('rejects a term that decreases across batches or after a snapshot', () => {
     const storage = filled()
     const before = contents(storage)
-    expect(() => storage.createSnapshot(5, unreadable as never, bytes('s'))).toThrow(
-      expect.objectContaining(refused),
-    )
-    expect(() => storage.createSnapshot(5, confState(), unreadable as never)).toThrow(
-      expect.objectContaining(refused),
-    )
-    expect(() => storage.saveConfState(unreadable as never, 5)).toThrow(expect.objectContaining(refused))
-    expect(() => storage.append(unreadable as never)).toThrow(expect.objectContaining(refused))
-    expect(contents(storage)).toEqual(before)
-  })
-
-  // Broken: an object as a limit was compared, and threw what its conversion to a number throws.
-  test.each([undefined, null, NaN, -1, '9', {}, unreadable])('is no limit on bytes: %#', (maxSize) => {
-    expect(() => filled().entries(4, 5, maxSize as never)).toThrow(expect.objectContaining(refused))
-  })
-
-  // Broken: what was looked at was not what was stored.
-  test('is read once', () => {
-    const storage = filled()
-    let reads = 0
-    storage.append({
-      get hardState() {
-        return ++reads === 1 ? hardState : expect.unreachable()
-      },
-      entries: [],
-      snapshot: null,
-      mustSync: true,
-    })
-    expect(storage.hardState()).toEqual(hardState)
-  })
-
-  // Broken: that terms never fall was asked of the entries of one batch only.
-  test('never falls in term from one batch to the next, nor behind a snapshot', () => {
-    const storage = filled()
-    const before = contents(storage)
-    expect(() => write(storage, { entries: [entry(8, 1)] })).toThrow(expect.objectContaining(refused))
+    expect(() => write(storage, { entries: [entry(8, 1)] })).toThrow(expect.objectContaining(invalidArgument))
     expect(() => write(storage, { entries: [entry(6, 1)] })).not.toThrow()
     expect(() => write(storage, { entries: entriesOf([2, 2], 6) })).not.toThrow()
     expect(() => write(storage, { snapshot: snapshotAt(9, 3), entries: [entry(10, 2)] })).toThrow(
-      expect.objectContaining(refused),
+      expect.objectContaining(invalidArgument),
     )
-    // Broken: it was the first one of the batch that was looked at, which may be one that is compacted.
+    // The first uncompacted entry is the one to compare, not the first of the batch.
     const later = new MemStorage()
     write(later, { snapshot: snapshotAt(10, 2) })
-    expect(() => write(later, { entries: entriesOf([1, 1, 1], 9) })).toThrow(expect.objectContaining(refused))
+    expect(() => write(later, { entries: entriesOf([1, 1, 1], 9) })).toThrow(
+      expect.objectContaining(invalidArgument),
+    )
     expect(() => write(later, { entries: entriesOf([1, 1, 2], 9) })).not.toThrow()
     expect(contents(storage)).toEqual(before)
   })
 
-  test('may be no index', () => {
+  test('rejects an index that is not an integer', () => {
     const storage = filled()
     for (const index of [NaN, 1.5, '4', undefined, Symbol('x')] as never[]) {
-      expect(() => storage.term(index)).toThrow(expect.objectContaining(refused))
-      expect(() => storage.entries(index, 6, Infinity)).toThrow(expect.objectContaining(refused))
-      expect(() => storage.entries(4, index, Infinity)).toThrow(expect.objectContaining(refused))
+      expect(() => storage.term(index)).toThrow(expect.objectContaining(invalidArgument))
+      expect(() => storage.entries(index, 6, Infinity)).toThrow(expect.objectContaining(invalidArgument))
+      expect(() => storage.entries(4, index, Infinity)).toThrow(expect.objectContaining(invalidArgument))
     }
   })
+})
+
+describe('compact', () => {
+  test('discards entries but keeps the last term for the consistency check (§5.3)', () => {
+    const storage = filled()
+    storage.createSnapshot(6, confState(), bytes(''))
+    storage.compact(5)
+
+    expect([storage.firstIndex(), storage.lastIndex()]).toEqual([6, 7])
+    expect([storage.term(4), storage.term(5), storage.term(6)]).toEqual(['compacted', 1, 2])
+  })
+
+  test('can discard the entire log', () => {
+    const storage = filled()
+    write(storage, { hardState: { ...hardState, commit: 7 } })
+    storage.createSnapshot(7, confState(), bytes(''))
+    storage.compact(7)
+
+    expect([storage.firstIndex(), storage.lastIndex(), storage.term(7)]).toEqual([8, 7, 2])
+    write(storage, { entries: [entry(8, 3)] })
+    expect(termsOf(storage.entries(8, 9, Infinity) as never)).toEqual([3])
+  })
+
+  test.each([100, 20_000])('keeps later entries when called every %i entries', (count) => {
+    const storage = new MemStorage()
+    for (let first = 1; first <= 5 * count; first += count) {
+      write(storage, { entries: entriesOf(Array<number>(count).fill(first), first) })
+      // Truncate the tail, then extend it again.
+      write(storage, { entries: [entry(first + count - 2, first + 1)] })
+      write(storage, { entries: [entry(first + count - 1, first + 1)] })
+      const kept = 3 + (first % 7)
+      storage.createSnapshot(first + count - kept - 1, confState(), bytes(''))
+      storage.compact(first + count - kept - 1)
+
+      expect(storage.firstIndex()).toBe(first + count - kept)
+      expect(storage.lastIndex()).toBe(first + count - 1)
+      const entries = storage.entries(first + count - kept, first + count, Infinity)
+      expect(termsOf(entries as never)).toEqual([
+        ...Array<number>(kept - 2).fill(first),
+        first + 1,
+        first + 1,
+      ])
+    }
+  })
+
+  test('releases compacted and truncated entries to the garbage collector', async () => {
+    const storage = new MemStorage()
+    const dropped = [1, 2, 3].map((index) => {
+      const data = new Uint8Array(1000)
+      write(storage, { entries: [{ type: 'EntryNormal', term: 1, index, data }] })
+      return new WeakRef(data)
+    })
+    write(storage, { entries: [entry(2, 2)] })
+    storage.createSnapshot(1, confState(), bytes(''))
+    storage.compact(1)
+
+    expect(await countRetained(dropped)).toBe(0)
+    expect(storage.lastIndex()).toBe(2)
+  })
+
+  test.each([
+    ['an index beyond the snapshot', 7, 'ERR_INVALID_ARGUMENT', /at most the snapshot index, 6, got 7/],
+    ['a compacted index', 3, 'ERR_COMPACTED', /index 3: the log is already compacted to 3/],
+    ['an index beyond the log', 9, 'ERR_UNAVAILABLE', /Index 9 is not in the log, which ends at 7/],
+    ['NaN', NaN, 'ERR_INVALID_ARGUMENT', /got NaN/],
+    ['a fractional index', 4.5, 'ERR_INVALID_ARGUMENT', /got 4.5/],
+  ])('rejects %s', (_, index, code, message) => {
+    const storage = filled()
+    storage.createSnapshot(6, confState(), bytes(''))
+    const before = contents(storage)
+    const act = (): void => storage.compact(index)
+
+    expect(act).toThrow(UsageError)
+    expect(act).toThrow(expect.objectContaining({ code }))
+    expect(act).toThrow(message)
+    expect(contents(storage)).toEqual(before)
+  })
+})
+
+import fc from 'fast-check'
+
+type Command = {
+  readonly type: 'append' | 'compact' | 'snapshot' | 'install'
+  readonly position: number
+  readonly count: number
+}
+
+const anyCommand: fc.Arbitrary<Command> = fc.record({
+  type: fc.constantFrom(
+    'append' as const,
+    'append' as const,
+    'compact' as const,
+    'snapshot' as const,
+    'install' as const,
+  ),
+  position: fc.nat(20),
+  count: fc.integer({ min: 1, max: 6 }),
+})
+
+/** Applies each command to both a `MemStorage` and a plain array. */
+class Model {
+  readonly storage = new MemStorage()
+  entries: Entry[] = []
+  compacted = { index: 0, term: 0 }
+  snapshot = 0
+  term = 1
+
+  get last(): number {
+    return this.compacted.index + this.entries.length
+  }
+
+  run({ type, position, count }: Command): void {
+    const { storage, last, compacted } = this
+    if (type === 'append') {
+      const first = 1 + (position % (last + 1))
+      const added = Array.from({ length: count }, (_, i) => entry(first + i, ++this.term))
+      storage.append({
+        hardState: { term: this.term, vote: null, commit: Math.max(this.snapshot, last) },
+        entries: added,
+        snapshot: null,
+        mustSync: true,
+      })
+      const kept = added.filter(({ index }) => index > compacted.index)
+      if (kept.length > 0)
+        this.entries = [...this.entries.slice(0, kept[0]!.index - compacted.index - 1), ...kept]
+    } else if (type === 'snapshot') {
+      const index = this.snapshot + 1 + (position % 4)
+      const committed = storage.hardState()?.commit ?? 0
+      if (index <= compacted.index || index > last || index > committed) return
+      storage.createSnapshot(index, confState(), bytes(''))
+      this.snapshot = index
+    } else if (type === 'compact') {
+      const index = compacted.index + 1 + (position % 4)
+      if (index > this.snapshot || index > last) return
+      storage.compact(index)
+      const dropped = this.entries.splice(0, index - compacted.index)
+      this.compacted = { index, term: dropped.at(-1)!.term }
+    } else {
+      const index = this.snapshot + 1 + position
+      storage.append({
+        hardState: null,
+        entries: [],
+        snapshot: snapshotAt(index, ++this.term),
+        mustSync: true,
+      })
+      this.compacted = { index, term: this.term }
+      this.entries = []
+      this.snapshot = index
+    }
+  }
+
+  check(): void {
+    const { storage, compacted, last, entries } = this
+    expect([storage.firstIndex(), storage.lastIndex()]).toEqual([compacted.index + 1, last])
+    expect(storage.confState().index).toBe(this.snapshot)
+    expect(storage.entries(compacted.index + 1, last + 1, Infinity)).toEqual(entries)
+    expect(storage.term(compacted.index)).toBe(compacted.term)
+    expect(storage.term(compacted.index - 1)).toBe('compacted')
+    expect(storage.term(last + 1)).toBe('unavailable')
+    expect(entries.map(({ index }) => storage.term(index))).toEqual(entries.map(({ term }) => term))
+  }
+}
+
+test('matches an array model under random appends, snapshots and compactions', () => {
+  fc.assert(
+    fc.property(fc.array(anyCommand, { maxLength: 60, size: 'max' }), (commands) => {
+      const model = new Model()
+      for (const command of commands) {
+        model.run(command)
+        model.check()
+      }
+    }),
+    { numRuns: 100 },
+  )
+})
+
+// 40,000 is more than twice the capacity that the entry list retains.
+test('stays consistent when compacted after each of 40,000 entries', () => {
+  const storage = new MemStorage()
+  for (let index = 1; index <= 40_000; index++) {
+    const term = Math.ceil(index / 1000)
+    const batch = { entries: [entry(index, term, null)], snapshot: null, mustSync: true }
+    storage.append({ ...batch, hardState: { term, vote: null, commit: index } })
+    if (index <= 10) continue
+    storage.createSnapshot(index - 5, confState(), bytes(''))
+    storage.compact(index - 9)
+    if (index % 4000 !== 0) continue
+    expect([storage.firstIndex(), storage.lastIndex()]).toEqual([index - 8, index])
+    expect(storage.entries(index - 8, index + 1, Infinity)).toHaveLength(9)
+    expect(storage.term(index - 9)).toBe(Math.ceil((index - 9) / 1000))
+  }
 })

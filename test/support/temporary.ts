@@ -1,11 +1,9 @@
-/** A directory that is gone after the test. */
-
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 
-/** Makes one, within a test. */
+/** Creates a directory that is deleted when the current test finishes. */
 export function temporaryDirectory(): string {
   const path = mkdtempSync(join(tmpdir(), 'quorate-wal-'))
   onTestFinished(() => {

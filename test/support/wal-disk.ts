@@ -1,20 +1,18 @@
-/** A disk in memory for the log: it counts calls, fails one, loses the power, and says what might be left then. */
+/** An in-memory file system that injects faults and models what survives a power loss. */
 
 import type { DirectoryLock, FileCall, FileSystem } from 'quorate/wal'
 
 const sectorSize = 512
 
-/** The power fails: nothing reaches the disk any more. */
+/** Thrown by each mutating call after the simulated power loss. */
 export class PowerCut extends Error {
   override readonly name = 'PowerCut'
 }
 
-/** An error as the operating system throws it. */
 export function systemError(code: string): NodeJS.ErrnoException {
   return Object.assign(new Error(`${code}: injected`), { code })
 }
 
-/** The content of one file. */
 class Content {
   bytes: Uint8Array
   size: number
@@ -45,27 +43,26 @@ class Content {
   }
 }
 
-/** What is not durable yet. */
+/** An operation that has not been synced. */
 export type Pending =
   | { readonly kind: 'write'; readonly inode: number; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: 'size'; readonly inode: number; readonly size: number }
   | { readonly kind: 'names'; readonly set: readonly (readonly [path: string, inode: number | null])[] }
 
-/** What survives of what is not durable: of a write, which of its sectors. */
-export type Survival = (pending: Pending, at: number) => boolean | ((sector: number) => boolean)
+/** Decides whether a pending operation survives a power loss. For a write, it may decide per sector. */
+export type Survival = (pending: Pending, index: number) => boolean | ((sector: number) => boolean)
 
-/** Names of files, and what is in them. */
 interface Files {
   readonly names: Map<string, number>
   readonly contents: Map<number, Content>
 }
 
-/** What reaches the disk: a call that writes and syncs is two, for a power cut may come between them. */
+/** `writeThrough` is split into `write` and `syncData`, because power can fail between them. */
 export type DiskCall =
   | Exclude<FileCall, { readonly op: 'writeThrough' }>
   | { readonly op: 'syncData'; readonly file: number }
 
-const changing: ReadonlySet<DiskCall['op']> = new Set([
+const mutatingOps: ReadonlySet<DiskCall['op']> = new Set([
   'open',
   'write',
   'truncate',
@@ -76,24 +73,23 @@ const changing: ReadonlySet<DiskCall['op']> = new Set([
   'syncDirectory',
 ])
 
-/** Files in memory. */
 export class WalDisk implements FileSystem {
-  /** What a process sees. */
-  #seen: Files = { names: new Map(), contents: new Map() }
-  /** What a power cut leaves at least. */
+  /** The files as a running process sees them. */
+  #visible: Files = { names: new Map(), contents: new Map() }
+  /** The synced state. */
   #durable: Files = { names: new Map(), contents: new Map() }
   pending: Pending[] = []
   readonly #handles = new Map<number, { readonly inode: number; readonly path: string }>()
   #nextHandle = 1
   #nextInode = 1
   #isLocked = false
-  /** How many calls that change something may still be made before the power fails. */
-  budget = Infinity
-  /** Asked before each call: throws, or answers how many bytes of a write are taken. */
+  /** The number of mutating calls that succeed before the power fails. */
+  callsUntilPowerCut = Infinity
+  /** Runs before each call. It may throw, or return a byte count to force a short write. */
   fault: (call: DiskCall) => number | undefined = () => undefined
-  /** Told of each call that changes something, when it is made. */
-  record: (call: DiskCall) => void = () => {}
-  /** How many are made, by name. */
+  /** Runs before each mutating call takes effect. */
+  onMutation: (call: DiskCall) => void = () => {}
+  /** Call counts by operation. */
   readonly counts = new Map<string, number>()
 
   lock(): DirectoryLock {
@@ -107,20 +103,20 @@ export class WalDisk implements FileSystem {
     }
   }
 
-  start(call: FileCall, done: (error: unknown, answer: unknown) => void): void {
+  call(call: FileCall, done: (error: unknown, result: unknown) => void): void {
     setImmediate(() => {
-      let answer: unknown
+      let result: unknown
       try {
-        answer = this.run(call)
+        result = this.callSync(call)
       } catch (error) {
         done(error, undefined)
         return
       }
-      done(null, answer)
+      done(null, result)
     })
   }
 
-  run(call: FileCall): unknown {
+  callSync(call: FileCall): unknown {
     if (call.op !== 'writeThrough') return this.#run(call)
     const count = this.#run({ ...call, op: 'write' })
     this.#run({ op: 'syncData', file: call.file })
@@ -129,57 +125,60 @@ export class WalDisk implements FileSystem {
 
   #run(call: DiskCall): unknown {
     const limit = this.fault(call)
-    const isChanging = changing.has(call.op) && !(call.op === 'open' && call.how !== 'create')
-    if (isChanging) {
-      if (this.budget <= 0) throw new PowerCut('the power fails')
-      this.budget--
-      this.record(call)
+    const isMutating = mutatingOps.has(call.op) && !(call.op === 'open' && call.mode !== 'create')
+    if (isMutating) {
+      if (this.callsUntilPowerCut <= 0) throw new PowerCut('simulated power loss')
+      this.callsUntilPowerCut--
+      this.onMutation(call)
     }
     this.counts.set(call.op, (this.counts.get(call.op) ?? 0) + 1)
-    return this.#do(call, limit)
+    return this.#execute(call, limit)
   }
 
-  /** The disk as another process finds it after a power cut. */
+  /** Returns a copy of the disk as it would be after a power loss. */
   afterPowerCut(survives: Survival = () => false): WalDisk {
     const next = new WalDisk()
     const names = new Map(this.#durable.names)
-    const contents = new Map([...this.#durable.contents].map(([inode, content]) => [inode, content.copy()]))
-    for (const [at, pending] of this.pending.entries())
-      survive(pending, survives(pending, at), names, contents)
+    // Deleted files are not copied, for speed.
+    const reachable = new Set<number | null>(names.values())
+    for (const pending of this.pending)
+      if (pending.kind === 'names') for (const [, inode] of pending.set) reachable.add(inode)
+    const contents = new Map<number, Content>()
+    for (const [inode, content] of this.#durable.contents)
+      if (reachable.has(inode)) contents.set(inode, content.copy())
+    for (const [index, pending] of this.pending.entries())
+      applySurvivor(pending, survives(pending, index), names, contents)
     for (const inode of names.values()) if (!contents.has(inode)) contents.set(inode, new Content())
     next.#adopt({ names, contents }, this.#nextInode)
     return next
   }
 
-  /** The disk as another process finds it after the one that has used it was killed. */
+  /** Returns a copy of the disk after a process crash, which loses no writes. */
   afterKill(): WalDisk {
     return this.afterPowerCut(() => true)
   }
 
-  /**
-   * The disk as another process finds it if a sync has failed: what was to be synced is counted as clean. It can be read as long as
-   * the machine runs, and is never written.
-   */
+  /** Returns a copy of the disk after a failed fsync on Linux: unsynced data stays readable but never becomes durable. */
   afterFailedSync(): WalDisk {
     const next = this.afterPowerCut()
-    next.#seen = {
-      names: new Map(this.#seen.names),
-      contents: new Map([...this.#seen.contents].map(([inode, content]) => [inode, content.copy()])),
+    next.#visible = {
+      names: new Map(this.#visible.names),
+      contents: new Map([...this.#visible.contents].map(([inode, content]) => [inode, content.copy()])),
     }
     return next
   }
 
-  /** The files by their names, without the directory. */
+  /** Returns the visible files by base name. */
   files(): Map<string, Uint8Array> {
     return new Map(
-      [...this.#seen.names].map(([path, inode]) => {
+      [...this.#visible.names].map(([path, inode]) => {
         const content = this.#contentOf(inode)
         return [path.slice(path.lastIndexOf('/') + 1), content.bytes.subarray(0, content.size)] as const
       }),
     )
   }
 
-  /** A disk with these files, durable. */
+  /** Creates a disk on which `files` are durable. */
   static of(files: ReadonlyMap<string, Uint8Array>, directory = '/wal'): WalDisk {
     const disk = new WalDisk()
     const names = new Map<string, number>()
@@ -195,19 +194,19 @@ export class WalDisk implements FileSystem {
 
   #adopt(files: Files, nextInode: number): void {
     this.#durable = files
-    this.#seen = {
+    this.#visible = {
       names: new Map(files.names),
       contents: new Map([...files.contents].map(([inode, content]) => [inode, content.copy()])),
     }
     this.#nextInode = nextInode
   }
 
-  #do(call: DiskCall, limit: number | undefined): unknown {
+  #execute(call: DiskCall, limit: number | undefined): unknown {
     switch (call.op) {
       case 'makeDirectory':
         return undefined
       case 'list':
-        return [...this.#seen.names.keys()]
+        return [...this.#visible.names.keys()]
           .filter((path) => path.startsWith(`${call.path}/`))
           .map((path) => path.slice(call.path.length + 1))
       case 'readFile': {
@@ -218,14 +217,14 @@ export class WalDisk implements FileSystem {
         return this.#contentOf(this.#inodeOf(call.path)).size
       case 'links': {
         const inode = this.#handles.get(call.file)?.inode
-        return [...this.#seen.names.values()].filter((other) => other === inode).length
+        return [...this.#visible.names.values()].filter((other) => other === inode).length
       }
       case 'open':
-        return this.#open(call.path, call.how)
+        return this.#open(call.path, call.mode)
       case 'read': {
         const { bytes, size } = this.#fileOf(call.file)
-        const part = bytes.subarray(call.position, Math.min(size, call.position + call.into.length))
-        call.into.set(part)
+        const part = bytes.subarray(call.position, Math.min(size, call.position + call.buffer.length))
+        call.buffer.set(part)
         return part.length
       }
       case 'write':
@@ -244,14 +243,14 @@ export class WalDisk implements FileSystem {
         this.#handles.delete(call.file)
         return undefined
       case 'rename':
-        this.#name([
+        this.#updateNames([
           [call.from, null],
           [call.to, this.#inodeOf(call.from)],
         ])
         return undefined
       case 'remove':
         this.#inodeOf(call.path)
-        this.#name([[call.path, null]])
+        this.#updateNames([[call.path, null]])
         return undefined
       case 'syncDirectory':
         for (const { set } of this.#take('names'))
@@ -260,13 +259,13 @@ export class WalDisk implements FileSystem {
     }
   }
 
-  #open(path: string, how: 'create' | 'read' | 'through'): number {
+  #open(path: string, mode: 'create' | 'read' | 'dsync'): number {
     let inode: number
-    if (how !== 'create') inode = this.#inodeOf(path)
+    if (mode !== 'create') inode = this.#inodeOf(path)
     else {
       inode = this.#nextInode++
-      this.#seen.contents.set(inode, new Content())
-      this.#name([[path, inode]])
+      this.#visible.contents.set(inode, new Content())
+      this.#updateNames([[path, inode]])
     }
     this.#handles.set(this.#nextHandle, { inode, path })
     return this.#nextHandle++
@@ -291,8 +290,8 @@ export class WalDisk implements FileSystem {
     this.pending = kept
   }
 
-  #name(set: readonly (readonly [path: string, inode: number | null])[]): void {
-    for (const [path, inode] of set) setName(this.#seen.names, path, inode)
+  #updateNames(set: readonly (readonly [path: string, inode: number | null])[]): void {
+    for (const [path, inode] of set) setName(this.#visible.names, path, inode)
     this.pending.push({ kind: 'names', set })
   }
 
@@ -303,13 +302,13 @@ export class WalDisk implements FileSystem {
   }
 
   #inodeOf(path: string): number {
-    const inode = this.#seen.names.get(path)
+    const inode = this.#visible.names.get(path)
     if (inode === undefined) throw systemError('ENOENT')
     return inode
   }
 
   #contentOf(inode: number): Content {
-    return this.#seen.contents.get(inode) as Content
+    return this.#visible.contents.get(inode) as Content
   }
 
   #fileOf(file: number): Content {
@@ -322,7 +321,7 @@ function setName(names: Map<string, number>, path: string, inode: number | null)
   else names.set(path, inode)
 }
 
-function survive(
+function applySurvivor(
   pending: Pending,
   survival: boolean | ((sector: number) => boolean),
   names: Map<string, number>,
@@ -338,13 +337,13 @@ function survive(
   if (pending.kind === 'size') return content.truncate(pending.size)
   if (survival === true) return content.write(pending.position, pending.bytes)
   for (const [sector, from, to] of sectorsOf(pending)) {
-    // A file may have grown by a write whose bytes did not arrive: zeros.
+    // The file size may be persisted without the data, which leaves zeros.
     if (survival(sector)) content.write(pending.position + from, pending.bytes.subarray(from, to))
     else if (pending.position + to > content.size) content.write(pending.position + to, new Uint8Array())
   }
 }
 
-/** The parts of a write that a disk takes in one piece: number, beginning and end. */
+/** Splits a write at sector boundaries into `[sector, start, end]`, relative to the write. */
 export function sectorsOf({ position, bytes }: Pending & { kind: 'write' }): [number, number, number][] {
   const parts: [number, number, number][] = []
   for (let from = 0; from < bytes.length;) {

@@ -1,4 +1,4 @@
-/** What the tests of the log on disk have in common. */
+/** Helpers for the WAL tests. */
 
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
 import { WalError, type WalOptions, WalStorage } from 'quorate/wal'
@@ -6,7 +6,6 @@ import type { WalDisk } from './wal-disk.ts'
 
 const directory = '/wal'
 
-/** Opens the log on a disk in memory. */
 export function openOn(disk: WalDisk, options: Partial<WalOptions> = {}): WalStorage {
   return WalStorage.openSync({
     directory,
@@ -18,24 +17,25 @@ export function openOn(disk: WalDisk, options: Partial<WalOptions> = {}): WalSto
   })
 }
 
-/** A batch with these parts, to be durable. */
-export function batchOf(parts: Partial<WriteBatch>): WriteBatch {
-  return { hardState: null, entries: [], snapshot: null, mustSync: true, ...parts }
+export function batchOf(overrides: Partial<WriteBatch>): WriteBatch {
+  return { hardState: null, entries: [], snapshot: null, mustSync: true, ...overrides }
 }
 
-/** An entry with so many bytes, which say where it stands. */
+/** Returns an entry with `size` bytes derived from its index and term. */
 export function entryOf(index: number, term: number, size = 20): Entry {
   const data = new Uint8Array(size)
-  for (let at = 0; at < size; at++) data[at] = (index * 31 + term * 7 + at) & 0xff
+  for (let i = 0; i < Math.min(size, 256); i++) data[i] = (index * 31 + term * 7 + i) & 0xff
+  // The pattern repeats every 256 bytes.
+  for (let filled = 256; filled < size; filled *= 2) data.copyWithin(filled, 0, filled)
   return { type: 'EntryNormal', term, index, data }
 }
 
-/** Entries from `first` to `last`. */
+/** Returns the entries from `first` to `last`, inclusive. */
 export function entriesFrom(first: number, last: number, term: number, size = 20): Entry[] {
-  return Array.from({ length: last - first + 1 }, (_, at) => entryOf(first + at, term, size))
+  return Array.from({ length: last - first + 1 }, (_, i) => entryOf(first + i, term, size))
 }
 
-/** All that a storage answers, as one text. */
+/** Serializes everything readable from a storage, for comparison. */
 export function contentsOf(storage: Storage | AsyncStorage): string {
   const [first, last] = [storage.firstIndex(), storage.lastIndex()]
   const contents = {
@@ -52,7 +52,17 @@ export function contentsOf(storage: Storage | AsyncStorage): string {
   )
 }
 
-/** The error that this throws; it must be one of the log's. */
+/** Returns the code of the rejection (or its message if it has no code), or `'resolved'`. */
+export async function errorCodeOf(promise: Promise<unknown>): Promise<unknown> {
+  try {
+    await promise
+  } catch (error) {
+    return (error as { code?: unknown }).code ?? (error as Error).message
+  }
+  return 'resolved'
+}
+
+/** Returns the `WalError` that `call` must throw. */
 export function walErrorOf(call: () => unknown): WalError {
   try {
     call()
@@ -60,5 +70,5 @@ export function walErrorOf(call: () => unknown): WalError {
     if (error instanceof WalError) return error
     throw error
   }
-  throw new Error('expected a WalError, and nothing was thrown')
+  throw new Error('expected a WalError, but nothing was thrown')
 }

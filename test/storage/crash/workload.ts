@@ -1,36 +1,34 @@
-/** What is done to a log whose crashes are looked at: every kind of change, small and large, through several segments. */
+/** The crash test workload: every kind of write, small and large, across several segments. */
 
 import type { Snapshot, Storage } from 'quorate'
 import { confState } from '../../support/entries.ts'
 import { batchOf, entriesFrom, entryOf } from '../../support/wal.ts'
 
-/** One step. `isLazy`: it need not be durable when it is done. */
 export interface Step {
-  readonly isLazy: boolean
-  do(storage: Storage): void
+  readonly mustSync: boolean
+  apply(storage: Storage): void
 }
 
 function snapshotOf(index: number, term: number, size: number): Snapshot {
-  const data = Uint8Array.from({ length: size }, (_, at) => (at * 13 + index) & 0xff)
+  const data = Uint8Array.from({ length: size }, (_, i) => (i * 13 + index) & 0xff)
   return { index, term, confState: confState({ voters: [1, 2, 3] }), data }
 }
 
-function durable(run: Step['do']): Step {
-  return { isLazy: false, do: run }
+function durable(run: Step['apply']): Step {
+  return { mustSync: true, apply: run }
 }
 
-function write(parts: Parameters<typeof batchOf>[0]): Step {
+function write(fields: Parameters<typeof batchOf>[0]): Step {
   return {
-    isLazy: parts.mustSync === false && (parts.snapshot ?? null) === null,
-    do(storage) {
-      storage.append(batchOf(parts))
+    mustSync: fields.mustSync !== false || (fields.snapshot ?? null) !== null,
+    apply(storage) {
+      storage.append(batchOf(fields))
     },
   }
 }
 
 const hardState = (term: number, vote: number | null, commit: number) => ({ term, vote, commit })
 
-/** About forty steps. */
 export const workload: readonly Step[] = [
   write({ hardState: hardState(1, 1, 0) }),
   write({ entries: entriesFrom(1, 3, 1, 1) }),
@@ -47,8 +45,8 @@ export const workload: readonly Step[] = [
     storage.saveConfState(confState({ voters: [1, 2, 4] }), 12)
   }),
   {
-    isLazy: true,
-    do(storage) {
+    mustSync: false,
+    apply(storage) {
       storage.compact(8)
     },
   },
@@ -59,8 +57,8 @@ export const workload: readonly Step[] = [
     storage.createSnapshot(20, confState({ voters: [1, 2, 4] }), snapshotOf(20, 2, 18_000).data),
   ),
   {
-    isLazy: true,
-    do(storage) {
+    mustSync: false,
+    apply(storage) {
       storage.compact(20)
     },
   },
@@ -80,8 +78,8 @@ export const workload: readonly Step[] = [
     storage.createSnapshot(85, confState({ voters: [1, 4] }), new Uint8Array(20_000).fill(3)),
   ),
   {
-    isLazy: true,
-    do(storage) {
+    mustSync: false,
+    apply(storage) {
       storage.compact(85)
     },
   },

@@ -3,29 +3,41 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { buildSync } from 'esbuild'
 import { WalStorage } from 'quorate/wal'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { bundle } from '../../../tools/mutants/plant.ts'
+import { type FileSystem, runSync } from '../../../src/storage/fs/file-system.ts'
+import { inspect } from '../../../src/storage/wal/inspect.ts'
+import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { batchOf, entriesFrom } from '../../support/wal.ts'
+import { batchOf, entriesFrom, entryOf, openOn } from '../../support/wal.ts'
+import { WalDisk } from '../../support/wal-disk.ts'
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-inspect-'))
-const main = join(folder, 'quorate-wal.mjs')
+const tempDir = mkdtempSync(join(tmpdir(), 'quorate-inspect-'))
+const main = join(tempDir, 'quorate-wal.mjs')
 
-beforeAll(() => bundle(null, main, 'src/storage/wal/inspect-main.ts'))
+beforeAll(() => {
+  buildSync({
+    entryPoints: ['src/storage/wal/cli.ts'],
+    outfile: main,
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+  })
+})
 afterAll(() => {
-  rmSync(folder, { recursive: true })
+  rmSync(tempDir, { recursive: true })
 })
 
 function run(...args: string[]): Promise<{ code: number; out: string; error: string }> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [main, ...args], (failure, out, error) => {
+    execFile(process.execPath, [main, ...args], { maxBuffer: Infinity }, (failure, out, error) => {
       resolve({ code: Number(failure?.code ?? 0), out, error })
     })
   })
 }
 
-async function aLog(): Promise<string> {
+async function createLog(): Promise<string> {
   const directory = temporaryDirectory()
   const storage = WalStorage.openSync({ directory, cluster: 'test', node: 7, segmentSize: 4096 })
   storage.append(batchOf({ entries: entriesFrom(1, 5, 2), hardState: { term: 2, vote: 3, commit: 1 } }))
@@ -34,20 +46,63 @@ async function aLog(): Promise<string> {
   return directory
 }
 
-test('an intact log is told record by record, and nothing is changed', async () => {
-  const directory = await aLog()
+test('prints the records of an intact log without modifying it', async () => {
+  const directory = await createLog()
   const before = readdirSync(directory).map((name) => readFileSync(join(directory, name)))
   const { code, out } = await run('inspect', directory, '--records')
-  expect(out).toContain('of node 7 of the cluster "test"')
+  expect(out).toContain('node 7, cluster "test"')
   expect(out).toContain('entries 1 to 5, terms 2 to 2, term 2, vote 3, commit 1')
   expect(out).toContain('entries 1 to 9; term 2, vote 3, commit 1; no snapshot')
-  expect(out).toMatch(/INTACT: it can be opened\n$/)
+  expect(out).toMatch(/INTACT: the log can be opened\n$/)
   expect(code).toBe(0)
   expect(readdirSync(directory).map((name) => readFileSync(join(directory, name)))).toEqual(before)
 })
 
-test('a damaged log is told with the place, and what can be read of it is told all the same', async () => {
-  const directory = await aLog()
+test('prints a segment of 150,000 records without overflowing the stack', async () => {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 10 * 2 ** 20 })
+  // Two large entries rotate the log to a full-size segment.
+  for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1, 2 * 2 ** 20)] }))
+  for (let term = 2; term <= 150_000; term++)
+    storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
+  const directory = temporaryDirectory()
+  for (const [name, bytes] of disk.files()) writeFileSync(join(directory, name), bytes)
+
+  const { code, out } = await run('inspect', directory, '--records')
+  expect(out.match(/DAMAGED.*/)).toBeNull()
+  expect(out).toContain(': 150000 records')
+  expect(out.match(/ bytes: term /g)).toHaveLength(149_999)
+  expect(code).toBe(0)
+})
+
+test('reports no damage when a running node replaces files at any point of the inspection', () => {
+  for (let interruptAt = 0; ; interruptAt++) {
+    const disk = new WalDisk()
+    const storage = openOn(disk)
+    const rotateAndCompact = (): void => {
+      const index = storage.lastIndex() + 1
+      storage.append(batchOf({ entries: [entryOf(index, 1, 5000)] }))
+      storage.createSnapshot(index, confState(), new Uint8Array(20_000))
+      storage.compact(index)
+      storage.append(batchOf({ entries: [entryOf(index + 1, 1, 5000)] }))
+    }
+    rotateAndCompact()
+    let calls = 0
+    const fileSystem: FileSystem = {
+      callSync(call) {
+        if (calls++ === interruptAt) rotateAndCompact()
+        return disk.callSync(call)
+      },
+      call: disk.call.bind(disk),
+      lock: disk.lock.bind(disk),
+    }
+    expect(runSync(fileSystem, inspect('/wal', false)).lines.at(-1)).toBe('INTACT: the log can be opened')
+    if (calls <= interruptAt) break
+  }
+})
+
+test('reports the location of damage and exits with 1', async () => {
+  const directory = await createLog()
   const name = readdirSync(directory).find((file) => file.endsWith('.wal')) as string
   const bytes = readFileSync(join(directory, name))
   bytes[600] = (bytes[600] as number) ^ 1
@@ -58,8 +113,8 @@ test('a damaged log is told with the place, and what can be read of it is told a
   expect(code).toBe(1)
 })
 
-test('without its manifest a log cannot be opened, and is told all the same', async () => {
-  const directory = await aLog()
+test('prints the records even if the manifest is missing', async () => {
+  const directory = await createLog()
   rmSync(join(directory, 'MANIFEST'))
   const { code, out } = await run('inspect', directory, '--records')
   expect(out).toContain('MANIFEST: DAMAGED')
@@ -67,13 +122,13 @@ test('without its manifest a log cannot be opened, and is told all the same', as
   expect(code).toBe(1)
 })
 
-test('what is no directory, and what is no command, cannot be looked at', async () => {
+test('exits with 2 for a missing directory or an unknown command', async () => {
   expect(await run('inspect', '/nowhere/at/all')).toMatchObject({ code: 2 })
   expect(await run('repair', '.')).toMatchObject({ code: 2, out: '' })
 })
 
-test('a log of a later version is not called damaged', async () => {
-  const directory = await aLog()
+test('exits with 2 for a newer format version, without reporting damage', async () => {
+  const directory = await createLog()
   const bytes = readFileSync(join(directory, 'MANIFEST'))
   bytes[8] = 2
   bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4)

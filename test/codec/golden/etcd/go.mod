@@ -1,4 +1,4 @@
-// What the codec is measured by. A module of its own: nothing of it is part of the library.
+// Generates the codec's golden files. Not part of the published package.
 module quorate/test/codec/golden/etcd
 
 go 1.26

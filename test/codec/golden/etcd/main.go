@@ -1,4 +1,4 @@
-// Command etcd writes golden files with the raftpb of etcd-io/raft, and reads what quorate has written with it.
+// Command etcd generates golden files with etcd's raftpb, and decodes quorate's output with it.
 //
 //	go run . write > ../etcd.json
 //	go run . read < ../quorate.jsonl > ../read-by-etcd.jsonl
@@ -35,7 +35,7 @@ func main() {
 	}
 }
 
-// write prints one golden per line, as one array, so that a change of one shows as a change of one line.
+// write prints a JSON array with one case per line.
 func write() {
 	var all []golden
 	for _, c := range cases() {
@@ -59,8 +59,7 @@ func marshal(m proto.Message) string {
 	return hex.EncodeToString(out)
 }
 
-// read unmarshals each message and says what it saw: every field that is set, by its name, and how many bytes it did not
-// know. What it marshals again must be what it was given, or something was lost.
+// read decodes each message and prints its fields, the size of its unknown fields, and whether it re-encodes identically.
 func read() {
 	in := bufio.NewScanner(os.Stdin)
 	in.Buffer(nil, 1<<24)
@@ -71,13 +70,13 @@ func read() {
 		must(err)
 		m := &raftpb.Message{}
 		must(proto.Unmarshal(raw, m))
-		again, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+		reencoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 		must(err)
 		line, err := json.Marshal(map[string]any{
 			"name":    g.Name,
 			"fields":  describe(m.ProtoReflect()),
 			"unknown": len(m.ProtoReflect().GetUnknown()),
-			"same":    bytes.Equal(raw, again),
+			"same":    bytes.Equal(raw, reencoded),
 		})
 		must(err)
 		fmt.Println(string(line))
@@ -85,7 +84,7 @@ func read() {
 	must(in.Err())
 }
 
-// describe is the message as plain JSON: numbers as strings, bytes as hex, and the content of membership changes as raftpb sees it.
+// describe converts a message to JSON values: numbers as strings, bytes as hex, and conf changes decoded.
 func describe(m protoreflect.Message) map[string]any {
 	out := map[string]any{}
 	m.Range(func(fd protoreflect.FieldDescriptor, v protoreflect.Value) bool {

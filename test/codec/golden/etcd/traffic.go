@@ -10,17 +10,17 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// perType is how many different messages of one type are kept.
+// perType is the number of distinct messages to record for each type.
 const perType = 6
 
-// cluster is a group of nodes on etcd-io/raft, whose messages are looked at on their way.
+// cluster runs etcd/raft nodes and records their messages.
 type cluster struct {
-	nodes   map[uint64]*node
-	cut     uint64
-	sent    []*pb.Message
-	counts  map[pb.MessageType]int
-	seen    map[string]bool
-	pending []*pb.Message
+	nodes    map[uint64]*node
+	isolated uint64
+	sent     []*pb.Message
+	counts   map[pb.MessageType]int
+	seen     map[string]bool
+	pending  []*pb.Message
 }
 
 type node struct {
@@ -30,8 +30,8 @@ type node struct {
 	applied uint64
 }
 
-// traffic is what the nodes of a real group say to each other: elections, proposals, reads, a transfer, a rejected append,
-// a snapshot, and a change of the membership through a joint configuration.
+// traffic records a cluster's elections, proposals, reads, leadership transfer, rejected append,
+// snapshot and joint configuration change.
 func traffic() []*pb.Message {
 	raft.SetLogger(&raft.DefaultLogger{Logger: log.New(os.Stderr, "", 0)})
 	c := &cluster{nodes: map[uint64]*node{}, counts: map[pb.MessageType]int{}, seen: map[string]bool{}}
@@ -39,59 +39,59 @@ func traffic() []*pb.Message {
 		c.add(id, []uint64{1, 2, 3})
 	}
 	must(c.nodes[1].Campaign())
-	c.settle()
+	c.stabilize()
 	for i := range 3 {
 		must(c.nodes[1].Propose(fmt.Appendf(nil, "from the leader %d", i)))
 		must(c.nodes[2].Propose(fmt.Appendf(nil, "from a follower %d", i)))
-		c.settle()
+		c.stabilize()
 	}
 	c.nodes[2].ReadIndex([]byte("a read"))
-	c.settle()
+	c.stabilize()
 	c.nodes[1].Tick()
-	c.settle()
+	c.stabilize()
 
-	// Node 3 is away, falls behind what is kept of the log, and is brought up to date with a snapshot.
-	c.cut = 3
+	// Isolate node 3 and compact the log, so that it needs a snapshot.
+	c.isolated = 3
 	for i := range 4 {
 		must(c.nodes[1].Propose(fmt.Appendf(nil, "while 3 is away %d", i)))
-		c.settle()
+		c.stabilize()
 	}
 	leader := c.nodes[1]
 	_, err := leader.storage.CreateSnapshot(leader.applied, leader.state, []byte("the state"))
 	must(err)
 	must(leader.storage.Compact(leader.applied))
-	c.cut = 0
+	c.isolated = 0
 	leader.Tick()
-	c.settle()
+	c.stabilize()
 	leader.ReportSnapshot(3, raft.SnapshotFinish)
 	leader.Tick()
-	c.settle()
+	c.stabilize()
 
-	// Node 4 takes the place of node 3.
+	// Replace node 3 with node 4.
 	c.add(4, nil)
 	must(leader.ProposeConfChange(v2(pb.ConfChangeTransitionJointImplicit, []byte("replace"), single(pb.ConfChangeAddNode, 4), single(pb.ConfChangeRemoveNode, 3))))
-	c.settle()
+	c.stabilize()
 	leader.Tick()
-	c.settle()
+	c.stabilize()
 	must(c.nodes[2].ProposeConfChange(v1(pb.ConfChangeAddLearnerNode, 3, nil)))
-	c.settle()
+	c.stabilize()
 
 	c.nodes[4].TransferLeader(2)
-	c.settle()
+	c.stabilize()
 	c.nodes[4].TransferLeader(4)
-	c.settle()
-	// The log of node 2 is behind now, and it is refused its vote.
-	c.cut = 2
+	c.stabilize()
+	// Node 2 campaigns with a stale log.
+	c.isolated = 2
 	must(c.nodes[4].Propose([]byte("that 2 does not have")))
-	c.settle()
-	c.cut = 0
+	c.stabilize()
+	c.isolated = 0
 	for range 30 {
 		c.nodes[1].Tick()
 		c.nodes[2].Tick()
 		c.nodes[3].Tick()
 	}
 	must(c.nodes[2].Campaign())
-	c.settle()
+	c.stabilize()
 	return c.sent
 }
 
@@ -109,28 +109,28 @@ func (c *cluster) add(id uint64, voters []uint64) {
 	c.nodes[id] = &node{RawNode: rn, storage: storage, state: state, applied: 1}
 }
 
-// settle works off everything that there is to do.
-func (c *cluster) settle() {
+// stabilize processes Readys and delivers messages until none are left.
+func (c *cluster) stabilize() {
 	for busy := true; busy; {
 		busy = false
 		for id := uint64(1); id <= uint64(len(c.nodes)); id++ {
 			if n := c.nodes[id]; n.HasReady() {
 				busy = true
-				c.work(n)
+				c.handleReady(n)
 			}
 		}
 		pending := c.pending
 		c.pending = nil
 		for _, m := range pending {
 			busy = true
-			if n, ok := c.nodes[m.GetTo()]; ok && m.GetTo() != c.cut && m.GetFrom() != c.cut {
+			if n, ok := c.nodes[m.GetTo()]; ok && m.GetTo() != c.isolated && m.GetFrom() != c.isolated {
 				_ = n.Step(m)
 			}
 		}
 	}
 }
 
-func (c *cluster) work(n *node) {
+func (c *cluster) handleReady(n *node) {
 	rd := n.Ready()
 	if !raft.IsEmptySnap(rd.Snapshot) {
 		must(n.storage.ApplySnapshot(rd.Snapshot))
@@ -141,7 +141,7 @@ func (c *cluster) work(n *node) {
 		must(n.storage.SetHardState(rd.HardState))
 	}
 	for _, m := range rd.Messages {
-		c.note(m)
+		c.record(m)
 		c.pending = append(c.pending, proto.Clone(m).(*pb.Message))
 	}
 	for _, e := range rd.CommittedEntries {
@@ -160,8 +160,8 @@ func (c *cluster) work(n *node) {
 	n.Advance(rd)
 }
 
-// note keeps the first few of each type, and all that carry a membership change or a context.
-func (c *cluster) note(m *pb.Message) {
+// record keeps the first few messages of each type, and all with a conf change, a context or a rejection.
+func (c *cluster) record(m *pb.Message) {
 	t := m.GetType()
 	special := len(m.GetContext()) > 0 || m.GetReject()
 	for _, e := range m.GetEntries() {

@@ -1,4 +1,4 @@
-//! Writes golden files with the eraftpb of raft-rs, and reads what quorate has written with it.
+//! Generates golden files with raft-rs's eraftpb, and decodes quorate's output with it.
 //!
 //!     cargo run --quiet write > ../raft-rs.json
 //!     cargo run --quiet read < ../quorate-raft-rs.jsonl > ../read-by-raft-rs.jsonl
@@ -26,13 +26,13 @@ fn unhex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex")).collect()
 }
 
-/// The value of a key in a line of JSON that holds nothing but plain strings.
+/// Returns the value of `key` in a JSON line whose strings contain no escapes.
 fn string_of<'a>(line: &'a str, key: &str) -> &'a str {
     let start = line.find(&format!("\"{key}\":\"")).expect("key") + key.len() + 4;
     &line[start..start + line[start..].find('"').expect("quote")]
 }
 
-/// Parses each message and writes it again: what comes out is all that was understood, or kept as unknown.
+/// Decodes each message and prints selected fields and its re-encoding.
 fn read() {
     for line in std::io::stdin().lock().lines() {
         let line = line.expect("a line");
@@ -51,7 +51,7 @@ fn read() {
     }
 }
 
-/// The membership change of an entry, as this implementation takes it.
+/// Formats the conf change in an entry, as raft-rs decodes it.
 fn describe(entry: &Entry) -> String {
     let mut steps = Vec::new();
     if entry.get_entry_type() == EntryType::EntryConfChange {
@@ -79,7 +79,7 @@ fn message(kind: MessageType, fill: impl FnOnce(&mut Message)) -> Vec<u8> {
 
 fn write() {
     let mut all: Vec<(&str, Vec<u8>)> = vec![
-        ("MsgVote with a priority and what is committed", message(MessageType::MsgRequestVote, |m| {
+        ("MsgVote with a priority and commit information", message(MessageType::MsgRequestVote, |m| {
             m.index = 303;
             m.log_term = 4;
             m.priority = 7;
@@ -92,7 +92,7 @@ fn write() {
             m.log_term = 4;
             m.priority = -7;
         })),
-        ("MsgVoteResp with what is committed", message(MessageType::MsgRequestVoteResponse, |m| {
+        ("MsgVoteResp with commit information", message(MessageType::MsgRequestVoteResponse, |m| {
             m.reject = true;
             m.commit = 300;
             m.commit_term = 4;

@@ -1,0 +1,74 @@
+import { RaftError, type RaftErrorCode } from '../../core/errors.ts'
+import type { LogIndex } from '../../core/types.ts'
+
+/** The codes of a {@link WalError}. */
+export type WalErrorCode = Exclude<Extract<RaftErrorCode, `ERR_WAL_${string}`>, 'ERR_WAL_BUSY'>
+
+/** The location of a {@link WalError}. */
+export interface WalErrorLocation {
+  /** Path of the file or directory. */
+  readonly file?: string | undefined
+  /** Byte offset in the file. */
+  readonly offset?: number | undefined
+  /** The affected entries, inclusive. `to` is `null` if the end is unknown. */
+  readonly indexes?: { readonly from: LogIndex; readonly to: LogIndex | null } | undefined
+}
+
+const fixes: Readonly<Record<WalErrorCode, string>> = {
+  ERR_WAL_CORRUPT:
+    'No files were changed. Examine the log with `npx -p quorate quorate-wal inspect DIR`, then replace this member with one that has a new id',
+  ERR_WAL_ID_MISMATCH: 'Check the `directory`, `cluster` and `node` options',
+  ERR_WAL_VERSION: 'Run the version of quorate that wrote it, or a later one',
+  ERR_WAL_LOCKED: 'Stop the process that holds the lock, or use another directory',
+  ERR_WAL_FULL: 'Nothing was written. Free some disk space and retry',
+  ERR_WAL_FAILED:
+    'Pending writes may or may not be durable. Stop the node, check the disk and the directory permissions, and reopen it',
+  ERR_WAL_CLOSED: 'Open the directory again',
+}
+
+/**
+ * An error from `WalStorage` or `FileSnapshotStore`:
+ *
+ * - `ERR_WAL_CORRUPT`: durable data is damaged or missing. No files were changed.
+ * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node.
+ * - `ERR_WAL_VERSION`: the format version is not supported.
+ * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
+ * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
+ * - `ERR_WAL_FAILED`: an I/O error occurred. Every later write to the WAL fails with the same error.
+ * - `ERR_WAL_CLOSED`: the storage is closed.
+ */
+export class WalError extends RaftError {
+  static override readonly name = 'WalError'
+  declare readonly code: WalErrorCode
+  /** Path of the affected file or directory, if any. */
+  readonly file: string | null
+  /** Byte offset in the file, if known. */
+  readonly offset: number | null
+  /** The affected entries, inclusive, if known. `to` is `null` if the end is unknown. */
+  readonly indexes: { readonly from: LogIndex; readonly to: LogIndex | null } | null
+
+  constructor(
+    code: WalErrorCode,
+    message: string,
+    location: WalErrorLocation = {},
+    cause?: unknown,
+    fix: string = fixes[code],
+  ) {
+    super(code, `${message}${describeLocation(location)}`, fix, location.file, cause)
+    this.file = location.file ?? null
+    this.offset = location.offset ?? null
+    this.indexes = location.indexes ?? null
+  }
+}
+
+function describeLocation({ file, offset, indexes }: WalErrorLocation): string {
+  const parts: string[] = []
+  if (file !== undefined) parts.push(offset === undefined ? file : `${file} at byte ${offset}`)
+  if (indexes !== undefined)
+    parts.push(`entries from ${indexes.from} ${indexes.to === null ? 'on' : `to ${indexes.to}`} are affected`)
+  return parts.length === 0 ? '' : ` (${parts.join('; ')})`
+}
+
+export function isDiskFull(error: unknown): boolean {
+  return error instanceof WalError && error.code === 'ERR_WAL_FULL'
+}

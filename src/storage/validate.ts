@@ -1,0 +1,187 @@
+/** Argument validation shared by `MemStorage` and `WalStorage`. It runs before any state changes. */
+
+import { emptyConfState } from '../core/conf-state.ts'
+import { assertValid, unexpectedArgumentError, UsageError } from '../core/errors.ts'
+import type { ConfState, Entry, EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import type { Compacted, Unavailable } from '../core/log/log-reader.ts'
+import {
+  describeIntegerRange,
+  isBytes,
+  isObject,
+  isUint,
+  validateConfState,
+  validateEntries,
+  validateHardState,
+  validateSnapshot,
+} from '../core/validate.ts'
+import type { WriteBatch } from './storage.ts'
+
+/** The initial members of a cluster. There must be at least one voter. */
+export interface InitialMembership {
+  readonly voters: readonly NodeId[]
+  readonly learners?: readonly NodeId[] | undefined
+}
+
+export function checkIndex(name: string, index: unknown): void {
+  if (Number.isInteger(index)) return
+  throw unexpectedArgumentError(name, 'an integer', 'Pass the index of a stored entry', index)
+}
+
+export function checkMaxSize(maxSize: unknown): void {
+  if (typeof maxSize === 'number' && maxSize >= 0) return
+  throw unexpectedArgumentError('maxSize', 'a number >= 0', 'Pass a number of bytes', maxSize)
+}
+
+/** Returns a description of the problem, or `null` if `value` is valid. */
+export function validateInitialMembership(value: unknown): string | null {
+  if (!isObject(value)) return 'it is not an object'
+  const { voters, learners = [], ...others } = value as InitialMembership
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined) return `\`${unknown}\` is not a known field`
+  return validateStoredConfState({ ...emptyConfState, voters, learners })
+}
+
+/** Also requires a voter, since only voters can have committed a stored configuration. */
+function validateStoredConfState(confState: ConfState): string | null {
+  return validateConfState(confState) ?? (confState.voters.length === 0 ? 'there is no voter' : null)
+}
+
+function validateBatch(batch: WriteBatch): string | null {
+  if (!isObject(batch)) return 'it is not an object'
+  const { hardState, entries, snapshot } = batch
+  return (
+    (hardState === null ? null : validateHardState(hardState)) ??
+    (snapshot === null ? null : validateSnapshot(snapshot)) ??
+    validateEntries(entries)
+  )
+}
+
+/** The parts of a log that a write is validated against. */
+export interface LogBounds {
+  readonly snapshot: { readonly index: LogIndex } | null
+  /** The last compacted entry. */
+  readonly compacted: EntryId
+  readonly lastIndex: LogIndex
+  term(index: LogIndex): Term | Compacted | Unavailable
+}
+
+/** Throws unless the batch is well formed and consistent with the log. */
+export function checkBatch(log: LogBounds, batch: WriteBatch): void {
+  assertValid(validateBatch(batch), 'a valid write batch', 'Append every Ready unmodified', batch)
+  const { entries, snapshot } = batch
+  if (snapshot !== null) checkSnapshotIsNewer(log, snapshot.index)
+  if (entries.length > 0) {
+    checkContiguous(entries, snapshot?.index ?? log.lastIndex)
+    checkTerm(log, entries, snapshot)
+  }
+}
+
+/** Validates the arguments of `createSnapshot` and returns the term at `index`. */
+export function checkLocalSnapshot(
+  log: LogBounds,
+  index: LogIndex,
+  confState: ConfState,
+  data: Uint8Array,
+): Term {
+  checkUintIndex(index, 'Pass the applied index')
+  checkSnapshotIsNewer(log, index)
+  // The stored commit index is no bound: with asynchronous writes, an entry may be applied before it is persisted.
+  const term = storedTerm(log, index, 'Pass the applied index')
+  const problem =
+    validateStoredConfState(confState) ?? (isBytes(data) ? null : 'the data is not a Uint8Array')
+  assertValid(problem, 'a valid snapshot', 'Pass the current ConfState and the serialized state', confState)
+  return term
+}
+
+/** Validates the arguments of `saveConfState`. */
+export function checkConfState(log: LogBounds, confState: ConfState, index: LogIndex): void {
+  const problem = isUint(index) ? validateStoredConfState(confState) : 'the index is not a safe integer >= 0'
+  assertValid(
+    problem,
+    'a valid configuration',
+    'Pass the result of applyConfChange or skipConfChange and its index',
+    confState,
+  )
+  if (index > log.lastIndex) throw unavailableError(log, index, 'Pass the index of a stored entry')
+}
+
+/** Validates the argument of `compact` and returns the term at `index`. */
+export function checkCompact(log: LogBounds, index: LogIndex): Term {
+  checkUintIndex(index, 'Pass the index of a stored entry')
+  const compacted = log.compacted.index
+  if (index <= compacted)
+    throw new UsageError(
+      'ERR_COMPACTED',
+      `Cannot compact to index ${index}: the log is already compacted to ${compacted}`,
+      'No action is needed',
+      index,
+    )
+  const term = storedTerm(log, index, 'Pass the index of a stored entry')
+  const covered = log.snapshot?.index ?? 0
+  if (index > covered)
+    throw unexpectedArgumentError(
+      'index',
+      `at most the snapshot index, ${covered}`,
+      'Call createSnapshot first',
+      index,
+    )
+  return term
+}
+
+function checkUintIndex(index: unknown, fix: string): void {
+  if (!isUint(index)) throw unexpectedArgumentError('index', describeIntegerRange(0), fix, index)
+}
+
+function checkContiguous(entries: readonly Entry[], last: LogIndex): void {
+  const first = entries[0]?.index ?? 0
+  if (first > last + 1)
+    throw unexpectedArgumentError(
+      'entries[0].index',
+      `at most ${last + 1}`,
+      'Append every Ready, in order',
+      first,
+    )
+}
+
+/** Throws if the first new entry has a lower term than its predecessor. */
+function checkTerm(log: LogBounds, entries: readonly Entry[], snapshot: Snapshot | null): void {
+  const base = snapshot ?? log.compacted
+  // Skip entries that are already compacted.
+  const first = entries[Math.max(0, base.index + 1 - (entries[0]?.index ?? 0))]
+  if (first === undefined) return
+  const lookup = first.index === base.index + 1 ? base.term : log.term(first.index - 1)
+  const previousTerm = typeof lookup === 'string' ? 0 : lookup
+  if (first.term < previousTerm)
+    throw unexpectedArgumentError(
+      `term of entry ${first.index}`,
+      `at least ${previousTerm}`,
+      'Append every Ready, in order',
+      first.term,
+    )
+}
+
+function storedTerm(log: LogBounds, index: LogIndex, fix: string): Term {
+  const term = log.term(index)
+  if (typeof term === 'string') throw unavailableError(log, index, fix)
+  return term
+}
+
+function unavailableError(log: LogBounds, index: LogIndex, fix: string): UsageError {
+  return new UsageError(
+    'ERR_UNAVAILABLE',
+    `Index ${index} is not in the log, which ends at ${log.lastIndex}`,
+    fix,
+    index,
+  )
+}
+
+function checkSnapshotIsNewer({ snapshot }: LogBounds, index: LogIndex): void {
+  const stored = snapshot?.index ?? 0
+  if (index > stored) return
+  throw new UsageError(
+    'ERR_SNAPSHOT_OUT_OF_DATE',
+    `Expected a snapshot beyond index ${stored}, got one at ${index}`,
+    'Keep the stored snapshot',
+    index,
+  )
+}

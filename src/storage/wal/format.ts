@@ -1,0 +1,331 @@
+/**
+ * The on-disk format of records, segment headers and the manifest. See docs/reference/storage-format.md.
+ *
+ * Records are aligned to 8 bytes. Integers are little-endian.
+ *
+ *      0  u32  payload length
+ *      4  u32  XOR mask applied to the payload, low byte first; 0 for none
+ *      8  u64  record number, starting at 1 and continuing across segments
+ *     16  u32  offset of this record in its file
+ *     20  u32  checksum of the previous record; 0 for record 1
+ *     24  u32  CRC-32 of the masked payload
+ *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
+ *     32       payload, then 1 to 8 padding bytes (0xA5)
+ *
+ * The mask ensures that a record has a nonzero byte in every sector it touches. Segments start out zero-filled, so a
+ * zero sector within a record indicates a torn write rather than corruption.
+ */
+
+import { crc32 } from 'node:zlib'
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import { type Steps, writeAll, writeFileAtomic } from '../fs/file-system.ts'
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { WalError } from '../fs/wal-error.ts'
+
+export const recordHeaderSize = 32
+/** The unit that the disk is assumed to write atomically. */
+const sectorSize = 512
+export const maxPayloadSize: number = 2 ** 30
+
+const padding = 0xa5
+
+export interface RecordHeader {
+  readonly length: number
+  readonly mask: number
+  readonly number: number
+  readonly prevChecksum: number
+  readonly payloadChecksum: number
+  readonly checksum: number
+}
+
+/** A record's position in its file and in the checksum chain. */
+export interface RecordPosition {
+  readonly number: number
+  readonly offset: number
+  readonly prevChecksum: number
+  /** The segment header's checksum. */
+  readonly seed: number
+}
+
+/** Returns the size of a record, including header and padding. */
+export function recordSize(payloadLength: number): number {
+  return (recordHeaderSize + payloadLength + 8) & ~7
+}
+
+/** Fills in the header and padding around a payload of `length` bytes, and returns the record's checksum. */
+export function finishRecord(bytes: Uint8Array, length: number, position: RecordPosition): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  bytes.fill(padding, recordHeaderSize + length)
+  view.setUint32(0, length, true)
+  view.setUint32(4, 0, true)
+  setUint64(view, 8, position.number)
+  view.setUint32(16, position.offset, true)
+  view.setUint32(20, position.prevChecksum, true)
+  maskZeros(bytes, view, length, position.offset)
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
+  view.setUint32(24, crc32(payload), true)
+  const checksum = crc32(bytes.subarray(0, 28), position.seed)
+  view.setUint32(28, checksum, true)
+  return checksum
+}
+
+function setUint64(view: DataView, offset: number, value: number): void {
+  view.setUint32(offset, value >>> 0, true)
+  view.setUint32(offset + 4, Math.floor(value / 2 ** 32), true)
+}
+
+/** Masks the payload if the record would otherwise contain a zero sector. */
+function maskZeros(bytes: Uint8Array, view: DataView, length: number, offset: number): void {
+  if (!hasZeroSector(bytes, 0, bytes.length, offset)) return
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
+  const excluded = unusableMasks(payload, offset + recordHeaderSize)
+  let mask = 0x5bd1_e995
+  // Each sector rules out at most one mask, so the search stays linear even for a crafted payload.
+  while (excluded.has(mask)) mask = (mask * 5 + 1) >>> 0
+  applyMask(payload, mask)
+  view.setUint32(4, mask, true)
+}
+
+/** Returns the masks that would leave some sector of the payload all zero. */
+function unusableMasks(payload: Uint8Array, offset: number): ReadonlySet<number> {
+  const masks = new Set([0])
+  for (let start = 0; start < payload.length;) {
+    const end = Math.min(payload.length, start + sectorSize - ((offset + start) % sectorSize))
+    const mask = zeroingMask(payload, start, end)
+    if (mask !== null) masks.add(mask)
+    start = end
+  }
+  return masks
+}
+
+/** Returns the mask that zeroes the range, which exists only if the range repeats a four-byte pattern. */
+function zeroingMask(payload: Uint8Array, start: number, end: number): number | null {
+  for (let i = start + 4; i < end; i++) if (payload[i] !== payload[i - 4]) return null
+  let mask = 0
+  for (let i = start; i < Math.min(end, start + 4); i++) mask |= (payload[i] as number) << (8 * (i & 3))
+  return mask >>> 0
+}
+
+/** Masks or unmasks a payload in place. */
+function applyMask(payload: Uint8Array, mask: number): void {
+  if (mask === 0) return
+  for (let i = 0; i < payload.length; i++) {
+    payload[i] = (payload[i] as number) ^ ((mask >>> (8 * (i & 3))) & 0xff)
+  }
+}
+
+/** Returns whether the part of `[from, to)` in some sector is all zero. `offset` is the file offset of `bytes[0]`. */
+export function hasZeroSector(bytes: Uint8Array, from: number, to: number, offset: number): boolean {
+  let start = from
+  while (start < to) {
+    const end = Math.min(to, (Math.floor((offset + start) / sectorSize) + 1) * sectorSize - offset)
+    if (isZero(bytes, start, end)) return true
+    start = end
+  }
+  return false
+}
+
+function isZero(bytes: Uint8Array, from: number, to: number): boolean {
+  for (let i = from; i < to; i++) if (bytes[i] !== 0) return false
+  return true
+}
+
+/** Returns the header at `offset`, or `null` if it is damaged or was written for another offset or segment. */
+export function readRecordHeader(view: DataView, offset: number, seed: number): RecordHeader | null {
+  if (offset + recordHeaderSize > view.byteLength) return null
+  if (view.getUint32(offset + 16, true) !== offset) return null
+  const checksum = view.getUint32(offset + 28, true)
+  if (crc32(new Uint8Array(view.buffer, view.byteOffset + offset, 28), seed) !== checksum) return null
+  const number = view.getUint32(offset + 8, true) + view.getUint32(offset + 12, true) * 2 ** 32
+  return {
+    length: view.getUint32(offset, true),
+    mask: view.getUint32(offset + 4, true),
+    number,
+    prevChecksum: view.getUint32(offset + 20, true),
+    payloadChecksum: view.getUint32(offset + 24, true),
+    checksum,
+  }
+}
+
+/** Returns the unmasked payload, or `null` if it is damaged. Copies it, so that the segment can be garbage collected. */
+export function readPayload(bytes: Uint8Array, offset: number, header: RecordHeader): Uint8Array | null {
+  const start = offset + recordHeaderSize
+  if (offset + recordSize(header.length) > bytes.length) return null
+  for (let i = start + header.length; i < offset + recordSize(header.length); i++)
+    if (bytes[i] !== padding) return null
+  const payload = bytes.subarray(start, start + header.length)
+  if (crc32(payload) !== header.payloadChecksum) return null
+  const copy = new Uint8Array(payload)
+  applyMask(copy, header.mask)
+  return copy
+}
+
+const formatVersion = 1
+export const segmentHeaderSize = 512
+
+const segmentMagic = 'QRTE-WAL'
+
+/** Identifies a log. Stored in the header of every file. */
+export interface LogIdentity {
+  readonly cluster: string
+  readonly node: NodeId
+  /** 16 random hex digits chosen at creation. They distinguish the logs of one node before and after a wipe. */
+  readonly logId: string
+}
+
+export interface SegmentHeader {
+  readonly identity: LogIdentity
+  readonly sequence: number
+  /** The number of the first record. Records from this number on in the previous segment are superseded. */
+  readonly firstNumber: number
+  /** The checksum of the record before the first, or 0 if there is none. */
+  readonly prevChecksum: number
+  /** File size in bytes. */
+  readonly size: number
+}
+
+/** Identifies a segment in the manifest and in its file name. */
+export interface SegmentName {
+  readonly sequence: number
+  /** The next log index when the segment was created. */
+  readonly firstIndex: LogIndex
+}
+
+/** Formats a number for a file name. */
+export const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
+
+export function segmentFileName({ sequence, firstIndex }: SegmentName): string {
+  return `${hex16(sequence)}-${hex16(firstIndex)}.wal`
+}
+
+/** Returns the sequence number in a segment's file name, or `null` for any other name. */
+export function parseSequence(name: string): number | null {
+  const digits = /^([0-9a-f]{16})-[0-9a-f]{16}\.wal$/.exec(name)?.[1]
+  return digits === undefined ? null : Number.parseInt(digits, 16)
+}
+
+export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
+  const writer = new ByteWriter(segmentHeaderSize)
+  beginHeader(writer, segmentMagic)
+  writeIdentity(writer, header.identity)
+  writer.uvarint(header.sequence)
+  writer.uvarint(header.firstNumber)
+  writer.uvarint(header.prevChecksum)
+  writer.uvarint(header.size)
+  writer.reserve(segmentHeaderSize - writer.length)
+  return finishHeader(writer.view())
+}
+
+/** Returns a segment header's checksum, which seeds the checksums of its records. */
+export function checksumSeed(header: Uint8Array): number {
+  return new DataView(header.buffer, header.byteOffset).getUint32(segmentHeaderSize - 4, true)
+}
+
+/** @throws WalError if the header is damaged or its version is unsupported */
+export function decodeSegmentHeader(bytes: Uint8Array, file: string): SegmentHeader {
+  if (bytes.length < segmentHeaderSize)
+    throw new WalError('ERR_WAL_CORRUPT', `The segment header is truncated to ${bytes.length} bytes`, {
+      file,
+    })
+  return readHeader(bytes.subarray(0, segmentHeaderSize), segmentMagic, file, (reader) => ({
+    identity: readIdentity(reader),
+    sequence: reader.uvarint(),
+    firstNumber: reader.uvarint(),
+    prevChecksum: reader.uvarint(),
+    size: reader.uvarint(),
+  }))
+}
+
+/** Writes the magic and the version. These and the final checksum must keep their positions in every format version. */
+export function beginHeader(writer: ByteWriter, magic: string): void {
+  writer.raw(new TextEncoder().encode(magic))
+  writer.raw(Uint8Array.of(formatVersion, 0, 0, 0))
+}
+
+/** Writes the checksum into the last four bytes. */
+export function finishHeader(bytes: Uint8Array): Uint8Array {
+  const end = bytes.length - 4
+  new DataView(bytes.buffer, bytes.byteOffset).setUint32(end, crc32(bytes.subarray(0, end)), true)
+  return bytes
+}
+
+/** Verifies a header's magic, checksum and version, then decodes its fields with `read`. */
+export function readHeader<Content>(
+  bytes: Uint8Array,
+  magic: string,
+  file: string,
+  read: (reader: ByteReader) => Content,
+): Content {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const end = bytes.length - 4
+  const found = end < 12 ? '' : new TextDecoder().decode(bytes.subarray(0, magic.length))
+  if (found !== magic || view.getUint32(end, true) !== crc32(bytes.subarray(0, end)))
+    throw new WalError('ERR_WAL_CORRUPT', `The ${magic} file header is damaged`, {
+      file,
+      offset: 0,
+    })
+  const version = view.getUint32(8, true)
+  if (version !== formatVersion)
+    throw new WalError('ERR_WAL_VERSION', `Expected format version ${formatVersion}, got ${version}`, {
+      file,
+    })
+  return read(new ByteReader(bytes.subarray(12)))
+}
+
+export function writeIdentity(writer: ByteWriter, { cluster, node, logId }: LogIdentity): void {
+  writer.text(cluster)
+  writer.uvarint(node)
+  writer.text(logId)
+}
+
+export function readIdentity(reader: ByteReader): LogIdentity {
+  return { cluster: reader.text(), node: reader.uvarint(), logId: reader.text() }
+}
+
+export function isSameLog(a: LogIdentity, b: LogIdentity): boolean {
+  return a.cluster === b.cluster && a.node === b.node && a.logId === b.logId
+}
+
+export const manifestFile = 'MANIFEST'
+
+const manifestMagic = 'QRTE-MAN'
+
+/**
+ * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a crash.
+ * It is rewritten only when a segment is added, so it may still list compacted segments.
+ */
+export interface Manifest {
+  readonly identity: LogIdentity
+  /** Oldest first. */
+  readonly segments: readonly SegmentName[]
+}
+
+/** Replaces the manifest atomically. */
+export function* writeManifest(directory: string, manifest: Manifest): Steps {
+  const bytes = encodeManifest(manifest)
+  yield* writeFileAtomic(directory, manifestFile, (file) => writeAll(file, bytes, 0))
+}
+
+function encodeManifest({ identity, segments }: Manifest): Uint8Array {
+  const writer = new ByteWriter()
+  beginHeader(writer, manifestMagic)
+  writeIdentity(writer, identity)
+  writer.uvarint(segments.length)
+  for (const { sequence, firstIndex } of segments) {
+    writer.uvarint(sequence)
+    writer.uvarint(firstIndex)
+  }
+  writer.reserve(4)
+  return finishHeader(writer.view())
+}
+
+/** @throws WalError if the manifest is damaged or its version is unsupported */
+export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
+  return readHeader(bytes, manifestMagic, file, (reader) => {
+    const identity = readIdentity(reader)
+    const segments: SegmentName[] = []
+    for (let count = reader.uvarint(); count > 0; count--)
+      segments.push({ sequence: reader.uvarint(), firstIndex: reader.uvarint() })
+    return { identity, segments }
+  })
+}

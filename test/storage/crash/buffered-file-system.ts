@@ -1,0 +1,51 @@
+import { type DirectoryLock, type FileCall, type FileSystem, nodeFileSystem } from 'quorate/wal'
+
+/**
+ * Buffers writes to real files until they are synced, so that SIGKILL loses the same data as a power loss.
+ * With `skipSync`, write-through calls are only buffered too.
+ */
+export class BufferedFileSystem implements FileSystem {
+  readonly #buffered = new Map<number, { bytes: Uint8Array; position: number }[]>()
+  readonly #skipSync: boolean
+
+  constructor(skipSync: boolean) {
+    this.#skipSync = skipSync
+  }
+
+  lock(directory: string): DirectoryLock {
+    return nodeFileSystem.lock(directory)
+  }
+
+  callSync(call: FileCall): unknown {
+    if (call.op === 'write') return this.#buffer(call)
+    if (call.op === 'close') this.#buffered.delete(call.file)
+    if (call.op === 'writeThrough') {
+      const count = this.#buffer(call)
+      if (!this.#skipSync) this.#flush(call.file)
+      return count
+    }
+    if (call.op === 'sync') this.#flush(call.file)
+    return nodeFileSystem.callSync(call)
+  }
+
+  #flush(file: number): void {
+    for (const { bytes, position } of this.#buffered.get(file) ?? [])
+      nodeFileSystem.callSync({ op: 'writeThrough', file, bytes, position })
+    this.#buffered.delete(file)
+  }
+
+  call(call: FileCall, done: (error: unknown, result: unknown) => void): void {
+    if (call.op === 'write' || call.op === 'close' || call.op === 'writeThrough' || call.op === 'sync')
+      setImmediate(() => {
+        done(null, this.callSync(call))
+      })
+    else nodeFileSystem.call(call, done)
+  }
+
+  #buffer({ file, bytes, position }: FileCall & { op: 'write' | 'writeThrough' }): number {
+    const writes = this.#buffered.get(file) ?? []
+    writes.push({ bytes: bytes.slice(), position })
+    this.#buffered.set(file, writes)
+    return bytes.length
+  }
+}

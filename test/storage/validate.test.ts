@@ -1,0 +1,205 @@
+import type { WriteBatch } from 'quorate'
+import { describe, expect, test } from 'vitest'
+import {
+  checkBatch,
+  checkCompact,
+  checkConfState,
+  checkIndex,
+  checkLocalSnapshot,
+  type LogBounds,
+  validateInitialMembership,
+} from '../../src/storage/validate.ts'
+import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
+
+const invalidArgument = { code: 'ERR_INVALID_ARGUMENT', name: 'UsageError' }
+
+describe('checkIndex', () => {
+  test.each([0, -1, 5, 2 ** 53])('accepts the integer %o', (index) => {
+    expect(() => checkIndex('lo', index)).not.toThrow()
+  })
+
+  test.each([NaN, 1.5, Infinity, '1', null, undefined, {}, 1n])('rejects %o', (index) => {
+    const act = (): void => checkIndex('lo', index)
+    expect(act).toThrow(expect.objectContaining({ ...invalidArgument, value: index }))
+    expect(act).toThrow(/`lo` to be an integer/)
+  })
+})
+
+describe('validateInitialMembership', () => {
+  test.each([{ voters: [1] }, { voters: [1, 2], learners: [3] }, { voters: [1], learners: undefined }])(
+    'accepts %o',
+    (members) => {
+      expect(validateInitialMembership(members)).toBeNull()
+    },
+  )
+
+  test.each([
+    [null, /not an object/],
+    ['1,2,3', /not an object/],
+    [{}, /voters is not an array/],
+    [{ voters: [] }, /there is no voter/],
+    [{ voters: [1, 1] }, /contains a node twice/],
+    [{ voters: [0] }, /invalid node ID/],
+    [{ voters: [1], learners: [1] }, /both voter and learner/],
+    [{ voters: [1], learner: [2] }, /`learner` is not a known field/],
+  ])('rejects %o', (members, message) => {
+    expect(validateInitialMembership(members)).toMatch(message)
+  })
+})
+
+// A log with a snapshot at index 4, compacted to index 3. This maps its indexes to terms.
+const terms = new Map([
+  [3, 1],
+  [4, 1],
+  [5, 2],
+  [6, 2],
+  [7, 5],
+])
+const log: LogBounds = {
+  snapshot: { index: 4 },
+  compacted: { index: 3, term: 1 },
+  lastIndex: 7,
+  term: (index) => terms.get(index) ?? (index < 3 ? 'compacted' : 'unavailable'),
+}
+
+const batch = (overrides: Partial<WriteBatch>): WriteBatch => ({
+  hardState: null,
+  entries: [],
+  snapshot: null,
+  mustSync: true,
+  ...overrides,
+})
+
+describe('checkBatch: structure', () => {
+  const valid = {
+    hardState: { term: 2, vote: 1, commit: 1 },
+    entries: [entry(6, 1), entry(7, 2)],
+    snapshot: snapshotAt(5, 1),
+  }
+
+  test('ignores the other fields of a Ready', () => {
+    const ready = { ...valid, mustSync: true, messages: [] }
+    expect(() => checkBatch(log, ready)).not.toThrow()
+  })
+
+  test.each<[string, unknown, RegExp]>([
+    ['is not an object', null, /not an object/],
+    ['has no entries array', { ...valid, entries: {} }, /entries is not an array/],
+    ['omits the hard state', { ...valid, hardState: undefined }, /hard state/],
+    ['votes for node 0', { ...valid, hardState: { term: 1, vote: 0, commit: 0 } }, /vote/],
+    [
+      'has a snapshot with an inconsistent configuration',
+      { ...valid, snapshot: { ...valid.snapshot, confState: confState({ autoLeave: true }) } },
+      /autoLeave/,
+    ],
+    [
+      'has an entry with term 0',
+      { ...valid, entries: [entry(6, 0)] },
+      /entries\[0\] has index 6 .* term 0 .* term 1 or later/,
+    ],
+    [
+      'has decreasing terms',
+      { ...valid, entries: [entry(6, 2), entry(7, 1)] },
+      /entries\[1\] has index 7 .* term 1 .* term 2 or later/,
+    ],
+    [
+      'has an entry at index 2^53 - 1',
+      { ...valid, entries: [entry(2 ** 53 - 1, 2)] },
+      /instead of an index below the largest safe integer/,
+    ],
+    ['has a sparse entries array', { ...valid, entries: Array(1) }, /entries\[0\] is undefined/],
+  ])('rejects a batch that %s', (_, input, message) => {
+    const act = (): void => checkBatch(log, input as WriteBatch)
+    expect(act).toThrow(
+      expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', name: 'UsageError', value: input }),
+    )
+    expect(act).toThrow(message)
+  })
+})
+
+describe('checkBatch: consistency with the log', () => {
+  test.each<[string, Partial<WriteBatch>]>([
+    ['an empty batch', {}],
+    ['entries that extend the log', { entries: entriesOf([5, 6], 8) }],
+    ['entries that overwrite the tail', { entries: entriesOf([2, 3], 6) }],
+    ['entries that start in the compacted range', { entries: entriesOf([1, 1, 1], 2) }],
+    ['a newer snapshot', { snapshot: snapshotAt(5, 2) }],
+    [
+      'entries that follow a snapshot beyond the log',
+      { snapshot: snapshotAt(20, 9), entries: [entry(21, 9)] },
+    ],
+  ])('accepts %s', (_, overrides) => {
+    expect(() => checkBatch(log, batch(overrides))).not.toThrow()
+  })
+
+  test.each<[string, Partial<WriteBatch>, string, RegExp]>([
+    [
+      'a gap after the last index',
+      { entries: [entry(9, 5)] },
+      'ERR_INVALID_ARGUMENT',
+      /`entries\[0\].index` to be at most 8, got 9/,
+    ],
+    [
+      'a gap after the snapshot',
+      { snapshot: snapshotAt(9, 5), entries: [entry(11, 5)] },
+      'ERR_INVALID_ARGUMENT',
+      /to be at most 10, got 11/,
+    ],
+    [
+      'a gap between entries',
+      { entries: [entry(8, 5), entry(10, 5)] },
+      'ERR_INVALID_ARGUMENT',
+      /entries\[1\] has index 10 .* instead of index 9/,
+    ],
+    [
+      'a term below that of the previous entry',
+      { entries: [entry(8, 4)] },
+      'ERR_INVALID_ARGUMENT',
+      /at least 5, got 4/,
+    ],
+    [
+      'a term below that of the snapshot',
+      { snapshot: snapshotAt(9, 6), entries: [entry(10, 5)] },
+      'ERR_INVALID_ARGUMENT',
+      /at least 6, got 5/,
+    ],
+    [
+      'a snapshot at the stored index',
+      { snapshot: snapshotAt(4, 1) },
+      'ERR_SNAPSHOT_OUT_OF_DATE',
+      /beyond index 4, got one at 4/,
+    ],
+  ])('rejects %s', (_, overrides, code, message) => {
+    const act = (): void => checkBatch(log, batch(overrides))
+    expect(act).toThrow(expect.objectContaining({ code }))
+    expect(act).toThrow(message)
+  })
+})
+
+test('checkLocalSnapshot returns the term at a valid index and rejects other indexes', () => {
+  expect(checkLocalSnapshot(log, 5, confState(), bytes(''))).toBe(2)
+  expect(() => checkLocalSnapshot(log, 4, confState(), bytes(''))).toThrow(/beyond index 4/)
+  expect(() => checkLocalSnapshot(log, 8, confState(), bytes(''))).toThrow(/which ends at 7/)
+})
+
+// A follower that installed such a snapshot could elect itself after the next configuration change.
+test('checkLocalSnapshot rejects a configuration without voters', () => {
+  const noVoters = confState({ voters: [] })
+  expect(() => checkLocalSnapshot(log, 5, noVoters, bytes(''))).toThrow(/there is no voter/)
+})
+
+test('checkConfState requires a valid configuration and an index within the log', () => {
+  expect(() => checkConfState(log, confState(), 7)).not.toThrow()
+  expect(() => checkConfState(log, confState(), 8)).toThrow(
+    expect.objectContaining({ code: 'ERR_UNAVAILABLE', value: 8 }),
+  )
+  expect(() => checkConfState(log, confState({ voters: [0] }), 7)).toThrow(/voters/)
+})
+
+test('checkCompact requires an uncompacted index that the snapshot covers', () => {
+  expect(checkCompact(log, 4)).toBe(1)
+  expect(() => checkCompact(log, 3)).toThrow(expect.objectContaining({ code: 'ERR_COMPACTED', value: 3 }))
+  expect(() => checkCompact(log, 5)).toThrow(/at most the snapshot index, 4, got 5/)
+  expect(() => checkCompact(log, 8)).toThrow(expect.objectContaining({ code: 'ERR_UNAVAILABLE', value: 8 }))
+  expect(() => checkCompact(log, -1)).toThrow(/safe integer >= 0/)
+})

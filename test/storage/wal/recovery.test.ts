@@ -1,0 +1,368 @@
+/**
+ * Corrupts bytes, records and files of a log. Recovery must either return the original log or fail.
+ * The only exception is a final record with a zeroed sector, which looks like a torn write.
+ */
+
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { WalError, WalStorage } from 'quorate/wal'
+import { beforeAll, describe, expect, test } from 'vitest'
+import { confState } from '../../support/entries.ts'
+import { temporaryDirectory } from '../../support/temporary.ts'
+import { WalDisk } from '../../support/wal-disk.ts'
+import { batchOf, contentsOf, entriesFrom, entryOf, openOn } from '../../support/wal.ts'
+
+const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_WAL_VERSION', 'ERR_WAL_ID_MISMATCH'])
+/** Distance between corrupted bytes. Set `QUORATE_FLIPS=1` to corrupt every byte. */
+const stride = process.env['QUORATE_FLIPS'] === undefined ? 7 : 1
+
+type Files = Map<string, Uint8Array>
+
+/** Creates a log with several segments and a snapshot file. Its last record is a vote. */
+async function createLog(): Promise<{ files: Files; contents: string }> {
+  const disk = new WalDisk()
+  const storage = openOn(disk, { segmentSize: 4096 })
+  storage.append(batchOf({ entries: entriesFrom(1, 6, 1, 200), hardState: { term: 1, vote: 1, commit: 0 } }))
+  storage.append(batchOf({ entries: entriesFrom(7, 12, 1, 200) }))
+  storage.createSnapshot(3, confState({ voters: [1, 2, 3] }), new Uint8Array(17_000).fill(9))
+  storage.append(
+    batchOf({ entries: entriesFrom(11, 20, 2, 150), hardState: { term: 2, vote: null, commit: 9 } }),
+  )
+  storage.append(batchOf({ entries: entriesFrom(21, 22, 2, 30) }))
+  storage.append(batchOf({ hardState: { term: 3, vote: 2, commit: 15 } }))
+  await storage.close()
+  return { files: disk.files(), contents: contentsOf(storage) }
+}
+
+function tryOpen(files: Files): { contents: string; torn: boolean } | WalError {
+  try {
+    const storage: WalStorage = openOn(WalDisk.of(files), { segmentSize: 4096 })
+    return { contents: contentsOf(storage), torn: storage.torn !== null }
+  } catch (error) {
+    if (error instanceof WalError && recoveryErrors.has(error.code)) return error
+    throw error
+  }
+}
+
+function withModifiedFile(files: Files, name: string, change: (bytes: Uint8Array) => Uint8Array): Files {
+  return new Map(files).set(name, change((files.get(name) as Uint8Array).slice()))
+}
+
+let files: Files = new Map()
+let contents = ''
+let names: string[] = []
+
+beforeAll(async () => {
+  ;({ files, contents } = await createLog())
+  names = [...files.keys()].toSorted()
+})
+
+/** Returns the start and end offset of each record in a segment. */
+function recordsOf(bytes: Uint8Array): [number, number][] {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const records: [number, number][] = []
+  for (let offset = 512; offset + 32 <= bytes.length && view.getUint32(offset + 16, true) === offset;) {
+    const end = offset + ((32 + view.getUint32(offset, true) + 8) & ~7)
+    records.push([offset, end])
+    offset = end
+  }
+  return records
+}
+
+function segments(): string[] {
+  return names.filter((name) => name.endsWith('.wal'))
+}
+
+describe('bit flips', () => {
+  test('never yields a different log, wherever a bit is flipped', () => {
+    let rejected = 0
+    for (const name of names) {
+      const size = (files.get(name) as Uint8Array).length
+      for (let offset = 0; offset < size; offset += name.endsWith('.snap') ? 61 * stride : stride) {
+        const result = tryOpen(
+          withModifiedFile(files, name, (bytes) => {
+            bytes[offset] = (bytes[offset] as number) ^ (1 << (offset & 7))
+            return bytes
+          }),
+        )
+        if (result instanceof WalError) rejected++
+        else expect(result.contents, `${name} at byte ${offset}`).toBe(contents)
+      }
+    }
+    expect(rejected).toBeGreaterThan(500)
+  })
+
+  test('reports the file, offset and entries of a damaged record in the middle of the log', () => {
+    const name = segments()[0] as string
+    const [start] = recordsOf(files.get(name) as Uint8Array)[1] as [number, number]
+    const error = tryOpen(
+      withModifiedFile(files, name, (bytes) => {
+        bytes[start + 100] = (bytes[start + 100] as number) ^ 1
+        return bytes
+      }),
+    ) as WalError
+    expect(error).toBeInstanceOf(WalError)
+    expect([error.code, error.file, error.offset]).toEqual(['ERR_WAL_CORRUPT', `/wal/${name}`, start])
+    expect(error.indexes).toMatchObject({ from: 1 })
+    expect(error.message).toContain('npx -p quorate quorate-wal inspect')
+  })
+
+  test('rejects a damaged last record unless tornTail is lenient', () => {
+    const name = segments().at(-1) as string
+    const [start, end] = recordsOf(files.get(name) as Uint8Array).at(-1) as [number, number]
+    const damaged = withModifiedFile(files, name, (bytes) => {
+      bytes[end - 9] = (bytes[end - 9] as number) ^ 1
+      return bytes
+    })
+    expect(tryOpen(damaged)).toMatchObject({ code: 'ERR_WAL_CORRUPT', offset: start })
+    const storage = openOn(WalDisk.of(damaged), { segmentSize: 4096, tornTail: 'lenient' })
+    expect(storage.torn).toEqual({ file: `/wal/${name}`, offset: start, kind: 'ambiguous' })
+    expect(storage.hardState()).toEqual({ term: 2, vote: null, commit: 9 })
+  })
+
+  test('does not mistake a damaged last record with an all-zero payload for a torn write', async () => {
+    const disk = new WalDisk()
+    const storage = openOn(disk, { segmentSize: 16_384 })
+    for (const index of [1, 2])
+      storage.append(
+        batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: new Uint8Array(3000) }] }),
+      )
+    await storage.close()
+    const name = [...disk.files().keys()].find((file) => file.endsWith('.wal')) ?? ''
+    const [start, end] = recordsOf(disk.files().get(name) as Uint8Array).at(-1) as [number, number]
+    for (let offset = start; offset < end; offset += 97) {
+      const damaged = withModifiedFile(disk.files(), name, (bytes) => {
+        bytes[offset] = (bytes[offset] as number) ^ 4
+        return bytes
+      })
+      expect([offset, tryOpen(damaged)]).toEqual([
+        offset,
+        expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
+      ])
+    }
+    expect(openOn(disk).entries(1, 3, Infinity)).toEqual(storage.entries(1, 3, Infinity))
+  })
+
+  test('does not modify a damaged log', () => {
+    const name = segments()[0] as string
+    const damaged = withModifiedFile(files, name, (bytes) => bytes.fill(1, 600, 700))
+    const disk = WalDisk.of(damaged)
+    expect(() => openOn(disk)).toThrow(WalError)
+    expect(disk.files()).toEqual(damaged)
+  })
+})
+
+describe('zeroed sectors', () => {
+  test('treats a zeroed sector as a torn write only in the last record', () => {
+    for (const name of names) {
+      const size = (files.get(name) as Uint8Array).length
+      for (let offset = 0; offset < size; offset += 512) {
+        const result = tryOpen(withModifiedFile(files, name, (bytes) => bytes.fill(0, offset, offset + 512)))
+        if (result instanceof WalError || result.contents === contents) continue
+        const last = recordsOf(files.get(name) as Uint8Array).at(-1) as [number, number]
+        expect([name, result.torn]).toEqual([segments().at(-1), true])
+        expect(offset + 512).toBeGreaterThan(last[0])
+      }
+    }
+  })
+})
+
+/** Copies `record` over each record of a segment, and after the last. Returns the number of positions checked. */
+function checkMisplaced(record: Uint8Array, name: string): number {
+  const bytes = files.get(name) as Uint8Array
+  const records = recordsOf(bytes)
+  const starts = [...records.map(([start]) => start), records.at(-1)?.[1] ?? 512]
+  const fitting = starts.filter((start) => start + record.length <= bytes.length)
+  for (const start of fitting) {
+    const result = tryOpen(
+      withModifiedFile(files, name, (copy) => {
+        copy.set(record, start)
+        return copy
+      }),
+    )
+    if (result instanceof WalError || result.contents === contents) continue
+    expect([name, start, result.torn]).toEqual([segments().at(-1), records.at(-1)?.[0], true])
+  }
+  return fitting.length
+}
+
+describe('misplaced records', () => {
+  test('never replays a record that was copied to another position', () => {
+    let tried = 0
+    for (const from of segments())
+      for (const source of recordsOf(files.get(from) as Uint8Array))
+        for (const to of segments())
+          tried += checkMisplaced((files.get(from) as Uint8Array).slice(...source), to)
+    expect(tried).toBeGreaterThan(50)
+  })
+})
+
+/** Returns a copy of the log with more entries, the first of which has `term`. */
+async function divergedCopy(term: number): Promise<Files> {
+  const disk = WalDisk.of(new Map([...files].map(([name, bytes]) => [name, bytes.slice()])))
+  const storage = openOn(disk, { segmentSize: 4096 })
+  storage.append(batchOf({ entries: [entryOf(23, term, 100)] }))
+  for (let index = 24; index < 30; index++) storage.append(batchOf({ entries: [entryOf(index, 9, 900)] }))
+  await storage.close()
+  return disk.files()
+}
+
+describe('diverged copies of a log', () => {
+  let one: Files = new Map()
+  let other: Files = new Map()
+  let newSegments: string[] = []
+
+  beforeAll(async () => {
+    ;[one, other] = [await divergedCopy(3), await divergedCopy(4)]
+    newSegments = [...one.keys()].filter((name) => name.endsWith('.wal') && !files.has(name)).toSorted()
+    expect([...other.keys()].toSorted()).toEqual([...one.keys()].toSorted())
+  })
+
+  test('rejects a record from the other copy, because it breaks the checksum chain', () => {
+    const [name = ''] = newSegments
+    const [first, second] = [one, other].map((copy) => copy.get(name) as Uint8Array) as [
+      Uint8Array,
+      Uint8Array,
+    ]
+    // The segment headers and record positions are identical.
+    expect(first.slice(0, 512)).toEqual(second.slice(0, 512))
+    const [, [start, end] = [0, 0], next] = recordsOf(first)
+    expect(recordsOf(second)[1]).toEqual([start, end])
+    expect(next).toBeDefined()
+    const mixed = withModifiedFile(one, name, (bytes) => {
+      bytes.set(second.subarray(start, end), start)
+      return bytes
+    })
+    expect(tryOpen(mixed)).toMatchObject({ code: 'ERR_WAL_CORRUPT' })
+  })
+
+  test('rejects a segment from the other copy', () => {
+    expect(newSegments.length).toBeGreaterThan(1)
+    for (const name of newSegments.slice(1))
+      expect([name, tryOpen(new Map(one).set(name, other.get(name) as Uint8Array))]).toEqual([
+        name,
+        expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
+      ])
+  })
+})
+
+describe('missing and misplaced files', () => {
+  test('rejects a log with a missing file', () => {
+    for (const name of names) {
+      const others = new Map(files)
+      others.delete(name)
+      expect([name, tryOpen(others)]).toEqual([name, expect.any(WalError)])
+    }
+  })
+
+  test('rejects an empty or truncated file', () => {
+    for (const name of names) {
+      const size = (files.get(name) as Uint8Array).length
+      for (const length of [0, 12, size >> 1, size - 1])
+        expect([name, tryOpen(withModifiedFile(files, name, (bytes) => bytes.slice(0, length)))]).toEqual([
+          name,
+          expect.any(WalError),
+        ])
+    }
+  })
+
+  test('rejects a segment stored under the name of another', () => {
+    for (const from of segments())
+      for (const to of segments())
+        if (from !== to)
+          expect([from, to, tryOpen(new Map(files).set(to, files.get(from) as Uint8Array))]).toEqual([
+            from,
+            to,
+            expect.any(WalError),
+          ])
+  })
+
+  test('rejects a file from an earlier log of the same node', async () => {
+    const other = (await createLog()).files
+    for (const name of [...segments(), 'MANIFEST'])
+      expect([name, tryOpen(new Map(files).set(name, other.get(name) as Uint8Array))]).toEqual([
+        name,
+        expect.any(WalError),
+      ])
+  })
+
+  test('ignores a compacted segment that reappears', async () => {
+    const disk = new WalDisk()
+    const storage = openOn(disk, { segmentSize: 4096 })
+    storage.append(batchOf({ entries: entriesFrom(1, 40, 1, 300) }))
+    for (let index = 41; index < 60; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
+    const old = new Map([...disk.files()].map(([name, bytes]) => [name, bytes.slice()]))
+    storage.createSnapshot(50, confState({ voters: [1] }), new Uint8Array(1))
+    storage.compact(50)
+    for (let index = 60; index < 70; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
+    await storage.close()
+    const deleted = [...old.keys()].filter((name) => name.endsWith('.wal') && !disk.files().has(name))
+    expect(deleted.length).toBeGreaterThan(2)
+    for (const name of deleted) {
+      const result = tryOpen(new Map(disk.files()).set(name, old.get(name) as Uint8Array))
+      expect(result).toMatchObject({ contents: contentsOf(storage) })
+    }
+  })
+
+  test('keeps unrelated files', () => {
+    const disk = WalDisk.of(new Map(files).set('notes.txt', Uint8Array.of(1)))
+    openOn(disk, { segmentSize: 4096 })
+    expect(disk.files().get('notes.txt')).toEqual(Uint8Array.of(1))
+  })
+  test('rejects a rolled-back manifest and keeps the newer segments', async () => {
+    const disk = new WalDisk()
+    const storage = openOn(disk, { segmentSize: 4096 })
+    storage.append(batchOf({ entries: entriesFrom(1, 10, 1), hardState: { term: 1, vote: 1, commit: 0 } }))
+    const earlier = disk.files().get('MANIFEST') as Uint8Array
+    for (let index = 11; index <= 60; index++)
+      storage.append(
+        batchOf({ entries: entriesFrom(index, index, 5, 200), hardState: { term: 5, vote: 3, commit: 9 } }),
+      )
+    await storage.close()
+    const rolledBack = WalDisk.of(new Map(disk.files()).set('MANIFEST', earlier))
+    const before = rolledBack.files()
+    expect(() => openOn(rolledBack, { segmentSize: 4096 })).toThrow(/does not list a segment that was in use/)
+    expect(rolledBack.files()).toEqual(before)
+  })
+})
+
+function filesIn(directory: string): Record<string, string> {
+  const fileNames = readdirSync(directory).filter((name) => !name.startsWith('LOCK'))
+  return Object.fromEntries(fileNames.map((name) => [name, readFileSync(join(directory, name), 'base64')]))
+}
+
+function setVersion(file: string, version: number): void {
+  const bytes = readFileSync(file)
+  const header = file.endsWith('MANIFEST') ? bytes : bytes.subarray(0, 512)
+  header.writeUInt32LE(version, 8)
+  header.writeUInt32LE(crc32(header.subarray(0, -4)), header.length - 4)
+  writeFileSync(file, bytes)
+}
+
+test.each(['MANIFEST', '.wal', '.snap'])(
+  'rejects a %s file of a newer format version without modifying the log',
+  async (kind) => {
+    const directory = temporaryDirectory()
+    const options = { directory, cluster: 'test', node: 1, segmentSize: 8192 }
+    const storage = await WalStorage.open(options)
+    storage.append(batchOf({ entries: entriesFrom(1, 5, 1) }))
+    storage.createSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
+    await storage.close()
+    const name = readdirSync(directory).find((one) => one.endsWith(kind))!
+    setVersion(join(directory, name), 2)
+    const before = filesIn(directory)
+
+    const opened = WalStorage.open(options)
+    await expect(opened).rejects.toMatchObject({ code: 'ERR_WAL_VERSION' })
+    await expect(opened).rejects.toThrow(/version 1, got 2 .*Run the version of quorate that wrote it/)
+    await expect(opened).rejects.toThrow(name)
+    expect(filesIn(directory)).toEqual(before)
+
+    // The failed open must have released the lock.
+    setVersion(join(directory, name), 1)
+    const reopened = await WalStorage.open(options)
+    expect(contentsOf(reopened)).toBe(contentsOf(storage))
+    await reopened.close()
+  },
+)
