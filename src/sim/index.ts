@@ -1,27 +1,27 @@
 /**
- * quorate/sim: clusters of RawNodes in one process, with simulated clocks, disks and networks that go wrong, and clients whose
- * history is checked. A run follows from its seed. Nothing here waits.
+ * Deterministic simulation of `RawNode` clusters with faulty clocks, disks and networks. A run is
+ * synchronous, uses simulated time and is fully determined by its configuration.
  *
  * @module quorate/sim
  */
 
-export { type Failure, type Outcome, simulate } from './run.ts'
-export { randomConfig, type RaftSetup, type RecoverySetup, type Setup } from './setup.ts'
-export { type Milestone, milestones, type Sight } from './milestones.ts'
-export { type FaultKind, faultKinds, type FaultRates } from './faults.ts'
-export { shrink, type ShrinkOptions, type Shrunk } from './shrink.ts'
+export { type Failure, type SimResult, simulate } from './simulate.ts'
+export { randomConfig, type SimRaftOptions, type RecoveryConfig, type SimConfig } from './config.ts'
+export { type RequiredCoveragePoint, requiredCoverage, type CoveragePoint } from './coverage.ts'
+export { type FaultKind, faultKinds, type FaultRates } from './faults/faults.ts'
+export { shrink, type ShrinkOptions, type ShrinkResult } from './shrink.ts'
 export type { SimulationOptions } from './simulation.ts'
 export type { TraceLine, TraceSink } from './recorder.ts'
-export type { Operation as SimulatedOperation } from './clients.ts'
-export type { CommandKind } from './machine.ts'
-export { faultFreeConfig } from './quiet-setup.ts'
-export { type Recording, Session } from './session/session.ts'
-export type { Action, DiskTrick, Scripted, Target } from './session/action.ts'
-export type { Condition, Fact, LogFacts, Reply } from './session/fact.ts'
-export type { InHand } from './loop.ts'
-export type { Recovery } from './disk.ts'
-export type { Micros } from './agenda.ts'
-export type { Ppm } from './dice.ts'
-export { type Command, readCommand } from './machine.ts'
-export { flawOfRecording } from './session/check-recording.ts'
-export { flawOfAction } from './session/check-action.ts'
+export type { Operation as SimulatedOperation } from './env/clients.ts'
+export type { CommandKind } from './env/state-machine.ts'
+export { faultFreeConfig } from './config.ts'
+export { type Recording, InteractiveSim } from './interactive/interactive-sim.ts'
+export type { Action, DiskFault, ScheduledAction, Target } from './interactive/action.ts'
+export type { NodeCondition, SimEvent, StoredLog, ClientResponse } from './interactive/events.ts'
+export type { PendingIo } from './env/ready-loop.ts'
+export type { DiskRecovery } from './env/disk.ts'
+export type { Micros } from './env/scheduler.ts'
+export type { Ppm } from './env/rng.ts'
+export { type Command, readCommand } from './env/state-machine.ts'
+export { validateAction, validateRecording } from './interactive/validate.ts'
+export type { Invariant } from './world.ts'

@@ -1,130 +1,114 @@
-/** The trace of a run: always as a hash, by which two runs are seen to be the same, and on demand as lines of JSON. */
-
 import type { RaftErrorCode } from '../core/errors.ts'
 import type { Message, PeerMessage } from '../core/messages.ts'
 import type { TraceEvent } from '../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../core/types.ts'
-import type { Agenda } from './agenda.ts'
-import { mix } from './dice.ts'
-import type { Disk, Recovery } from './disk.ts'
-import type { Applied, Machine } from './machine.ts'
-import { Violation, type Watcher } from './world.ts'
+import type { Scheduler } from './env/scheduler.ts'
+import { mix } from './env/rng.ts'
+import type { Disk, DiskRecovery } from './env/disk.ts'
+import type { SimStateMachine } from './env/state-machine.ts'
+import { Violation, type Observer } from './world.ts'
 
-/** One line of a trace. */
+/** A trace event. The other fields depend on `type`. */
 export type TraceLine = Readonly<Record<string, unknown>> & {
   /** Simulated microseconds since the start. */
   readonly at: number
   readonly node: NodeId
-  readonly what: string
+  readonly type: string
 }
 
-/** Receives the lines as they come. */
+/** Receives trace events as they occur. */
 export type TraceSink = (line: TraceLine) => void
 
-/** Passes on to another watcher what it records. */
-export class Recorder implements Watcher {
-  readonly #agenda: Agenda
-  readonly #next: Watcher
+/** Hashes the trace of a run for determinism checks, and optionally passes it to a sink. */
+export class Recorder implements Observer {
+  readonly #scheduler: Scheduler
   readonly #sink: TraceSink | null
-  readonly #most: number
+  readonly #maxEvents: number
   #hash = 0
   #count = 0
-  #moments = 0
-  #last = -1
+  #tracedSteps = 0
+  #lastStep = -1
 
-  /** @param most - events after which the run ends, as one that nobody has the patience for */
-  constructor(agenda: Agenda, next: Watcher, sink: TraceSink | null, most: number) {
-    this.#most = most
-    this.#agenda = agenda
-    this.#next = next
+  constructor(scheduler: Scheduler, sink: TraceSink | null, maxEvents: number) {
+    this.#maxEvents = maxEvents
+    this.#scheduler = scheduler
     this.#sink = sink
   }
 
-  /** Equal runs have equal hashes. Eight hexadecimal digits. */
+  /** The trace hash as eight hexadecimal digits. */
   get hash(): string {
     return (this.#hash >>> 0).toString(16).padStart(8, '0')
   }
 
-  /** How many events it has seen. */
   get count(): number {
     return this.#count
   }
 
-  /** How many of the agenda's events they belong to. */
-  get moments(): number {
-    return this.#moments
+  /** The number of scheduler steps that produced at least one trace event. */
+  get tracedSteps(): number {
+    return this.#tracedSteps
   }
 
-  started(id: NodeId, disk: Disk, confState: ConfState, applied: LogIndex, recovery: Recovery): void {
-    this.#note(id, 1, applied)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'started', applied, recovery })
-    this.#next.started(id, disk, confState, applied, recovery)
+  started(id: NodeId, _disk: Disk, _confState: ConfState, applied: LogIndex, recovery: DiskRecovery): void {
+    this.#record(id, 1, applied)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'started', applied, recovery })
   }
 
   stopped(id: NodeId): void {
-    this.#note(id, 2, 0)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'stopped' })
-    this.#next.stopped(id)
+    this.#record(id, 2, 0)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'stopped' })
   }
 
   traced(event: TraceEvent): void {
-    this.#note(event.node, 3, event.type.length, event.term)
-    this.#sink?.({ at: this.#agenda.now, what: event.type, ...event })
-    this.#next.traced(event)
+    this.#record(event.node, 3, event.type.length, event.term)
+    this.#sink?.({ at: this.#scheduler.now, ...event })
   }
 
   sent(id: NodeId, message: PeerMessage): void {
-    this.#note(id, 4, message.type.length, message.to)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'sent', message })
-    this.#next.sent(id, message)
+    this.#record(id, 4, message.type.length, message.to)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'sent', message })
   }
 
   received(id: NodeId, message: Message): void {
-    this.#note(id, 5, message.type.length, 'term' in message ? message.term : 0)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'received', message })
-    this.#next.received(id, message)
+    this.#record(id, 5, message.type.length, 'term' in message ? message.term : 0)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'received', message })
   }
 
   handled(id: NodeId, message: Message, refused: RaftErrorCode | null): void {
     if (refused !== null)
-      this.#sink?.({ at: this.#agenda.now, node: id, what: 'refused', code: refused, message })
-    this.#next.handled(id, message, refused)
+      this.#sink?.({ at: this.#scheduler.now, node: id, type: 'refused', code: refused, message })
   }
 
   synced(id: NodeId, disk: Disk): void {
-    this.#note(id, 6, disk.durable.lastIndex)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'synced', lastIndex: disk.durable.lastIndex })
-    this.#next.synced(id, disk)
+    this.#record(id, 6, disk.durable.lastIndex)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'synced', lastIndex: disk.durable.lastIndex })
   }
 
-  applied(id: NodeId, entry: Entry, machine: Machine, applied: Applied | null): void {
-    this.#note(id, 7, entry.index, machine.digest)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'applied', index: entry.index, term: entry.term })
-    this.#next.applied(id, entry, machine, applied)
+  applied(id: NodeId, entry: Entry, machine: SimStateMachine): void {
+    this.#record(id, 7, entry.index, machine.digest)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'applied', index: entry.index, term: entry.term })
   }
 
   configured(id: NodeId, index: LogIndex, confState: ConfState): void {
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'configured', index, confState })
-    this.#next.configured(id, index, confState)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'configured', index, confState })
   }
 
-  snapshotted(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#note(id, 8, index)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'snapshotted', index })
-    this.#next.snapshotted(id, index, confState, machine)
+  snapshotted(id: NodeId, index: LogIndex): void {
+    this.#record(id, 8, index)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'snapshotted', index })
   }
 
-  restored(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#note(id, 9, index)
-    this.#sink?.({ at: this.#agenda.now, node: id, what: 'restored', index })
-    this.#next.restored(id, index, confState, machine)
+  restored(id: NodeId, index: LogIndex): void {
+    this.#record(id, 9, index)
+    this.#sink?.({ at: this.#scheduler.now, node: id, type: 'restored', index })
   }
 
-  #note(id: NodeId, what: number, detail: number, more = 0): void {
-    if (this.#count === this.#most) throw new Violation('too long', `after ${this.#count} events it goes on`)
+  #record(id: NodeId, tag: number, detail: number, extra = 0): void {
+    if (this.#count === this.#maxEvents)
+      throw new Violation('TraceLimit', `the run exceeded ${this.#count} trace events`)
     this.#count++
-    if (this.#agenda.done !== this.#last) this.#moments++
-    this.#last = this.#agenda.done
-    this.#hash = mix(mix(mix(this.#hash, this.#agenda.now), id * 16 + what), detail * 31 + more)
+    if (this.#scheduler.steps !== this.#lastStep) this.#tracedSteps++
+    this.#lastStep = this.#scheduler.steps
+    this.#hash = mix(mix(mix(this.#hash, this.#scheduler.now), id * 16 + tag), detail * 31 + extra)
   }
 }

@@ -1,154 +1,153 @@
-/**
- * From a run that fails to a smaller one that fails the same way: fewer nodes and clients, less time, whole kinds of faults
- * left out, then single ones; and the same with other dice and other options, which may get there sooner. What is left is what
- * it takes. A run that is tried ends as soon as it is longer than the best: so most of them cost next to nothing.
- */
+import { Rng } from './env/rng.ts'
+import { type FaultKind, faultKinds } from './faults/faults.ts'
+import { type SimResult, simulate } from './simulate.ts'
+import { type SimConfig, randomVariation } from './config.ts'
 
-import { Dice } from './dice.ts'
-import { type FaultKind, faultKinds } from './faults.ts'
-import { type Outcome, simulate } from './run.ts'
-import type { Setup } from './setup.ts'
-import { variation } from './variation.ts'
-
-/** A smaller run. */
-export interface Shrunk {
-  readonly setup: Setup
-  /** Single faults that are left out, to be passed to `simulate`. */
-  readonly without: ReadonlySet<string>
-  readonly outcome: Outcome
-  /** How many runs it took to find it. */
+/** The smallest failing run that {@link shrink} found. */
+export interface ShrinkResult {
+  readonly config: SimConfig
+  /** The faults to suppress. Pass them to `simulate` with `config` to reproduce the run. */
+  readonly excludedFaults: ReadonlySet<string>
+  readonly result: SimResult
+  /** The number of runs tried. */
   readonly runs: number
 }
 
 /** Options of {@link shrink}. */
 export interface ShrinkOptions {
   /**
-   * Runs that may be spent. >= 1.
+   * The maximum number of runs to try. At least 1.
    * @defaultValue 20000
    */
   readonly maxRuns?: number | undefined
   /**
-   * Events that all of these may have together: what the time depends on that it takes. >= 1.
+   * The maximum number of scheduler steps over all runs, which bounds the running time. At least 1.
    * @defaultValue 4000000
    */
-  readonly maxEvents?: number | undefined
-  /** Told after each run, for people who wait. */
-  readonly onRun?: ((runs: number, best: Outcome) => void) | undefined
+  readonly maxSteps?: number | undefined
+  /** Called after each run, for progress reporting. */
+  readonly onRun?: ((runs: number, best: SimResult) => void) | undefined
 }
 
-/** Shrinks a run that fails. The same must fail in the smaller one; what that is says `outcome`. */
+/**
+ * Searches for a smaller run that violates the same invariant. It reduces time, nodes, clients and fault
+ * kinds, tries other seeds and options, then excludes individual faults. A candidate is aborted once its
+ * trace is too long to be an improvement.
+ */
 export function shrink(
-  outcome: Outcome,
-  { maxRuns = 20_000, maxEvents = 4_000_000, onRun }: ShrinkOptions = {},
-): Shrunk {
-  const search = new Search(outcome, { maxRuns, maxEvents, onRun: onRun ?? (() => {}) })
-  search.again()
-  search.smaller()
-  // A quarter is kept for what comes last.
-  for (let inVain = 0; inVain < 10 && search.spent < 0.75; inVain++)
-    if (search.otherSeeds()) {
-      search.smaller()
-      inVain = 0
+  result: SimResult,
+  { maxRuns = 20_000, maxSteps = 4_000_000, onRun }: ShrinkOptions = {},
+): ShrinkResult {
+  const shrinker = new Shrinker(result, { maxRuns, maxSteps, onRun: onRun ?? (() => {}) })
+  shrinker.recordFaultNames()
+  shrinker.simplify()
+  // Reserve a quarter of the budget for excluding individual faults.
+  for (let failedRounds = 0; failedRounds < 10 && shrinker.budgetUsed < 0.75; failedRounds++)
+    if (shrinker.tryOtherSeeds()) {
+      shrinker.simplify()
+      failedRounds = 0
     }
-  search.fewerFaults()
-  search.lessTime()
-  return search.result()
+  shrinker.excludeFaults()
+  shrinker.shortenFaultPhase()
+  return shrinker.result()
 }
 
-/** Dice that are tried in place of those that failed, before it is seen what else can be left out. */
-const seedsAtOnce = 200
+/** The number of seeds to try between simplification passes. */
+const seedsPerRound = 200
 
-/** What may be spent, and who is told. */
 type Limits = { readonly [Key in keyof ShrinkOptions]-?: NonNullable<ShrinkOptions[Key]> }
 
-class Search {
-  readonly #kind: string
+class Shrinker {
+  readonly #failureKey: string
   readonly #limits: Limits
-  #best: Outcome
-  #without: ReadonlySet<string> = new Set()
+  #best: SimResult
+  #excludedFaults: ReadonlySet<string> = new Set()
   runs = 0
-  #events = 0
+  #steps = 0
   #accepted = 0
   #lastSeed = 0
 
-  constructor(outcome: Outcome, limits: Limits) {
-    this.#kind = kindOf(outcome)
-    this.#best = outcome
+  constructor(result: SimResult, limits: Limits) {
+    this.#failureKey = failureKey(result)
+    this.#best = result
     this.#limits = limits
   }
 
-  /** How much of what may be spent is: from 0 to 1. */
-  get spent(): number {
-    return Math.max(this.runs / this.#limits.maxRuns, this.#events / this.#limits.maxEvents)
+  /** The fraction of the budget used. */
+  get budgetUsed(): number {
+    return Math.max(this.runs / this.#limits.maxRuns, this.#steps / this.#limits.maxSteps)
   }
 
-  result(): Shrunk {
-    return { setup: this.#best.setup, without: this.#without, outcome: this.#best, runs: this.runs }
-  }
-
-  /** Everything that makes it smaller as a whole, as long as something helps: with fewer clients less time may do. */
-  smaller(): void {
-    if (this.#best.setup.asksInVain) this.#try({ asksInVain: false })
-    for (let before = -1; before !== this.#accepted;) {
-      before = this.#accepted
-      this.lessTime()
-      this.#shorterRecovery()
-      this.#fewerKinds()
-      this.#lessOfEach()
-      this.#simplerOptions()
-      this.#lessTraffic()
+  result(): ShrinkResult {
+    return {
+      config: this.#best.config,
+      excludedFaults: this.#excludedFaults,
+      result: this.#best,
+      runs: this.runs,
     }
   }
 
-  /** The same once more, with the names of all faults. */
-  again(): void {
+  /** Applies all reductions until none succeeds, since one reduction can enable another. */
+  simplify(): void {
+    if (this.#best.config.contactLeaderless) this.#try({ contactLeaderless: false })
+    for (let before = -1; before !== this.#accepted;) {
+      before = this.#accepted
+      this.shortenFaultPhase()
+      this.#shortenRecovery()
+      this.#disableFaultKinds()
+      this.#reduceSizes()
+      this.#simplifyOptions()
+      this.#reduceTraffic()
+    }
+  }
+
+  /** Repeats the original run to record the names of its faults. */
+  recordFaultNames(): void {
     this.#try({})
   }
 
-  /** Faults are over as soon as it fails; and what fails during recovery may need fewer of them before. */
-  lessTime(): void {
-    const { failure, setup } = this.#best
+  /** Ends the fault phase at the time of the failure, then tries to end it even earlier. */
+  shortenFaultPhase(): void {
+    const { failure, config } = this.#best
     if (failure === null) return
-    if (failure.atMs + 1 < setup.faultyMs) this.#try({ faultyMs: failure.atMs + 1 })
+    if (failure.atMs + 1 < config.faultPhaseMs) this.#try({ faultPhaseMs: failure.atMs + 1 })
     for (const part of [2, 4, 8]) {
-      const { faultyMs } = this.#best.setup
-      if (faultyMs > 0) this.#try({ faultyMs: faultyMs - Math.ceil(faultyMs / part) })
+      const { faultPhaseMs } = this.#best.config
+      if (faultPhaseMs > 0) this.#try({ faultPhaseMs: faultPhaseMs - Math.ceil(faultPhaseMs / part) })
     }
   }
 
-  /** What need not be asked of it when faults are over. */
-  #shorterRecovery(): void {
-    const none = { bareQuorum: false, hearsays: 0, toOneVoter: false }
-    for (const name of ['bareQuorum', 'hearsays', 'toOneVoter'] as const) {
-      const { recovery } = this.#best.setup
+  /** Disables recovery scenarios that the failure does not need. */
+  #shortenRecovery(): void {
+    const none = { bareQuorum: false, partialConfChanges: 0, toOneVoter: false }
+    for (const name of ['bareQuorum', 'partialConfChanges', 'toOneVoter'] as const) {
+      const { recovery } = this.#best.config
       if (recovery[name] !== none[name]) this.#try({ recovery: { ...recovery, [name]: none[name] } })
     }
-    const { recovery } = this.#best.setup
-    if (recovery.hearsays > 1) this.#try({ recovery: { ...recovery, hearsays: 1 } })
+    const { recovery } = this.#best.config
+    if (recovery.partialConfChanges > 1) this.#try({ recovery: { ...recovery, partialConfChanges: 1 } })
   }
 
-  /** Whole kinds of faults. */
-  #fewerKinds(): void {
-    const isOn = (kind: FaultKind): boolean => this.#best.setup.faults[kind] > 0
-    const all = faultKinds.filter(isOn)
+  #disableFaultKinds(): void {
+    const isEnabled = (kind: FaultKind): boolean => this.#best.config.faults[kind] > 0
+    const all = faultKinds.filter(isEnabled)
     if (all.length === 0) return
     const none = Object.fromEntries(all.map((kind) => [kind, 0]))
-    if (this.#try({ faults: { ...this.#best.setup.faults, ...none } })) return
-    for (const kind of all) this.#try({ faults: { ...this.#best.setup.faults, [kind]: 0 } })
+    if (this.#try({ faults: { ...this.#best.config.faults, ...none } })) return
+    for (const kind of all) this.#try({ faults: { ...this.#best.config.faults, [kind]: 0 } })
   }
 
-  /** Nodes, clients, keys. */
-  #lessOfEach(): void {
-    this.#lower('learners', 0)
-    this.#lower('voters', 1)
-    this.#lower('clients', 0)
-    this.#lower('keys', 1)
-    this.#lower('padding', 0)
+  #reduceSizes(): void {
+    this.#reduce('learners', 0)
+    this.#reduce('voters', 1)
+    this.#reduce('clients', 0)
+    this.#reduce('keys', 1)
+    this.#reduce('padding', 0)
   }
 
-  /** What a newcomer need not know of. */
-  #simplerOptions(): void {
-    const plain = {
+  /** Resets options that the failure does not need to their simplest values. */
+  #simplifyOptions(): void {
+    const simplest = {
       asyncStorageWrites: false,
       coalesceAppends: true,
       disableProposalForwarding: false,
@@ -160,44 +159,47 @@ class Search {
       maxInflightMsgs: 256,
       maxInflightBytes: Infinity,
     } as const
-    for (const [name, value] of Object.entries(plain)) {
-      const { raft } = this.#best.setup
-      if (raft[name as keyof typeof plain] !== value) this.#try({ raft: { ...raft, [name]: value } })
+    for (const [name, value] of Object.entries(simplest)) {
+      const { raft } = this.#best.config
+      if (raft[name as keyof typeof simplest] !== value) this.#try({ raft: { ...raft, [name]: value } })
     }
-    if (this.#best.setup.durableMachine) this.#try({ durableMachine: false })
-    if (this.#best.setup.priorities.length > 0) this.#try({ priorities: [] })
-    for (const thinkMs of [1000, 400]) if (this.#best.setup.thinkMs < thinkMs) this.#try({ thinkMs })
+    if (this.#best.config.durableMachine) this.#try({ durableMachine: false })
+    if (this.#best.config.priorities.length > 0) this.#try({ priorities: [] })
+    for (const thinkMs of [1000, 400]) if (this.#best.config.thinkMs < thinkMs) this.#try({ thinkMs })
   }
 
-  /** Heartbeats are most of what there is to read, and tell least. */
-  #lessTraffic(): void {
-    const { raft, minDelayMs, meanDelayMs } = this.#best.setup
+  /** Reduces heartbeats and delays to shorten the trace. */
+  #reduceTraffic(): void {
+    const { raft, minDelayMs, meanDelayMs } = this.#best.config
     const heartbeatTick = raft.electionTick - 1
     if (raft.heartbeatTick < heartbeatTick)
-      this.#try({ raft: { ...raft, heartbeatTick } }, this.#without, true)
-    if (minDelayMs + meanDelayMs > 2) this.#try({ minDelayMs: 1, meanDelayMs: 1 }, this.#without, true)
+      this.#try({ raft: { ...raft, heartbeatTick } }, this.#excludedFaults, true)
+    if (minDelayMs + meanDelayMs > 2) this.#try({ minDelayMs: 1, meanDelayMs: 1 }, this.#excludedFaults, true)
   }
 
-  /** Other dice, and now and then something else with them. Their faults have other names, so none of them is left out. Answers whether any were better. */
-  otherSeeds(): boolean {
+  /**
+   * Tries other seeds, half of them with a random configuration change, and returns whether any was
+   * better. Fault names depend on the seed, so the exclusions are reset.
+   */
+  tryOtherSeeds(): boolean {
     const before = this.#accepted
-    for (let i = 0; i < seedsAtOnce; i++) {
+    for (let i = 0; i < seedsPerRound; i++) {
       const seed = ++this.#lastSeed
-      const dice = new Dice(seed).fork('variation')
-      const change = dice.below(2) === 0 ? {} : variation(this.#best.setup, dice)
+      const rng = new Rng(seed).fork('variation')
+      const change = rng.below(2) === 0 ? {} : randomVariation(this.#best.config, rng)
       this.#try({ ...change, seed }, new Set(), true)
     }
     return this.#accepted > before
   }
 
-  /** Single faults: half of them at once, then smaller parts (delta debugging). */
-  fewerFaults(): void {
+  /** Excludes individual faults in chunks of decreasing size (delta debugging). */
+  excludeFaults(): void {
     let size = Math.ceil(this.#names().length / 2)
-    while (size >= 1 && this.spent < 1) {
-      for (let from = 0; from < this.#names().length && this.spent < 1;) {
+    while (size >= 1 && this.budgetUsed < 1) {
+      for (let from = 0; from < this.#names().length && this.budgetUsed < 1;) {
         const part = this.#names().slice(from, from + size)
-        // What is left out stays out: the next part begins where this one did.
-        if (!this.#try({}, new Set([...this.#without, ...part]))) from += size
+        // On success the chunk disappears from the list, so the next one starts at the same position.
+        if (!this.#try({}, new Set([...this.#excludedFaults, ...part]))) from += size
       }
       if (size === 1) return
       size = Math.ceil(size / 2)
@@ -208,31 +210,35 @@ class Search {
     return this.#best.faultNames
   }
 
-  #lower(name: 'learners' | 'voters' | 'clients' | 'keys' | 'padding', least: number): void {
+  #reduce(name: 'learners' | 'voters' | 'clients' | 'keys' | 'padding', min: number): void {
     for (;;) {
-      const now = this.#best.setup[name]
-      if (now <= least) return
-      const half = Math.max(least, now >> 1)
-      if (this.#try({ [name]: least }) || (half > least && this.#try({ [name]: half }))) continue
-      if (now - 1 > half && this.#try({ [name]: now - 1 })) continue
+      const current = this.#best.config[name]
+      if (current <= min) return
+      const half = Math.max(min, current >> 1)
+      if (this.#try({ [name]: min }) || (half > min && this.#try({ [name]: half }))) continue
+      if (current - 1 > half && this.#try({ [name]: current - 1 })) continue
       return
     }
   }
 
-  /** @param onlyIfLess - take it only if its trace is shorter, too */
-  #try(change: Partial<Setup>, without: ReadonlySet<string> = this.#without, onlyIfLess = false): boolean {
-    if (this.spent >= 1) return false
+  /** Runs a candidate and keeps it if it fails in the same way. */
+  #try(
+    change: Partial<SimConfig>,
+    excludedFaults: ReadonlySet<string> = this.#excludedFaults,
+    mustBeShorter = false,
+  ): boolean {
+    if (this.budgetUsed >= 1) return false
     this.runs++
-    // What is simpler may take longer, but not by much: somebody is to read it.
-    const { traced } = this.#best
-    const maxTraced = onlyIfLess ? traced - 1 : Math.floor(1.1 * traced)
-    const setup = { ...this.#best.setup, ...change }
-    const outcome = simulate(setup, { without, rememberFaults: true, maxTraced })
-    this.#events += outcome.events
-    const isSame = kindOf(outcome) === this.#kind
+    // Accept a slightly longer trace in exchange for a simpler configuration.
+    const { traceEvents } = this.#best
+    const maxTraceEvents = mustBeShorter ? traceEvents - 1 : Math.floor(1.1 * traceEvents)
+    const config = { ...this.#best.config, ...change }
+    const result = simulate(config, { excludedFaults, recordFaults: true, maxTraceEvents })
+    this.#steps += result.steps
+    const isSame = failureKey(result) === this.#failureKey
     if (isSame) {
-      this.#best = outcome
-      this.#without = without
+      this.#best = result
+      this.#excludedFaults = excludedFaults
       this.#accepted++
     }
     this.#limits.onRun(this.runs, this.#best)
@@ -241,10 +247,10 @@ class Search {
 }
 
 /**
- * The invariant that fails. Of what does not come right (I21) there are many kinds, which are told apart by their words: else a
- * run would be taken for the same in which something quite different takes its time.
+ * Returns a key that is equal for runs that fail in the same way. Unrelated stalls all violate
+ * `Liveness`, so its key includes the message without numbers.
  */
-function kindOf({ failure }: Outcome): string {
-  if (failure?.invariant !== 'I21') return failure?.invariant ?? ''
-  return `I21 ${failure.what.replaceAll(/\d+/g, '')}`
+function failureKey({ failure }: SimResult): string {
+  if (failure?.invariant !== 'Liveness') return failure?.invariant ?? ''
+  return `Liveness ${failure.message.replaceAll(/\d+/g, '')}`
 }

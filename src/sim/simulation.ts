@@ -1,90 +1,88 @@
-/** One run: a cluster, its clients, everything that goes wrong, and the watch over it. All of it follows from the setup. */
-
 import { canonicalConfState, emptyConfState } from '../core/conf-state.ts'
 import type { PeerMessage } from '../core/messages.ts'
 import type { RawNode } from '../core/raw-node.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../core/types.ts'
-import { Agenda, type Micros } from './agenda.ts'
-import { Clients, type Operation } from './clients.ts'
-import { Dice } from './dice.ts'
-import type { Disk } from './disk.ts'
-import { electionTime } from './durations.ts'
-import { type FaultKind, Faults } from './faults.ts'
-import type { Sight } from './milestones.ts'
+import { Scheduler, type Micros } from './env/scheduler.ts'
+import { Clients, type Operation } from './env/clients.ts'
+import { Rng } from './env/rng.ts'
+import type { Disk } from './env/disk.ts'
+import { electionTimeout, type SimConfig } from './config.ts'
+import { Faults } from './faults/faults.ts'
+import type { CoveragePoint } from './coverage.ts'
 import { Model } from './model/model.ts'
-import { Nemesis } from './nemesis.ts'
-import { type Delivery, Network, type Traffic } from './network.ts'
-import { SimNode } from './node.ts'
-import type { Bench } from './oracle/bench.ts'
-import { Oracle } from './oracle/oracle.ts'
+import { Nemesis } from './faults/nemesis.ts'
+import { type Delivery, Network, type Traffic } from './env/network.ts'
+import { SimNode } from './env/node.ts'
+import type { CheckerContext } from './checkers/context.ts'
+import { Oracle } from './checkers/oracle.ts'
 import { Recorder, type TraceSink } from './recorder.ts'
-import type { Setup } from './setup.ts'
-import { Violation, type Watcher, type World } from './world.ts'
+import { combineObservers, type Invariant, Violation, type Observer, type World } from './world.ts'
 
-/** What a run may be told besides its setup. */
+/** Options of `simulate`. */
 export interface SimulationOptions {
-  /** Single faults that are not to happen, by the names that an earlier run gave them. */
-  readonly without?: ReadonlySet<string> | undefined
-  /** Keep the names of all faults. */
-  readonly rememberFaults?: boolean | undefined
+  /** Names of faults to suppress, taken from `faultNames` of an earlier run. */
+  readonly excludedFaults?: ReadonlySet<string> | undefined
+  /** Record the names of injected faults in `faultNames`. Defaults to false. */
+  readonly recordFaults?: boolean | undefined
   /** Receives the trace. */
   readonly sink?: TraceSink | undefined
   /**
-   * Leave out what only looks: the reference model, the library's own invariants, most of the oracle, and the history. For the second run of a seed,
-   * whose trace must be that of the first.
+   * Skip the reference model, the core's invariants, most checkers and the linearizability check. The
+   * trace is unchanged, so this speeds up determinism checks. Defaults to false.
    */
   readonly unchecked?: boolean | undefined
-  /** Events after which the run ends, and fails as `too long`. */
-  readonly maxTraced?: number | undefined
+  /** Fail with `TraceLimit` after this many trace events. Unlimited by default. */
+  readonly maxTraceEvents?: number | undefined
 }
 
-/** What a run may be told by those who know it from inside. */
-interface WatchedOptions extends SimulationOptions {
-  /** Puts another watcher in front of those that there are, to which it has to pass on what it is told. */
-  readonly watch?: ((next: Watcher, clock: Agenda) => Watcher) | undefined
+interface InternalOptions extends SimulationOptions {
+  /** An additional observer, which sees each event before the checkers do. */
+  readonly observer?: Partial<Observer> | undefined
   readonly traffic?: Traffic | undefined
 }
 
-/** A cluster with everything around it. */
-export class Simulation implements World, Bench {
-  readonly setup: Setup
+/** Connects the nodes, network, clients, fault injection and checkers of one run. */
+export class Simulation implements World, CheckerContext {
+  readonly config: SimConfig
   readonly isChecked: boolean
-  readonly agenda: Agenda = new Agenda()
-  readonly dice: Dice
+  readonly scheduler: Scheduler = new Scheduler()
+  readonly rng: Rng
   readonly faults: Faults
-  readonly watcher: Watcher
+  readonly observer: Observer
   readonly clients: Clients
   readonly network: Network
   readonly oracle: Oracle
   readonly recorder: Recorder
   readonly #nemesis: Nemesis
   readonly #nodes: SimNode[] = []
-  readonly #reached = new Map<Sight, number>()
-  readonly #downForGood = new Set<NodeId>()
-  readonly #streams = new Map<string, Dice>()
-  #rotten = 0
+  readonly #coverage = new Map<CoveragePoint, number>()
+  readonly #keptDown = new Set<NodeId>()
+  readonly #streams = new Map<string, Rng>()
+  #corruptDisks = 0
 
   constructor(
-    setup: Setup,
+    config: SimConfig,
     {
-      without,
-      rememberFaults = false,
+      excludedFaults,
+      recordFaults = false,
       sink,
-      watch,
+      observer,
       traffic,
       unchecked = false,
-      maxTraced = Infinity,
-    }: WatchedOptions = {},
+      maxTraceEvents = Infinity,
+    }: InternalOptions = {},
   ) {
-    this.setup = setup
+    this.config = config
     this.isChecked = !unchecked
-    this.dice = new Dice(setup.seed).fork('run')
-    this.faults = new Faults(setup.faults, without ?? new Set(), rememberFaults)
-    const confState = firstMembers(setup)
+    this.rng = new Rng(config.seed).fork('run')
+    this.faults = new Faults(config.faults, excludedFaults ?? new Set(), recordFaults)
+    const confState = initialConfState(config)
     this.oracle = new Oracle(this, 1, confState)
-    const checks = unchecked ? this.oracle : modelOf(setup, confState, this.oracle)
-    this.recorder = new Recorder(this.agenda, checks, sink ?? null, maxTraced)
-    this.watcher = watch?.(this.recorder, this.agenda) ?? this.recorder
+    this.recorder = new Recorder(this.scheduler, sink ?? null, maxTraceEvents)
+    const model = unchecked ? undefined : createModel(config, confState)
+    this.observer = combineObservers(
+      [observer, this.recorder, this.oracle, model].filter((o) => o !== undefined),
+    )
     const delivery: Delivery = {
       arrive: (to, message) => {
         this.#arrive(to, message)
@@ -93,9 +91,9 @@ export class Simulation implements World, Bench {
         this.#lost(message)
       },
     }
-    this.network = new Network(this.agenda, setup, this.faults, delivery, traffic)
-    const first = { index: 1, term: 1, confState, data: new Uint8Array() }
-    for (let i = 0; i < setup.voters + setup.learners; i++) this.newNode().disk.format(first)
+    this.network = new Network(this.scheduler, config, this.faults, delivery, traffic)
+    const bootstrapSnapshot = { index: 1, term: 1, confState, data: new Uint8Array() }
+    for (let i = 0; i < config.voters + config.learners; i++) this.newNode().disk.format(bootstrapSnapshot)
     this.clients = new Clients(this, this)
     this.#nemesis = new Nemesis(this, this)
   }
@@ -104,12 +102,11 @@ export class Simulation implements World, Bench {
     return this.#nodes
   }
 
-  /** What was reached, and how often. */
-  get reached(): ReadonlyMap<Sight, number> {
-    return this.#reached
+  /** How often each coverage point was reached. */
+  get coverage(): ReadonlyMap<CoveragePoint, number> {
+    return this.#coverage
   }
 
-  /** The history of the clients. */
   get history(): readonly Operation[] {
     return this.clients.history
   }
@@ -118,41 +115,41 @@ export class Simulation implements World, Bench {
     return this.oracle.ledger.committed
   }
 
-  get ledTerm(): Term {
-    return this.oracle.ledger.ledTerm
+  get lastLeaderTerm(): Term {
+    return this.oracle.ledger.lastLeaderTerm
   }
 
-  /** Starts everything. */
   start(): void {
     for (const node of this.#nodes) node.start()
     this.clients.start()
     this.#nemesis.start()
-    this.#probe()
+    this.#schedulePeriodicCheck()
   }
 
-  /** Lets `ms` pass. */
+  /** Advances simulated time by `ms` milliseconds. */
   run(ms: number): void {
-    const until = this.agenda.now + ms * 1000
-    while (this.agenda.runNext(until));
+    const until = this.scheduler.now + ms * 1000
+    while (this.scheduler.runNext(until));
   }
 
   newNode(): SimNode {
     const node = new SimNode(this.#nodes.length + 1, this)
     this.#nodes.push(node)
-    this.#tick(node)
-    // Those who come later know nothing, and wait to be heard from.
-    if (this.agenda.done > 0) node.start()
+    this.#startTicking(node)
+    // A node added during the run starts with an empty disk and waits for the leader.
+    if (this.scheduler.steps > 0) node.start()
     return node
   }
 
-  leader(): SimNode | undefined {
+  /** Returns the leader with the highest term among `nodes`. */
+  leader(nodes: readonly SimNode[] = this.#nodes): SimNode | undefined {
     let leader: SimNode | undefined
     let term = 0
-    for (const node of this.#nodes) {
-      const seen = this.oracle.logs.seen(node.id)
-      if (seen?.role !== 'leader' || seen.term <= term) continue
+    for (const node of nodes) {
+      const view = this.oracle.logs.node(node.id)
+      if (view?.role !== 'leader' || view.term <= term) continue
       leader = node
-      term = seen.term
+      term = view.term
     }
     return leader
   }
@@ -166,8 +163,8 @@ export class Simulation implements World, Bench {
   }
 
   keepDown(id: NodeId, down: boolean): void {
-    if (down) this.#downForGood.add(id)
-    else this.#downForGood.delete(id)
+    if (down) this.#keptDown.add(id)
+    else this.#keptDown.delete(id)
   }
 
   disk(id: NodeId): Disk | undefined {
@@ -183,49 +180,49 @@ export class Simulation implements World, Bench {
     if (message.type === 'MsgSnap') this.#reportSnapshot(message)
   }
 
-  revive(id: NodeId): void {
+  scheduleRestart(id: NodeId): void {
     const node = this.#nodes[id - 1]
     if (node === undefined) return
-    const dice = this.#stream('revive', id)
-    this.#maybeRot(node, dice)
-    const after = dice.below(4) === 0 ? 1_000 : dice.wait(1_000_000)
-    this.agenda.after(after, () => {
-      if (!this.#downForGood.has(id)) node.start()
-      // Its disk may have failed again on the way up.
-      if (!node.isUp && !node.isRefused && !this.#downForGood.has(id)) this.revive(id)
+    const rng = this.#stream('revive', id)
+    this.#maybeCorrupt(node, rng)
+    const delay = rng.below(4) === 0 ? 1_000 : rng.exponential(1_000_000)
+    this.scheduler.after(delay, () => {
+      if (!this.#keptDown.has(id)) node.start()
+      // The disk may have failed again during startup.
+      if (!node.isUp && !node.isCorrupt && !this.#keptDown.has(id)) this.scheduleRestart(id)
     })
   }
 
-  reach(what: Sight): void {
-    this.#reached.set(what, (this.#reached.get(what) ?? 0) + 1)
+  cover(point: CoveragePoint): void {
+    this.#coverage.set(point, (this.#coverage.get(point) ?? 0) + 1)
   }
 
-  violated(invariant: string, what: string): never {
-    throw new Violation(invariant, what)
+  violated(invariant: Invariant, message: string): never {
+    throw new Violation(invariant, message)
   }
 
-  /** A record on the disk of a node that is down turns bad; never on so many that what is committed could be lost. */
-  #maybeRot(node: SimNode, dice: Dice): void {
-    const { voters, faults } = this.setup
-    // Who takes part changes with churn, and with it how many may be lost.
-    if (faults.churn > 0 || 2 * (this.#rotten + 1) >= voters) return
-    if (!this.faults.hits('rot', dice, node.id)) return
-    this.#rotten++
-    node.disk.rot()
+  /** Possibly corrupts the log of a crashed node, as long as a majority stays intact. */
+  #maybeCorrupt(node: SimNode, rng: Rng): void {
+    const { voters, faults } = this.config
+    // Membership changes could turn the corrupt minority into a majority.
+    if (faults.churn > 0 || 2 * (this.#corruptDisks + 1) >= voters) return
+    if (!this.faults.shouldInject('bitRot', rng, node.id)) return
+    this.#corruptDisks++
+    node.disk.corrupt()
   }
 
-  #tick(node: SimNode): void {
-    const dice = this.dice.fork('tick', node.id)
-    const speed = dice.between(-100, 100)
+  #startTicking(node: SimNode): void {
+    const rng = this.rng.fork('tick', node.id)
+    const speed = rng.between(-100, 100)
     const next = (): void => {
       const skew = (this.faults.rate('skew') * speed) / 100
-      const micros = (this.setup.tickMs * 1000 * 100) / (100 + Math.max(-50, skew))
-      this.agenda.after(Math.max(1, Math.floor(micros)), () => {
+      const micros = (this.config.tickMs * 1000 * 100) / (100 + Math.max(-50, skew))
+      this.scheduler.after(Math.max(1, Math.floor(micros)), () => {
         node.tick()
         next()
       })
     }
-    this.agenda.after(dice.below(this.setup.tickMs * 1000), next)
+    this.scheduler.after(rng.below(this.config.tickMs * 1000), next)
   }
 
   #arrive(to: NodeId, message: PeerMessage): void {
@@ -238,57 +235,52 @@ export class Simulation implements World, Bench {
   #lost(message: PeerMessage): void {
     const sender = this.#nodes[message.from - 1]
     if (sender === undefined || message.type === 'MsgProp' || message.type === 'MsgReadIndex') return
-    // A connection that is gone is noticed sooner or later, or not at all.
-    const dice = this.#stream('lost', message.from)
-    if (dice.below(2) === 0)
-      this.agenda.after(dice.wait(50_000), () => {
-        sender.unreachable(message.to)
+    // The transport detects only half of the losses, and with a delay.
+    const rng = this.#stream('lost', message.from)
+    if (rng.below(2) === 0)
+      this.scheduler.after(rng.exponential(50_000), () => {
+        sender.reportUnreachable(message.to)
       })
   }
 
   #reportSnapshot({ from, to }: PeerMessage): void {
-    const dice = this.#stream('report', from)
+    const rng = this.#stream('report', from)
     const isOpen = this.network.isOpen(from, to)
-    const isWrong = this.faults.hits('falseReport', dice, from, to)
+    const isWrong = this.faults.shouldInject('falseReport', rng, from, to)
     const outcome = isOpen === isWrong ? 'failure' : 'finish'
-    this.agenda.after(dice.wait(100_000), () => {
-      this.#nodes[from - 1]?.snapshotReport(to, outcome)
+    this.scheduler.after(rng.exponential(100_000), () => {
+      this.#nodes[from - 1]?.reportSnapshot(to, outcome)
     })
   }
 
-  #stream(name: string, id: NodeId): Dice {
+  #stream(name: string, id: NodeId): Rng {
     const key = `${name} ${id}`
-    let dice = this.#streams.get(key)
-    if (dice === undefined) this.#streams.set(key, (dice = this.dice.fork(name, id)))
-    return dice
+    let rng = this.#streams.get(key)
+    if (rng === undefined) this.#streams.set(key, (rng = this.rng.fork(name, id)))
+    return rng
   }
 
-  #probe(): void {
-    this.agenda.after(500_000, () => {
-      this.oracle.probe()
-      this.#probe()
+  #schedulePeriodicCheck(): void {
+    this.scheduler.after(500_000, () => {
+      this.oracle.checkCommittedSurvives()
+      this.#schedulePeriodicCheck()
     })
   }
 
-  /** What happened so far, in numbers. */
-  get faultCounts(): ReadonlyMap<FaultKind, number> {
-    return this.faults.counts
-  }
-
-  /** The longest election timeout there may be. */
-  get electionTime(): Micros {
-    return 2 * electionTime(this.setup)
+  /** The maximum randomized election timeout. */
+  get maxElectionTimeout(): Micros {
+    return 2 * electionTimeout(this.config)
   }
 }
 
-function modelOf({ raft }: Setup, config: ConfState, next: Watcher): Model {
+function createModel({ raft }: SimConfig, confState: ConfState): Model {
   const { preVote, disableConfChangeValidation, readOnly } = raft
   const start = { index: 1, term: 1 }
   const leases = readOnly === 'lease-based'
-  return new Model({ preVote, validates: !disableConfChangeValidation, leases, start, config }, next)
+  return new Model({ preVote, validates: !disableConfChangeValidation, leases, start, config: confState })
 }
 
-function firstMembers({ voters, learners }: Setup): ConfState {
+function initialConfState({ voters, learners }: SimConfig): ConfState {
   const ids = Array.from({ length: voters + learners }, (_, i) => i + 1)
   return canonicalConfState({ ...emptyConfState, voters: ids.slice(0, voters), learners: ids.slice(voters) })
 }

@@ -1,70 +1,115 @@
-/** What the parts of a run know of each other. */
+/** Interfaces shared by the simulated environment and the checkers. */
 
 import type { RaftErrorCode } from '../core/errors.ts'
 import type { Message, PeerMessage } from '../core/messages.ts'
 import type { TraceEvent } from '../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../core/types.ts'
-import type { Agenda } from './agenda.ts'
-import type { Dice } from './dice.ts'
-import type { Disk, Recovery } from './disk.ts'
-import type { Faults } from './faults.ts'
-import type { Applied, Machine } from './machine.ts'
-import type { Sight } from './milestones.ts'
-import type { Setup } from './setup.ts'
+import type { Scheduler } from './env/scheduler.ts'
+import type { Rng } from './env/rng.ts'
+import type { Disk, DiskRecovery } from './env/disk.ts'
+import type { Faults } from './faults/faults.ts'
+import type { ApplyResult, SimStateMachine } from './env/state-machine.ts'
+import type { CoveragePoint } from './coverage.ts'
+import type { SimConfig } from './config.ts'
 
-/** An invariant does not hold. */
+/** A property that the simulator checks. docs/internals/simulator.md defines each one. */
+export type Invariant =
+  | 'ElectionSafety'
+  | 'LeaderAppendOnly'
+  | 'LogMatching'
+  | 'LeaderCompleteness'
+  | 'StateMachineSafety'
+  | 'MonotonicCommit'
+  | 'MonotonicTermAndVote'
+  | 'PersistBeforeSend'
+  | 'CommitDurability'
+  | 'CommittedEntriesSurvive'
+  | 'AckedEntriesSurvive'
+  | 'ConfChangeSafety'
+  | 'ConfigAgreement'
+  | 'SnapshotConsistency'
+  | 'ReadFreshness'
+  | 'Linearizability'
+  | 'AtMostOnce'
+  | 'ProgressAccuracy'
+  | 'FlowControl'
+  | 'MessageRouting'
+  | 'Liveness'
+  | 'LeaderStability'
+  | 'RequestCompletion'
+  | 'ConfChangeCompletion'
+  | 'CoreInvariant'
+  | 'ModelConformance'
+  | 'TraceLimit'
+
+/** Thrown to end a run when an invariant is violated. */
 export class Violation extends Error {
   override readonly name = 'Violation'
-  /** Its number: `I5`. */
-  readonly invariant: string
+  readonly invariant: Invariant
 
-  constructor(invariant: string, what: string) {
-    super(what)
+  constructor(invariant: Invariant, message: string) {
+    super(message)
     this.invariant = invariant
   }
 }
 
-/** What has to be true is looked after by whoever is told these. */
-export interface Watcher {
-  /** A node has come up. Its log is what its disk holds. */
-  started(id: NodeId, disk: Disk, confState: ConfState, applied: LogIndex, recovery: Recovery): void
-  /** A node is gone, and everything in its memory. */
+/** Receives the events of all nodes. */
+export interface Observer {
+  /** Called after a node has started from the contents of its disk. */
+  started(id: NodeId, disk: Disk, confState: ConfState, applied: LogIndex, recovery: DiskRecovery): void
+  /** Called after a node has crashed. */
   stopped(id: NodeId): void
-  /** Something happened inside of a node. */
+  /** Called for each trace event of the core. */
   traced(event: TraceEvent): void
-  /** A node lets a message go. */
+  /** Called before a message enters the network. */
   sent(id: NodeId, message: PeerMessage): void
-  /** A node is about to take a message in. */
+  /** Called before a node steps a message. */
   received(id: NodeId, message: Message): void
-  /** A node has taken a message in, or refused it. */
+  /** Called after a node has stepped a message, with the error code if it was rejected. */
   handled(id: NodeId, message: Message, refused: RaftErrorCode | null): void
-  /** The disk of a node has become durable up to here. */
+  /** Called after a sync has completed. */
   synced(id: NodeId, disk: Disk): void
-  /** A node has applied an entry; `applied` tells what the command did. */
-  applied(id: NodeId, entry: Entry, machine: Machine, applied: Applied | null): void
-  /** A membership change is in force on a node. */
+  /** Called after an entry was applied. `applied` is null unless the entry holds a command. */
+  applied(id: NodeId, entry: Entry, machine: SimStateMachine, applied: ApplyResult | null): void
+  /** Called after a membership change was applied. */
   configured(id: NodeId, index: LogIndex, confState: ConfState): void
-  /** A node has made a snapshot of its own state. */
-  snapshotted(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void
-  /** A node has put a snapshot of another in place of its own state. */
-  restored(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void
+  /** Called after a node has taken a snapshot. */
+  snapshotted(id: NodeId, index: LogIndex, confState: ConfState, machine: SimStateMachine): void
+  /** Called after a node has restored its state machine from a leader's snapshot. */
+  restored(id: NodeId, index: LogIndex, confState: ConfState, machine: SimStateMachine): void
 }
 
-/** Everything around a node. */
+/** Returns an observer that passes each event to `observers` in order. */
+export function combineObservers(observers: readonly Partial<Observer>[]): Observer {
+  return {
+    started: (...args) => observers.forEach((o) => o.started?.(...args)),
+    stopped: (...args) => observers.forEach((o) => o.stopped?.(...args)),
+    traced: (...args) => observers.forEach((o) => o.traced?.(...args)),
+    sent: (...args) => observers.forEach((o) => o.sent?.(...args)),
+    received: (...args) => observers.forEach((o) => o.received?.(...args)),
+    handled: (...args) => observers.forEach((o) => o.handled?.(...args)),
+    synced: (...args) => observers.forEach((o) => o.synced?.(...args)),
+    applied: (...args) => observers.forEach((o) => o.applied?.(...args)),
+    configured: (...args) => observers.forEach((o) => o.configured?.(...args)),
+    snapshotted: (...args) => observers.forEach((o) => o.snapshotted?.(...args)),
+    restored: (...args) => observers.forEach((o) => o.restored?.(...args)),
+  }
+}
+
+/** The simulation as nodes, clients and fault injectors see it. */
 export interface World {
-  readonly setup: Setup
-  /** Are the nodes to look after their own invariants? */
+  readonly config: SimConfig
+  /** Whether nodes run the core's invariant checks. */
   readonly isChecked: boolean
-  readonly agenda: Agenda
+  readonly scheduler: Scheduler
   readonly faults: Faults
-  readonly dice: Dice
-  readonly watcher: Watcher
-  /** Gives a message to the network. */
+  readonly rng: Rng
+  readonly observer: Observer
   send(message: PeerMessage, sender: NodeId): void
-  /** A node has died by itself: starts it again after a while. */
-  revive(id: NodeId): void
-  /** Notes that something was reached, for the counters that show what a batch of runs has seen. */
-  reach(what: Sight): void
-  /** Something that must not happen has happened. Ends the run. */
-  violated(invariant: string, what: string): never
+  /** Schedules the restart of a crashed node after a random delay. */
+  scheduleRestart(id: NodeId): void
+  /** Counts a coverage point. */
+  cover(point: CoveragePoint): void
+  /** Ends the run by throwing a `Violation`. */
+  violated(invariant: Invariant, message: string): never
 }

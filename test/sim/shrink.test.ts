@@ -3,25 +3,25 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { faultKinds } from '../../src/sim/faults.ts'
+import { faultKinds } from '../../src/sim/faults/faults.ts'
 import type * as Sim from '../../src/sim/index.ts'
-import { simulate } from '../../src/sim/run.ts'
+import { simulate } from '../../src/sim/simulate.ts'
 import { shrink } from '../../src/sim/shrink.ts'
 import { bundle } from '../../tools/mutants/plant.ts'
 import type { Mutant } from '../../tools/mutants/table.ts'
-import { calmSetup, rates } from './calm.ts'
+import { testConfig, rates } from './fixtures.ts'
 
-/** Two syncs that fail in one run are one too many: nothing else has to do with it. */
-const planted: Mutant = {
-  id: 'planted',
-  what: 'the second sync that fails ends the run',
-  file: 'src/sim/disk.ts',
+/** A bug that needs exactly two failed syncs and no other fault. */
+const injected: Mutant = {
+  id: 'injected',
+  what: 'the second failed sync throws an unexpected error',
+  file: 'src/sim/env/disk.ts',
   find: `throw new DiskError('EIO: fsync')`,
-  replace: `if (this.#faults.counts.get('failedSync') === 2) throw new Error('planted')
+  replace: `if (this.#faults.counts.get('failedSync') === 2) throw new Error('injected')
       throw new DiskError('EIO: fsync')`,
 }
 
-const large = calmSetup({
+const large = testConfig({
   voters: 5,
   learners: 1,
   clients: 4,
@@ -39,133 +39,135 @@ const large = calmSetup({
   raft: { asyncStorageWrites: true, readOnly: 'lease-based', maxSizePerMsg: 100 },
 })
 
-function kindsOn({ faults }: Sim.Setup): readonly Sim.FaultKind[] {
+function kindsOn({ faults }: Sim.SimConfig): readonly Sim.FaultKind[] {
   return faultKinds.filter((kind) => faults[kind] > 0)
 }
 
-/** The first run that fails, after some faults of other kinds. */
-function firstFailing(sim: typeof Sim): Sim.Outcome {
+/** Returns the first failing run with at least five faults. */
+function firstFailing(sim: typeof Sim): Sim.SimResult {
   for (let seed = 1; seed <= 20; seed++) {
-    const outcome = sim.simulate({ ...large, seed }, { rememberFaults: true })
-    if (outcome.failure !== null && outcome.faultNames.length >= 5) return outcome
+    const result = sim.simulate({ ...large, seed }, { recordFaults: true })
+    if (result.failure !== null && result.faultNames.length >= 5) return result
   }
   throw new Error('no run failed')
 }
 
-describe('a run that fails because of two faults among many', () => {
+describe('shrinking a failure caused by two faults among many', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-shrink-'))
-  const told: number[] = []
+  const progress: number[] = []
   let sim: typeof Sim
-  let failing: Sim.Outcome
-  let shrunk: Sim.Shrunk
+  let failing: Sim.SimResult
+  let shrunk: Sim.ShrinkResult
 
   beforeAll(async () => {
     const file = join(folder, 'sim.mjs')
-    await bundle(planted, file, 'src/sim/index.ts')
+    await bundle(injected, file, 'src/sim/index.ts')
     sim = (await import(pathToFileURL(file).href)) as typeof Sim
     failing = firstFailing(sim)
-    shrunk = sim.shrink(failing, { maxRuns: 700, onRun: (runs) => told.push(runs) })
+    shrunk = sim.shrink(failing, { maxRuns: 700, onRun: (runs) => progress.push(runs) })
   })
   afterAll(() => {
     rmSync(folder, { recursive: true })
   })
 
-  test('comes down to these two, and to others only if it does not fail without them', () => {
-    expect(failing.failure).toMatchObject({ invariant: 'crash', what: 'planted' })
-    const { faultNames } = shrunk.outcome
+  test('keeps only the faults that the failure needs', () => {
+    expect(failing.failure).toMatchObject({ invariant: 'UnexpectedError', message: 'injected' })
+    const { faultNames } = shrunk.result
     expect(faultNames.filter((name) => name.startsWith('failedSync-')).length).toBe(2)
     expect(faultNames.length).toBeLessThan(failing.faultNames.length)
     for (const name of faultNames) {
-      const without = new Set([...shrunk.without, name])
-      // It may have no clients any more: then it does not come right, but it does not fail like this.
-      expect([name, sim.simulate(shrunk.setup, { without }).failure?.what]).not.toEqual([name, 'planted'])
+      const excludedFaults = new Set([...shrunk.excludedFaults, name])
+      expect([name, sim.simulate(shrunk.config, { excludedFaults }).failure?.message]).not.toEqual([
+        name,
+        'injected',
+      ])
     }
   })
 
-  test('is left with fewer kinds of faults, and with that of these two', () => {
-    expect(kindsOn(shrunk.setup)).toContain('failedSync')
-    expect(kindsOn(shrunk.setup).length).toBeLessThan(kindsOn(large).length / 2)
+  test('disables unrelated fault kinds', () => {
+    expect(kindsOn(shrunk.config)).toContain('failedSync')
+    expect(kindsOn(shrunk.config).length).toBeLessThan(kindsOn(large).length / 2)
   })
 
-  test('has no more nodes and clients than before, one key, and what may be left out is', () => {
-    const { setup } = shrunk
-    expect(setup).toMatchObject({ learners: 0, keys: 1, padding: 0, durableMachine: false, priorities: [] })
-    expect(setup.raft).toMatchObject({ readOnly: 'safe', maxSizePerMsg: 1 << 20 })
-    expect(setup.voters).toBeLessThanOrEqual(large.voters)
-    expect(setup.clients).toBeLessThan(large.clients)
+  test('reduces the cluster, the workload and the options', () => {
+    const { config } = shrunk
+    expect(config).toMatchObject({ learners: 0, keys: 1, padding: 0, durableMachine: false, priorities: [] })
+    expect(config.raft).toMatchObject({ readOnly: 'safe', maxSizePerMsg: 1 << 20 })
+    expect(config.voters).toBeLessThanOrEqual(large.voters)
+    expect(config.clients).toBeLessThan(large.clients)
   })
 
-  test('is over, as far as faults go, as soon as it fails', () => {
-    const { failure } = shrunk.outcome
-    expect(shrunk.setup.faultyMs).toBe((failure?.atMs ?? 0) + 1)
-    expect(shrunk.setup.faultyMs).toBeLessThan(large.faultyMs)
+  test('ends the fault phase at the failure', () => {
+    const { failure } = shrunk.result
+    expect(shrunk.config.faultPhaseMs).toBe((failure?.atMs ?? 0) + 1)
+    expect(shrunk.config.faultPhaseMs).toBeLessThan(large.faultPhaseMs)
   })
 
-  test('can be brought back from what is handed out', () => {
-    const { setup, without, outcome } = shrunk
-    const again = sim.simulate(setup, { without })
-    expect(again.hash).toBe(outcome.hash)
-    expect(again.failure).toMatchObject({ invariant: 'crash', what: 'planted' })
-    expect(outcome.setup).toEqual(setup)
+  test('returns a result that reproduces the failure', () => {
+    const { config, excludedFaults, result } = shrunk
+    const replay = sim.simulate(config, { excludedFaults })
+    expect(replay.hash).toBe(result.hash)
+    expect(replay.failure).toMatchObject({ invariant: 'UnexpectedError', message: 'injected' })
+    expect(result.config).toEqual(config)
   })
 
-  test('is told of after each run', () => {
-    expect(told).toEqual(Array.from({ length: shrunk.runs }, (_, i) => i + 1))
-    expect(told.length).toBeGreaterThan(50)
+  test('calls onRun after each run', () => {
+    expect(progress).toEqual(Array.from({ length: shrunk.runs }, (_, i) => i + 1))
+    expect(progress.length).toBeGreaterThan(50)
   })
 
-  test('is not tried more often than it may be', () => {
-    const runs: Sim.Outcome[] = []
+  test('respects maxRuns', () => {
+    const runs: Sim.SimResult[] = []
     const early = sim.shrink(failing, { maxRuns: 7, onRun: (_, best) => runs.push(best) })
     expect([early.runs, runs.length]).toEqual([7, 7])
-    expect(early.outcome).toBe(runs.at(-1))
-    for (const { failure } of runs) expect(failure?.invariant).toBe('crash')
+    expect(early.result).toBe(runs.at(-1))
+    for (const { failure } of runs) expect(failure?.invariant).toBe('UnexpectedError')
   })
 })
 
-describe('a smaller run', () => {
-  // Broken: that nobody committed anything was taken for a failure, so that a link to a shrunk run was red even without its bug.
-  test('may have no clients at all, and is well without any commit', () => {
-    expect(simulate(calmSetup({ voters: 2, clients: 0, faultyMs: 0 })).failure).toBe(null)
+describe('shrink', () => {
+  test('can remove all clients without causing a liveness failure', () => {
+    expect(simulate(testConfig({ voters: 2, clients: 0, faultPhaseMs: 0 })).failure).toBe(null)
   })
 
-  test('counts only if it fails in the same way', () => {
-    // Nothing arrives: so nobody is ever elected, however small it gets.
-    const lonely = calmSetup({ voters: 5, clients: 4, faultyMs: 1_000, linkCapacity: 0 })
-    const outcome = simulate(lonely)
-    const { failure } = outcome
+  test('accepts only runs that violate the same invariant', () => {
+    // No message is delivered, so no leader is elected.
+    const disconnected = testConfig({ voters: 5, clients: 4, faultPhaseMs: 1_000, linkCapacity: 0 })
+    const result = simulate(disconnected)
+    const { failure } = result
     if (failure === null) throw new Error('it did not fail')
-    expect(failure.invariant).toBe('I21')
+    expect(failure.invariant).toBe('Liveness')
 
-    const same = shrink(outcome, { maxRuns: 20 })
-    expect(same.setup.faultyMs).toBeLessThan(500)
-    expect(same.setup.voters).toBeLessThan(5)
+    const same = shrink(result, { maxRuns: 20 })
+    expect(same.config.faultPhaseMs).toBeLessThan(500)
+    expect(same.config.voters).toBeLessThan(5)
 
-    const other = shrink({ ...outcome, failure: { ...failure, invariant: 'I5' } }, { maxRuns: 20 })
-    expect(other.setup).toEqual(lonely)
-    expect([other.runs, other.without.size]).toEqual([20, 0])
+    const other = shrink(
+      { ...result, failure: { ...failure, invariant: 'StateMachineSafety' } },
+      { maxRuns: 20 },
+    )
+    expect(other.config).toEqual(disconnected)
+    expect([other.runs, other.excludedFaults.size]).toEqual([20, 0])
   })
 
-  // Broken: with no kind of fault left, to leave out all of them was taken for a step forward, for ever.
-  test('comes from other dice too, when there is nothing left to leave out', () => {
-    const lonely = calmSetup({ voters: 5, clients: 4, faultyMs: 1_000, linkCapacity: 0 })
+  test('tries other seeds when no fault kind is left to disable', () => {
+    const disconnected = testConfig({ voters: 5, clients: 4, faultPhaseMs: 1_000, linkCapacity: 0 })
     const seeds = new Set<number>()
-    shrink(simulate(lonely), { maxRuns: 200, onRun: (_, { setup }) => seeds.add(setup.seed) })
+    shrink(simulate(disconnected), { maxRuns: 200, onRun: (_, { config }) => seeds.add(config.seed) })
     expect(seeds.size).toBeGreaterThan(1)
   })
 
-  // Broken: nothing is less than nothing.
-  test('may have a trace without a line', () => {
-    const wrong = calmSetup({ voters: 5, raft: { electionTick: 1, heartbeatTick: 2 } })
-    const outcome = simulate(wrong)
-    expect([outcome.failure?.invariant, outcome.traced]).toEqual(['ERR_INVALID_OPTION', 0])
-    expect(shrink(outcome, { maxRuns: 40 }).setup.voters).toBe(1)
+  test('handles a failure with an empty trace', () => {
+    const wrong = testConfig({ voters: 5, raft: { electionTick: 1, heartbeatTick: 2 } })
+    const result = simulate(wrong)
+    expect([result.failure?.invariant, result.traceEvents]).toEqual(['ERR_INVALID_OPTION', 0])
+    expect(shrink(result, { maxRuns: 40 }).config.voters).toBe(1)
   })
 })
 
-test('each single fault has a name of its own, whatever life of a node it happens in', () => {
+test('fault names are unique across node restarts', () => {
   const faults = rates({ crash: 1_000, slowSync: 300_000 })
-  const { faultNames } = simulate(calmSetup({ faultyMs: 10_000, faults }), { rememberFaults: true })
+  const { faultNames } = simulate(testConfig({ faultPhaseMs: 10_000, faults }), { recordFaults: true })
   expect(faultNames.length).toBeGreaterThan(50)
   expect(new Set(faultNames).size).toBe(faultNames.length)
 })

@@ -1,8 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { EtcdTrace } from './etcd-trace.ts'
-import { randomConfig } from '../../src/sim/setup.ts'
-import { Simulation } from '../../src/sim/simulation.ts'
-import type { Watcher } from '../../src/sim/world.ts'
+import { recordEtcdTrace } from './etcd-trace.ts'
+import { randomConfig } from '../../src/sim/config.ts'
 
 const seeds = [1, 2, 3, 4, 5, 6]
 const names: ReadonlySet<unknown> = new Set([
@@ -31,38 +29,28 @@ const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (val
 const areIds = (value: unknown): boolean => Array.isArray(value) && value.every(isId)
 
 function traceOf(seed: number, ms: number): readonly string[] {
-  const lines: string[] = []
-  const sim = new Simulation({ ...randomConfig(seed), voters: 3 })
-  const trace = new EtcdTrace(sim.agenda, sim.watcher, (line) => {
-    lines.push(line)
-  })
-  const chained = sim as { watcher: Watcher }
-  chained.watcher = trace
-  sim.start()
-  sim.run(ms)
-  trace.end()
-  return lines
+  return recordEtcdTrace({ ...randomConfig(seed), voters: 3 }, ms)
 }
 
 function eventsOf(lines: readonly string[]): readonly Fields[] {
   return lines.map((line) => (JSON.parse(line) as { event: Fields }).event)
 }
 
-/** What is wrong with the shape of an event; null if nothing is. */
-function flaw(event: Fields): string | null {
+/** Returns the malformed part of an event, or null. */
+function validateEvent(event: Fields): string | null {
   const { name, nid, state, role, log, conf, msg, prop, ...rest } = event
   const { term, vote, commit } = state as Fields
-  if (Object.keys(rest).length > 0) return `more fields: ${Object.keys(rest).join(' ')}`
+  if (Object.keys(rest).length > 0) return `unexpected fields: ${Object.keys(rest).join(' ')}`
   if (!names.has(name)) return 'name'
   if (!isId(nid) || !isId(vote) || !isCount(term) || !isCount(commit) || !isCount(log)) return 'state'
   if (!['StateFollower', 'StateCandidate', 'StateLeader'].includes(role as string)) return 'role'
   if (!Array.isArray(conf) || conf.length !== 2 || !conf.every(areIds)) return 'conf'
-  if ((msg !== undefined) !== /^(Send|Receive)/.test(name as string)) return 'msg where none is, or none'
+  if ((msg !== undefined) !== /^(Send|Receive)/.test(name as string)) return 'missing or unexpected msg'
   if ((prop !== undefined) !== (name === 'ChangeConf' || name === 'ApplyConfChange')) return 'prop'
-  return msg === undefined ? null : messageFlaw(msg as Fields)
+  return msg === undefined ? null : validateMessage(msg as Fields)
 }
 
-function messageFlaw(msg: Fields): string | null {
+function validateMessage(msg: Fields): string | null {
   const counts = ['term', 'entries', 'logTerm', 'index', 'commit', 'rejectHint']
   const wrong = counts.find((field) => !isCount(msg[field]))
   if (wrong !== undefined) return wrong
@@ -73,18 +61,18 @@ function messageFlaw(msg: Fields): string | null {
     : 'fields'
 }
 
-describe('a trace for the published specification', () => {
-  test.each(seeds)('has the shape of the reference in every line (seed %i)', (seed) => {
-    const flaws = eventsOf(traceOf(seed, 4_000)).map((event) => [flaw(event), event])
-    expect(flaws.filter(([what]) => what !== null)).toEqual([])
+describe('an etcd trace', () => {
+  test.each(seeds)('contains only well-formed TracingEvents (seed %i)', (seed) => {
+    const results = eventsOf(traceOf(seed, 4_000)).map((event) => [validateEvent(event), event])
+    expect(results.filter(([error]) => error !== null)).toEqual([])
   })
 
-  test('the same seed gives the same bytes', () => {
+  test('is deterministic', () => {
     expect(traceOf(3, 3_000)).toEqual(traceOf(3, 3_000))
     expect(traceOf(3, 3_000)).not.toEqual(traceOf(4, 3_000))
   })
 
-  test('its lines keep their order when they are sorted as text by the number behind the second colon', () => {
+  test('keeps its order when sorted by timestamp as text, as validate.sh does', () => {
     const lines = traceOf(2, 3_000)
     const keys = lines.map((line) => line.split(':')[2] ?? '')
     expect(keys.toSorted()).toEqual(keys)
@@ -92,7 +80,7 @@ describe('a trace for the published specification', () => {
     expect(lines.every((line) => line.includes('"tag":"trace"'))).toBe(true)
   })
 
-  test('begins with the state of every node, and its group', () => {
+  test('starts with an InitState event', () => {
     const [first] = eventsOf(traceOf(1, 1_000))
     expect(first).toMatchObject({
       name: 'InitState',
@@ -103,18 +91,18 @@ describe('a trace for the published specification', () => {
     })
   })
 
-  test('nothing is received that was not sent, and no Ready is missing in between', () => {
+  test('has a send and a Ready before every receive', () => {
     for (const seed of seeds) {
-      const inTheAir = new Set<string>()
+      const inFlight = new Set<string>()
       const waiting = new Map<string, string[]>()
       for (const { name, nid, msg } of eventsOf(traceOf(seed, 3_000)) as readonly {
         name: string
         nid: string
         msg?: { from: string }
       }[]) {
-        if (name === 'Ready') for (const one of waiting.get(nid)?.splice(0) ?? []) inTheAir.add(one)
+        if (name === 'Ready') for (const message of waiting.get(nid)?.splice(0) ?? []) inFlight.add(message)
         else if (name.startsWith('Send')) waiting.set(nid, [...(waiting.get(nid) ?? []), JSON.stringify(msg)])
-        else if (name.startsWith('Receive')) expect(inTheAir, `seed ${seed}`).toContain(JSON.stringify(msg))
+        else if (name.startsWith('Receive')) expect(inFlight, `seed ${seed}`).toContain(JSON.stringify(msg))
       }
     }
   })

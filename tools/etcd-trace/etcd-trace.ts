@@ -1,276 +1,460 @@
 /**
- * A run as lines of JSON that the TLA+ specification of etcd-io/raft can be run on: what happened, by its names, in an order
- * that it allows. It knows one Ready, in which a node's state becomes durable and its messages leave at once, so a Ready
- * is told of whenever something of that has happened here. docs/internals/testing.md says how to run it, and what it has no words for.
+ * Converts a simulation into a trace for the TLA+ specification of etcd-io/raft. In the specification,
+ * one atomic Ready step persists a node's state and sends its messages, so the trace has a Ready after
+ * every sync or group of sends. See docs/internals/simulator.md for usage and limitations.
  */
 
+import { writeFileSync } from 'node:fs'
 import type { RaftErrorCode } from '../../src/core/errors.ts'
 import type { Message, PeerMessage } from '../../src/core/messages.ts'
 import type { TraceEvent } from '../../src/core/trace.ts'
-import type { ConfState, Entry, LogIndex, NodeId } from '../../src/core/types.ts'
-import type { Disk, Recovery } from '../../src/sim/disk.ts'
-import type { Applied, Machine } from '../../src/sim/machine.ts'
-import type { Watcher } from '../../src/sim/world.ts'
+import type { ConfState, Entry, EntryId, LogIndex, NodeId, RoleName, Term } from '../../src/core/types.ts'
+import type { Disk } from '../../src/sim/env/disk.ts'
+import type { FaultKind, FaultRates } from '../../src/sim/faults/faults.ts'
+import { AbstractLog } from '../../src/sim/model/abstract-log.ts'
+import { randomConfig, type SimConfig } from '../../src/sim/config.ts'
+import { Simulation } from '../../src/sim/simulation.ts'
+import type { Observer } from '../../src/sim/world.ts'
 import {
-  changeOf,
+  responseKey,
+  emptyMessage,
+  toEtcdConfChange,
   type EtcdEvent,
   type EtcdEventName,
   type EtcdMessage,
-  idOf,
-  answerName,
-  blank,
-  isTold,
-  messageOf,
-  receiveOf,
-  sendOf,
-  type ToldMessage,
+  toEtcdId,
+  isModeled,
+  toEtcdMessage,
+  receiveEventName,
+  sendEventName,
+  type ModeledMessage,
 } from './event.ts'
-import { HeldLines, type LineSink, type Matches } from './held-lines.ts'
-import { Shadow } from './shadow.ts'
 
-/** An answer of a node to itself: it counts when what it speaks of is durable. */
-interface OwnAnswer {
+/** A node's response to itself, delivered once the corresponding write is durable. */
+interface SelfResponse {
   readonly type: 'MsgVoteResp' | 'MsgAppResp'
   readonly msg: EtcdMessage
   readonly index: LogIndex
 }
 
-/** Passes on to another watcher what it writes down. */
-export class EtcdTrace implements Watcher {
-  readonly #next: Watcher
-  readonly #lines: HeldLines
-  readonly #nodes = new Map<NodeId, Shadow>()
-  readonly #own = new Map<NodeId, OwnAnswer[]>()
-  /** Who has sent or written something and has not told of a Ready since. */
+class EtcdTrace implements Partial<Observer> {
+  readonly #lines: EventBuffer
+  readonly #nodes = new Map<NodeId, NodeState>()
+  readonly #selfResponses = new Map<NodeId, SelfResponse[]>()
+  /** The node that has sent or synced since its last Ready event. */
   #ready: NodeId | null = null
-  /** Whose writes are done, so that its answers to itself are about to count. */
+  /** The sync that has just completed, whose self-responses are due. */
   #written: { readonly id: NodeId; readonly lastIndex: LogIndex } | null = null
-  /** What is taken in, and not told of before it is seen that it is not ignored. */
-  #inHand: { readonly id: NodeId; readonly message: Message; isTold: boolean } | null = null
-  /** Answers that the specification does not know, and does not miss: as if they had got lost. */
-  readonly #unspoken = new Set<string>()
+  /** The message being handled. Its Receive event is deferred until it is clear that it is not ignored. */
+  #current: { readonly id: NodeId; readonly message: Message; isEmitted: boolean } | null = null
+  /** Responses that the specification cannot model. The trace treats them as lost. */
+  readonly #omittedResponses = new Set<string>()
 
-  constructor(clock: { readonly now: number }, next: Watcher, sink: LineSink) {
-    this.#next = next
-    this.#lines = new HeldLines(clock, sink)
+  constructor(clock: () => number, sink: LineSink) {
+    this.#lines = new EventBuffer(clock, sink)
   }
 
-  /** The run is over: writes what is left. */
+  /** Writes the remaining events at the end of the run. */
   end(): void {
     this.#flush()
     this.#lines.end()
   }
 
-  started(id: NodeId, disk: Disk, confState: ConfState, index: LogIndex, recovery: Recovery): void {
+  started(id: NodeId, disk: Disk, confState: ConfState, index: LogIndex): void {
     this.#flush()
-    const shadow = new Shadow(id, disk, confState, index)
-    this.#nodes.set(id, shadow)
-    this.#own.set(id, [])
-    this.#tell('InitState', shadow)
-    this.#next.started(id, disk, confState, index, recovery)
+    const node = new NodeState(id, disk, confState, index)
+    this.#nodes.set(id, node)
+    this.#selfResponses.set(id, [])
+    this.#emit('InitState', node)
   }
 
   stopped(id: NodeId): void {
     this.#flush()
     this.#nodes.delete(id)
-    this.#own.delete(id)
-    this.#inHand = null
-    this.#next.stopped(id)
+    this.#selfResponses.delete(id)
+    this.#current = null
   }
 
   traced(event: TraceEvent): void {
-    const shadow = this.#nodes.get(event.node)
-    if (shadow !== undefined) {
-      // Until a Ready is advanced only its entries are applied.
+    const node = this.#nodes.get(event.node)
+    if (node !== undefined) {
+      // A configuration change is applied within the current Ready, so it does not end that Ready.
       if (event.type !== 'configChanged') this.#flush()
-      this.#tellReceived(shadow, event)
-      this.#tellTraced(shadow, event)
+      this.#emitReceived(node, event)
+      this.#emitTraced(node, event)
     }
-    this.#next.traced(event)
   }
 
   sent(id: NodeId, message: PeerMessage): void {
-    const shadow = this.#nodes.get(id)
-    if (shadow !== undefined && isTold(message)) {
+    const node = this.#nodes.get(id)
+    if (node !== undefined && isModeled(message)) {
       if (this.#ready !== id) this.#flushReady()
-      // Requests for votes were told of when they were made.
-      if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat') this.#tellMade(shadow, message)
-      else if (message.type !== 'MsgVote') this.#tell(sendOf(message), shadow, { msg: messageOf(message) })
+      // Vote requests were already emitted when the campaign started.
+      if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat') this.#emitLeaderMessage(node, message)
+      else if (message.type !== 'MsgVote')
+        this.#emit(sendEventName(message), node, { msg: toEtcdMessage(message) })
       this.#ready = id
     }
-    this.#next.sent(id, message)
   }
 
   received(id: NodeId, message: Message): void {
     this.#flush()
-    this.#inHand = { id, message, isTold: false }
-    this.#next.received(id, message)
+    this.#current = { id, message, isEmitted: false }
   }
 
-  handled(id: NodeId, message: Message, refused: RaftErrorCode | null): void {
-    const shadow = this.#nodes.get(id)
-    if (refused === null && shadow !== undefined) this.#tellReceived(shadow, null)
-    this.#inHand = null
-    this.#next.handled(id, message, refused)
+  handled(id: NodeId, _message: Message, refused: RaftErrorCode | null): void {
+    const node = this.#nodes.get(id)
+    if (refused === null && node !== undefined) this.#emitReceived(node, null)
+    this.#current = null
   }
 
   synced(id: NodeId, disk: Disk): void {
     this.#flush()
     this.#ready = id
     this.#written = { id, lastIndex: disk.durable.lastIndex }
-    this.#next.synced(id, disk)
   }
 
-  applied(id: NodeId, entry: Entry, machine: Machine, applied: Applied | null): void {
-    this.#next.applied(id, entry, machine, applied)
-  }
-
-  configured(id: NodeId, index: LogIndex, confState: ConfState): void {
-    this.#next.configured(id, index, confState)
-  }
-
-  snapshotted(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#next.snapshotted(id, index, confState, machine)
-  }
-
-  restored(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#next.restored(id, index, confState, machine)
-  }
-
-  /** Before anything changes by it; unless it is ignored, or refused for a reason that the specification does not know. */
-  #tellReceived(shadow: Shadow, event: TraceEvent | null): void {
-    const inHand = this.#inHand
-    if (inHand === null || inHand.id !== shadow.id || inHand.isTold) return
-    inHand.isTold = true
-    const { message } = inHand
-    if (!isTold(message) || message.to !== shadow.id || message.from === shadow.id) return
+  /**
+   * Emits the Receive event before the message changes any state, unless the specification cannot model
+   * it.
+   */
+  #emitReceived(node: NodeState, event: TraceEvent | null): void {
+    const current = this.#current
+    if (current === null || current.id !== node.id || current.isEmitted) return
+    current.isEmitted = true
+    const { message } = current
+    if (!isModeled(message) || message.to !== node.id || message.from === node.id) return
     if (event?.type === 'voteIgnored' || event?.type === 'messageIgnored') return
-    if (event?.type === 'voteRefused' && event.why !== 'already-voted' && event.why !== 'stale-log') {
-      if (event.why === 'stale-term')
-        return this.#tell(receiveOf(message), shadow, { msg: messageOf(message) })
-      this.#unspoken.add(`refused ${message.to} ${message.from} ${message.term}`)
+    if (event?.type === 'voteRejected' && event.reason !== 'already-voted' && event.reason !== 'stale-log') {
+      if (event.reason === 'stale-term')
+        return this.#emit(receiveEventName(message), node, { msg: toEtcdMessage(message) })
+      this.#omittedResponses.add(`refused ${message.to} ${message.from} ${message.term}`)
       return
     }
-    // It takes snapshots for entries, and then for answers that none of its messages are.
+    // The specification treats a snapshot as an append and has no equivalent of its response.
     if (message.type === 'MsgSnap') {
       const { from, to, term, snapshot } = message
-      for (const match of [snapshot.index, shadow.commit])
-        this.#unspoken.add(`accepted ${to} ${from} ${term} ${match}`)
+      for (const match of [snapshot.index, node.commit])
+        this.#omittedResponses.add(`accepted ${to} ${from} ${term} ${match}`)
     }
-    if (this.#unspoken.has(answerName(message))) return
-    this.#tell(receiveOf(message), shadow, { msg: messageOf(message) })
+    if (this.#omittedResponses.has(responseKey(message))) return
+    this.#emit(receiveEventName(message), node, { msg: toEtcdMessage(message) })
   }
 
-  #tellTraced(shadow: Shadow, event: TraceEvent): void {
-    const { roleName } = shadow
-    const m = this.#inHand?.message
-    if (event.type === 'entriesAppended' && shadow.role === 'leader') {
-      for (const entry of event.entries) this.#tellProposed(shadow, entry)
+  #emitTraced(node: NodeState, event: TraceEvent): void {
+    const { roleName } = node
+    const m = this.#current?.message
+    if (event.type === 'entriesAppended' && node.role === 'leader') {
+      for (const entry of event.entries) this.#emitProposed(node, entry)
     }
-    // The reference tells of it just before.
+    // etcd/raft emits this event before it applies the change.
     if (event.type === 'configChanged')
-      this.#tell('ApplyConfChange', shadow, { prop: { cc: { newconf: event.confState.voters.map(idOf) } } })
-    shadow.follow(event, m?.type === 'MsgSnap' ? m.snapshot.term : 0)
-    if (event.type === 'electionStarted' && !event.preVote) this.#tellCandidate(shadow)
-    else if (event.type === 'roleChanged' && event.to === 'leader') this.#tell('BecomeLeader', shadow)
-    else if (event.type === 'roleChanged' && event.to !== 'candidate' && roleName !== shadow.roleName)
-      this.#tell('BecomeFollower', shadow)
+      this.#emit('ApplyConfChange', node, { prop: { cc: { newconf: event.confState.voters.map(toEtcdId) } } })
+    node.apply(event, m?.type === 'MsgSnap' ? m.snapshot.term : 0)
+    if (event.type === 'electionStarted' && !event.preVote) this.#emitCampaign(node)
+    else if (event.type === 'roleChanged' && event.to === 'leader') this.#emit('BecomeLeader', node)
+    else if (event.type === 'roleChanged' && event.to !== 'candidate' && roleName !== node.roleName)
+      this.#emit('BecomeFollower', node)
     else if (
       event.type === 'termChanged' &&
-      shadow.role === 'follower' &&
+      node.role === 'follower' &&
       m !== undefined &&
-      isOf(m, event.term)
+      hasTerm(m, event.term)
     )
-      this.#tell('BecomeFollower', shadow)
-    else if (event.type === 'committed' && shadow.role === 'leader') this.#tell('Commit', shadow)
-    else if (event.type === 'entriesAppended' && shadow.role === 'leader') {
-      const index = shadow.last.index
-      this.#tellOwn(shadow, 'MsgAppResp', index)
+      this.#emit('BecomeFollower', node)
+    else if (event.type === 'committed' && node.role === 'leader') this.#emit('Commit', node)
+    else if (event.type === 'entriesAppended' && node.role === 'leader') {
+      const index = node.last.index
+      this.#emitSelfResponse(node, 'MsgAppResp', index)
     }
   }
 
-  #tellProposed(shadow: Shadow, entry: Entry): void {
-    if (entry.type === 'EntryNormal') return this.#tell('Replicate', shadow)
-    const cc = changeOf(entry)
-    if (cc !== null) this.#tell('ChangeConf', shadow, { prop: { cc } })
+  #emitProposed(node: NodeState, entry: Entry): void {
+    if (entry.type === 'EntryNormal') return this.#emit('Replicate', node)
+    const cc = toEtcdConfChange(entry)
+    if (cc !== null) this.#emit('ChangeConf', node, { prop: { cc } })
   }
 
-  /** It asks everybody; itself too, which counts when its term and vote are durable. */
-  #tellCandidate(shadow: Shadow): void {
-    const { id, term, last, config } = shadow
-    this.#tell('BecomeCandidate', shadow)
+  /** Emits the start of a campaign: the vote requests and the candidate's response to itself. */
+  #emitCampaign(node: NodeState): void {
+    const { id, term, last, config } = node
+    this.#emit('BecomeCandidate', node)
     const voters = [...new Set([...config.voters, ...config.votersOutgoing])].sort((a, b) => a - b)
     for (const to of voters) {
-      if (to === id) this.#tellOwn(shadow, 'MsgVoteResp', last.index)
+      if (to === id) this.#emitSelfResponse(node, 'MsgVoteResp', last.index)
       else {
-        const msg = { ...blank('MsgVote', term, id, to), index: last.index, logTerm: last.term }
-        this.#tell('SendRequestVoteRequest', shadow, { msg })
+        const msg = { ...emptyMessage('MsgVote', term, id, to), index: last.index, logTerm: last.term }
+        this.#emit('SendRequestVoteRequest', node, { msg })
       }
     }
   }
 
-  #tellOwn(shadow: Shadow, type: OwnAnswer['type'], index: LogIndex): void {
-    const { id, term } = shadow
-    const empty = blank(type, term, id, id)
+  #emitSelfResponse(node: NodeState, type: SelfResponse['type'], index: LogIndex): void {
+    const { id, term } = node
+    const empty = emptyMessage(type, term, id, id)
     const msg = type === 'MsgAppResp' ? { ...empty, index } : empty
-    this.#tell(sendOf({ type }), shadow, { msg })
-    this.#own.get(id)?.push({ type, msg, index })
+    this.#emit(sendEventName({ type }), node, { msg })
+    this.#selfResponses.get(id)?.push({ type, msg, index })
   }
 
-  /** What was begun is told to its end before anything else is. */
+  /** Emits the deferred events, which must precede any new ones. */
   #flush(): void {
     this.#flushReady()
-    this.#flushOwn()
+    this.#flushSelfResponses()
   }
 
   #flushReady(): void {
-    const shadow = this.#ready === null ? undefined : this.#nodes.get(this.#ready)
+    const node = this.#ready === null ? undefined : this.#nodes.get(this.#ready)
     this.#ready = null
-    if (shadow !== undefined) this.#tell('Ready', shadow)
+    if (node !== undefined) this.#emit('Ready', node)
   }
 
-  /** Of several acknowledgements only the last has something to say. */
-  #flushOwn(): void {
+  /** Delivers the self-responses that are now durable. Only the last acknowledgment matters. */
+  #flushSelfResponses(): void {
     const written = this.#written
     this.#written = null
     if (written === null) return
-    const shadow = this.#nodes.get(written.id)
-    const answers = this.#own.get(written.id)
-    if (shadow === undefined || answers === undefined) return
-    const isDone = ({ index }: OwnAnswer): boolean => index <= written.lastIndex
-    const done = answers.filter((one) => isDone(one) && one.msg.term === shadow.term)
-    this.#own.set(
+    const node = this.#nodes.get(written.id)
+    const responses = this.#selfResponses.get(written.id)
+    if (node === undefined || responses === undefined) return
+    const isDone = ({ index }: SelfResponse): boolean => index <= written.lastIndex
+    const done = responses.filter((item) => isDone(item) && item.msg.term === node.term)
+    this.#selfResponses.set(
       written.id,
-      answers.filter((one) => !isDone(one)),
+      responses.filter((item) => !isDone(item)),
     )
     const vote = done.findLast(({ type }) => type === 'MsgVoteResp')
     const ack = done.findLast(({ type }) => type === 'MsgAppResp')
-    for (const one of [vote, ack]) if (one !== undefined) this.#tell(receiveOf(one), shadow, { msg: one.msg })
+    for (const item of [vote, ack])
+      if (item !== undefined) this.#emit(receiveEventName(item), node, { msg: item.msg })
   }
 
-  /** A leader's message is of the state in which it was made; when it leaves, more may be committed, or it leads no more. */
-  #tellMade(shadow: Shadow, message: ToldMessage): void {
-    const msg = messageOf(message)
+  /**
+   * Emits a leader's message at the point where it was created. By the time it is sent, the leader may
+   * have committed more entries or stepped down.
+   */
+  #emitLeaderMessage(node: NodeState, message: ModeledMessage): void {
+    const msg = toEtcdMessage(message)
     const last = msg.index + msg.entries
     const fits = ({ nid, role, state }: EtcdEvent, matches: Matches): boolean =>
       nid === msg.from &&
       role === 'StateLeader' &&
       state.term === msg.term &&
       Math.min(state.commit, msg.type === 'MsgApp' ? last : (matches.get(msg.to) ?? 0)) === msg.commit
-    this.#lines.pushBehind(
-      { name: sendOf(message), nid: msg.from, ...shadow.fields, msg },
-      shadow.matches,
+    this.#lines.insertAfter(
+      { name: sendEventName(message), nid: msg.from, ...node.fields, msg },
+      node.matches,
       fits,
     )
   }
 
-  #tell(name: EtcdEventName, shadow: Shadow, more: Pick<EtcdEvent, 'msg' | 'prop'> = {}): void {
-    if (more.msg !== undefined && name.startsWith('Receive')) shadow.hear(more.msg)
-    this.#lines.push({ name, nid: idOf(shadow.id), ...shadow.fields, ...more }, shadow.matches)
+  #emit(name: EtcdEventName, node: NodeState, more: Pick<EtcdEvent, 'msg' | 'prop'> = {}): void {
+    if (more.msg !== undefined && name.startsWith('Receive')) node.recordReceived(more.msg)
+    this.#lines.push({ name, nid: toEtcdId(node.id), ...node.fields, ...more }, node.matches)
   }
 }
 
-/** Does the message tell of this term? */
-function isOf(m: Message, term: number): boolean {
+function hasTerm(m: Message, term: number): boolean {
   return 'term' in m && m.term === term
+}
+
+/**
+ * Faults that the specification cannot model or that make a trace too long. It has one copy of each
+ * message, no commit index that regresses in a crash, and no joint configurations.
+ */
+const unsupportedFaults: readonly FaultKind[] = [
+  'duplicate',
+  'replay',
+  'misroute',
+  'crash',
+  'crashInLoop',
+  'failNewLeader',
+  'failedSync',
+  'readError',
+  'bitRot',
+  'churn',
+  'slowNode',
+  'overload',
+  'readFlood',
+]
+
+/** Restricts a configuration to what the specification can model in reasonable time. */
+function traceable(config: SimConfig): SimConfig {
+  const faults: Record<FaultKind, number> = { ...config.faults }
+  for (const kind of unsupportedFaults) faults[kind] = 0
+  return {
+    ...config,
+    voters: 3,
+    learners: 0,
+    clients: 1,
+    keys: 1,
+    thinkMs: 400,
+    padding: 0,
+    snapshotEvery: Number.MAX_SAFE_INTEGER,
+    priorities: [],
+    faults: faults satisfies FaultRates,
+    raft: { ...config.raft, heartbeatTick: 3, preVote: false },
+  }
+}
+
+/** Writes the trace of `seed` to `file` and returns the number of events. */
+export function writeEtcdTrace(seed: number, seconds: number, file: string): number {
+  const lines = recordEtcdTrace(traceable(randomConfig(seed)), seconds * 1000)
+  writeFileSync(file, `${lines.join('\n')}\n`)
+  return lines.length
+}
+
+/** Runs a simulation for `ms` milliseconds and returns its trace as JSON lines. */
+export function recordEtcdTrace(config: SimConfig, ms: number): readonly string[] {
+  const lines: string[] = []
+  const trace = new EtcdTrace(
+    () => sim.scheduler.now,
+    (line) => lines.push(line),
+  )
+  const sim: Simulation = new Simulation(config, { observer: trace })
+  sim.start()
+  sim.run(ms)
+  trace.end()
+  return lines
+}
+
+/**
+ * The specification has no pre-candidate role. With term and vote unchanged, it is a follower
+ * (thesis §9.6).
+ */
+const roles: Readonly<Record<RoleName, string>> = {
+  follower: 'StateFollower',
+  'pre-candidate': 'StateFollower',
+  candidate: 'StateCandidate',
+  leader: 'StateLeader',
+}
+
+/** A node's state, reconstructed from its trace events. */
+class NodeState {
+  readonly id: NodeId
+  readonly #log: AbstractLog
+  role: RoleName = 'follower'
+  term: Term
+  vote: NodeId | null
+  commit: LogIndex
+  config: ConfState
+  /** Replaced on every change, because buffered events keep references to it. */
+  matches: Matches = new Map()
+
+  constructor(id: NodeId, disk: Disk, config: ConfState, applied: LogIndex) {
+    const { hardState, snapshot } = disk.visible
+    this.id = id
+    this.config = config
+    this.term = hardState?.term ?? 0
+    this.vote = hardState?.vote ?? null
+    this.commit = Math.max(hardState?.commit ?? 0, snapshot?.index ?? 0, applied)
+    this.#log = AbstractLog.of(disk.visible)
+  }
+
+  get roleName(): string {
+    return roles[this.role]
+  }
+
+  get last(): EntryId {
+    return this.#log.last
+  }
+
+  /** The state fields included in every event. */
+  get fields(): Pick<EtcdEvent, 'state' | 'role' | 'log' | 'conf'> {
+    const { voters, votersOutgoing } = this.config
+    return {
+      state: { term: this.term, vote: toEtcdId(this.vote), commit: this.commit },
+      role: this.roleName,
+      log: this.#log.lastIndex,
+      conf: [voters.map(toEtcdId), votersOutgoing.map(toEtcdId)],
+    }
+  }
+
+  /** Updates `matches` from a received message. */
+  recordReceived({ type, term, from, index, reject }: EtcdMessage): void {
+    if (type !== 'MsgAppResp' || reject || term !== this.term || this.role !== 'leader') return
+    this.matches = new Map(this.matches).set(from, Math.max(index, this.matches.get(from) ?? 0))
+  }
+
+  /** Applies a trace event. `snapshotTerm` comes from the MsgSnap being handled. */
+  apply(event: TraceEvent, snapshotTerm: Term): void {
+    const { type } = event
+    if (type === 'termChanged') {
+      this.term = event.term
+      this.vote = null
+    } else if (type === 'roleChanged') {
+      this.role = event.to
+      this.matches = new Map()
+    }
+    if (type === 'electionStarted' && !event.preVote) this.vote = this.id
+    else if (type === 'voteGranted' && !event.preVote) this.vote = event.candidate
+    else if (type === 'committed') this.commit = event.to
+    else if (type === 'configChanged') this.config = event.confState
+    else if (type === 'entriesAppended') {
+      if (event.truncatedFrom !== null) this.#log.truncate(event.truncatedFrom)
+      this.#log.append(event.entries)
+    } else if (type === 'snapshotRestored') {
+      this.#log.reset({ index: event.index, term: snapshotTerm })
+      this.commit = event.index
+    }
+  }
+}
+
+/** Receives each line without a line terminator. */
+type LineSink = (line: string) => void
+
+/** A leader's match index for each follower. */
+type Matches = ReadonlyMap<string, LogIndex>
+
+interface BufferedEvent {
+  readonly at: number
+  readonly event: EtcdEvent
+  readonly matches: Matches
+}
+
+const bufferSize = 64
+
+/** etcd's `validate.sh` sorts timestamps as text, so they must all have the same number of digits. */
+const firstTimestamp = 1_000_000_000
+
+/** Buffers recent events before writing them, so that an event can be inserted at an earlier position. */
+class EventBuffer {
+  readonly #clock: () => number
+  readonly #sink: LineSink
+  readonly #buffered: BufferedEvent[] = []
+  #lines = firstTimestamp
+
+  constructor(clock: () => number, sink: LineSink) {
+    this.#clock = clock
+    this.#sink = sink
+  }
+
+  push(event: EtcdEvent, matches: Matches): void {
+    this.#buffered.push({ at: this.#clock(), event, matches })
+    if (this.#buffered.length > bufferSize) this.#write(this.#buffered.shift() as BufferedEvent)
+  }
+
+  /** Inserts an event after the last one that fits, copying that event's state. Appends it if none fits. */
+  insertAfter(
+    event: EtcdEvent,
+    matches: Matches,
+    fits: (item: EtcdEvent, matches: Matches) => boolean,
+  ): void {
+    const found = fits(event, matches)
+      ? -1
+      : this.#buffered.findLastIndex((item) => fits(item.event, item.matches))
+    if (found < 0) return this.push(event, matches)
+    const { at, event: anchor, matches: anchorMatches } = this.#buffered[found] as BufferedEvent
+    const { state, role, log, conf } = anchor
+    const inserted = { at, event: { ...event, state, role, log, conf }, matches: anchorMatches }
+    this.#buffered.splice(found + 1, 0, inserted)
+  }
+
+  end(): void {
+    for (const item of this.#buffered.splice(0)) this.#write(item)
+  }
+
+  #write({ at, event }: BufferedEvent): void {
+    this.#sink(JSON.stringify({ level: 'debug', ts: this.#lines++, tag: 'trace', at, event }))
+  }
 }

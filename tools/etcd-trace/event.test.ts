@@ -1,6 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import { emptyConfState } from '../../src/core/conf-state.ts'
-import { changeOf, isTold, messageOf, receiveOf, sendOf, type ToldMessage } from './event.ts'
+import {
+  toEtcdConfChange,
+  isModeled,
+  toEtcdMessage,
+  receiveEventName,
+  sendEventName,
+  type ModeledMessage,
+} from './event.ts'
 
 const route = { from: 1, to: 2, term: 3 } as const
 const zeros = {
@@ -17,8 +24,8 @@ const zeros = {
 }
 const entry = { type: 'EntryNormal', index: 6, term: 3, data: null } as const
 
-describe('messages, with the fields of the reference', () => {
-  const asked = { lastLogIndex: 5, lastLogTerm: 2, transfer: false, priority: 0, committed: null }
+describe('message conversion', () => {
+  const voteFields = { lastLogIndex: 5, lastLogTerm: 2, transfer: false, priority: 0, committed: null }
   const app = {
     type: 'MsgApp',
     ...route,
@@ -30,14 +37,14 @@ describe('messages, with the fields of the reference', () => {
   const snapshot = { index: 9, term: 2, confState: emptyConfState, data: new Uint8Array() }
   const accept = { type: 'MsgAppResp', ...route, session: 1, reject: false, match: 6 } as const
   const reject = { ...accept, reject: true, rejected: 5, hint: { index: 4, term: 2 } } as const
-  const table: readonly (readonly [ToldMessage, object, string, string])[] = [
+  const table: readonly (readonly [ModeledMessage, object, string, string])[] = [
     [{ ...app, commit: 4 }, { entries: 1, logTerm: 2, index: 5, commit: 4 }, 'AppendEntries', 'Request'],
     [{ type: 'MsgHeartbeat', ...route, commit: 4, context: 7 }, { commit: 4 }, 'AppendEntries', 'Request'],
     [{ type: 'MsgSnap', ...route, session: 1, snapshot }, { entries: 9 }, 'AppendEntries', 'Request'],
     [accept, { index: 6 }, 'AppendEntries', 'Response'],
     [reject, { index: 5, logTerm: 2, reject: true, rejectHint: 4 }, 'AppendEntries', 'Response'],
     [{ type: 'MsgHeartbeatResp', ...route, context: null }, {}, 'AppendEntries', 'Response'],
-    [{ type: 'MsgVote', ...route, ...asked }, { index: 5, logTerm: 2 }, 'RequestVote', 'Request'],
+    [{ type: 'MsgVote', ...route, ...voteFields }, { index: 5, logTerm: 2 }, 'RequestVote', 'Request'],
     [
       { type: 'MsgVoteResp', ...route, reject: true, committed: null },
       { reject: true },
@@ -45,20 +52,23 @@ describe('messages, with the fields of the reference', () => {
       'Response',
     ],
   ]
-  test.each(table)('%o', (message, fields, rpc, kind) => {
-    expect(messageOf(message)).toEqual({ type: message.type, ...zeros, ...fields })
-    expect([sendOf(message), receiveOf(message)]).toEqual([`Send${rpc}${kind}`, `Receive${rpc}${kind}`])
+  test.each(table)('converts %o', (message, fields, rpc, kind) => {
+    expect(toEtcdMessage(message)).toEqual({ type: message.type, ...zeros, ...fields })
+    expect([sendEventName(message), receiveEventName(message)]).toEqual([
+      `Send${rpc}${kind}`,
+      `Receive${rpc}${kind}`,
+    ])
   })
 
-  test('a leader tells of no more than the message vouches for', () => {
-    expect(messageOf({ ...app, commit: 99 }).commit).toBe(6)
+  test('caps the commit index of a MsgApp at its last entry', () => {
+    expect(toEtcdMessage({ ...app, commit: 99 }).commit).toBe(6)
   })
 
-  test('the answer to a leader of an earlier term is a rejection', () => {
-    expect(messageOf({ ...accept, session: null, match: 0 }).reject).toBe(true)
+  test('converts the response to a stale leader into a rejection', () => {
+    expect(toEtcdMessage({ ...accept, session: null, match: 0 }).reject).toBe(true)
   })
 
-  test('of what the specification does not know nothing is told', () => {
+  test('omits message types that the specification does not model', () => {
     const types = [
       'MsgPreVote',
       'MsgPreVoteResp',
@@ -67,12 +77,12 @@ describe('messages, with the fields of the reference', () => {
       'MsgTimeoutNow',
       'MsgStorageAppendResp',
     ]
-    expect(types.filter((type) => isTold({ type }))).toEqual([])
+    expect(types.filter((type) => isModeled({ type }))).toEqual([])
   })
 })
 
 describe('membership changes', () => {
-  test('what is added and removed', () => {
+  test('maps each change type to its etcd action', () => {
     const steps = [
       ['AddNode', 'AddNewServer'],
       ['RemoveNode', 'RemoveServer'],
@@ -80,12 +90,12 @@ describe('membership changes', () => {
     ] as const
     for (const [type, action] of steps) {
       const change = { version: 1, type, nodeId: 4, context: null } as const
-      const told = changeOf({ type: 'EntryConfChange', index: 6, term: 3, change })
-      expect(told).toEqual({ changes: [{ nid: '4', action }] })
+      const converted = toEtcdConfChange({ type: 'EntryConfChange', index: 6, term: 3, change })
+      expect(converted).toEqual({ changes: [{ nid: '4', action }] })
     }
   })
 
-  test('the end of a joint configuration is not told of', () => {
-    expect(changeOf({ type: 'EntryConfChangeV2', index: 6, term: 3, change: null })).toBeNull()
+  test('omits leaving a joint configuration', () => {
+    expect(toEtcdConfChange({ type: 'EntryConfChangeV2', index: 6, term: 3, change: null })).toBeNull()
   })
 })

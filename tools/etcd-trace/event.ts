@@ -1,12 +1,8 @@
-/**
- * One line of a trace in the shape of etcd-io/raft's trace validation, which its TLA+ specification reads: names and fields are
- * those of its TracingEvent. Numbers of nodes are strings there, and nobody is '0'.
- */
+/** The TracingEvent format of etcd-io/raft. Node ids are strings, and '0' means none. */
 
 import type { PeerMessage } from '../../src/core/messages.ts'
 import type { ConfChangeEntry, ConfChangeSingle, LogIndex, NodeId, Term } from '../../src/core/types.ts'
 
-/** What happened, by the names of the reference. */
 export type EtcdEventName =
   | 'InitState'
   | 'BecomeCandidate'
@@ -26,13 +22,13 @@ export type EtcdEventName =
   | 'SendRequestVoteResponse'
   | 'ReceiveRequestVoteResponse'
 
-/** A message, as far as the specification looks at it. */
+/** The message fields that the specification reads. */
 export interface EtcdMessage {
   readonly type: string
   readonly term: Term
   readonly from: string
   readonly to: string
-  /** How many entries; of a snapshot, up to where it goes. */
+  /** The number of entries, or the index of a snapshot. */
   readonly entries: number
   readonly logTerm: Term
   readonly index: LogIndex
@@ -42,13 +38,13 @@ export interface EtcdMessage {
   readonly rejectHint: LogIndex
 }
 
-/** A membership change: what is proposed, or the voters that come of it. */
+/** A proposed membership change, or the resulting voters. */
 export interface EtcdConfChange {
   readonly changes?: readonly { readonly nid: string; readonly action: string }[]
   readonly newconf?: readonly string[]
 }
 
-/** One event: before it for what is received, after it for everything else. */
+/** An event with the node's state: the state before a Receive event, and after any other event. */
 export interface EtcdEvent {
   readonly name: EtcdEventName
   readonly nid: string
@@ -56,14 +52,14 @@ export interface EtcdEvent {
   readonly role: string
   /** The last index of the log. */
   readonly log: LogIndex
-  /** The voters of the incoming and of the outgoing half. */
+  /** The incoming and outgoing voters. */
   readonly conf: readonly [readonly string[], readonly string[]]
   readonly msg?: EtcdMessage
   readonly prop?: { readonly cc: EtcdConfChange }
 }
 
-/** Messages that the specification has no word for are not told of; the group's safety does not rest on them. */
-export type ToldMessage = Extract<
+/** The messages that the specification models. The trace omits all others. */
+export type ModeledMessage = Extract<
   PeerMessage,
   {
     readonly type:
@@ -79,7 +75,7 @@ export type ToldMessage = Extract<
 
 type Kind = 'AppendEntriesRequest' | 'AppendEntriesResponse' | 'RequestVoteRequest' | 'RequestVoteResponse'
 
-const kinds: Readonly<Record<ToldMessage['type'], Kind>> = {
+const kinds: Readonly<Record<ModeledMessage['type'], Kind>> = {
   MsgApp: 'AppendEntriesRequest',
   MsgHeartbeat: 'AppendEntriesRequest',
   MsgSnap: 'AppendEntriesRequest',
@@ -89,29 +85,33 @@ const kinds: Readonly<Record<ToldMessage['type'], Kind>> = {
   MsgVoteResp: 'RequestVoteResponse',
 }
 
-export function isTold(m: { readonly type: string }): m is ToldMessage {
+export function isModeled(m: { readonly type: string }): m is ModeledMessage {
   return m.type in kinds
 }
 
-export function sendOf(m: Pick<ToldMessage, 'type'>): EtcdEventName {
+export function sendEventName(m: Pick<ModeledMessage, 'type'>): EtcdEventName {
   return `Send${kinds[m.type]}`
 }
 
-export function receiveOf(m: Pick<ToldMessage, 'type'>): EtcdEventName {
+export function receiveEventName(m: Pick<ModeledMessage, 'type'>): EtcdEventName {
   return `Receive${kinds[m.type]}`
 }
 
-export function idOf(id: NodeId | null): string {
+export function toEtcdId(id: NodeId | null): string {
   return `${id ?? 0}`
 }
 
-/** A message without anything in it. */
-export function blank(type: ToldMessage['type'], term: Term, from: NodeId, to: NodeId): EtcdMessage {
+export function emptyMessage(
+  type: ModeledMessage['type'],
+  term: Term,
+  from: NodeId,
+  to: NodeId,
+): EtcdMessage {
   return {
     type,
     term,
-    from: idOf(from),
-    to: idOf(to),
+    from: toEtcdId(from),
+    to: toEtcdId(to),
     entries: 0,
     logTerm: 0,
     index: 0,
@@ -122,14 +122,14 @@ export function blank(type: ToldMessage['type'], term: Term, from: NodeId, to: N
   }
 }
 
-/** The fields of a message, by the names and with the zeros of the reference. */
-export function messageOf(m: ToldMessage): EtcdMessage {
-  const base = blank(m.type, m.term, m.from, m.to)
+/** Converts a message, setting unused fields to zero. */
+export function toEtcdMessage(m: ModeledMessage): EtcdMessage {
+  const base = emptyMessage(m.type, m.term, m.from, m.to)
   switch (m.type) {
     case 'MsgApp': {
       const { prevLogIndex: index, prevLogTerm: logTerm, entries } = m
-      // The specification lets a leader tell of no more than what the message vouches for. It comes to the same: a follower
-      // goes no further (§5.3).
+      // The specification caps the commit index at the message's last entry. This is equivalent, because a
+      // follower applies the same cap (§5.3).
       const commit = Math.min(m.commit, index + entries.length)
       return { ...base, entries: entries.length, logTerm, index, commit }
     }
@@ -138,7 +138,7 @@ export function messageOf(m: ToldMessage): EtcdMessage {
         const { rejected: index, hint } = m
         return { ...base, index, logTerm: hint.term, reject: true, rejectHint: hint.index }
       }
-      // The answer to a leader of an earlier term acknowledges nothing: in the specification it is a rejection.
+      // The specification models the response to a stale leader as a rejection.
       return { ...base, index: m.match, reject: m.match === 0 && (m.session ?? 0) === 0 }
     case 'MsgVote':
       return { ...base, index: m.lastLogIndex, logTerm: m.lastLogTerm }
@@ -160,19 +160,19 @@ const actions: Readonly<Record<ConfChangeSingle['type'], string | null>> = {
   UpdateNode: null,
 }
 
-/** What a membership change does; null where the reference does not tell of it: when a joint configuration is left. */
-export function changeOf({ change }: ConfChangeEntry): EtcdConfChange | null {
+/** Converts a membership change. Returns null if it has no steps, as when leaving a joint configuration. */
+export function toEtcdConfChange({ change }: ConfChangeEntry): EtcdConfChange | null {
   if (change === null) return null
   const steps: readonly ConfChangeSingle[] = change.version === 1 ? [change] : change.changes
   const changes = steps.flatMap(({ type, nodeId }) => {
     const action = actions[type]
-    return action === null ? [] : [{ nid: idOf(nodeId), action }]
+    return action === null ? [] : [{ nid: toEtcdId(nodeId), action }]
   })
   return changes.length === 0 ? null : { changes }
 }
 
-/** Tells the refusal of a vote, or the acknowledgement of an index, from others; anything else has no name. */
-export function answerName(m: ToldMessage): string {
+/** Returns a key for a vote rejection or an append acknowledgment, and '' for other messages. */
+export function responseKey(m: ModeledMessage): string {
   if (m.type === 'MsgVoteResp') return m.reject ? `refused ${m.from} ${m.to} ${m.term}` : ''
   if (m.type !== 'MsgAppResp' || m.reject) return ''
   return `accepted ${m.from} ${m.to} ${m.term} ${m.match}`

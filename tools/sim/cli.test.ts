@@ -4,107 +4,103 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { inflate } from '../../examples/visualizer/session/deflate.ts'
 import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/plant.ts'
 import { mutants } from '../mutants/table.ts'
-import { noTotals, runSeed, seedsToSeeAll, unseen } from './batch.ts'
-import { readSimOptions } from './options.ts'
+import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { parseSimOptions } from './options.ts'
 
 const program = ['--import', 'tsx', 'tools/sim/main.ts']
 const run = async (...args: string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [...program, ...args])).stdout
 
 test.each([
-  { args: ['--seed', '1.5'], says: "Expected --seed to be a whole number from 0 to 4294967295, got '1.5'" },
-  { args: ['--seed', 'abc'], says: "Expected --seed to be a whole number from 0 to 4294967295, got 'abc'" },
-  { args: ['--seed', '-1'], says: "Expected --seed to be a whole number from 0 to 4294967295, got '-1'" },
-  { args: ['--seed', '4294967296'], says: "got '4294967296'" },
-  { args: ['--seeds', '0'], says: "Expected --seeds to be a whole number from 1 to 10000000, got '0'" },
-  { args: ['--seconds', '1e3'], says: "got '1e3'" },
-  { args: ['--workers', ''], says: "got ''" },
-  { args: ['--sed', '1'], says: "Unknown option '--sed'; the options are --seeds, --seed" },
-  { args: ['7'], says: "Unexpected argument '7'" },
-  { args: ['--etcd-trace', 'x'], says: 'Expected --seed S with --etcd-trace' },
-  { args: ['--seed', '1', '--seeds', '2', '--etcd-trace', 'x'], says: 'it is the trace of one run' },
-])('the command line $args is refused by one line that says what is wrong', ({ args, says }) => {
-  const request = readSimOptions(args)
-  expect(request.kind).toBe('error')
-  expect(request.kind === 'error' ? request.message : '').toContain(says)
-  expect(request.kind === 'error' ? request.message : '').not.toContain('\n')
+  { args: ['--seed', '1.5'], message: "Expected --seed to be an integer from 0 to 4294967295, got '1.5'" },
+  { args: ['--seed', 'abc'], message: "Expected --seed to be an integer from 0 to 4294967295, got 'abc'" },
+  { args: ['--seed', '-1'], message: "Expected --seed to be an integer from 0 to 4294967295, got '-1'" },
+  { args: ['--seed', '4294967296'], message: "got '4294967296'" },
+  { args: ['--seeds', '0'], message: "Expected --seeds to be an integer from 1 to 10000000, got '0'" },
+  { args: ['--seconds', '1e3'], message: "got '1e3'" },
+  { args: ['--workers', ''], message: "got ''" },
+  { args: ['--sed', '1'], message: "Unknown option '--sed'; the options are --seeds, --seed" },
+  { args: ['7'], message: "Unexpected argument '7'" },
+  { args: ['--etcd-trace', 'x'], message: 'Expected --seed S with --etcd-trace' },
+  { args: ['--seed', '1', '--seeds', '2', '--etcd-trace', 'x'], message: 'it traces a single run' },
+])('rejects $args with a one-line error', ({ args, message }) => {
+  const options = parseSimOptions(args)
+  expect(options.kind).toBe('error')
+  expect(options.kind === 'error' ? options.message : '').toContain(message)
+  expect(options.kind === 'error' ? options.message : '').not.toContain('\n')
 })
 
-test('a seed that is no whole number ends it with exit code 2, and nothing runs', () => {
+test('exits with code 2 and runs nothing for an invalid seed', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [...program, '--seed', '1.5'], {
     encoding: 'utf8',
   })
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' })
-  expect(stderr).toBe("error: Expected --seed to be a whole number from 0 to 4294967295, got '1.5'\n")
+  expect(stderr).toBe("error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'\n")
 })
 
-test('the sums are the same however many processes share the seeds', async () => {
-  const alone = noTotals()
-  for (let seed = 1; seed <= 4; seed++) runSeed(alone, seed, 1, false)
+test('reports the same totals with two workers as in one process', async () => {
+  const sequential = emptyTotals()
+  for (let seed = 1; seed <= 4; seed++) runSeed(sequential, seed, 1, false)
   const text = await run('--seeds', '4', '--seconds', '1', '--workers', '2', '--twice', '--json')
-  const { seconds, ...shared } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
+  const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
   expect(seconds).toBeGreaterThan(0)
-  const { hashes, ...sums } = alone
-  expect(hashes).toHaveLength(4)
-  expect(shared).toEqual(sums)
-  expect(shared).toMatchObject({ seeds: 4, failures: [] })
+  expect(parallel).toEqual(sequential)
+  expect(parallel).toMatchObject({ seeds: 4, failures: [] })
 })
 
-test('what was never seen in a batch is named: kinds of faults, and milestones', () => {
-  const totals = noTotals()
-  expect(unseen(totals)).toContain('fault: drop')
-  expect(unseen(totals)).toContain('conflict of three entries or more cut off')
+test('lists the fault kinds and coverage points that a batch missed', () => {
+  const totals = emptyTotals()
+  expect(missingCoverage(totals)).toContain('fault: drop')
+  expect(missingCoverage(totals)).toContain('conflict of three or more entries truncated')
 
-  for (const table of [totals.faults, totals.reached]) for (const name of Object.keys(table)) table[name] = 1
-  expect(unseen(totals)).toEqual([])
-  expect(seedsToSeeAll).toBe(1000)
+  for (const table of [totals.faults, totals.coverage]) for (const name of Object.keys(table)) table[name] = 1
+  expect(missingCoverage(totals)).toEqual([])
+  expect(minSeedsForCoverage).toBe(1000)
 })
 
-describe('of a seed that fails', () => {
+describe('the report of a failing seed', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-failing-'))
-  let told = ''
+  let output = ''
 
   beforeAll(async () => {
-    // given the library with a bug: votes leave before they are durable
+    // M02 sends votes before they are durable.
     const mutant = mutants.find(({ id }) => id === 'M02') ?? null
     const file = join(folder, 'failing.mjs')
     await bundle(mutant, file, 'tools/sim/failing-seed.ts')
-    // when a seed fails
-    told = (await promisify(execFile)(process.execPath, [file, folder, '2'])).stdout
+    output = (await promisify(execFile)(process.execPath, [file, folder, '2'])).stdout
   })
   afterAll(() => {
     rmSync(folder, { recursive: true })
   })
 
-  test('one line says what was violated, and one how to see it again', () => {
-    expect(told).toMatch(
-      /^✗ seed \d+: I8 after \d+\.\d s: node \d sends a MsgVoteResp of term \d+, and \d+ is durable$/m,
+  test('names the invariant and the command that reproduces it', () => {
+    expect(output).toMatch(
+      /^✗ seed \d+: PersistBeforeSend after \d+\.\d s: node \d sent a MsgVoteResp of term \d+, but its durable term is \d+$/m,
     )
-    const seed = /seed (\d+)/.exec(told)?.[1]
-    expect(told).toContain(`  again: npm run sim -- --seed ${seed} --seconds 2\n`)
+    const seed = /seed (\d+)/.exec(output)?.[1]
+    expect(output).toContain(`  reproduce: npm run sim -- --seed ${seed} --seconds 2\n`)
   })
 
-  test('a link opens the shrunk run in the visualizer, at the step that fails', async () => {
+  test('links to the shrunk run in the visualizer', async () => {
     const [, hash = ''] =
-      /see it fail: npm run visualizer, then http:\/\/127\.0\.0\.1:7117\/#(\S+)/.exec(told) ?? []
-    const { recording, at } = await readLink(hash, inflate)
+      /replay: npm run visualizer, then http:\/\/127\.0\.0\.1:7117\/#(\S+)/.exec(output) ?? []
+    const { recording, at } = await readLink(hash)
     expect(at).toBeNull()
-    expect(recording).toMatchObject({ judged: true, script: [] })
-    expect(recording.setup.voters).toBe(Number(/to (\d) voters/.exec(told)?.[1]))
+    expect(recording).toMatchObject({ checkRecovery: true, script: [] })
+    expect(recording.config.voters).toBe(Number(/to (\d) voters/.exec(output)?.[1]))
     expect(hash.length).toBeLessThan(20_000)
   })
 
-  test('it is shrunk, and its last events are there as lines of JSON that end where it failed', () => {
-    const path = /its last events: (.+)$/m.exec(told)?.[1] ?? ''
+  test('writes a trace of the shrunk run that ends at the violation', () => {
+    const path = /trace: (.+)$/m.exec(output)?.[1] ?? ''
     const lines = readFileSync(path, 'utf8').trimEnd().split('\n')
-    const events = lines.map((line) => JSON.parse(line) as { at: number; what: string })
+    const events = lines.map((line) => JSON.parse(line) as { at: number; type: string })
     expect(events.length).toBeGreaterThan(3)
     expect(events.map(({ at }) => at)).toEqual(events.map(({ at }) => at).sort((a, b) => a - b))
-    expect(events.at(-1)).toMatchObject({ what: 'sent', message: { type: 'MsgVoteResp' } })
-    expect(told).toMatch(/shrunk by \d+ runs to [1-7] voters, \d clients, \d+ faults, \d+ events/)
+    expect(events.at(-1)).toMatchObject({ type: 'sent', message: { type: 'MsgVoteResp' } })
+    expect(output).toMatch(/shrunk in \d+ runs to [1-7] voters, \d clients, \d+ faults, \d+ steps/)
   })
 })

@@ -1,39 +1,37 @@
-/** What is told of a seed that failed: a line that brings it back, and a smaller run that fails the same way. */
-
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import { pageAddress } from '../../examples/visualizer/served-at.ts'
-import { hashOf, packed } from '../../examples/visualizer/session/link.ts'
-import { simulate } from '../../src/sim/run.ts'
-import { randomConfig } from '../../src/sim/setup.ts'
+import { pageAddress } from '../../examples/visualizer/url.ts'
+import { toFragment, serializeRun } from '../../examples/visualizer/session/link.ts'
+import { simulate } from '../../src/sim/simulate.ts'
+import { randomConfig } from '../../src/sim/config.ts'
 import { shrink } from '../../src/sim/shrink.ts'
 import type { FailedSeed } from './batch.ts'
 
-/** Events that are kept of a failing run. */
-const kept = 2000
+/** The number of trailing events written to the trace file. */
+const maxTraceLines = 2000
 
-/** Runs it again, shrinks it if that is wanted, and writes its last events into a file in `folder`. */
+/** Reruns a failed seed, optionally shrinks it, writes its trace to `folder` and returns the report. */
 export function failureLines(
-  { seed, invariant, what, atMs }: FailedSeed,
-  request: { readonly seconds: number; readonly shrink: boolean },
+  { seed, invariant, message, atMs }: FailedSeed,
+  options: { readonly seconds: number; readonly shrink: boolean; readonly maxRuns?: number },
   folder: string,
 ): readonly string[] {
-  const told = [
-    `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${what}`,
-    `  again: npm run sim -- --seed ${seed} --seconds ${request.seconds}`,
+  const lines = [
+    `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${message}`,
+    `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}`,
   ]
-  if (invariant === 'determinism') return told
-  const whole = simulate({ ...randomConfig(seed), faultyMs: request.seconds * 1000 })
-  if (whole.failure?.invariant !== invariant)
-    return [...told, '  which does not fail here: is this another version of the library?']
-  const { setup, without, runs } = request.shrink
-    ? shrink(whole)
-    : { ...whole, without: new Set<string>(), runs: 0 }
+  if (invariant === 'Determinism') return lines
+  const original = simulate({ ...randomConfig(seed), faultPhaseMs: options.seconds * 1000 })
+  if (original.failure?.invariant !== invariant)
+    return [...lines, '  the failure did not reproduce; the source may have changed during the run']
+  const { config, excludedFaults, runs } = options.shrink
+    ? shrink(original, { maxRuns: options.maxRuns })
+    : { config: original.config, excludedFaults: new Set<string>(), runs: 0 }
   const events: string[] = []
-  const last = simulate(setup, {
-    without,
-    rememberFaults: true,
+  const replay = simulate(config, {
+    excludedFaults,
+    recordFaults: true,
     sink: (line) => {
       events.push(
         JSON.stringify(line, (_, value: unknown) => (value instanceof Uint8Array ? [...value] : value)),
@@ -42,17 +40,13 @@ export function failureLines(
   })
   mkdirSync(folder, { recursive: true })
   const file = join(folder, `seed-${seed}.ndjson`)
-  writeFileSync(file, `${events.slice(-kept).join('\n')}\n`)
-  if (request.shrink)
-    told.push(
-      `  shrunk by ${runs} runs to ${setup.voters} voters, ${setup.clients} clients, ${last.faultNames.length} faults, ${last.told} events in ${events.length} lines`,
-      `  ${last.failure?.what ?? ''}`,
+  writeFileSync(file, `${events.slice(-maxTraceLines).join('\n')}\n`)
+  if (options.shrink)
+    lines.push(
+      `  shrunk in ${runs} runs to ${config.voters} voters, ${config.clients} clients, ${replay.faultNames.length} faults, ${replay.tracedSteps} steps (${events.length} trace events)`,
+      `  ${replay.failure?.message ?? ''}`,
     )
-  const recording = { setup, without: [...without], script: [], judged: true }
-  const hash = hashOf(deflateRawSync(packed({ recording, at: null })))
-  return [
-    ...told,
-    `  its last events: ${file}`,
-    `  see it fail: npm run visualizer, then ${pageAddress}#${hash}`,
-  ]
+  const recording = { config, excludedFaults: [...excludedFaults], script: [], checkRecovery: true }
+  const hash = toFragment(deflateRawSync(serializeRun({ recording, at: null })))
+  return [...lines, `  trace: ${file}`, `  replay: npm run visualizer, then ${pageAddress}#${hash}`]
 }

@@ -1,54 +1,54 @@
-/** `npm run sim`: many seeds, or one again. */
+/** Entry point of `npm run sim`. */
 
-import { seedsToSeeAll, unseen } from './batch.ts'
-import { writeEtcdTrace } from './etcd-trace.ts'
+import { minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { writeEtcdTrace } from '../etcd-trace/etcd-trace.ts'
 import { failureLines } from './failure.ts'
-import { help, readSimOptions } from './options.ts'
+import { help, parseSimOptions } from './options.ts'
 import { runAll } from './pool.ts'
 import { reportLines } from './report.ts'
 
 const { stdout, stderr } = process
-const say = (line: string): void => void stdout.write(`${line}\n`)
+const print = (line: string): void => void stdout.write(`${line}\n`)
 
-/** Failures that are shrunk; of more than that the seeds are named. */
-const shrunkAtMost = 3
+/** Only this many failures get a full report. The rest are listed by seed. */
+const maxFullReports = 3
 
 process.exitCode = await main(process.argv.slice(2))
 
 async function main(args: readonly string[]): Promise<0 | 1 | 2> {
-  const request = readSimOptions(args)
-  if (request.kind === 'help') {
-    say(help)
+  const options = parseSimOptions(args)
+  if (options.kind === 'help') {
+    print(help)
     return 0
   }
-  if (request.kind === 'error') {
-    stderr.write(`error: ${request.message}\n`)
+  if (options.kind === 'error') {
+    stderr.write(`error: ${options.message}\n`)
     return 2
   }
-  if (request.etcdTrace !== null) {
-    const lines = writeEtcdTrace(request.first, request.seconds, request.etcdTrace)
-    say(`${lines} events of seed ${request.first}: ${request.etcdTrace}`)
+  if (options.etcdTrace !== null) {
+    const lines = writeEtcdTrace(options.first, options.seconds, options.etcdTrace)
+    print(`wrote ${lines} events of seed ${options.first} to ${options.etcdTrace}`)
     return 0
   }
-  const began = performance.now()
-  const totals = await runAll(request, (soFar) => {
+  const startTime = performance.now()
+  const totals = await runAll(options, (progress) => {
     if (stderr.isTTY)
-      stderr.write(`\r${soFar.seeds} of ${request.count} seeds, ${soFar.failures.length} failed `)
+      stderr.write(`\r${progress.seeds} of ${options.count} seeds, ${progress.failures.length} failed `)
   })
   if (stderr.isTTY) stderr.write('\r\x1b[K')
-  const seconds = (performance.now() - began) / 1000
-  if (request.json) say(JSON.stringify({ ...totals, hashes: undefined, seconds }))
-  else for (const line of reportLines(totals, seconds)) say(line)
-  for (const failure of totals.failures.slice(0, shrunkAtMost))
-    for (const line of failureLines(failure, request, '.sim')) say(line)
-  for (const { seed, invariant } of totals.failures.slice(shrunkAtMost)) say(`✗ seed ${seed}: ${invariant}`)
-  say(
+  const seconds = (performance.now() - startTime) / 1000
+  if (options.json) print(JSON.stringify({ ...totals, seconds }))
+  else for (const line of reportLines(totals, seconds)) print(line)
+  for (const failure of totals.failures.slice(0, maxFullReports))
+    for (const line of failureLines(failure, options, '.sim')) print(line)
+  for (const { seed, invariant } of totals.failures.slice(maxFullReports))
+    print(`✗ seed ${seed}: ${invariant}`)
+  print(
     totals.failures.length === 0
       ? `✔ every invariant held`
       : `✗ ${totals.failures.length} of ${totals.seeds} seeds failed`,
   )
-  // A batch that never got somewhere says nothing about it.
-  const blind = totals.seeds < seedsToSeeAll ? [] : unseen(totals)
-  for (const what of blind) say(`✗ never seen in ${totals.seeds} seeds: ${what}`)
-  return totals.failures.length + blind.length === 0 ? 0 : 1
+  const missing = totals.seeds < minSeedsForCoverage ? [] : missingCoverage(totals)
+  for (const point of missing) print(`✗ not covered by ${totals.seeds} seeds: ${point}`)
+  return totals.failures.length + missing.length === 0 ? 0 : 1
 }

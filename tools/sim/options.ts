@@ -1,23 +1,22 @@
-/** The command line of `npm run sim`: what was asked for, or one line that says what is wrong with it. */
+/** Command-line parsing for `npm run sim`. */
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { withNegatives } from '../../test/support/arguments.ts'
 
-/** What was asked for. */
-export interface SimRequest {
+export interface SimOptions {
   readonly kind: 'run'
-  /** The seeds, one after the other from `first` on. */
+  /** The first of `count` consecutive seeds. */
   readonly first: number
   readonly count: number
-  /** Simulated seconds with faults, for each seed. */
+  /** The length of the fault phase in simulated seconds. */
   readonly seconds: number
   readonly workers: number
   readonly json: boolean
   readonly shrink: boolean
-  /** Is each seed to be run twice, with the same trace? */
+  /** Whether to run each seed twice and compare the trace hashes. */
   readonly twice: boolean
-  /** The file for a trace in the shape of etcd's; null for none. */
+  /** The output file of `--etcd-trace`, or null. */
   readonly etcdTrace: string | null
 }
 
@@ -33,30 +32,28 @@ const flags = {
   help: { type: 'boolean', short: 'h' },
 } as const
 
-/** The text for `--help`. */
 export const help = `Usage: npm run sim -- [options]
 
-Runs simulated clusters, each with its own faults, and checks every invariant.
+Runs simulated clusters with random faults and checks every invariant.
 
-  --seeds N      how many seeds (100; 1 with --seed)
-  --seed S       the first seed (1)
-  --seconds T    simulated seconds with faults for each seed (20)
-  --workers W    processes (one per core)
-  --twice        run each seed twice: the traces must be the same
-  --no-shrink    do not look for a smaller run that fails the same way
-  --etcd-trace F with --seed: write the run, cut down to what etcd's TLA+ specification
-                 has words for, as a trace for that (3 seconds are long)
-  --json         print the summary as one line of JSON
-  -h, --help     this text
+  --seeds N       number of seeds (default: 100, or 1 with --seed)
+  --seed S        first seed (default: 1)
+  --seconds T     length of the fault phase in simulated seconds (default: 20)
+  --workers W     number of worker processes (default: one per core)
+  --twice         run each seed twice and compare the traces
+  --no-shrink     do not shrink failing runs
+  --etcd-trace F  write a trace for etcd's TLA+ specification to file F;
+                  requires --seed, and about 3 seconds is a practical length
+  --json          print the summary as one line of JSON
+  -h, --help      show this help
 
-From 1,000 seeds on, every kind of fault and every milestone must have been seen.
+A batch of 1,000 or more seeds must reach every fault kind and required coverage point.
 
-Exit code: 0 if all is well, 1 if something failed, 2 if the command line is wrong.`
+Exit code: 0 on success, 1 on a violation or missing coverage, 2 on invalid arguments.`
 
-/** Reads the arguments. */
-export function readSimOptions(
+export function parseSimOptions(
   args: readonly string[],
-): SimRequest | { kind: 'help' } | { kind: 'error'; message: string } {
+): SimOptions | { kind: 'help' } | { kind: 'error'; message: string } {
   try {
     const { values } = parseArgs({ args: withNegatives(args), options: flags })
     if (values.help === true) return { kind: 'help' }
@@ -64,15 +61,15 @@ export function readSimOptions(
     if (etcdTrace !== undefined && (values.seed === undefined || values.seeds !== undefined))
       return {
         kind: 'error',
-        message: 'Expected --seed S with --etcd-trace, and no --seeds: it is the trace of one run',
+        message: 'Expected --seed S with --etcd-trace, and no --seeds: it traces a single run',
       }
-    const count = whole('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
+    const count = parseInteger('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
     return {
       kind: 'run',
-      first: whole('--seed', values.seed, 1, 0, 2 ** 32 - 1),
+      first: parseInteger('--seed', values.seed, 1, 0, 2 ** 32 - 1),
       count,
-      seconds: whole('--seconds', values.seconds, 20, 1, 1_000_000),
-      workers: Math.min(count, whole('--workers', values.workers, availableParallelism(), 1, 256)),
+      seconds: parseInteger('--seconds', values.seconds, 20, 1, 1_000_000),
+      workers: Math.min(count, parseInteger('--workers', values.workers, availableParallelism(), 1, 256)),
       json: values.json === true,
       shrink: values['no-shrink'] !== true,
       twice: values.twice === true,
@@ -83,16 +80,23 @@ export function readSimOptions(
     const names = Object.keys(flags).map((name) => `--${name}`)
     return {
       kind: 'error',
-      message: error instanceof WrongNumber ? message : `${message}; the options are ${names.join(', ')}`,
+      message:
+        error instanceof InvalidNumberError ? message : `${message}; the options are ${names.join(', ')}`,
     }
   }
 }
 
-class WrongNumber extends Error {}
+class InvalidNumberError extends Error {}
 
-function whole(flag: string, text: string | undefined, usual: number, min: number, max: number): number {
-  if (text === undefined) return usual
+function parseInteger(
+  flag: string,
+  text: string | undefined,
+  defaultValue: number,
+  min: number,
+  max: number,
+): number {
+  if (text === undefined) return defaultValue
   const number = Number(text)
   if (/^\d+$/.test(text) && number >= min && number <= max) return number
-  throw new WrongNumber(`Expected ${flag} to be a whole number from ${min} to ${max}, got '${text}'`)
+  throw new InvalidNumberError(`Expected ${flag} to be an integer from ${min} to ${max}, got '${text}'`)
 }

@@ -1,52 +1,50 @@
-/** Spreads seeds over processes. */
-
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { addTotals, noTotals, type Totals } from './batch.ts'
-import type { SimRequest } from './options.ts'
-import type { Portion } from './worker.ts'
+import { addTotals, emptyTotals, type Totals } from './batch.ts'
+import type { SimOptions } from './options.ts'
+import type { SeedChunk } from './worker.ts'
 
 const worker = fileURLToPath(new URL('worker.ts', import.meta.url))
 
-/** Runs all seeds. The sums are those of one process after the other, however many there are. */
-export async function runAll(request: SimRequest, onProgress: (totals: Totals) => void): Promise<Totals> {
-  const { first, count, workers, seconds, twice } = request
+/** Runs the seeds on worker processes. The totals do not depend on the number of workers. */
+export async function runAll(options: SimOptions, onProgress: (totals: Totals) => void): Promise<Totals> {
+  const { first, count, workers, seconds, twice } = options
   const size = Math.max(1, Math.min(20, Math.ceil(count / workers / 4)))
-  const portions: Portion[] = []
+  const chunks: SeedChunk[] = []
   for (let at = 0; at < count; at += size)
-    portions.push({ first: first + at, count: Math.min(size, count - at), seconds, twice })
+    chunks.push({ first: first + at, count: Math.min(size, count - at), seconds, twice })
   const done = new Map<number, Totals>()
-  const soFar = noTotals()
+  const progress = emptyTotals()
   const children = Array.from({ length: workers }, () => fork(worker, { execArgv: process.execArgv }))
   try {
     await Promise.all(
       children.map(async (child) => {
-        for (let next = portions.shift(); next !== undefined; next = portions.shift()) {
-          const totals = await runPortion(child, next)
+        for (let next = chunks.shift(); next !== undefined; next = chunks.shift()) {
+          const totals = await runChunk(child, next)
           done.set(next.first, totals)
-          addTotals(soFar, totals)
-          onProgress(soFar)
+          addTotals(progress, totals)
+          onProgress(progress)
         }
       }),
     )
   } finally {
     for (const child of children) child.kill()
   }
-  const all = noTotals()
+  const all = emptyTotals()
   for (const [, totals] of [...done].sort(([a], [b]) => a - b)) addTotals(all, totals)
   return all
 }
 
-function runPortion(child: ChildProcess, portion: Portion): Promise<Totals> {
+function runChunk(child: ChildProcess, chunk: SeedChunk): Promise<Totals> {
   return new Promise((resolve, reject) => {
     const onExit = (code: number | null): void => {
-      reject(new Error(`a worker ended with code ${code} at seeds from ${portion.first} on`))
+      reject(new Error(`a worker exited with code ${code} in the chunk starting at seed ${chunk.first}`))
     }
     child.once('exit', onExit)
     child.once('message', ({ totals }: { totals: Totals }) => {
       child.off('exit', onExit)
       resolve(totals)
     })
-    child.send(portion)
+    child.send(chunk)
   })
 }

@@ -1,24 +1,23 @@
-/** What a batch of runs has shown, for people. */
+import { requiredCoverage } from '../../src/sim/coverage.ts'
+import type { Totals } from './batch.ts'
 
-import { milestones } from '../../src/sim/milestones.ts'
-import { type Totals, unseen } from './batch.ts'
-
-/** The summary. `seconds` is how long it took. */
+/** Formats the summary of a batch that took `seconds` of wall-clock time. */
 export function reportLines(totals: Totals, seconds: number): string[] {
   const simulated = totals.simulatedMs / 1000
-  const lines = [
-    `${number(totals.seeds)} seeds, ${duration(simulated)} of simulated time in ${duration(seconds)}`,
+  const covered = requiredCoverage.filter((point) => totals.coverage[point] !== 0).length
+  return [
+    `${formatInteger(totals.seeds)} seeds, ${formatDuration(simulated)} of simulated time in ${formatDuration(seconds)}`,
     '',
     row('simulated seconds per second', simulated / seconds),
     row(
-      'events',
-      totals.events,
-      `${rate(totals.events / simulated)} per simulated second, ${number(totals.events / seconds)} per second`,
+      'steps',
+      totals.steps,
+      `${formatRate(totals.steps / simulated)} per simulated second, ${formatInteger(totals.steps / seconds)} per second`,
     ),
     row(
       'client operations',
       totals.operations,
-      `${rate(totals.operations / simulated)} per simulated second`,
+      `${formatRate(totals.operations / simulated)} per simulated second`,
     ),
     row('elections won', totals.elections),
     row('entries committed', totals.commits),
@@ -26,11 +25,10 @@ export function reportLines(totals: Totals, seconds: number): string[] {
     'faults',
     ...counts(totals.faults),
     '',
-    `reached (${milestones.length - unseen(totals).filter((what) => what in totals.reached).length} of ${milestones.length} milestones)`,
-    ...counts(totals.reached),
+    `coverage (${covered} of ${requiredCoverage.length} required points)`,
+    ...counts(totals.coverage),
     '',
   ]
-  return lines
 }
 
 function counts(table: Readonly<Record<string, number>>): string[] {
@@ -40,18 +38,18 @@ function counts(table: Readonly<Record<string, number>>): string[] {
 }
 
 function row(name: string, value: number, more = ''): string {
-  return `  ${name.padEnd(58)} ${number(value).padStart(12)}${more === '' ? '' : `  (${more})`}`
+  return `  ${name.padEnd(58)} ${formatInteger(value).padStart(12)}${more === '' ? '' : `  (${more})`}`
 }
 
-function number(value: number): string {
+function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }
 
-function rate(value: number): string {
+function formatRate(value: number): string {
   return value.toFixed(1)
 }
 
-function duration(seconds: number): string {
+function formatDuration(seconds: number): string {
   if (seconds < 120) return `${seconds.toFixed(1)} s`
   if (seconds < 7200) return `${(seconds / 60).toFixed(1)} min`
   return `${(seconds / 3600).toFixed(1)} h`

@@ -1,17 +1,16 @@
-/** A process that runs seeds, some at a time, and sends their sums after each portion. */
+/** Worker process: runs each chunk of seeds that it receives and responds with the totals. */
 
-import { noTotals, runSeed } from './batch.ts'
+import { emptyTotals, runSeed } from './batch.ts'
 
-/** What a worker is asked to run. */
-export interface Portion {
+export interface SeedChunk {
   readonly first: number
   readonly count: number
   readonly seconds: number
   readonly twice: boolean
 }
 
-process.on('message', ({ first, count, seconds, twice }: Portion) => {
-  const totals = noTotals()
+process.on('message', ({ first, count, seconds, twice }: SeedChunk) => {
+  const totals = emptyTotals()
   for (let seed = first; seed < first + count; seed++) runSeed(totals, seed, seconds, twice)
   process.send?.({ first, totals })
 })

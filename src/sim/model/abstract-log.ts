@@ -1,9 +1,10 @@
-/** A log as the paper has it (figure 2): entries with their terms, perhaps behind a snapshot that stands for the first ones (§7). */
-
 import type { Entry, EntryId, LogIndex, Term } from '../../core/types.ts'
-import type { Image } from '../image.ts'
+import type { DiskImage } from '../env/disk-image.ts'
 
-/** The log of one server, in memory. It is never compacted here: what a snapshot stands for is the same entries. */
+/**
+ * A server's in-memory log (figure 2), starting after a snapshot (§7). The model ignores local
+ * compaction.
+ */
 export class AbstractLog {
   #base: EntryId
   #entries: Entry[] = []
@@ -12,8 +13,7 @@ export class AbstractLog {
     this.#base = base
   }
 
-  /** What a disk holds. */
-  static of(image: Image): AbstractLog {
+  static of(image: DiskImage): AbstractLog {
     const index = image.firstIndex - 1
     const term = image.term(index)
     const log = new AbstractLog({ index, term: typeof term === 'number' ? term : 0 })
@@ -37,7 +37,7 @@ export class AbstractLog {
     return { index: this.lastIndex, term: this.lastTerm }
   }
 
-  /** The term at `index`; null where there is no entry, or where it is not known any more. */
+  /** Returns the term at `index`, or null if the index is outside the log. */
   term(index: LogIndex): Term | null {
     if (index === this.#base.index) return this.#base.term
     return this.#entries[index - this.#base.index - 1]?.term ?? null
@@ -51,18 +51,18 @@ export class AbstractLog {
     for (const entry of entries) this.#entries.push(entry)
   }
 
-  /** Drops everything from `index` on. */
+  /** Removes the entries from `index` on. */
   truncate(index: LogIndex): void {
     this.#entries.length = Math.max(0, index - this.#base.index - 1)
   }
 
-  /** A snapshot takes the place of all of it (§7). */
+  /** Replaces the log with a snapshot (§7). */
   reset(base: EntryId): void {
     this.#base = base
     this.#entries = []
   }
 
-  /** The next membership change behind `index`, up to `to`. */
+  /** Returns the first membership change after `index`, up to and including `to`. */
   nextChange(index: LogIndex, to: LogIndex): Exclude<Entry, { type: 'EntryNormal' }> | undefined {
     const end = Math.min(to, this.lastIndex)
     for (let i = Math.max(index, this.#base.index) + 1; i <= end; i++) {
@@ -73,12 +73,12 @@ export class AbstractLog {
   }
 }
 
-/** §5.4.1: is the one log at least as up-to-date as the other? The later last term decides, then the length. */
-export function atLeastAsUpToDate(one: EntryId, other: EntryId): boolean {
-  return one.term === other.term ? one.index >= other.index : one.term > other.term
+/** Compares two logs by last term, then by length (§5.4.1). */
+export function atLeastAsUpToDate(a: EntryId, b: EntryId): boolean {
+  return a.term === b.term ? a.index >= b.index : a.term > b.term
 }
 
-/** For messages: `term/index`. */
-export function idText({ term, index }: EntryId): string {
+/** Formats an entry id as `term/index`. */
+export function formatEntryId({ term, index }: EntryId): string {
   return `${term}/${index}`
 }

@@ -1,47 +1,52 @@
-/** Configurations as the thesis has them: who votes, who is a quorum, and what a change makes of them (thesis §4.1, thesis §4.3). */
+/** Quorums and membership changes, implemented independently of the core (thesis §4.1, thesis §4.3). */
 
 import type { ConfChange, ConfState, NodeId } from '../../core/types.ts'
 
-/** Has a majority of each half something? A configuration without voters has no majority. */
+/** Returns whether `has` holds for a majority of each voter set. An empty configuration has no quorum. */
 export function isQuorum({ voters, votersOutgoing }: ConfState, has: (id: NodeId) => boolean): boolean {
   if (voters.length === 0) return false
   return hasMajority(voters, has) && (votersOutgoing.length === 0 || hasMajority(votersOutgoing, has))
 }
 
-/** Is there a half without a majority, now that these have refused? */
-export function isLost({ voters, votersOutgoing }: ConfState, refused: ReadonlySet<NodeId>): boolean {
-  const may = (id: NodeId): boolean => !refused.has(id)
-  return !hasMajority(voters, may) || (votersOutgoing.length > 0 && !hasMajority(votersOutgoing, may))
+/** Returns whether the rejections make a majority impossible in either voter set. */
+export function isElectionLost(
+  { voters, votersOutgoing }: ConfState,
+  rejected: ReadonlySet<NodeId>,
+): boolean {
+  const mayGrant = (id: NodeId): boolean => !rejected.has(id)
+  return (
+    !hasMajority(voters, mayGrant) || (votersOutgoing.length > 0 && !hasMajority(votersOutgoing, mayGrant))
+  )
 }
 
-function hasMajority(half: readonly NodeId[], has: (id: NodeId) => boolean): boolean {
+function hasMajority(voterSet: readonly NodeId[], has: (id: NodeId) => boolean): boolean {
   let count = 0
-  for (const id of half) if (has(id)) count++
-  return 2 * count > half.length
+  for (const id of voterSet) if (has(id)) count++
+  return 2 * count > voterSet.length
 }
 
-export function mayVote({ voters, votersOutgoing }: ConfState, id: NodeId): boolean {
+export function isVoter({ voters, votersOutgoing }: ConfState, id: NodeId): boolean {
   return voters.includes(id) || votersOutgoing.includes(id)
 }
 
-export function hasPart(config: ConfState, id: NodeId): boolean {
-  return mayVote(config, id) || config.learners.includes(id)
+export function isMember(config: ConfState, id: NodeId): boolean {
+  return isVoter(config, id) || config.learners.includes(id)
 }
 
 export function isJoint({ votersOutgoing }: ConfState): boolean {
   return votersOutgoing.length > 0
 }
 
-/** Is it the change that ends a joint configuration? */
-export function isLeaving(change: ConfChange | null): boolean {
+/** Returns whether a change leaves the joint configuration. */
+export function isLeaveJoint(change: ConfChange | null): boolean {
   return (
     change === null || (change.version === 2 && change.transition === 'auto' && change.changes.length === 0)
   )
 }
 
-/** The configuration after a change; null where the change is impossible. */
-export function after(config: ConfState, change: ConfChange | null): ConfState | null {
-  if (isLeaving(change)) return isJoint(config) ? left(config) : null
+/** Returns the configuration after a change, or null if the change is invalid. */
+export function applyChange(config: ConfState, change: ConfChange | null): ConfState | null {
+  if (isLeaveJoint(change)) return isJoint(config) ? leaveJoint(config) : null
   if (change === null || isJoint(config)) return null
   const steps = change.version === 1 ? [change] : change.changes
   const joint = change.version === 2 && (change.transition !== 'auto' || steps.length > 1)
@@ -54,7 +59,7 @@ export function after(config: ConfState, change: ConfChange | null): ConfState |
     if (type === 'AddLearnerNode') {
       if (learners.has(nodeId)) continue
       voters.delete(nodeId)
-      // Nobody is a voter and a learner at once: who votes in the outgoing half waits for its end.
+      // A node cannot be both voter and learner, so an outgoing voter is demoted on leaving the joint state.
       if (joint && config.voters.includes(nodeId)) learnersNext.add(nodeId)
       else learners.add(nodeId)
       continue
@@ -68,7 +73,7 @@ export function after(config: ConfState, change: ConfChange | null): ConfState |
   const changed = [...voters, ...config.voters].filter(
     (id) => !voters.has(id) || !config.voters.includes(id),
   ).length
-  // thesis §4.1: majorities overlap if one voter at the most comes or goes.
+  // Majorities overlap only if at most one voter is added or removed (thesis §4.1).
   if (!joint && changed > 1) return null
   return {
     voters: sorted(voters),
@@ -79,8 +84,8 @@ export function after(config: ConfState, change: ConfChange | null): ConfState |
   }
 }
 
-/** C(new), after C(old,new) (thesis §4.3). */
-function left({ voters, learners, learnersNext }: ConfState): ConfState {
+/** Returns C(new) for C(old,new) (thesis §4.3). */
+function leaveJoint({ voters, learners, learnersNext }: ConfState): ConfState {
   return {
     voters,
     votersOutgoing: [],
@@ -90,24 +95,24 @@ function left({ voters, learners, learnersNext }: ConfState): ConfState {
   }
 }
 
-export function isSame(one: ConfState, other: ConfState): boolean {
+export function isSameConfig(a: ConfState, b: ConfState): boolean {
   return (
-    one === other ||
-    (isSameList(one.voters, other.voters) &&
-      isSameList(one.votersOutgoing, other.votersOutgoing) &&
-      isSameList(one.learners, other.learners) &&
-      isSameList(one.learnersNext, other.learnersNext) &&
-      one.autoLeave === other.autoLeave)
+    a === b ||
+    (isSameList(a.voters, b.voters) &&
+      isSameList(a.votersOutgoing, b.votersOutgoing) &&
+      isSameList(a.learners, b.learners) &&
+      isSameList(a.learnersNext, b.learnersNext) &&
+      a.autoLeave === b.autoLeave)
   )
 }
 
-/** For messages: `[1 2 3][] + [4]`. */
-export function configText({ voters, votersOutgoing, learners, learnersNext }: ConfState): string {
+/** Formats a configuration as `[voters][outgoing voters] + [learners][next learners]`. */
+export function formatConfig({ voters, votersOutgoing, learners, learnersNext }: ConfState): string {
   return `[${voters.join(' ')}][${votersOutgoing.join(' ')}] + [${learners.join(' ')}][${learnersNext.join(' ')}]`
 }
 
-function isSameList(one: readonly NodeId[], other: readonly NodeId[]): boolean {
-  return one.length === other.length && one.every((id, i) => id === other[i])
+function isSameList(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+  return a.length === b.length && a.every((id, i) => id === b[i])
 }
 
 function sorted(ids: ReadonlySet<NodeId>): readonly NodeId[] {

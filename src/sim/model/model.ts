@@ -1,21 +1,13 @@
-/**
- * A second opinion: an abstract Raft, written from the paper and from nothing else, that each step of a run is checked against.
- * The oracle asks whether anything bad has come of a run; this asks of each step whether the paper allows it. It sees what
- * a watcher sees, and shares no code of the protocol with the core.
- */
-
-import type { RaftErrorCode } from '../../core/errors.ts'
-import { unreachable } from '../../core/invariant.ts'
+import { type RaftErrorCode, unreachable } from '../../core/errors.ts'
 import type { Message, PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../core/types.ts'
-import type { Disk, Recovery } from '../disk.ts'
-import type { Applied, Machine } from '../machine.ts'
-import type { Watcher } from '../world.ts'
-import { applied, configChanged, restored, snapshotRestored, snapshotted } from './application.ts'
-import { deviates } from './deviation.ts'
+import type { Disk } from '../env/disk.ts'
+import type { Observer } from '../world.ts'
+import { applied, configChanged, restored, snapshotRestored, snapshotted } from './apply.ts'
+import { fail, type ModelOptions, type Server, ModelState } from './state.ts'
 import {
-  countAnswer,
+  countVoteResponse,
   electionLost,
   electionStarted,
   leaderChanged,
@@ -23,126 +15,115 @@ import {
   steppedDown,
   termChanged,
   voteGranted,
-  voteRefused,
+  voteRejected,
 } from './elections.ts'
-import { readAsked, roundAnswered } from './reads.ts'
+import { readRequested, roundAcknowledged } from './reads.ts'
 import { acknowledged, appendRejected, committed, entriesAppended } from './replication.ts'
 import { started, synced } from './restart.ts'
-import { saidToItself, sent } from './speech.ts'
-import { type ModelOptions, type Server, State } from './state.ts'
+import { checkSelfResponse, sent } from './messages.ts'
 
-/** Passes on to another watcher what it has checked. */
-export class Model implements Watcher {
-  readonly #next: Watcher
-  readonly #state: State
-  /** Has anything happened in the node since it began to take in a message? */
-  #isTouched = false
+/**
+ * A reference model of Raft that shares no protocol code with the core. The oracle checks that a run
+ * reaches no bad state; the model checks that the paper allows each individual step.
+ */
+export class Model implements Observer {
+  readonly #state: ModelState
+  /** Whether the node has emitted a trace event while handling the current message. */
+  #hasEmitted = false
 
-  constructor(options: ModelOptions, next: Watcher) {
-    this.#state = new State(options)
-    this.#next = next
+  constructor(options: ModelOptions) {
+    this.#state = new ModelState(options)
   }
 
-  started(id: NodeId, disk: Disk, confState: ConfState, index: LogIndex, recovery: Recovery): void {
-    this.#next.started(id, disk, confState, index, recovery)
+  started(id: NodeId, disk: Disk, confState: ConfState, index: LogIndex): void {
     this.#state.setServer(started(this.#state, id, disk, confState, index))
   }
 
   stopped(id: NodeId): void {
-    this.#next.stopped(id)
     const server = this.#state.server(id)
     if (server !== undefined) {
       server.isUp = false
       server.leadership = null
     }
-    if (this.#state.busy === id) this.#done()
+    if (this.#state.currentNode === id) this.#clearCurrentMessage()
   }
 
   traced(event: TraceEvent): void {
-    this.#next.traced(event)
     const server = this.#running(event.node)
-    // The first events come out of the constructor, before it has come up.
+    // The RawNode constructor emits events before `started` is called.
     if (server === undefined) return
-    this.#isTouched = true
+    this.#hasEmitted = true
     this.#check(server, event)
     if (server.term !== event.term)
-      deviates('Term', server.id, `is in term ${event.term}, and has told of term ${server.term} (§5.1)`)
+      fail('Term', server.id, `emits an event of term ${event.term} while in term ${server.term} (§5.1)`)
   }
 
   sent(id: NodeId, message: PeerMessage): void {
-    this.#next.sent(id, message)
     const server = this.#running(id)
-    if (server === undefined) return deviates('Send', id, `sends a ${message.type}, and is down`)
+    if (server === undefined) return fail('Send', id, `sends a ${message.type} while down`)
     sent(this.#state, server, message)
-    this.#state.noteSent(message)
+    this.#state.recordSent(message)
   }
 
   received(id: NodeId, message: Message): void {
-    this.#next.received(id, message)
     const state = this.#state
     const server = this.#running(id)
-    if (server === undefined) return deviates('Receive', id, `takes in a ${message.type}, and is down`)
-    state.busy = id
+    if (server === undefined) return fail('Receive', id, `receives a ${message.type} while down`)
+    state.currentNode = id
     state.message = message
-    this.#isTouched = false
+    this.#hasEmitted = false
     if (message.type === 'MsgStorageAppendResp' || message.type === 'MsgStorageApplyResp') return
-    if (message.from === id && message.to === id) saidToItself(server, message)
+    if (message.from === id && message.to === id) checkSelfResponse(server, message)
     else if (!state.wasSent(message))
-      deviates('Receive', id, `takes in a ${message.type} of ${message.from} that was never sent`)
+      fail('Receive', id, `receives a ${message.type} from ${message.from} that was never sent`)
     if (message.to !== id) return
     if (message.type === 'MsgAppResp') acknowledged(server, message)
-    else if (message.type === 'MsgHeartbeatResp') roundAnswered(server, message)
-    else if (message.type === 'MsgReadIndex') readAsked(server, message)
-    else countAnswer(server, message)
+    else if (message.type === 'MsgHeartbeatResp') roundAcknowledged(server, message)
+    else if (message.type === 'MsgReadIndex') readRequested(server, message)
+    else countVoteResponse(server, message)
   }
 
   handled(id: NodeId, message: Message, refused: RaftErrorCode | null): void {
-    this.#next.handled(id, message, refused)
     const server = this.#running(id)
-    this.#done()
+    this.#clearCurrentMessage()
     if (server === undefined) return
     if (refused !== null) {
-      if (this.#isTouched)
-        deviates('Receive', id, `refuses a ${message.type} with ${refused}, and is not as it was`)
+      if (this.#hasEmitted)
+        fail('Receive', id, `rejects a ${message.type} with ${refused} after changing state`)
       return
     }
-    if (message.to !== id) deviates('Receive', id, `takes in a ${message.type} that is for ${message.to}`)
-    this.#checkHeard(server, message)
+    if (message.to !== id) fail('Receive', id, `accepts a ${message.type} addressed to ${message.to}`)
+    this.#checkHandled(server, message)
   }
 
   synced(id: NodeId, disk: Disk): void {
-    this.#next.synced(id, disk)
     const server = this.#running(id)
     if (server !== undefined) synced(server, disk)
   }
 
-  applied(id: NodeId, entry: Entry, machine: Machine, result: Applied | null): void {
-    this.#next.applied(id, entry, machine, result)
+  applied(id: NodeId, entry: Entry): void {
     const server = this.#running(id)
     if (server !== undefined) applied(this.#state, server, entry)
   }
 
   configured(id: NodeId, index: LogIndex, confState: ConfState): void {
-    this.#next.configured(id, index, confState)
     const server = this.#running(id)
     if (server !== undefined) server.configured = { index, config: confState }
   }
 
-  snapshotted(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#next.snapshotted(id, index, confState, machine)
+  snapshotted(id: NodeId, index: LogIndex, confState: ConfState): void {
     const server = this.#running(id)
     if (server !== undefined) snapshotted(server, index, confState)
   }
 
-  restored(id: NodeId, index: LogIndex, confState: ConfState, machine: Machine): void {
-    this.#next.restored(id, index, confState, machine)
+  restored(id: NodeId, index: LogIndex, confState: ConfState): void {
     const server = this.#running(id)
     if (server !== undefined) restored(this.#state, server, index, confState)
   }
 
   #check(s: Server, event: TraceEvent): void {
     const state = this.#state
-    checkDuty(s, event)
+    checkRequiredStep(s, event)
     switch (event.type) {
       case 'termChanged':
         return termChanged(state, s, event)
@@ -156,8 +137,8 @@ export class Model implements Watcher {
         return electionLost(s)
       case 'voteGranted':
         return voteGranted(state, s, event)
-      case 'voteRefused':
-        return voteRefused(state, s, event)
+      case 'voteRejected':
+        return voteRejected(state, s, event)
       case 'steppedDown':
         return steppedDown(s, event)
       case 'entriesAppended':
@@ -170,9 +151,9 @@ export class Model implements Watcher {
         return configChanged(state, s, event)
       case 'snapshotRestored':
         return snapshotRestored(state, s, event)
-      case 'leaderElected': // told with roleChanged
-      case 'voteCounted': // told with the message
-      case 'electionHeldBack':
+      case 'leaderElected': // Checked with roleChanged.
+      case 'voteCounted': // Counted when the response is received.
+      case 'electionSkipped':
       case 'voteIgnored':
       case 'messageIgnored':
       case 'snapshotIgnored':
@@ -182,23 +163,23 @@ export class Model implements Watcher {
       case 'confChangeRefused':
       case 'readDropped':
       case 'transferStarted':
-      case 'transferAborted': // nothing has changed that the paper speaks of
+      case 'transferAborted': // These change no state in the model.
         return undefined
       default:
         return unreachable(event)
     }
   }
 
-  /** Figure 2: whoever hears the leader of its term follows it; and what was begun is done. */
-  #checkHeard(server: Server, m: Message): void {
-    if (server.duty !== null)
-      deviates('Term', server.id, `has entered term ${server.term}, and did not go on`)
+  /** Checks that a term change was completed and that the server follows its term's leader (figure 2). */
+  #checkHandled(server: Server, m: Message): void {
+    if (server.requiredStep !== null)
+      fail('Term', server.id, `entered term ${server.term} without completing its role change`)
     if (m.type !== 'MsgApp' && m.type !== 'MsgHeartbeat') return
     if (m.term === server.term && server.role !== 'follower')
-      deviates(
+      fail(
         'Follower',
         server.id,
-        `hears the leader of term ${m.term}, and stays ${server.role} (figure 2)`,
+        `stays ${server.role} after a message from the leader of term ${m.term} (figure 2)`,
       )
   }
 
@@ -207,15 +188,16 @@ export class Model implements Watcher {
     return server?.isUp === true ? server : undefined
   }
 
-  #done(): void {
-    this.#state.busy = null
+  #clearCurrentMessage(): void {
+    this.#state.currentNode = null
     this.#state.message = null
   }
 }
 
-/** Who has entered a term becomes what it entered it for, before anything else happens. */
-function checkDuty({ id, duty, term, role }: Server, { type }: TraceEvent): void {
-  if (duty === null || type === 'roleChanged' || type === 'leaderChanged' || type === 'readDropped') return
-  if (duty === 'stand' && type === 'electionStarted') return
-  deviates('Term', id, `has entered term ${term} as ${role} to ${duty}, and goes on with ${type} (§5.1)`)
+/** Checks that the role change required by a new term comes before any other step. */
+function checkRequiredStep({ id, requiredStep, term, role }: Server, { type }: TraceEvent): void {
+  if (requiredStep === null || type === 'roleChanged' || type === 'leaderChanged' || type === 'readDropped')
+    return
+  if (requiredStep === 'campaign' && type === 'electionStarted') return
+  fail('Term', id, `entered term ${term} as ${role} to ${requiredStep}, but continues with ${type} (§5.1)`)
 }

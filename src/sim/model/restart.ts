@@ -1,56 +1,51 @@
-/** What is on disk, and what comes back of a server when it starts again: that, and nothing else (figure 2, §5.5). */
+/** Model rules for persistence and restarts (figure 2, §5.5). */
 
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import type { Disk } from '../disk.ts'
-import type { Image } from '../image.ts'
-import { AbstractLog, idText } from './abstract-log.ts'
-import { configText, isSame } from './configuration.ts'
-import { deviates } from './deviation.ts'
-import type { Server, State } from './state.ts'
+import type { Disk } from '../env/disk.ts'
+import type { DiskImage } from '../env/disk-image.ts'
+import { AbstractLog, formatEntryId } from './abstract-log.ts'
+import { formatConfig, isSameConfig } from './configuration.ts'
+import { fail, type Server, type ModelState } from './state.ts'
 
-const nobody: ConfState = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+const emptyConfig: ConfState = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+}
 
-/** A server has come up: with what its disk holds, which is something that it has had. */
+/** Checks the state that a server starts with, and returns its model state. */
 export function started(
-  state: State,
+  state: ModelState,
   id: NodeId,
   disk: Disk,
   confState: ConfState,
   applied: LogIndex,
 ): Server {
-  const { seen } = disk
+  const { visible } = disk
   const before = state.server(id)
-  if (before?.isUp === true) deviates('Restart', id, `comes up, and is up`)
-  const log = AbstractLog.of(seen)
-  if (before !== undefined) checkComesBack(before, seen, log, applied)
-  const commit = Math.max(seen.hardState?.commit ?? 0, applied, seen.snapshot?.index ?? 0, log.baseIndex)
-  checkStanding(state, id, log, commit, applied)
-  const config = state.configAt(applied) ?? nobody
-  if (!isSame(config, confState))
-    deviates(
+  if (before?.isUp === true) fail('Restart', id, `starts while already running`)
+  const log = AbstractLog.of(visible)
+  if (before !== undefined) checkRecovered(before, visible, log, applied)
+  const commit = Math.max(
+    visible.hardState?.commit ?? 0,
+    applied,
+    visible.snapshot?.index ?? 0,
+    log.baseIndex,
+  )
+  checkIndexes(state, id, log, commit, applied)
+  const config = state.configAt(applied) ?? emptyConfig
+  if (!isSameConfig(config, confState))
+    fail(
       'Restart',
       id,
-      `comes up with ${configText(confState)}, and the membership as of ${applied} is ${configText(config)} (thesis §4.1)`,
+      `starts with ${formatConfig(confState)}, but the configuration at ${applied} is ${formatConfig(config)} (thesis §4.1)`,
     )
-  // A snapshot of a later term that was installed says that there was an election (docs/internals/adr/0009).
-  const stored = seen.hardState?.term ?? 0
+  // An installed snapshot of a later term shows that this term has begun (docs/internals/adr/0009).
+  const stored = visible.hardState?.term ?? 0
   const term = log.lastTerm > 1 ? Math.max(stored, log.lastTerm) : stored
-  const vote = term === stored ? (seen.hardState?.vote ?? null) : null
-  return fresh(id, disk, { term, vote, log, commit, applied, config: confState })
-}
-
-function fresh(
-  id: NodeId,
-  disk: Disk,
-  {
-    term,
-    vote,
-    log,
-    commit,
-    applied,
-    config,
-  }: Pick<Server, 'term' | 'vote' | 'log' | 'commit' | 'applied' | 'config'>,
-): Server {
+  const vote = term === stored ? (visible.hardState?.vote ?? null) : null
   const { hardState } = disk.durable
   return {
     id,
@@ -66,111 +61,102 @@ function fresh(
     configIndex: applied,
     appliedConfig: config,
     configured: null,
-    waiting: null,
-    duty: null,
-    stoodAs: 'follower',
-    mayYield: false,
+    pendingSnapshot: null,
+    requiredStep: null,
+    campaignedAs: 'follower',
+    mayBecomeFollower: false,
     granted: new Set(),
-    refused: new Set(),
-    claims: new Map(),
+    rejected: new Set(),
+    campaignLogs: new Map(),
     leadership: null,
-    owesNoOp: false,
+    needsNoOp: false,
     votes: new Map(vote === null ? [] : [[term, vote]]),
     durable: { term: hardState?.term ?? 0, vote: hardState?.vote ?? null },
     tails: [log.last],
   }
 }
 
-/** Figure 2: term, vote and log survive, and nothing comes back that was not there. */
-function checkComesBack(before: Server, seen: Image, log: AbstractLog, applied: LogIndex): void {
+/**
+ * Checks that the durable term, vote and log survived the crash, and that no new state appeared
+ * (figure 2).
+ */
+function checkRecovered(before: Server, visible: DiskImage, log: AbstractLog, applied: LogIndex): void {
   const { id, durable, votes, tails } = before
-  const { term, vote, commit } = seen.hardState ?? { term: 0, vote: null, commit: 0 }
+  const { term, vote, commit } = visible.hardState ?? { term: 0, vote: null, commit: 0 }
   if (term < durable.term || term > before.term)
-    deviates(
-      'Restart',
-      id,
-      `comes back in term ${term}, with ${durable.term} durable and ${before.term} its last (figure 2)`,
-    )
+    fail('Restart', id, `restarts in term ${term}, expected ${durable.term} to ${before.term} (figure 2)`)
   if (term === durable.term && durable.vote !== null && vote !== durable.vote)
-    deviates('Restart', id, `has forgotten in term ${term} that it voted for ${durable.vote} (figure 2)`)
+    fail('Restart', id, `has forgotten in term ${term} that it voted for ${durable.vote} (figure 2)`)
   if (vote !== null && votes.get(term) !== vote && !(term === durable.term && vote === durable.vote))
-    deviates(
-      'Restart',
-      id,
-      `comes back with a vote for ${vote} in term ${term}, which it never gave (figure 2)`,
-    )
+    fail('Restart', id, `restarts with a vote for ${vote} in term ${term} that it never cast (figure 2)`)
   const { last } = log
-  if (!tails.some((one) => one.index === last.index && one.term === last.term))
-    deviates(
+  if (!tails.some((tail) => tail.index === last.index && tail.term === last.term))
+    fail(
       'Restart',
       id,
-      `comes back with a log up to ${idText(last)}, and since it was durable its log has ended with ${tails.map(idText).join(' ')} (figure 2)`,
+      `restarts with last entry ${formatEntryId(last)}, expected one of ${tails.map(formatEntryId).join(' ')} (figure 2)`,
     )
   if (commit > before.commit || applied > before.commit)
-    deviates(
+    fail(
       'Restart',
       id,
-      `comes back with ${commit} committed and ${applied} applied, and knew ${before.commit} (figure 2)`,
+      `restarts with commit index ${commit} and applied index ${applied}, but had committed ${before.commit} (figure 2)`,
     )
 }
 
-function checkStanding(
-  state: State,
+function checkIndexes(
+  state: ModelState,
   id: NodeId,
   log: AbstractLog,
   commit: LogIndex,
   applied: LogIndex,
 ): void {
   if (applied < log.baseIndex)
-    deviates(
+    fail(
       'Restart',
       id,
-      `comes back with ${applied} applied, and its log begins behind ${log.baseIndex} (§7)`,
+      `starts with applied index ${applied}, but its log is compacted up to ${log.baseIndex} (§7)`,
     )
   if (commit > log.lastIndex)
-    deviates(
+    fail('Restart', id, `starts with commit index ${commit}, but its log ends at ${log.lastIndex} (figure 2)`)
+  const [localTerm, committedTerm] = [log.term(commit), state.committedTerm(commit)]
+  if (commit > 0 && localTerm !== null && localTerm !== committedTerm)
+    fail(
       'Restart',
       id,
-      `comes back with ${commit} committed, and its log ends at ${log.lastIndex} (figure 2)`,
-    )
-  const [own, chosen] = [log.term(commit), state.chosenTerm(commit)]
-  if (commit > 0 && own !== null && own !== chosen)
-    deviates(
-      'Restart',
-      id,
-      `comes back with ${own}/${commit} committed, where ${chosen ?? 'nothing'} is (figure 3)`,
+      `starts with ${localTerm}/${commit} committed, but the committed term there is ${committedTerm ?? 'none'} (figure 3)`,
     )
 }
 
-/** What was written is durable: it is what the server has had, and is never taken back. */
+/** Checks that the durable state is one that the server had in memory, and that it never regresses. */
 export function synced(s: Server, disk: Disk): void {
   const { durable } = disk
   const { term, vote } = durable.hardState ?? { term: 0, vote: null }
-  const known = s.durable
-  if (term < known.term || (term === known.term && known.vote !== null && vote !== known.vote))
-    deviates(
+  const previous = s.durable
+  if (term < previous.term || (term === previous.term && previous.vote !== null && vote !== previous.vote))
+    fail(
       'Persist',
       s.id,
-      `writes term ${term} and vote ${vote ?? '-'} over term ${known.term} and vote ${known.vote ?? '-'} (figure 2)`,
+      `writes term ${term} and vote ${vote ?? '-'} over term ${previous.term} and vote ${previous.vote ?? '-'} (figure 2)`,
     )
-  if (term > s.term || (vote !== null && vote !== known.vote && s.votes.get(term) !== vote))
-    deviates('Persist', s.id, `writes term ${term} and vote ${vote ?? '-'}, which it never had (figure 2)`)
+  if (term > s.term || (vote !== null && vote !== previous.vote && s.votes.get(term) !== vote))
+    fail('Persist', s.id, `writes term ${term} and vote ${vote ?? '-'}, which it never had (figure 2)`)
   if (durable.firstIndex - 1 > (durable.snapshot?.index ?? 0))
-    deviates(
+    fail(
       'Compact',
       s.id,
-      `keeps its log from ${durable.firstIndex} on, and its snapshot is of ${durable.snapshot?.index ?? 0} (§7)`,
+      `keeps its log from ${durable.firstIndex}, but its snapshot is at ${durable.snapshot?.index ?? 0} (§7)`,
     )
   s.durable = { term, vote }
   const index = durable.lastIndex
   const lastTerm = durable.term(index)
   const { tails } = s
-  const first = tails.findIndex((one) => one.index === index && one.term === lastTerm)
+  const first = tails.findIndex((tail) => tail.index === index && tail.term === lastTerm)
   if (first < 0)
-    deviates(
+    fail(
       'Persist',
       s.id,
-      `has a log up to ${lastTerm}/${index} on disk, and its log has ended with ${tails.map(idText).join(' ')} (figure 2)`,
+      `persists last entry ${lastTerm}/${index}, expected one of ${tails.map(formatEntryId).join(' ')} (figure 2)`,
     )
   if (first > 0) tails.splice(0, first)
   for (const old of s.votes.keys()) if (old < term) s.votes.delete(old)

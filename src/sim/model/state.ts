@@ -1,22 +1,27 @@
-/**
- * The state of the abstract model: what the paper says that each server has (figure 2), and the network as the messages that
- * have ever been sent, or what is left to know of them.
- */
+/** The state of the reference model: each server's state (figure 2) and the history of the cluster. */
 
 import type { Message, PeerMessage } from '../../core/messages.ts'
+import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, EntryId, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
-import type { Disk } from '../disk.ts'
+import type { Disk } from '../env/disk.ts'
+import { Violation } from '../world.ts'
 import type { AbstractLog } from './abstract-log.ts'
-import { deviates } from './deviation.ts'
 
-/** What a server has promised to do next, before anything else. */
-type Duty =
-  /** It has raised its term by itself: it stands for election. */
-  | 'stand'
-  /** It has learned of a later term, and follows. */
+export type TraceEventOf<Type extends TraceEvent['type']> = Extract<TraceEvent, { type: Type }>
+
+/** Fails the run because the model does not allow a transition. */
+export function fail(transition: string, node: NodeId, description: string): never {
+  throw new Violation('ModelConformance', `${transition}: node ${node} ${description}`)
+}
+
+/** The step that a server must take next after changing its term. */
+type RequiredStep =
+  /** The server incremented its own term. */
+  | 'campaign'
+  /** The server saw a later term in a message. */
   | 'follow'
 
-/** One server. What is in memory ends with `isUp`; what is on its disk does not. */
+/** One incarnation of a server. A restart replaces this object. */
 export interface Server {
   readonly id: NodeId
   readonly disk: Disk
@@ -27,93 +32,92 @@ export interface Server {
   log: AbstractLog
   commit: LogIndex
   applied: LogIndex
-  /** The membership it goes by, and up to where changes are in it. */
+  /** The active configuration, and the index at which it was established. */
   config: ConfState
   configIndex: LogIndex
-  /** The membership as of what is applied: other than `config` while a snapshot waits to be installed. */
+  /** The configuration at the applied index. Differs from `config` while a snapshot is pending. */
   appliedConfig: ConfState
-  /** What was last said to be in force, to be looked at when its entry is applied. */
+  /** The last result of `applyConfChange`, checked when its entry is reported as applied. */
   configured: { readonly index: LogIndex; readonly config: ConfState } | null
-  /** A snapshot that was accepted and is not installed yet. */
-  waiting: LogIndex | null
+  /** The index of a snapshot that was accepted but is not installed yet. */
+  pendingSnapshot: LogIndex | null
 
-  duty: Duty | null
-  /** The role in which it raised its term. */
-  stoodAs: RoleName
-  /** It has said that it lost an election, or steps down: it may follow. */
-  mayYield: boolean
-  /** Who has answered the question it asks now, and how. */
+  requiredStep: RequiredStep | null
+  /** The role in which the server incremented its term. */
+  campaignedAs: RoleName
+  /** Set by `electionLost` and `steppedDown`, which allow becoming a follower in the same term. */
+  mayBecomeFollower: boolean
+  /** The responses to the current election or pre-vote. */
   readonly granted: Set<NodeId>
-  readonly refused: Set<NodeId>
-  /** What it said of its log when it stood for election, by term. */
-  readonly claims: Map<Term, EntryId>
+  readonly rejected: Set<NodeId>
+  /** The last entry at the start of each campaign, by term. */
+  readonly campaignLogs: Map<Term, EntryId>
   leadership: Leadership | null
-  /** A new leader has to append an entry of its term before anything else. */
-  owesNoOp: boolean
+  /** True until a new leader has appended its no-op entry. */
+  needsNoOp: boolean
 
-  /** The votes of its terms, as far as they may still be found on its disk. */
+  /** The votes by term that could still appear on disk. */
   readonly votes: Map<Term, NodeId>
-  /** Term and vote when its disk was last known to be durable. */
+  /** The term and vote at the last sync. */
   durable: { readonly term: Term; readonly vote: NodeId | null }
-  /** The ends that its log has had since then, by which a log is known (§5.3, Log Matching). */
+  /** Each last entry that the log has had since the last sync. It identifies the log (§5.3, Log Matching). */
   tails: EntryId[]
 }
 
-/** One server's leadership of one term. It ends in the server, and stays here: its messages may still be on their way. */
+/** A leader's state for one term. It outlives the term, because messages may still be in flight. */
 export interface Leadership {
   readonly term: Term
   readonly id: NodeId
-  /** What each follower has acknowledged, as one that is tracked now; and what it ever has. */
+  /** Each follower's acknowledged index in its current replication session, and over all sessions. */
   readonly match: Map<NodeId, LogIndex>
-  readonly best: Map<NodeId, LogIndex>
-  /** The newest tracking of each follower, and the newest of those that have ended (docs/internals/adr/0005). */
+  readonly highestMatch: Map<NodeId, LogIndex>
+  /** Each follower's latest replication session, and its latest ended one (docs/internals/adr/0005). */
   readonly session: Map<NodeId, number>
-  readonly ended: Map<NodeId, number>
+  readonly endedSession: Map<NodeId, number>
   commit: LogIndex
-  hasCommittedOwn: boolean
+  hasCommittedInTerm: boolean
   readonly reads: Reads
 }
 
-/** The rounds of heartbeats of a leadership, and the reads of others that wait for one (thesis §6.4). */
+/** A leader's heartbeat rounds and forwarded reads (thesis §6.4). */
 interface Reads {
-  /** The last round that was sent, and the last that each follower has answered. */
+  /** The last round sent, and the last round acknowledged by each follower. */
   sent: number
-  readonly answered: Map<NodeId, number>
-  /** The last round that a quorum has answered. */
+  readonly acknowledged: Map<NodeId, number>
+  /** The last round acknowledged by a quorum. */
   confirmed: number
-  /** What had been sent and committed when a read came in, by its context. */
-  readonly asked: WeakMap<Uint8Array, { readonly sent: number; readonly commit: LogIndex }>
+  /** The last round sent and the commit index when each read arrived, by context. */
+  readonly requests: WeakMap<Uint8Array, { readonly sent: number; readonly commit: LogIndex }>
 }
 
-/** What the servers' options change in what is allowed. */
+/** The Raft options that affect which steps are allowed. */
 export interface ModelOptions {
   readonly preVote: boolean
-  /** Does a leader look whether a change is possible before it proposes it? */
+  /** Whether leaders validate membership changes before proposing them. */
   readonly validates: boolean
-  /** Does a leader answer reads by its lease? When that ends is a matter of clocks, of which the model has none. */
+  /** Whether reads use leases. The model has no clocks, so it does not check lease expiry. */
   readonly leases: boolean
-  /** The snapshot that the group begins with. */
+  /** The position of the bootstrap snapshot. */
   readonly start: EntryId
   readonly config: ConfState
 }
 
-/** All servers, and what they have said to each other. */
-export class State {
+export class ModelState {
   readonly preVote: boolean
   readonly validates: boolean
   readonly leases: boolean
   readonly leaderships: Map<Term, Leadership> = new Map()
-  /** Whose vote went to whom, by term: as soon as somebody else could know of it. */
+  /** The votes sent in each term, from voter to candidate. */
   readonly grants: Map<Term, Map<NodeId, NodeId>> = new Map()
-  /** The server that takes in a message, and which one. */
-  busy: NodeId | null = null
+  /** The server that is currently handling `message`. */
+  currentNode: NodeId | null = null
   message: Message | null = null
   readonly #servers: (Server | undefined)[] = []
   readonly #sent = new WeakSet<PeerMessage>()
-  /** The terms of what leaders have committed; the first is that of the snapshot that the group begins with. */
-  readonly #chosen: Term[]
+  /** The terms of the committed entries, starting with the bootstrap snapshot. */
+  readonly #committedTerms: Term[]
   readonly #start: LogIndex
-  /** Every membership, by the index of the change that made it. */
+  /** Every configuration, with the index at which it was established. */
   readonly #configs: { readonly index: LogIndex; readonly config: ConfState }[] = []
 
   constructor({ preVote, validates, leases, start, config }: ModelOptions) {
@@ -121,7 +125,7 @@ export class State {
     this.validates = validates
     this.leases = leases
     this.#start = start.index
-    this.#chosen = [start.term]
+    this.#committedTerms = [start.term]
     this.#configs.push({ index: start.index, config })
   }
 
@@ -133,12 +137,12 @@ export class State {
     this.#servers[server.id] = server
   }
 
-  /** The message that this server takes in right now, if it does. */
-  inHand(id: NodeId): Message | null {
-    return this.busy === id ? this.message : null
+  /** Returns the message that a server is currently handling, or null. */
+  currentMessage(id: NodeId): Message | null {
+    return this.currentNode === id ? this.message : null
   }
 
-  noteSent(message: PeerMessage): void {
+  recordSent(message: PeerMessage): void {
     this.#sent.add(message)
   }
 
@@ -146,42 +150,38 @@ export class State {
     return this.#sent.has(message)
   }
 
-  /** The term of what was committed at `index`; null if nothing was. */
-  chosenTerm(index: LogIndex): Term | null {
-    return this.#chosen[index - this.#start] ?? null
+  /** Returns the term of the entry committed at `index`, or null if there is none. */
+  committedTerm(index: LogIndex): Term | null {
+    return this.#committedTerms[index - this.#start] ?? null
   }
 
-  /** Notes what a leader has committed, up to `to`. */
-  choose(log: AbstractLog, to: LogIndex): void {
-    for (let index = this.#start + this.#chosen.length; index <= to; index++)
-      this.#chosen.push(log.term(index) ?? 0)
+  /** Records a leader's entries up to `to` as committed. */
+  recordCommit(log: AbstractLog, to: LogIndex): void {
+    for (let index = this.#start + this.#committedTerms.length; index <= to; index++)
+      this.#committedTerms.push(log.term(index) ?? 0)
   }
 
-  /** The membership as of `index`; null before there was any. */
+  /** Returns the configuration at `index`, or null before the bootstrap snapshot. */
   configAt(index: LogIndex): ConfState | null {
-    for (let i = this.#configs.length - 1; i >= 0; i--) {
-      const one = this.#configs[i] as { index: LogIndex; config: ConfState }
-      if (one.index <= index) return one.config
-    }
-    return null
+    return this.#configs.findLast((change) => change.index <= index)?.config ?? null
   }
 
-  noteConfig(index: LogIndex, config: ConfState): void {
+  recordConfig(index: LogIndex, config: ConfState): void {
     const last = this.#configs[this.#configs.length - 1]
     if (last !== undefined && index > last.index) this.#configs.push({ index, config })
   }
 
-  /** Somebody can know of a vote now: it stands for good (§5.2). */
-  noteGrant(term: Term, voter: NodeId, candidate: NodeId): void {
-    let ofTerm = this.grants.get(term)
-    if (ofTerm === undefined) this.grants.set(term, (ofTerm = new Map<NodeId, NodeId>()))
-    const before = ofTerm.get(voter)
+  /** Records a sent vote, which can never change (§5.2). */
+  recordGrant(term: Term, voter: NodeId, candidate: NodeId): void {
+    let termGrants = this.grants.get(term)
+    if (termGrants === undefined) this.grants.set(term, (termGrants = new Map<NodeId, NodeId>()))
+    const before = termGrants.get(voter)
     if (before !== undefined && before !== candidate)
-      deviates(
+      fail(
         'Vote',
         voter,
         `votes for ${candidate} in term ${term}, in which it has voted for ${before} (§5.2)`,
       )
-    ofTerm.set(voter, candidate)
+    termGrants.set(voter, candidate)
   }
 }

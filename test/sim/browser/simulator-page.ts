@@ -1,4 +1,4 @@
-/** What the page runs: the simulator as it is, bundled for browsers. */
+/** Browser entry point that exposes the simulator to the test. */
 
 import { randomConfig, simulate } from '../../../src/sim/index.ts'
 
@@ -6,4 +6,5 @@ const runner = globalThis as typeof globalThis & {
   hashesOf: (seeds: readonly number[], ms: number) => string[]
 }
 
-runner.hashesOf = (seeds, ms) => seeds.map((seed) => simulate({ ...randomConfig(seed), faultyMs: ms }).hash)
+runner.hashesOf = (seeds, ms) =>
+  seeds.map((seed) => simulate({ ...randomConfig(seed), faultPhaseMs: ms }).hash)

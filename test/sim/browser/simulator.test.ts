@@ -9,8 +9,7 @@ const seeds = Array.from({ length: 12 }, (_, i) => i + 100)
 const ms = 3_000
 
 describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or CHROMIUM_PATH)', () => {
-  test('gives the same traces as in Node, seed by seed', async () => {
-    // given the simulator bundled for browsers, without anything of Node
+  test('produces the same trace hashes as in Node', async () => {
     const bundled = await build({
       entryPoints: [fileURLToPath(new URL('simulator-page.ts', import.meta.url))],
       bundle: true,
@@ -24,12 +23,10 @@ describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or C
     try {
       const page = await browser.newPage()
       await page.addScriptTag({ content: bundled.outputFiles[0]?.text ?? '' })
-      // when both run the same seeds
-      const there = await page.evaluate(`hashesOf(${JSON.stringify(seeds)}, ${ms})`)
-      const here = seeds.map((seed) => simulate({ ...randomConfig(seed), faultyMs: ms }).hash)
-      // then every event of every run was the same
-      expect(there).toEqual(here)
-      expect(new Set(here).size).toBe(seeds.length)
+      const inBrowser = await page.evaluate(`hashesOf(${JSON.stringify(seeds)}, ${ms})`)
+      const inNode = seeds.map((seed) => simulate({ ...randomConfig(seed), faultPhaseMs: ms }).hash)
+      expect(inBrowser).toEqual(inNode)
+      expect(new Set(inNode).size).toBe(seeds.length)
     } finally {
       await browser.close()
     }

@@ -1,96 +1,98 @@
 import { describe, expect, test } from 'vitest'
-import { app, appended, change, elected, noOp, objection, Scene } from './scene.ts'
+import { app, appended, change, elected, noOp, violationOf, ModelHarness } from './harness.ts'
 
 const context = Uint8Array.of(1)
-const question = { type: 'MsgReadIndex', from: 2, to: 1, context } as const
-const answer = { type: 'MsgReadIndexResp', from: 1, to: 2, term: 2, index: 2, context } as const
+const request = { type: 'MsgReadIndex', from: 2, to: 1, context } as const
+const response = { type: 'MsgReadIndexResp', from: 1, to: 2, term: 2, index: 2, context } as const
 
-/** A leader that has committed something of its term. */
-function leading(options: ConstructorParameters<typeof Scene>[0] = {}): Scene {
-  const s = new Scene(options)
-  s.commit()
-  return s
+/** Returns a cluster whose leader has committed an entry in its term. */
+function withLeader(options: ConstructorParameters<typeof ModelHarness>[0] = {}): ModelHarness {
+  const h = new ModelHarness(options)
+  h.commit()
+  return h
 }
 
-function ask(s: Scene): void {
-  s.send(question)
-  s.receive(question)
+function requestRead(h: ModelHarness): void {
+  h.send(request)
+  h.receive(request)
 }
 
-/** The leader sends a round of heartbeats to these, and they answer. */
-function round(s: Scene, number: number, ...followers: readonly number[]): void {
+/** Completes a heartbeat round with the given followers. */
+function round(h: ModelHarness, number: number, ...followers: readonly number[]): void {
   for (const to of followers) {
-    s.send({ type: 'MsgHeartbeat', from: 1, to, term: 2, commit: 0, context: number })
-    const heard = { type: 'MsgHeartbeatResp', from: to, to: 1, term: 2, context: number } as const
-    s.send(heard)
-    s.receive(heard)
+    h.send({ type: 'MsgHeartbeat', from: 1, to, term: 2, commit: 0, context: number })
+    const ack = { type: 'MsgHeartbeatResp', from: to, to: 1, term: 2, context: number } as const
+    h.send(ack)
+    h.receive(ack)
   }
 }
 
-describe('a leader answers a read of another', () => {
-  test('when it has committed something in its term (§8)', () => {
-    const s = new Scene()
-    s.elect()
-    ask(s)
-    expect(objection(() => s.send({ ...answer, index: 1 }))).toMatch(/has committed 1 \(§8\)/)
+describe('a response to a forwarded read', () => {
+  test('requires a commit in the current term (§8)', () => {
+    const h = new ModelHarness()
+    h.elect()
+    requestRead(h)
+    expect(violationOf(() => h.send({ ...response, index: 1 }))).toMatch(/has committed 1 \(§8\)/)
   })
 
-  test('that somebody has asked for', () => {
-    expect(objection(() => leading().send(answer))).toMatch(/nobody has asked for/)
+  test('requires a request', () => {
+    expect(violationOf(() => withLeader().send(response))).toMatch(/without a request/)
   })
 
-  test('with all that it had committed when it was asked', () => {
-    const s = leading()
-    ask(s)
-    round(s, 1, 2)
-    expect(objection(() => s.send({ ...answer, index: 1 }))).toMatch(/had committed 2 before it came/)
-    expect(objection(() => s.send(answer))).toBeNull()
+  test('must cover the commit index at the time of the request', () => {
+    const h = withLeader()
+    requestRead(h)
+    round(h, 1, 2)
+    expect(violationOf(() => h.send({ ...response, index: 1 }))).toMatch(/had committed 2 before the request/)
+    expect(violationOf(() => h.send(response))).toBeNull()
   })
 
-  test('when a quorum has answered a round that was sent after it came (thesis §6.4)', () => {
-    const s = leading()
-    round(s, 1, 2, 3)
-    ask(s)
-    expect(objection(() => s.send(answer))).toMatch(/came after round 1, and a quorum has answered 1/)
-    round(s, 2, 3)
-    expect(objection(() => s.send(answer))).toBeNull()
+  test('requires a quorum for a heartbeat round sent after the request (thesis §6.4)', () => {
+    const h = withLeader()
+    round(h, 1, 2, 3)
+    requestRead(h)
+    expect(violationOf(() => h.send(response))).toMatch(
+      /received after round 1, but the last confirmed round is 1/,
+    )
+    round(h, 2, 3)
+    expect(violationOf(() => h.send(response))).toBeNull()
   })
 
-  test('without any round if it has a lease, which the model knows nothing of', () => {
-    const s = leading({ leases: true })
-    ask(s)
-    expect(objection(() => s.send(answer))).toBeNull()
+  test('needs no heartbeat round with leases', () => {
+    const h = withLeader({ leases: true })
+    requestRead(h)
+    expect(violationOf(() => h.send(response))).toBeNull()
   })
 
-  test('in a joint configuration when a majority of each half has answered (thesis §4.3)', () => {
-    const s = leading()
+  test('requires both majorities of a joint configuration (thesis §4.3)', () => {
+    const h = withLeader()
     const leave = change(3, 2, {
       version: 2,
       transition: 'explicit',
       changes: [{ type: 'RemoveNode', nodeId: 3 }],
       context: null,
     })
-    s.tell(1, appended(2, leave))
-    s.persist(1, [leave])
-    s.receive(s.follow(app([1, 2], 2, [2, 2], [leave])), { type: 'committed', term: 2, from: 2, to: 3 })
-    const joint = { ...s.config, voters: [1, 2], votersOutgoing: [1, 2, 3] }
-    s.tell(1, { type: 'configChanged', term: 2, confState: joint })
-    ask(s)
-    round(s, 1, 3)
-    expect(objection(() => s.send({ ...answer, index: 3 }))).toMatch(/a quorum has answered 0/)
-    round(s, 1, 2)
-    expect(objection(() => s.send({ ...answer, index: 3 }))).toBeNull()
+    h.emit(1, appended(2, leave))
+    h.persist(1, [leave])
+    h.receive(h.replicate(app([1, 2], 2, [2, 2], [leave])), { type: 'committed', term: 2, from: 2, to: 3 })
+    const joint = { ...h.config, voters: [1, 2], votersOutgoing: [1, 2, 3] }
+    h.emit(1, { type: 'configChanged', term: 2, confState: joint })
+    requestRead(h)
+    round(h, 1, 3)
+    expect(violationOf(() => h.send({ ...response, index: 3 }))).toMatch(/the last confirmed round is 0/)
+    round(h, 1, 2)
+    expect(violationOf(() => h.send({ ...response, index: 3 }))).toBeNull()
   })
 
-  test('at once if nobody else votes', () => {
-    const alone = new Scene({ voters: [1] })
-    alone.stand(1, 2)
-    alone.tell(1, ...elected(2), appended(2, noOp(2, 2)))
+  test('needs no heartbeat round with a single voter', () => {
+    const alone = new ModelHarness({ voters: [1] })
+    alone.campaign(1, 2)
+    alone.emit(1, ...elected(2), appended(2, noOp(2, 2)))
     alone.persist(1, [noOp(2, 2)])
-    alone.tell(1, { type: 'committed', term: 2, from: 1, to: 2 })
+    alone.emit(1, { type: 'committed', term: 2, from: 1, to: 2 })
     alone.disk(2).format({ index: 1, term: 1, confState: alone.config, data: new Uint8Array() })
     alone.start(2)
-    ask(alone)
-    expect(objection(() => alone.send(answer))).toBeNull()
+    requestRead(alone)
+    expect(violationOf(() => alone.send(response))).toBeNull()
   })
 })

@@ -1,121 +1,125 @@
 import { describe, expect, test } from 'vitest'
-import { add, app, appended, change, elected, entry, noOp, objection, Scene } from './scene.ts'
+import { add, app, appended, change, elected, entry, noOp, violationOf, ModelHarness } from './harness.ts'
 
-const accepts = (from: number, term: number, match: number, session: number | null = 1) =>
+const ack = (from: number, term: number, match: number, session: number | null = 1) =>
   ({ type: 'MsgAppResp', from, to: 1, term, session, reject: false, match }) as const
 
-describe('what a leader appends (§5.3, figure 3)', () => {
-  test('at the end of its log, in its own term', () => {
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(1, appended(2, entry(3, 2))))).toBeNull()
-    expect(objection(() => s.tell(1, appended(2, entry(6, 2))))).toMatch(/appends 2\/6 behind 3/)
-    expect(objection(() => s.tell(1, appended(2, entry(4, 1))))).toMatch(/appends 1\/4/)
+describe('leader appends (§5.3, figure 3)', () => {
+  test('requires the next index and the current term', () => {
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(1, appended(2, entry(3, 2))))).toBeNull()
+    expect(violationOf(() => h.emit(1, appended(2, entry(6, 2))))).toMatch(/appends 2\/6 after 3/)
+    expect(violationOf(() => h.emit(1, appended(2, entry(4, 1))))).toMatch(/appends 1\/4/)
   })
 
-  test('it cuts nothing off', () => {
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(1, { ...appended(2, entry(2, 2)), truncatedFrom: 2 }))).toMatch(
-      /leads, and cuts/,
+  test('rejects truncation by a leader', () => {
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(1, { ...appended(2, entry(2, 2)), truncatedFrom: 2 }))).toMatch(
+      /truncates its log at 2 while leader/,
     )
   })
 
-  test('one membership change at a time, and a possible one (thesis §4.1)', () => {
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(1, appended(2, change(3, 2, add(4)))))).toBeNull()
-    expect(objection(() => s.tell(1, appended(2, change(4, 2, add(5)))))).toMatch(
+  test('rejects a membership change while another is pending (thesis §4.1)', () => {
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(1, appended(2, change(3, 2, add(4)))))).toBeNull()
+    expect(violationOf(() => h.emit(1, appended(2, change(4, 2, add(5)))))).toMatch(
       /the one at 3 is not applied/,
     )
   })
 
-  test('a joint configuration is left only from within one (thesis §4.3)', () => {
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(1, appended(2, change(3, 2, null))))).toMatch(/does not fit/)
-    const t = new Scene({ validates: false })
-    t.elect()
-    expect(objection(() => t.tell(1, appended(2, change(3, 2, null))))).toBeNull()
+  test('rejects leaving a non-joint configuration unless validation is disabled (thesis §4.3)', () => {
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(1, appended(2, change(3, 2, null))))).toMatch(
+      /does not match the joint state/,
+    )
+    const h2 = new ModelHarness({ validates: false })
+    h2.elect()
+    expect(violationOf(() => h2.emit(1, appended(2, change(3, 2, null))))).toBeNull()
   })
 
-  test('nothing impossible', () => {
-    const s = new Scene({ voters: [1] })
-    s.stand(1, 2)
-    s.tell(1, ...elected(2), appended(2, noOp(2, 2)))
+  test('rejects removing the last voter', () => {
+    const h = new ModelHarness({ voters: [1] })
+    h.campaign(1, 2)
+    h.emit(1, ...elected(2), appended(2, noOp(2, 2)))
     const last = { version: 1, type: 'RemoveNode', nodeId: 1, context: null } as const
-    expect(objection(() => s.tell(1, appended(2, change(3, 2, last))))).toMatch(/impossible/)
+    expect(violationOf(() => h.emit(1, appended(2, change(3, 2, last))))).toMatch(/is invalid/)
   })
 })
 
-describe('what a follower takes over (§5.3)', () => {
-  test('what the leader of its term has sent, behind an entry that it has', () => {
-    expect(objection(() => new Scene().commit())).toBeNull()
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(2, appended(2, noOp(2, 2))))).toMatch(/no leader of that term has sent it/)
+describe('follower appends (§5.3)', () => {
+  test('requires a MsgApp from the current leader', () => {
+    expect(violationOf(() => new ModelHarness().commit())).toBeNull()
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(2, appended(2, noOp(2, 2))))).toMatch(/without a MsgApp/)
   })
 
-  test('not behind an entry that it has not', () => {
-    const s = new Scene()
-    s.commit()
-    s.tell(1, appended(2, entry(3, 2)))
+  test('rejects an append whose previous entry is missing', () => {
+    const h = new ModelHarness()
+    h.commit()
+    h.emit(1, appended(2, entry(3, 2)))
     const message = app([1, 3], 2, [2, 2], [entry(3, 2)])
-    s.send(message)
-    expect(objection(() => s.receive(message, ...s.entering(3, 2), appended(2, entry(3, 2))))).toMatch(
-      /where it has term -/,
-    )
+    h.send(message)
+    expect(
+      violationOf(() => h.receive(message, ...h.termChangeEvents(3, 2), appended(2, entry(3, 2)))),
+    ).toMatch(/where it has term -/)
   })
 
-  test('a message that comes late takes nothing away', () => {
-    const s = new Scene()
-    s.commit()
-    s.tell(1, appended(2, entry(3, 2)))
-    s.follow(app([1, 2], 2, [2, 2], [entry(3, 2)]))
+  test('rejects truncation by a delayed MsgApp', () => {
+    const h = new ModelHarness()
+    h.commit()
+    h.emit(1, appended(2, entry(3, 2)))
+    h.replicate(app([1, 2], 2, [2, 2], [entry(3, 2)]))
     const late = app([1, 2], 2, [1, 1], [noOp(2, 2)])
-    s.send(late)
-    expect(objection(() => s.receive(late))).toBeNull()
-    expect(objection(() => s.receive(late, { ...appended(2, noOp(2, 2)), truncatedFrom: 2 }))).toMatch(
+    h.send(late)
+    expect(violationOf(() => h.receive(late))).toBeNull()
+    expect(violationOf(() => h.receive(late, { ...appended(2, noOp(2, 2)), truncatedFrom: 2 }))).toMatch(
       /the first conflict is at -/,
     )
   })
 
-  test('a conflict is cut off where it begins, and all that is sent is taken', () => {
-    const scene = (): [Scene, ReturnType<typeof app>] => {
-      const s = new Scene()
-      s.elect() // entry 2/2 is on node 1 alone
-      s.stand(3, 3)
-      s.receive(s.grant(s.ask({ ...vote33 })), ...elected(3))
-      s.tell(3, appended(3, noOp(2, 3)))
-      s.persist(3, [noOp(2, 3)])
+  test('requires truncation at the first conflict', () => {
+    const prepare = (): [ModelHarness, ReturnType<typeof app>] => {
+      const h = new ModelHarness()
+      h.elect() // entry 2/2 is on node 1 alone
+      h.campaign(3, 3)
+      h.receive(h.grant(h.send({ ...voteRequest })), ...elected(3))
+      h.emit(3, appended(3, noOp(2, 3)))
+      h.persist(3, [noOp(2, 3)])
       const message = app([3, 1], 3, [1, 1], [noOp(2, 3)])
-      s.send(message)
-      return [s, message]
+      h.send(message)
+      return [h, message]
     }
-    const [s, message] = scene()
+    const [h, message] = prepare()
     const cut = { ...appended(3, noOp(2, 3)), truncatedFrom: 2 }
-    expect(objection(() => s.receive(message, ...s.entering(1, 3), cut))).toBeNull()
-    const [t, same] = scene()
-    expect(objection(() => t.receive(same, ...t.entering(1, 3), appended(3, noOp(2, 3))))).toMatch(
-      /cuts its log off at -, and the first conflict is at 2/,
-    )
+    expect(violationOf(() => h.receive(message, ...h.termChangeEvents(1, 3), cut))).toBeNull()
+    const [h2, secondMessage] = prepare()
+    expect(
+      violationOf(() => h2.receive(secondMessage, ...h2.termChangeEvents(1, 3), appended(3, noOp(2, 3)))),
+    ).toMatch(/truncates at -, but the first conflict is at 2/)
   })
 
-  test('it refuses what does not fit, and nothing else', () => {
-    const s = new Scene()
-    s.commit()
-    const [misfit, fit] = [app([1, 3], 2, [2, 2]), app([1, 3], 2, [1, 1])]
-    s.send(misfit)
-    s.send(fit)
+  test('allows a rejection only if the consistency check fails', () => {
+    const h = new ModelHarness()
+    h.commit()
+    const [mismatching, matching] = [app([1, 3], 2, [2, 2]), app([1, 3], 2, [1, 1])]
+    h.send(mismatching)
+    h.send(matching)
     const rejected = { type: 'appendRejected', term: 2, leader: 1 } as const
     expect(
-      objection(() => s.receive(misfit, ...s.entering(3, 2), { ...rejected, prevLogIndex: 2 })),
+      violationOf(() =>
+        h.receive(mismatching, ...h.termChangeEvents(3, 2), { ...rejected, prevLogIndex: 2 }),
+      ),
     ).toBeNull()
-    expect(objection(() => s.receive(fit, { ...rejected, prevLogIndex: 1 }))).toMatch(/which it has/)
+    expect(violationOf(() => h.receive(matching, { ...rejected, prevLogIndex: 1 }))).toMatch(/which it has/)
   })
 })
 
-const vote33 = {
+const voteRequest = {
   type: 'MsgVote',
   from: 3,
   to: 2,
@@ -127,159 +131,167 @@ const vote33 = {
   committed: null,
 } as const
 
-describe('what is committed (§5.3, §5.4.2)', () => {
-  test('by a leader: what a majority has acknowledged', () => {
-    const s = new Scene()
-    s.elect()
-    expect(objection(() => s.tell(1, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /acknowledged by no majority/,
+describe('commits (§5.3, §5.4.2)', () => {
+  test('requires acknowledgments from a quorum', () => {
+    const h = new ModelHarness()
+    h.elect()
+    expect(violationOf(() => h.emit(1, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
+      /without a quorum/,
     )
-    expect(objection(() => new Scene().commit())).toBeNull()
+    expect(violationOf(() => new ModelHarness().commit())).toBeNull()
   })
 
-  test('by a leader: entries of its own term (figure 8)', () => {
-    const s = new Scene()
-    s.elect()
-    s.follow(app([1, 2], 2, [1, 1], [noOp(2, 2)]))
-    s.tell(1, { type: 'steppedDown', term: 2, why: 'no-quorum' })
-    s.tell(1, { type: 'roleChanged', term: 2, from: 'leader', to: 'follower' })
-    s.stand(1, 3)
-    s.receive(
-      s.grant(s.ask({ ...vote33, from: 1, lastLogIndex: 2, lastLogTerm: 2 })),
+  test('rejects committing an entry of an earlier term by counting replicas (figure 8)', () => {
+    const h = new ModelHarness()
+    h.elect()
+    h.replicate(app([1, 2], 2, [1, 1], [noOp(2, 2)]))
+    h.emit(1, { type: 'steppedDown', term: 2, reason: 'no-quorum' })
+    h.emit(1, { type: 'roleChanged', term: 2, from: 'leader', to: 'follower' })
+    h.campaign(1, 3)
+    h.receive(
+      h.grant(h.send({ ...voteRequest, from: 1, lastLogIndex: 2, lastLogTerm: 2 })),
       ...elected(3),
       appended(3, noOp(3, 3)),
     )
     const early = app([1, 2], 3, [2, 2])
-    s.send(early)
-    s.receive(early)
-    const answer = accepts(2, 3, 2)
-    s.send(answer)
-    expect(objection(() => s.receive(answer, { type: 'committed', term: 3, from: 1, to: 2 }))).toMatch(
+    h.send(early)
+    h.receive(early)
+    const response = ack(2, 3, 2)
+    h.send(response)
+    expect(violationOf(() => h.receive(response, { type: 'committed', term: 3, from: 1, to: 2 }))).toMatch(
       /by counting replicas \(§5.4.2\)/,
     )
   })
 
-  test('by a leader: what is on its own disk (thesis §10.2.1)', () => {
-    const s = new Scene({ voters: [1] })
-    s.stand(1, 2)
-    s.tell(1, ...elected(2), appended(2, noOp(2, 2)))
+  test('counts the leader only after it has persisted the entry (thesis §10.2.1)', () => {
+    const h = new ModelHarness({ voters: [1] })
+    h.campaign(1, 2)
+    h.emit(1, ...elected(2), appended(2, noOp(2, 2)))
     const done = { type: 'committed', term: 2, from: 1, to: 2 } as const
-    expect(objection(() => s.tell(1, done))).toMatch(/acknowledged by no majority/)
-    s.persist(1, [noOp(2, 2)])
-    expect(objection(() => s.tell(1, done))).toBeNull()
+    expect(violationOf(() => h.emit(1, done))).toMatch(/without a quorum/)
+    h.persist(1, [noOp(2, 2)])
+    expect(violationOf(() => h.emit(1, done))).toBeNull()
   })
 
-  test('an answer to an earlier tracking counts for nothing (docs/internals/adr/0005)', () => {
-    const scene = (session: number): (() => void) => {
-      const s = new Scene()
-      s.commit()
+  test('ignores acknowledgments from an ended replication session (docs/internals/adr/0005)', () => {
+    const prepare = (session: number): (() => void) => {
+      const h = new ModelHarness()
+      h.commit()
       const remove = change(3, 2, { version: 1, type: 'RemoveNode', nodeId: 3, context: null })
-      s.tell(1, appended(2, remove))
-      s.persist(1, [remove])
-      s.receive(s.follow(app([1, 2], 2, [2, 2], [remove])), { type: 'committed', term: 2, from: 2, to: 3 })
-      s.follow({ ...app([1, 3], 2, [1, 1], [noOp(2, 2), remove]), session: 1 })
-      s.tell(1, { type: 'configChanged', term: 2, confState: { ...s.config, voters: [1, 2] } })
-      s.apply(1, noOp(2, 2))
-      s.apply(1, remove, { ...s.config, voters: [1, 2] })
-      s.tell(1, appended(2, change(4, 2, add(3))))
-      s.persist(1, [change(4, 2, add(3))])
-      s.receive(s.follow(app([1, 2], 2, [3, 2], [change(4, 2, add(3))])), {
+      h.emit(1, appended(2, remove))
+      h.persist(1, [remove])
+      h.receive(h.replicate(app([1, 2], 2, [2, 2], [remove])), { type: 'committed', term: 2, from: 2, to: 3 })
+      h.replicate({ ...app([1, 3], 2, [1, 1], [noOp(2, 2), remove]), session: 1 })
+      h.emit(1, { type: 'configChanged', term: 2, confState: { ...h.config, voters: [1, 2] } })
+      h.apply(1, noOp(2, 2))
+      h.apply(1, remove, { ...h.config, voters: [1, 2] })
+      h.emit(1, appended(2, change(4, 2, add(3))))
+      h.persist(1, [change(4, 2, add(3))])
+      h.receive(h.replicate(app([1, 2], 2, [3, 2], [change(4, 2, add(3))])), {
         type: 'committed',
         term: 2,
         from: 3,
         to: 4,
       })
-      s.tell(1, { type: 'configChanged', term: 2, confState: s.config })
-      s.tell(1, appended(2, entry(5, 2)))
-      s.persist(1, [entry(5, 2)])
-      const answer = s.follow({ ...app([1, 3], 2, [3, 2], [change(4, 2, add(3)), entry(5, 2)]), session: 2 })
-      const said = { ...answer, session } as typeof answer
-      s.send(said)
-      return () => s.receive(said, { type: 'committed', term: 2, from: 4, to: 5 })
+      h.emit(1, { type: 'configChanged', term: 2, confState: h.config })
+      h.emit(1, appended(2, entry(5, 2)))
+      h.persist(1, [entry(5, 2)])
+      const response = h.replicate({
+        ...app([1, 3], 2, [3, 2], [change(4, 2, add(3)), entry(5, 2)]),
+        session: 2,
+      })
+      const withSession = { ...response, session } as typeof response
+      h.send(withSession)
+      return () => h.receive(withSession, { type: 'committed', term: 2, from: 4, to: 5 })
     }
-    expect(objection(scene(2))).toBeNull()
-    expect(objection(scene(1))).toMatch(/acknowledged by no majority/)
+    expect(violationOf(prepare(2))).toBeNull()
+    expect(violationOf(prepare(1))).toMatch(/without a quorum/)
   })
 
-  test('by a follower: as far as it was told, and no further than what it was sent (figure 2)', () => {
-    const s = new Scene()
-    s.commit()
+  test("limits a follower's commit index to the last entry of the MsgApp (figure 2)", () => {
+    const h = new ModelHarness()
+    h.commit()
     const message = app([1, 2], 2, [2, 2], [], 2)
-    s.send(message)
-    expect(objection(() => s.receive(message, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
-    const t = new Scene()
-    t.commit()
+    h.send(message)
+    expect(violationOf(() => h.receive(message, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
+    const h2 = new ModelHarness()
+    h2.commit()
     const none = app([1, 2], 2, [1, 1], [], 2)
-    t.send(none)
-    expect(objection(() => t.receive(none, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /was told 2 with entries up to 1/,
+    h2.send(none)
+    expect(violationOf(() => h2.receive(none, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
+      /received commit index 2 with entries up to 1/,
     )
   })
 
-  test('by a follower: what a heartbeat says', () => {
-    const s = new Scene()
-    s.commit()
-    const beat = { type: 'MsgHeartbeat', from: 1, to: 2, term: 2, commit: 2, context: null } as const
-    s.send(beat)
-    expect(objection(() => s.receive(beat, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
-    const t = new Scene()
-    t.commit()
-    const low = { ...beat, commit: 1 }
-    t.send(low)
-    expect(objection(() => t.receive(low, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /was told 1/,
+  test("limits a follower's commit index to that of the heartbeat", () => {
+    const h = new ModelHarness()
+    h.commit()
+    const heartbeat = { type: 'MsgHeartbeat', from: 1, to: 2, term: 2, commit: 2, context: null } as const
+    h.send(heartbeat)
+    expect(violationOf(() => h.receive(heartbeat, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
+    const h2 = new ModelHarness()
+    h2.commit()
+    const low = { ...heartbeat, commit: 1 }
+    h2.send(low)
+    expect(violationOf(() => h2.receive(low, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
+      /received commit index 1/,
     )
   })
 
-  test('by anybody who holds what somebody else calls committed (§5.3)', () => {
-    const asked = (s: Scene, index: number): void => {
-      s.stand(3, 3)
-      const request = s.ask({ ...vote33, term: 3, committed: { index: 1, term: 1 } })
-      s.receive(request, ...s.entering(2, 3), {
-        type: 'voteRefused',
+  test('allows committing a stored entry that a vote message reports as committed (§5.3)', () => {
+    const commitByVote = (h: ModelHarness, index: number): void => {
+      h.campaign(3, 3)
+      const request = h.send({ ...voteRequest, term: 3, committed: { index: 1, term: 1 } })
+      h.receive(request, ...h.termChangeEvents(2, 3), {
+        type: 'voteRejected',
         term: 3,
         candidate: 3,
         preVote: false,
         voteTerm: 3,
-        why: 'stale-log',
+        reason: 'stale-log',
       })
-      s.persist(2)
+      h.persist(2)
       const committed = { index: 2, term: 2 }
-      const answer = { type: 'MsgVoteResp', from: 2, to: 3, term: 3, reject: true, committed } as const
-      s.send(answer)
-      s.receive(answer, { type: 'committed', term: 3, from: 1, to: index })
+      const response = { type: 'MsgVoteResp', from: 2, to: 3, term: 3, reject: true, committed } as const
+      h.send(response)
+      h.receive(response, { type: 'committed', term: 3, from: 1, to: index })
     }
-    const scene = (): Scene => {
-      const s = new Scene()
-      s.commit()
-      const told = app([1, 2], 2, [2, 2], [], 2)
-      s.send(told)
-      s.receive(told, { type: 'committed', term: 2, from: 1, to: 2 })
-      return s
+    const prepare = (): ModelHarness => {
+      const h = new ModelHarness()
+      h.commit()
+      const commitNotice = app([1, 2], 2, [2, 2], [], 2)
+      h.send(commitNotice)
+      h.receive(commitNotice, { type: 'committed', term: 2, from: 1, to: 2 })
+      return h
     }
-    expect(objection(() => asked(scene(), 2))).toMatch(/its log|in a log up to 1/)
-    const liar = new Scene()
-    liar.stand(3, 3)
+    expect(violationOf(() => commitByVote(prepare(), 2))).toMatch(/last index 1/)
+    const uncommitted = new ModelHarness()
+    uncommitted.campaign(3, 3)
     const claim = { index: 2, term: 2 }
-    expect(objection(() => liar.send({ ...vote33, committed: claim }))).toMatch(
-      /calls 2\/2 committed, knows 1/,
+    expect(violationOf(() => uncommitted.send({ ...voteRequest, committed: claim }))).toMatch(
+      /reports 2\/2 as committed, but its commit index is 1/,
     )
-    const s = scene()
-    s.follow(app([1, 3], 2, [1, 1], [noOp(2, 2)]))
-    s.stand(3, 3)
-    const request = s.ask({ ...vote33, lastLogIndex: 2, lastLogTerm: 2, committed: { index: 1, term: 1 } })
-    s.receive(request, ...s.entering(2, 3))
-    s.persist(2)
-    const answer = { type: 'MsgVoteResp', from: 2, to: 3, term: 3, reject: true, committed: claim } as const
-    s.send(answer)
-    expect(objection(() => s.receive(answer, { type: 'committed', term: 3, from: 1, to: 2 }))).toBeNull()
+    const h = prepare()
+    h.replicate(app([1, 3], 2, [1, 1], [noOp(2, 2)]))
+    h.campaign(3, 3)
+    const request = h.send({
+      ...voteRequest,
+      lastLogIndex: 2,
+      lastLogTerm: 2,
+      committed: { index: 1, term: 1 },
+    })
+    h.receive(request, ...h.termChangeEvents(2, 3))
+    h.persist(2)
+    const response = { type: 'MsgVoteResp', from: 2, to: 3, term: 3, reject: true, committed: claim } as const
+    h.send(response)
+    expect(violationOf(() => h.receive(response, { type: 'committed', term: 3, from: 1, to: 2 }))).toBeNull()
   })
 
-  test('nobody commits what nobody has told it', () => {
-    const s = new Scene()
-    s.commit()
-    expect(objection(() => s.tell(2, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /has told it to/,
+  test('rejects a follower commit without a message', () => {
+    const h = new ModelHarness()
+    h.commit()
+    expect(violationOf(() => h.emit(2, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
+      /without a message from the leader/,
     )
   })
 })

@@ -1,0 +1,32 @@
+/**
+ * Regression test for a `StateMachineSafety` violation. While a received snapshot is pending, `status`
+ * and `applyConfChange` must not return its configuration. Stored in an earlier local snapshot, that
+ * configuration would have the changes in between applied to it again after a restart.
+ */
+
+import { type ConfChangeEntry, RawNode } from 'quorate'
+import { expect, test } from 'vitest'
+import { bytes, confState, snapshotAt } from '../../support/entries.ts'
+import { message } from '../../support/messages.ts'
+import { Solo } from '../../support/solo.ts'
+
+test('a local snapshot taken while a received one is pending has the applied configuration', () => {
+  // A node of {1,2,3} has a change to apply, followed by a snapshot of {1,2}.
+  const solo = new Solo()
+  const change = { version: 1, type: 'AddNode', nodeId: 9, context: null } as const
+  const entry: ConfChangeEntry = { type: 'EntryConfChange', term: 1, index: 2, change }
+  solo.node.step(message('MsgApp', { entries: [entry], commit: 2 }))
+  const ready = solo.node.ready()
+  solo.node.step(message('MsgSnap', { snapshot: snapshotAt(7, 1, [1, 2]) }))
+
+  // It applies the change and takes a snapshot with the configuration that `status` reports.
+  solo.storage.append(ready)
+  solo.node.applyConfChange(entry)
+  solo.node.advance(ready)
+  const { applied, confState: reported } = solo.node.status()
+  solo.storage.createSnapshot(applied, reported, bytes('state'))
+
+  expect([applied, reported]).toEqual([2, confState({ voters: [1, 2, 3, 9] })])
+  const restarted = new RawNode({ id: 1, storage: solo.storage })
+  expect(restarted.status().confState).toEqual(confState({ voters: [1, 2, 3, 9] }))
+})

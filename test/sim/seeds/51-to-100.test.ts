@@ -1,3 +1,0 @@
-import { testSeeds } from './run.ts'
-
-testSeeds(51, 100)
