@@ -1,5 +1,29 @@
-/** `npm run kv -- COMMAND`. */
+/** Entry point of `npm run kv`. */
 
-import { runProcess } from './process.ts'
+import { addClusterCommands } from './cli/cluster.ts'
+import { addKeyCommands } from './cli/keys.ts'
+import { createProgram, runProgram } from './cli/program.ts'
+import { addStartCommand } from './cli/start.ts'
+import { addUpCommand } from './cli/up.ts'
+import { addWatchCommand } from './cli/watch.ts'
 
-void runProcess(process.argv.slice(2))
+const program = createProgram('kv').description(
+  'A key-value store replicated with Raft. To try it, run: npm run kv -- up',
+)
+addUpCommand(program)
+addStartCommand(program)
+addKeyCommands(program)
+addClusterCommands(program)
+addWatchCommand(program)
+
+// These are separate programs in the repository. A bundled build does not include them.
+if (process.argv[1]?.endsWith('.ts'))
+  program
+    .command('bench', 'measure throughput, failover time or long-term stability', {
+      executableFile: '../../bench/kv/main.ts',
+    })
+    .command('chaos', 'inject faults under load and check linearizability', {
+      executableFile: '../../tools/chaos/main.ts',
+    })
+
+void runProgram(program)

@@ -1,10 +1,8 @@
 # Five nodes on one machine: docker compose -f examples/kv/deploy/docker-compose.yml up --build
-# Clients reach them at 127.0.0.1:8001 to 8005, which is where the commands look by default.
+# They serve clients on 127.0.0.1:8001 to 8005, the CLI's default addresses.
 #
-# A container that is made anew has to have the name of the one before: its log is locked by a process of a machine of that name, if that
-# did not end in order.
-#
-# Between the nodes it is plain TCP, on a network that nothing else is in. Across machines use TLS: see the README.
+# Host names are fixed because a recreated container can take over a stale WAL lock only under the same name.
+# Raft traffic is unencrypted and its port is not published. Use TLS between machines: see the README.
 
 name: quorate-kv
 

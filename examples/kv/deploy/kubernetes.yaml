@@ -1,5 +1,5 @@
-# Five nodes in Kubernetes: a pod keeps its name, its disk, and with them its node id.
-# Before: a Secret kv-tls with ca.crt, and 1.crt, 1.key to 5.crt, 5.key (the README says how to make them).
+# A five-node cluster. Each pod derives its node ID from its StatefulSet ordinal.
+# Requires a Secret named kv-tls with ca.crt, and <id>.crt and <id>.key for IDs 1 to 5: see the README.
 
 apiVersion: v1
 kind: Service
@@ -7,7 +7,7 @@ metadata:
   name: kv-nodes
   labels: { app: kv }
 spec:
-  # Names for the pods, by which the nodes find each other: also before there is a leader, or there would never be one.
+  # Pods must resolve each other before they are ready, because readiness requires an election.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: kv }
@@ -21,7 +21,7 @@ metadata:
   name: kv
   labels: { app: kv }
 spec:
-  # For clients: any pod that is ready will do.
+  # Client traffic can go to any ready pod.
   selector: { app: kv }
   ports:
     - { name: http, port: 8000 }
@@ -31,7 +31,7 @@ kind: PodDisruptionBudget
 metadata:
   name: kv
 spec:
-  # One at a time: with two gone on purpose, a third by accident would stop all writes.
+  # Leaves room for one unplanned failure during maintenance.
   maxUnavailable: 1
   selector:
     matchLabels: { app: kv }
@@ -43,7 +43,7 @@ metadata:
 spec:
   serviceName: kv-nodes
   replicas: 5
-  # All at once: one alone is no majority, and would never be ready.
+  # Ordered startup would deadlock: the first pod cannot become ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app: kv }
@@ -51,7 +51,7 @@ spec:
     metadata:
       labels: { app: kv }
     spec:
-      # It hands leadership over and serves who waits, which takes two seconds at most.
+      # Time to transfer leadership and complete pending requests.
       terminationGracePeriodSeconds: 15
       securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
       affinity:
@@ -65,8 +65,11 @@ spec:
       containers:
         - name: kv
           image: quorate-kv
-          # Without a tag it would be Always, and an image that was built here is in no registry.
+          # An untagged image defaults to Always, which fails for a locally built image.
           imagePullPolicy: IfNotPresent
+          env:
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
           command: [sh, -c]
           args:
             - |
@@ -74,6 +77,7 @@ spec:
               exec node kv.cjs start --id "$ID" \
                 --peers 1=kv-0.kv-nodes:9000,2=kv-1.kv-nodes:9000,3=kv-2.kv-nodes:9000,4=kv-3.kv-nodes:9000,5=kv-4.kv-nodes:9000 \
                 --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http "$HOSTNAME.kv-nodes:8000" \
+                --allow-host "kv,kv.$NAMESPACE,kv.$NAMESPACE.svc,kv.$NAMESPACE.svc.cluster.local" \
                 --tls-ca /tls/ca.crt --tls-cert "/tls/$ID.crt" --tls-key "/tls/$ID.key" --data /data
           ports:
             - { name: http, containerPort: 8000 }
@@ -82,12 +86,12 @@ spec:
             httpGet: { path: /ready, port: http }
             periodSeconds: 2
           livenessProbe:
-            # Without a majority nobody is ready, and to restart them all would not help.
+            # Not /ready: restarting pods does not restore a lost quorum.
             httpGet: { path: /health, port: http }
             periodSeconds: 10
             failureThreshold: 6
           startupProbe:
-            # Reading a long log takes a while.
+            # Allow time to replay a large log.
             httpGet: { path: /health, port: http }
             periodSeconds: 2
             failureThreshold: 150

@@ -1,181 +1,159 @@
-/** One node of the service: its log, its snapshots, its network and the node over them. */
+/** Assembles one replica: write-ahead log, snapshot store, TCP transport, state machine and RaftNode. */
 
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfState, type LogRecord, RaftNode } from 'quorate'
-import type { TcpTlsOptions } from 'quorate/tcp'
+import { type PeerAddress, type TcpTlsOptions, TcpTransport } from 'quorate/tcp'
 import { FileSnapshotStore, WalStorage } from 'quorate/wal'
-import { type Address, formatAddress } from '../arguments.ts'
-import {
-  type Command,
-  commandCodec,
-  maxKeyBytes,
-  maxValueBytes,
-  type Result,
-  resultCodec,
-} from '../store/command.ts'
-import { type Entry, KvMachine, type Query } from '../store/machine.ts'
-import type { KvNode } from './kv-node.ts'
-import { Lookout } from './lookout.ts'
-import { Meter } from './meter.ts'
-import { KvTransport } from './transport.ts'
+import { type Address, formatAddress } from '../address.ts'
+import { commandCodec, maxCommandBytes, resultCodec } from '../store/command.ts'
+import { type KvNode, KvStore } from '../store/store.ts'
 
-/** What a node is started with. */
 export interface ServiceOptions {
   readonly id: number
   readonly cluster: string
-  /** Where the nodes reach each other, this one included. */
+  /** Raft addresses by node ID, including this node's. */
   readonly peers: ReadonlyMap<number, Address>
-  /** Where this node listens for the others, if that is not its address among the peers. */
-  readonly listen: Address | null
-  /** Ways to peers that go before what the cluster says of their addresses. */
-  readonly dial: ReadonlyMap<number, Address>
-  /** Where clients reach this node. */
-  readonly http: string
+  /** Bind address for Raft traffic. Defaults to this node's entry in `peers`. */
+  readonly listen?: Address | undefined
+  /** Addresses to dial instead of those in the cluster configuration, for example those of a proxy. */
+  readonly dial?: ReadonlyMap<number, Address> | undefined
   readonly directory: string
-  /** Does it wait to be added, in place of starting a new cluster? */
+  /** Wait to be added to an existing cluster instead of bootstrapping one. */
   readonly join: boolean
   readonly heartbeatIntervalMs: number
   readonly electionTimeoutMs: number
+  /** Number of entries between snapshots. */
   readonly snapshotEntries: number
-  /** Of a file of the log. */
-  readonly segmentBytes: number
-  readonly tls: TcpTlsOptions | null
+  /** Size of a WAL segment in bytes. */
+  readonly segmentSize: number
+  readonly tls?: TcpTlsOptions | undefined
   readonly insecure: boolean
-  readonly log: (line: LogRecord) => void
+  readonly logger: (record: LogRecord) => void
 }
 
-/** A node that runs. */
-export class Service {
+export interface Service {
   readonly options: ServiceOptions
   readonly node: KvNode
-  readonly machine: KvMachine
-  readonly transport: KvTransport
-  readonly meter = new Meter()
-  readonly startedAt = performance.now()
+  readonly store: KvStore
   readonly storage: WalStorage
-  readonly snapshots: FileSnapshotStore
-  readonly #lookout: Lookout
-  #isMember = false
+  readonly transport: TcpTransport
+  /** Returns whether this node is in the latest configuration that it has applied. */
+  isMember(): boolean
+  /** Transfers leadership, completes pending requests and closes the files. */
+  stop(): Promise<void>
+}
 
-  private constructor(
-    options: ServiceOptions,
-    parts: {
-      node: KvNode
-      machine: KvMachine
-      transport: KvTransport
-      storage: WalStorage
-      snapshots: FileSnapshotStore
-    },
-  ) {
-    this.options = options
-    this.node = parts.node
-    this.machine = parts.machine
-    this.transport = parts.transport
-    this.storage = parts.storage
-    this.snapshots = parts.snapshots
-    this.meter.watch(this.node)
-    this.#lookout = new Lookout(options, parts)
-    const look = (): void => {
-      this.#isMember = memberIds(this.node.status().confState).includes(options.id)
-    }
-    look()
-    this.node.on('membershipChanged', look).on('snapshotInstalled', look)
+/** Recovers the state in `options.directory` and starts the node. */
+export async function startService(options: ServiceOptions): Promise<Service> {
+  const { id, cluster, peers, directory, segmentSize, heartbeatIntervalMs, electionTimeoutMs, logger } =
+    options
+  const storage = await WalStorage.open({ directory: join(directory, 'log'), cluster, node: id, segmentSize })
+  let snapshotStore: FileSnapshotStore | undefined
+  const closeFiles = async (): Promise<void> => {
+    await snapshotStore?.close()
+    await storage.close()
   }
-
-  /** Does this node belong to the cluster, as far as it knows? */
-  get isMember(): boolean {
-    return this.#isMember
-  }
-
-  /** Opens what the disk holds, and joins the others. Throws a RaftError that says what is wrong. */
-  static async start(options: ServiceOptions): Promise<Service> {
-    const { id, cluster, directory, segmentBytes: segmentSize } = options
-    const storage = await WalStorage.open({
-      directory: join(directory, 'log'),
-      cluster,
-      node: id,
-      segmentSize,
+  try {
+    snapshotStore = await FileSnapshotStore.open({ directory: join(directory, 'snapshots') })
+    const store = new KvStore()
+    const transport = new KvTransport(options, snapshotStore)
+    const addresses = Object.fromEntries([...peers].map(([peer, address]) => [peer, formatAddress(address)]))
+    const node: KvNode = await RaftNode.start({
+      id,
+      stateMachine: store,
+      codecs: { command: commandCodec, result: resultCodec },
+      storage,
+      transport,
+      snapshotStore,
+      bootstrap: options.join ? undefined : { voters: [...peers.keys()], addresses },
+      heartbeatIntervalMs,
+      electionTimeoutMs,
+      // Lease reads assume bounded clock drift. Clients opt in per request.
+      leases: true,
+      snapshots: { everyEntries: options.snapshotEntries },
+      raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: replicationWindow(electionTimeoutMs) },
+      maxCommandBytes,
+      logger,
     })
-    let snapshots: FileSnapshotStore | null = null
+
+    let isMember = false
+    const updateMembership = (): void => {
+      isMember = memberIds(node.status().confState).includes(id)
+    }
+    updateMembership()
+    node.on('membershipChanged', updateMembership).on('snapshotInstalled', updateMembership)
+
+    return {
+      options,
+      node,
+      store,
+      storage,
+      transport,
+      isMember: () => isMember,
+      stop: () => node.stop().finally(closeFiles),
+    }
+  } catch (error) {
+    await closeFiles()
+    throw error
+  }
+}
+
+/** Publishes this node's HTTP address through the log, retrying until the entry commits. */
+export async function announce({ node, store }: Service, http: string, signal: AbortSignal): Promise<void> {
+  while (!signal.aborted) {
     try {
-      snapshots = await FileSnapshotStore.open({ directory: join(directory, 'snapshots') })
-      const machine = new KvMachine()
-      const transport = new KvTransport(options, snapshots)
-      const node = await RaftNode.start<Command, Result, Query, Entry | null>({
-        id,
-        stateMachine: machine,
-        codecs: { command: commandCodec, result: resultCodec },
-        storage,
-        transport,
-        snapshotStore: snapshots,
-        bootstrap: options.join ? undefined : firstVoters(options.peers),
-        heartbeatIntervalMs: options.heartbeatIntervalMs,
-        electionTimeoutMs: options.electionTimeoutMs,
-        // A read by lease is as safe as the clocks are even; clients ask for it, or they do not.
-        leases: true,
-        snapshots: { everyEntries: options.snapshotEntries },
-        raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: windowFor(options.electionTimeoutMs) },
-        // A value, the value that it is expected to replace, and the key.
-        maxCommandBytes: 2 * maxValueBytes + maxKeyBytes + 64,
-        log: options.log,
-      })
-      return new Service(options, { node, machine, transport, storage, snapshots })
-    } catch (error) {
-      await snapshots?.close()
-      await storage.close()
-      throw error
+      await node.waitForLeader({ signal })
+      if (store.httpAddresses.get(node.id) !== http)
+        await node.propose({ type: 'announce', node: node.id, http }, { signal })
+      return
+    } catch {
+      // There is no leader, or this node has not been added yet.
+      await sleep(250, null, { ref: false })
     }
-  }
-
-  /** Tells the cluster where this node answers HTTP, once there is a leader; tried again until the cluster has taken it. */
-  async announce(signal: AbortSignal): Promise<void> {
-    const { id, http } = this.options
-    while (!signal.aborted && this.machine.nodes.get(id) !== http) {
-      try {
-        await this.node.waitForLeader({ signal })
-        if (this.machine.nodes.get(id) === http) return
-        await this.node.propose({ type: 'announce', node: id, http }, { signal })
-        // It is in the log, even where this node has yet to get there: one that joins may have far to go.
-        return
-      } catch {
-        // Nobody leads, or nobody has added this node yet.
-        await new Promise((resolve) => setTimeout(resolve, 250))
-      }
-    }
-  }
-
-  /** Hands leadership over, serves who waits, and closes the log. */
-  async stop(): Promise<void> {
-    this.#lookout.end()
-    await this.node.stop()
-    await this.close()
-  }
-
-  /** Only closes the log: after the node has stopped. */
-  async close(): Promise<void> {
-    this.#lookout.end()
-    await this.snapshots.close()
-    await this.storage.close()
   }
 }
 
-/**
- * Bytes that may be on their way to a follower. To encode the usual 4 MiB of small entries for one that catches up keeps clients waiting
- * for 50 ms; yet long ways need that much, and they are where timeouts are long. A round trip of a tenth of one allows 40 MB a second.
- */
-function windowFor(electionTimeoutMs: number): number {
-  return 4096 * Math.min(Math.max(electionTimeoutMs, 128), 1024)
-}
-
-/** All of them, in order. */
-export function memberIds({ voters, votersOutgoing, learners }: ConfState): readonly number[] {
+/** Returns the IDs of all voters and learners in ascending order. */
+export function memberIds({ voters, votersOutgoing, learners }: ConfState): number[] {
   return [...new Set([...voters, ...votersOutgoing, ...learners])].sort((a, b) => a - b)
 }
 
-function firstVoters(peers: ReadonlyMap<number, Address>): {
-  voters: number[]
-  addresses: Record<number, string>
-} {
-  const addresses = Object.fromEntries([...peers].map(([id, where]) => [id, formatAddress(where)]))
-  return { voters: [...peers.keys()], addresses }
+/**
+ * Returns the limit on bytes in flight per follower, from 512 KiB to 4 MiB. Encoding a large window
+ * for a lagging follower delays clients, but high-latency links need one. Those links also have long
+ * election timeouts, so the window scales with the timeout.
+ */
+function replicationWindow(electionTimeoutMs: number): number {
+  return 4096 * Math.min(Math.max(electionTimeoutMs, 128), 1024)
+}
+
+/** A TcpTransport that keeps the `dial` overrides when the cluster configuration changes. */
+class KvTransport extends TcpTransport {
+  readonly #dial: ReadonlyMap<number, Address>
+
+  constructor(options: ServiceOptions, snapshotStore: FileSnapshotStore) {
+    const { id, cluster, peers, dial = new Map<number, Address>(), listen, tls, insecure, logger } = options
+    const advertise = peers.get(id) as Address
+    super({
+      cluster,
+      listen: listen ?? advertise,
+      advertise,
+      peers: new Map([...peers, ...dial]),
+      snapshotStore,
+      tls,
+      insecure,
+      // A forwarded membership change waits for the new node to catch up.
+      requestTimeoutMs: 60_000,
+      onError: (error, peer) => {
+        const message = peer === null ? error.message : `node ${peer}: ${error.message}`
+        logger({ level: 'warn', node: id, message, error })
+      },
+    })
+    this.#dial = dial
+  }
+
+  override setPeer(id: number, address: PeerAddress | string): void {
+    if (!this.#dial.has(id)) super.setPeer(id, address)
+  }
 }

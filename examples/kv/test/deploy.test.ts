@@ -1,13 +1,15 @@
-/** The files in examples/kv/deploy, as far as it can be told without Docker and Kubernetes: they were not run here. */
+/** Checks the deployment files without Docker or Kubernetes. */
 
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { join, resolve } from 'node:path'
+import { Command } from 'commander'
+import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
-import { addresses, Arguments } from '../arguments.ts'
-import { start } from '../commands/start.ts'
+import { formatAddress } from '../address.ts'
+import { addStartCommand, type StartOptions } from '../cli/start.ts'
+import { TestCluster } from './support/cluster.ts'
 
 const folder = 'examples/kv/deploy'
 const read = (name: string): string => readFileSync(join(folder, name), 'utf8')
@@ -21,33 +23,33 @@ interface Compose {
   readonly networks: Record<string, { internal?: boolean } | null>
 }
 
-/** The arguments as `start` would read them: an unknown flag throws. */
-function startArguments(words: readonly string[]): Arguments {
-  expect(words[0]).toBe('start')
-  return new Arguments(words.slice(1), start.flags, start.names)
+/** Parses a `start` command line without running it. Throws if it is invalid. */
+function parseStart(argv: readonly string[]): StartOptions {
+  const program = new Command().exitOverride()
+  const start = addStartCommand(program).action(() => {})
+  program.parse(argv, { from: 'user' })
+  return start.opts<StartOptions>()
 }
 
-test('docker-compose.yml starts five different nodes that all know each other', () => {
+test('docker-compose.yml starts five distinct nodes with the same peers', () => {
   const { services, volumes, networks } = parse(read('docker-compose.yml'), { merge: true }) as Compose
   expect(networks['nodes']?.internal).toBe(true)
   const all = Object.entries(services).map(([name, service]) => ({
     name,
     service,
-    args: startArguments(service.command.split(' ')),
+    args: parseStart(service.command.split(' ')),
   }))
-  expect(all.map(({ args }) => args.text('id'))).toEqual(['1', '2', '3', '4', '5'])
-  expect(new Set(all.map(({ args }) => args.text('peers'))).size).toBe(1)
+  expect(all.map(({ args }) => args.id)).toEqual([1, 2, 3, 4, 5])
   for (const { name, args, service } of all) {
     const { hostname, ports, volumes: mounts, networks: joined } = service
-    // By default each new container is another machine, and would be locked out of the log that a dead one held.
+    // A container can take over a stale WAL lock only under the same host name.
     expect(hostname).toBe(name)
-    const id = Number(args.text('id'))
-    const peers = addresses('--peers', args.required('peers'))
+    const { id, peers } = args
+    expect(peers).toEqual(all[0]!.args.peers)
     expect([peers.size, peers.get(id)?.host]).toEqual([5, name])
-    expect(args.text('listen')).toBe(`0.0.0.0:${peers.get(id)?.port}`)
-    const port = args.required('http').split(':')[1]!
-    expect(ports).toEqual([`${args.text('advertise-http')}:${port}`])
-    expect(mounts).toEqual([`${name}:${args.text('data')}`])
+    expect(args.listen).toEqual({ host: '0.0.0.0', port: peers.get(id)?.port })
+    expect(ports).toEqual([`${formatAddress(args.advertiseHttp!)}:${args.http?.port}`])
+    expect(mounts).toEqual([`${name}:${args.data}`])
     expect(Object.keys(volumes)).toContain(name)
     expect(joined).toEqual(Object.keys(networks))
   }
@@ -59,7 +61,7 @@ interface Manifest {
   readonly spec: Record<string, unknown>
 }
 
-test('kubernetes.yaml has a StatefulSet whose pods find each other, and a budget that keeps a majority', () => {
+test('kubernetes.yaml has consistent peer addresses and a disruption budget that keeps a quorum', () => {
   const documents = parseAllDocuments(read('kubernetes.yaml'))
   expect(documents.flatMap(({ errors }) => errors)).toEqual([])
   const all = documents.map((document) => document.toJS() as Manifest)
@@ -88,14 +90,13 @@ test('kubernetes.yaml has a StatefulSet whose pods find each other, and a budget
   const volumes = [...set.template.spec.volumes, ...set.volumeClaimTemplates.map(({ metadata }) => metadata)]
   expect(volumeMounts.map(({ name }) => name).toSorted()).toEqual(volumes.map(({ name }) => name).toSorted())
   for (let pod = 0; pod < set.replicas; pod++) {
-    const args = startArguments(wordsOf(container!, `kv-${pod}`))
-    const id = Number(args.text('id'))
-    const peers = addresses('--peers', args.required('peers'))
+    const { id, peers, tlsCert, data, allowHost } = parseStart(expandArguments(container!, `kv-${pod}`))
+    expect(allowHost).toEqual(expect.arrayContaining(['kv', 'kv.demo.svc.cluster.local']))
     expect([id, peers.size]).toEqual([pod + 1, set.replicas])
     expect(peers.get(id)).toEqual({ host: `kv-${pod}.${set.serviceName}`, port: 9000 })
-    expect(args.text('tls-cert')).toBe(`/tls/${id}.crt`)
+    expect(tlsCert).toBe(`/tls/${id}.crt`)
     expect(ports.map(({ containerPort }) => containerPort)).toEqual([8000, 9000])
-    expect(volumeMounts.map(({ mountPath }) => mountPath)).toContain(args.text('data'))
+    expect(volumeMounts.map(({ mountPath }) => mountPath)).toContain(data)
   }
 })
 
@@ -108,37 +109,36 @@ interface Container {
   readonly livenessProbe: { readonly httpGet: { readonly path: string } }
 }
 
-/** What the shell makes of the command of a pod: `node kv.cjs` prints its arguments in place of starting. */
-function wordsOf({ command: [shell, flag], args: [script] }: Container, hostname: string): string[] {
-  const printing = script.replace('exec node kv.cjs', String.raw`printf '%s\n'`)
-  const env = { HOSTNAME: hostname, PATH: process.env['PATH'] ?? '' }
-  return execFileSync(shell, [flag, printing], { env, encoding: 'utf8' }).trim().split('\n')
+/** Runs the container's shell script and returns the arguments that it would pass to the program. */
+function expandArguments({ command: [shell, flag], args: [script] }: Container, hostname: string): string[] {
+  const dryRun = script.replace('exec node kv.cjs', String.raw`printf '%s\n'`)
+  const env = { HOSTNAME: hostname, NAMESPACE: 'demo', PATH: process.env['PATH'] ?? '' }
+  return execFileSync(shell, [flag, dryRun], { env, encoding: 'utf8' }).trim().split('\n')
 }
 
-test('the Dockerfile copies what there is, and the bundle that it makes runs', () => {
+test('the Dockerfile builds a bundle that serves requests without node_modules', async () => {
   const lines = read('Dockerfile').split('\n')
-  const copied = lines
+  const root = mkdtempSync(join(tmpdir(), 'quorate-docker-'))
+  onTestFinished(() => rmSync(root, { recursive: true }))
+
+  const build = join(root, 'build')
+  mkdirSync(build)
+  symlinkSync(resolve('node_modules'), join(build, 'node_modules'))
+  const sources = lines
     .filter((line) => /^COPY (?!--from)/.test(line))
     .flatMap((line) => line.split(' ').slice(1, -1))
-  expect(copied.filter((path) => !existsSync(path))).toEqual([])
-  expect(copied).toEqual(expect.arrayContaining(['package.json', 'package-lock.json', 'src', 'examples']))
-  const temporary = mkdtempSync(join(tmpdir(), 'quorate-docker-'))
-  try {
-    const outfile = join(temporary, 'kv.cjs')
-    const [, ...words] = lines
-      .find((line) => line.startsWith('RUN npx esbuild'))!
-      .slice('RUN '.length)
-      .split(' ')
-    const [, ...args] = words.map((word) => (word.startsWith('--outfile=') ? `--outfile=${outfile}` : word))
-    execFileSync(join('node_modules', '.bin', 'esbuild'), [...args, '--log-level=error'])
-    const [program, ...entry] = JSON.parse(lines.at(-2)!.slice('ENTRYPOINT '.length)) as string[]
-    expect(program).toBe('node')
-    const help = execFileSync(process.execPath, [...entry, 'start', '--help'], {
-      cwd: temporary,
-      encoding: 'utf8',
-    })
-    expect(help).toContain('--peers')
-  } finally {
-    rmSync(temporary, { recursive: true })
-  }
+  for (const path of sources) cpSync(path, join(build, path), { recursive: true })
+  const buildArgs = lines
+    .find((line) => line.startsWith('RUN npx esbuild'))!
+    .split(' ')
+    .slice(3)
+  execFileSync(resolve('node_modules/.bin/esbuild'), [...buildArgs, '--log-level=error'], { cwd: build })
+
+  expect(lines).toContain('ENTRYPOINT ["node", "kv.cjs"]')
+  const cluster = await TestCluster.create(1)
+  cluster.program = join(root, 'kv.cjs')
+  cpSync(join(build, 'kv.cjs'), cluster.program)
+  cluster.startNode(1)
+  await cluster.ready(1)
+  expect((await cluster.request(1, 'PUT', '/kv/a', 'x')).status).toBe(201)
 })

@@ -1,69 +1,67 @@
-/** An upgrade: each node in turn is asked to end and is started again, while clients write to all of them. */
-
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished, test } from 'vitest'
-import { allEqual, eventually, Processes } from './processes.ts'
+import { eventually, TestCluster } from './support/cluster.ts'
 
 const ids = [1, 2, 3]
 
-test('a rolling restart under load fails no request beyond the election, and loses nothing acknowledged', async () => {
-  const nodes = await Processes.start(ids.length)
-  const clients = [...ids, ...ids].map((id, name) => new Client(nodes, id, name))
+test('a rolling restart loses no acknowledged write and fails requests only during an election', async () => {
+  const cluster = await TestCluster.start(ids.length)
+  const clients = [...ids, ...ids].map((id, name) => new Client(cluster, id, name))
   const stop = async (): Promise<void> => void (await Promise.all(clients.map((client) => client.stop())))
   onTestFinished(stop)
-  await allGoOn(clients)
-  // Followers first, which takes no election at all.
-  const leader = await nodes.leader(1)
+  await waitForWrites(clients)
+  // Restart the followers first, which needs no election.
+  const leader = await cluster.leader(1)
   for (const id of ids.toSorted((a, b) => Number(a === leader) - Number(b === leader))) {
-    const own = clients.filter((client) => client.id === id)
-    for (const client of own) client.isNodeAway = true
-    expect(await nodes.process(id).kill('SIGTERM')).toBe(0)
-    await allGoOn(clients.filter((client) => client.id !== id))
-    nodes.startNode(id)
-    await nodes.ready(id)
-    await allGoOn(own, 1)
-    for (const client of own) client.isNodeAway = false
-    await allGoOn(clients)
+    const affected = clients.filter((client) => client.id === id)
+    for (const client of affected) client.isRestarting = true
+    expect(await cluster.process(id).kill('SIGTERM')).toBe(0)
+    await waitForWrites(clients.filter((client) => client.id !== id))
+    cluster.startNode(id)
+    await cluster.ready(id)
+    await waitForWrites(affected, 1)
+    for (const client of affected) client.isRestarting = false
+    await waitForWrites(clients)
   }
   await stop()
   expect(clients.flatMap(({ failures }) => failures)).toEqual([])
 
-  await allEqual(nodes, ids)
+  await cluster.converged(ids)
   await Promise.all(
     clients.map(async ({ id, acknowledged }) => {
       for (const key of acknowledged)
-        expect((await nodes.ask(id, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
+        expect((await cluster.request(id, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
     }),
   )
 })
 
-/** Waits until each of them has had so many more writes acknowledged. */
-async function allGoOn(clients: readonly Client[], writes = 10): Promise<void> {
+/** Waits until each client has had `writes` more writes acknowledged. */
+async function waitForWrites(clients: readonly Client[], writes = 10): Promise<void> {
   await Promise.all(
     clients.map(({ id, acknowledged }) => {
-      const wanted = acknowledged.length + writes
+      const target = acknowledged.length + writes
       return eventually(
-        () => Promise.resolve(acknowledged.length >= wanted),
-        () => `node ${id} takes no writes`,
+        () => acknowledged.length >= target,
+        () => `node ${id} does not acknowledge writes`,
       )
     }),
   )
 }
 
-/** Writes one key after the other to one node, and tries none of them again. */
+/** Writes distinct keys to one node, sequentially and without retries. */
 class Client {
   readonly id: number
   readonly acknowledged: string[] = []
-  /** What failed with no election between the success before it and the one after: terms tell that, however slow the machine is. */
+  /** Failures between two successes in the same term, which an election cannot explain. */
   readonly failures: string[] = []
-  /** From the signal until it serves again its node may refuse, or not answer. */
-  isNodeAway = false
+  /** Set while this client's node restarts and failures are expected. */
+  isRestarting = false
   #isStopped = false
   readonly #ended: Promise<void>
 
-  constructor(nodes: Processes, id: number, name: number) {
+  constructor(cluster: TestCluster, id: number, name: number) {
     this.id = id
-    this.#ended = this.#write(nodes, name)
+    this.#ended = this.#write(cluster, name)
   }
 
   stop(): Promise<void> {
@@ -71,25 +69,25 @@ class Client {
     return this.#ended
   }
 
-  async #write(nodes: Processes, name: number): Promise<void> {
-    const ask = (method: string, path: string, body?: string) =>
-      nodes.ask(this.id, method, path, body).catch(() => null)
+  async #write(cluster: TestCluster, name: number): Promise<void> {
+    const request = (method: string, path: string, body?: string) =>
+      cluster.request(this.id, method, path, body).catch(() => null)
     let failed: string[] = []
     let term: unknown = null
     let termBeforeSuccess: unknown = null
     for (let i = 0; !this.#isStopped; i++) {
       const key = `${name}-${i}`
-      const put = await ask('PUT', `/kv/${key}`, key)
+      const put = await request('PUT', `/kv/${key}`, key)
       const termBefore = term
-      term = (await ask('GET', '/status'))?.json['term']
+      term = (await request('GET', '/status'))?.json['term']
       if (put?.status === 201) {
         this.acknowledged.push(key)
         if (term === termBeforeSuccess) this.failures.push(...failed)
         failed = []
         termBeforeSuccess = termBefore
-      } else if (!this.isNodeAway) failed.push(`node ${this.id}, ${key}: ${put?.text ?? 'no answer'}`)
-      // Leaves a node that starts some of the processor.
-      await pause(5)
+      } else if (!this.isRestarting) failed.push(`node ${this.id}, ${key}: ${put?.text ?? 'no response'}`)
+      // Leave CPU time for the restarting node.
+      await sleep(5)
     }
   }
 }

@@ -1,0 +1,76 @@
+/** Measures write throughput and latency with autocannon. */
+
+import autocannon from 'autocannon'
+import { type Address, formatAddress } from '../../examples/kv/address.ts'
+import { Latencies, type LatencySummary } from './latencies.ts'
+
+/** Builds the request that writes `value` to `key`. */
+export type PutRequest = (key: string, value: Buffer) => autocannon.Request
+
+export const kvPut: PutRequest = (key, body) => ({ method: 'PUT', path: `/kv/${key}`, body })
+
+interface ThroughputOptions {
+  /** Connections are assigned to these addresses round-robin. */
+  readonly addresses: readonly Address[]
+  readonly put: PutRequest
+  readonly connections: number
+  readonly seconds: number
+  readonly keys: number
+  readonly valueBytes: number
+  readonly signal: AbortSignal
+}
+
+export interface ThroughputReport extends LatencySummary {
+  readonly connections: number
+  readonly seconds: number
+  readonly puts: number
+  readonly failed: number
+  readonly putsPerSecond: number
+}
+
+/** Writes with one request in flight per connection, after a warm-up of a tenth of `seconds`. */
+export async function measureThroughput(options: ThroughputOptions): Promise<ThroughputReport> {
+  const { addresses, put, connections, keys, signal } = options
+  const value = Buffer.alloc(options.valueBytes, 'x')
+  const warmUpSeconds = options.seconds / 10
+  const start = performance.now() + warmUpSeconds * 1000
+  // autocannon's own histogram has a resolution of 1 ms, which is too coarse on loopback.
+  const latencies = new Latencies()
+  let nextKey = 0
+
+  const { errors, non2xx } = await new Promise<autocannon.Result>((resolve, reject) => {
+    const stop = (): void => instance.stop()
+    const instance = autocannon(
+      {
+        // autocannon accepts a list of URLs, but its type declarations do not.
+        url: addresses.map((address) => `http://${formatAddress(address)}`) as unknown as string,
+        connections,
+        duration: warmUpSeconds + options.seconds,
+        sampleInt: 100,
+        requests: [
+          { setupRequest: (request) => ({ ...request, ...put(`bench-${nextKey++ % keys}`, value) }) },
+        ],
+      },
+      (error: Error | null, result) => {
+        signal.removeEventListener('abort', stop)
+        if (error) reject(error)
+        else resolve(result)
+      },
+    )
+    signal.addEventListener('abort', stop)
+    instance.on('response', (_client, status, _bytes, ms) => {
+      if (status < 300 && performance.now() >= start) latencies.record(ms)
+    })
+  })
+
+  const seconds = Math.max(Math.round(performance.now() - start), 1) / 1000
+  const puts = latencies.count
+  return {
+    connections,
+    seconds,
+    puts,
+    failed: errors + non2xx,
+    putsPerSecond: Math.round(puts / seconds),
+    ...latencies.summary(),
+  }
+}

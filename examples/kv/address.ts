@@ -1,0 +1,16 @@
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+/** Parses `name:9001`, `10.0.0.1:9001` or `[::1]:9001`. Returns `null` for invalid input. */
+export function parseAddress(text: string): Address | null {
+  const [, host, digits] = /^([!-~]{1,255}):(\d{1,5})$/.exec(text) ?? []
+  const port = Number(digits)
+  if (host === undefined || port < 1 || port > 65_535) return null
+  return { host: host.replace(/^\[(.+)\]$/, '$1'), port }
+}
+
+export function formatAddress({ host, port }: Address): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}

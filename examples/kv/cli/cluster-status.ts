@@ -1,0 +1,91 @@
+/** Collects and summarizes the status of all nodes. */
+
+import { type Address, formatAddress, parseAddress } from '../address.ts'
+import type { Membership, NodeStatus } from '../api.ts'
+import { ClusterClient, fetchStatus, parseResponse } from '../client.ts'
+import { formatTable } from './table.ts'
+
+export interface NodeInfo {
+  readonly id: number
+  /** HTTP address, or `null` if the node has not announced one. */
+  readonly address: Address | null
+  /** `null` if the node is unreachable. */
+  readonly status: NodeStatus | null
+}
+
+/** Returns all members, and any other nodes at `endpoints`, in ID order. Throws if no member responds. */
+export async function discoverNodes(endpoints: readonly Address[], timeoutMs: number): Promise<NodeInfo[]> {
+  const client = new ClusterClient(endpoints)
+  const response = await client
+    .request({ method: 'GET', path: '/members' }, timeoutMs)
+    .finally(() => client.close())
+  const nodes = new Map<number, NodeInfo>()
+  for (const { id, http } of parseResponse<Membership>(response, 'members').members)
+    nodes.set(id, { id, address: parseAddress(http ?? ''), status: null })
+
+  const responses = await Promise.all(
+    mergeEndpoints([...nodes.values()], endpoints).map(async (address) => ({
+      address,
+      status: await fetchStatus(address, Math.min(timeoutMs, 1000)),
+    })),
+  )
+  // A node can respond at several addresses. Keep the first.
+  for (const { address, status } of responses)
+    if (status !== null && !nodes.get(status.id)?.status)
+      nodes.set(status.id, { id: status.id, address, status })
+  return [...nodes.values()].sort((a, b) => a.id - b.id)
+}
+
+/** Returns the addresses of `nodes` followed by `endpoints`, without duplicates. */
+export function mergeEndpoints(nodes: readonly NodeInfo[], endpoints: readonly Address[]): Address[] {
+  const addresses = [...nodes.flatMap(({ address }) => address ?? []), ...endpoints]
+  return [...new Map(addresses.map((address) => [formatAddress(address), address])).values()]
+}
+
+export function reachableStatuses(nodes: readonly NodeInfo[]): NodeStatus[] {
+  return nodes.flatMap(({ status }) => status ?? [])
+}
+
+/** Returns the leader with the highest term. */
+export function findLeader(nodes: readonly NodeInfo[]): NodeStatus | undefined {
+  const statuses = reachableStatuses(nodes)
+  return statuses
+    .filter((node) => node.role === 'leader' && !isSeparateCluster(node, statuses))
+    .sort((a, b) => b.term - a.term)[0]
+}
+
+/** Detects a node that bootstrapped a single-node cluster while the others follow a different leader. */
+function isSeparateCluster({ id, role, voters }: NodeStatus, statuses: readonly NodeStatus[]): boolean {
+  const isSoleVoter = voters.length === 1 && voters[0] === id
+  return (
+    role === 'leader' &&
+    isSoleVoter &&
+    statuses.some((other) => other.voters.length > 1 && other.leader !== null && other.leader !== id)
+  )
+}
+
+export function formatSummary(nodes: readonly NodeInfo[]): string {
+  const statuses = reachableStatuses(nodes)
+  const leader = findLeader(nodes)
+  return [
+    `${statuses.length} of ${nodes.length} nodes reachable`,
+    ...statuses
+      .filter((node) => isSeparateCluster(node, statuses))
+      .map(({ id }) => `node ${id} formed a separate cluster (started without --join)`),
+    leader === undefined ? 'no leader' : `node ${leader.id} is leader in term ${leader.term}`,
+  ].join('; ')
+}
+
+export function formatStatusTable(nodes: readonly NodeInfo[]): string[] {
+  return formatTable(
+    ['node', 'http', 'role', 'term', 'commit', 'applied', 'log', 'keys', 'memory', 'pid'],
+    nodes.map(({ id, address, status }) => {
+      const http = address === null ? 'unknown' : formatAddress(address)
+      if (status === null) return [id, http, 'unreachable']
+      const { term, commit, applied, firstIndex, lastIndex, keys, pid } = status
+      const role = status.learners.includes(id) ? 'learner' : status.role
+      const memory = `${Math.round(status.memoryBytes / 2 ** 20)} MiB`
+      return [id, http, role, term, commit, applied, lastIndex - firstIndex + 1, keys, memory, pid]
+    }),
+  )
+}

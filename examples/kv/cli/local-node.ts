@@ -1,0 +1,55 @@
+/** Starts the nodes of a loopback cluster as child processes. */
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { type Address, formatAddress } from '../address.ts'
+import type { TimingOptions } from './options.ts'
+
+export interface LocalClusterOptions extends TimingOptions {
+  /** Number of initial voters. Their IDs start at 1. */
+  readonly nodes: number
+  /** Base port from which the nodes' ports are derived. */
+  readonly port: number
+  readonly directory: string
+}
+
+export function nodeIds(count: number): number[] {
+  return Array.from({ length: count }, (_, i) => i + 1)
+}
+
+export function httpAddress(basePort: number, id: number): Address {
+  return { host: '127.0.0.1', port: basePort + id }
+}
+
+export function raftAddress(basePort: number, id: number): Address {
+  return { host: '127.0.0.1', port: basePort + 1000 + id }
+}
+
+/**
+ * Runs `kv start` in a child process. A node that is not an initial voter starts with `--join`.
+ * @param program - arguments that make `node` run the KV program
+ */
+export function spawnNode(
+  program: readonly string[],
+  options: LocalClusterOptions,
+  id: number,
+  extraArgs: readonly string[] = [],
+): ChildProcessWithoutNullStreams {
+  const { nodes, port, directory, heartbeatMs, electionMs } = options
+  const joining = id > nodes
+  const peers = (joining ? [id] : nodeIds(nodes)).map(
+    (peer) => `${peer}=${formatAddress(raftAddress(port, peer))}`,
+  )
+  const args = [
+    `--id=${id}`,
+    `--peers=${peers.join(',')}`,
+    `--http=${formatAddress(httpAddress(port, id))}`,
+    `--data=${join(directory, `node-${id}`)}`,
+    `--heartbeat-ms=${heartbeatMs}`,
+    `--election-ms=${electionMs}`,
+    '--exit-with-parent',
+    ...(joining ? ['--join'] : []),
+  ]
+  // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
+  return spawn(process.execPath, [...program, 'start', ...args, ...extraArgs], { detached: true })
+}

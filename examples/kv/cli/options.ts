@@ -1,0 +1,72 @@
+/** Argument parsers and options shared by several commands. */
+
+import { InvalidArgumentError, Option } from 'commander'
+import { type Address, parseAddress } from '../address.ts'
+
+export function integerArg(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
+  return (text) => {
+    const value = Number(text)
+    if (/^\d+$/.test(text) && value >= min && value <= max) return value
+    throw new InvalidArgumentError(`Expected an integer from ${min} to ${max}.`)
+  }
+}
+
+export function positiveNumberArg(text: string): number {
+  const value = Number(text)
+  if (value > 0 && Number.isFinite(value)) return value
+  throw new InvalidArgumentError('Expected a positive number.')
+}
+
+export const nodeIdArg = integerArg(1)
+
+export function addressArg(text: string): Address {
+  const address = parseAddress(text.trim())
+  if (address === null) throw new InvalidArgumentError('Expected an address such as 127.0.0.1:9001.')
+  return address
+}
+
+/** Parses `1=host:port,2=host:port`. */
+export function peersArg(text: string): Map<number, Address> {
+  const peers = new Map<number, Address>()
+  for (const peer of text.split(',')) {
+    const [idText = '', address = ''] = peer.split('=', 2)
+    const id = nodeIdArg(idText.trim())
+    if (peers.has(id)) throw new InvalidArgumentError(`Node ${id} is listed twice.`)
+    peers.set(id, addressArg(address))
+  }
+  return peers
+}
+
+/** By default, node N serves HTTP on this port plus N. */
+export const defaultBasePort = 8000
+
+const defaultEndpoints = [1, 2, 3, 4, 5].map((id) => ({ host: '127.0.0.1', port: defaultBasePort + id }))
+
+export const endpointsOption = new Option('--at <host:port,...>', 'HTTP addresses of the nodes')
+  .env('QUORATE_KV')
+  .argParser((text) => (text === '' ? defaultEndpoints : text.split(',').map(addressArg)))
+  .default(defaultEndpoints, '127.0.0.1:8001 to 8005')
+
+export function basePortOption(defaultPort: number): Option {
+  return new Option('--port <base>', 'node N uses port base+N for HTTP and base+1000+N for Raft')
+    .argParser(integerArg(1, 60_000))
+    .default(defaultPort)
+}
+
+export interface TimingOptions {
+  readonly heartbeatMs: number
+  readonly electionMs: number
+}
+
+export const defaultTiming: TimingOptions = { heartbeatMs: 50, electionMs: 150 }
+
+export const heartbeatOption = new Option('--heartbeat-ms <ms>', 'heartbeat interval')
+  .argParser(integerArg(1, 60_000))
+  .default(defaultTiming.heartbeatMs)
+
+export const electionOption = new Option(
+  '--election-ms <ms>',
+  'election timeout, randomized up to twice this',
+)
+  .argParser(integerArg(1, 600_000))
+  .default(defaultTiming.electionMs)

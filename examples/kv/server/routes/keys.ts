@@ -1,0 +1,123 @@
+import type { FastifyPluginCallback, FastifyReply } from 'fastify'
+import type { Consistency } from 'quorate'
+import { type Condition, maxKeyBytes, maxValueBytes, type Result } from '../../store/command.ts'
+import type { KvNode } from '../../store/store.ts'
+import { HttpError } from '../errors.ts'
+import type { Metrics } from '../metrics.ts'
+import { digits, parseTimeout, type TimeoutQuery, timeoutQuery } from './schemas.ts'
+
+interface KeyRoute {
+  Params: { '*': string }
+  Querystring: TimeoutQuery & { consistency?: Consistency }
+  Headers: Partial<Record<'if-match' | 'if-none-match' | 'if-value', string | undefined>>
+  Body: Buffer | undefined
+}
+
+const readSchema = {
+  querystring: {
+    type: 'object',
+    properties: { timeout: digits, consistency: { enum: ['linearizable', 'lease', 'local'] } },
+  },
+}
+
+const writeSchema = {
+  querystring: timeoutQuery,
+  headers: {
+    type: 'object',
+    properties: {
+      'if-match': { type: 'string', pattern: '^([*]|"[0-9]{1,15}")$' },
+      'if-none-match': { const: '*' },
+      // `byte` is the OpenAPI name for base64.
+      'if-value': { type: 'string', format: 'byte' },
+    },
+  },
+}
+
+/** Registers GET, PUT and DELETE for `/kv/<key>`. */
+export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }> = (
+  app,
+  { node, metrics },
+  done,
+) => {
+  // Values are opaque bytes, whatever their Content-Type.
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, next) => next(null, body))
+
+  app.addHook('onResponse', ({ method }, reply, next) => {
+    metrics.recordRequest(method.toLowerCase(), reply.statusCode, reply.elapsedTime)
+    next()
+  })
+
+  app.get<KeyRoute>('/kv/*', { schema: readSchema }, async ({ params, query, headers }, reply) => {
+    const key = validateKey(params['*'])
+    const { consistency = 'linearizable' } = query
+    const item = await node.read(key, { consistency, timeoutMs: parseTimeout(query) })
+    if (item === null) throw notFound(key)
+    reply.header('etag', etag(item.version))
+    if (matchesEtag(headers['if-none-match'] ?? '', item.version)) return reply.code(304).send()
+    return reply.type('application/octet-stream').send(item.value)
+  })
+
+  app.put<KeyRoute>('/kv/*', { schema: writeSchema, bodyLimit: maxValueBytes }, async (request, reply) => {
+    const key = validateKey(request.params['*'])
+    const value = request.body ?? new Uint8Array()
+    const condition = parseCondition(request.headers)
+    const timeoutMs = parseTimeout(request.query)
+    const { result, index } = await node.propose({ type: 'put', key, value, condition }, { timeoutMs })
+    if (!result.succeeded) throw preconditionFailed(reply, result)
+    reply.code(result.previousVersion === null ? 201 : 200).header('etag', etag(index))
+    return { version: index, previous: result.previousVersion }
+  })
+
+  app.delete<KeyRoute>('/kv/*', { schema: writeSchema }, async (request, reply) => {
+    const key = validateKey(request.params['*'])
+    const condition = parseCondition(request.headers)
+    const timeoutMs = parseTimeout(request.query)
+    const { result } = await node.propose({ type: 'delete', key, condition }, { timeoutMs })
+    if (result.succeeded) return { deleted: result.previousVersion }
+    throw condition.type === 'none' ? notFound(key) : preconditionFailed(reply, result)
+  })
+
+  done()
+}
+
+function validateKey(key: string): string {
+  const length = Buffer.byteLength(key)
+  if (length >= 1 && length <= maxKeyBytes) return key
+  throw new HttpError(400, 'ERR_INVALID_KEY', `Key must be 1 to ${maxKeyBytes} bytes, got ${length}`)
+}
+
+function parseCondition(headers: KeyRoute['Headers']): Condition {
+  const { 'if-match': match, 'if-none-match': noneMatch, 'if-value': value } = headers
+  if ([match, noneMatch, value].filter((header) => header !== undefined).length > 1)
+    throw new HttpError(
+      400,
+      'ERR_INVALID_CONDITION',
+      'If-Match, If-None-Match and If-Value are mutually exclusive',
+    )
+  if (match === '*') return { type: 'exists' }
+  if (match !== undefined) return { type: 'version', version: Number(match.slice(1, -1)) }
+  if (noneMatch !== undefined) return { type: 'absent' }
+  if (value !== undefined) return { type: 'value', value: Buffer.from(value, 'base64') }
+  return { type: 'none' }
+}
+
+function etag(version: number): string {
+  return `"${version}"`
+}
+
+/** Evaluates an If-None-Match list with weak comparison (RFC 9110 §13.1.2). */
+function matchesEtag(header: string, version: number): boolean {
+  return header === '*' || header.split(',').some((tag) => tag.trim().replace(/^W\//, '') === etag(version))
+}
+
+function notFound(key: string): HttpError {
+  return new HttpError(404, 'ERR_NOT_FOUND', `Key '${key}' not found`)
+}
+
+/** Sets the key's current ETag on the reply and returns the 412 error. */
+function preconditionFailed(reply: FastifyReply, { previousVersion: version }: Result): HttpError {
+  if (version !== null) reply.header('etag', etag(version))
+  const state = version === null ? 'does not exist' : `is at version ${version}`
+  return new HttpError(412, 'ERR_PRECONDITION', `Precondition failed: the key ${state}`, { version })
+}

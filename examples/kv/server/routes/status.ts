@@ -1,0 +1,48 @@
+import type { FastifyPluginCallback } from 'fastify'
+import type { NodeStatus } from '../../api.ts'
+import type { Metrics } from '../metrics.ts'
+import type { Service } from '../service.ts'
+
+/** Registers the routes that describe this node. They also work while it is not a cluster member. */
+export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Metrics }> = (
+  app,
+  { service: { node, store, transport }, metrics },
+  done,
+) => {
+  app.get('/health', () => ({ ok: true }))
+
+  app.get('/metrics', (_request, reply) => {
+    reply.type(metrics.registry.contentType)
+    return metrics.registry.metrics()
+  })
+
+  app.get<{ Querystring: { digest?: string } }>('/status', async ({ query }): Promise<NodeStatus> => {
+    const counters = await metrics.counters()
+    // There is no await between status() and digest(), so the digest corresponds to `applied`.
+    const { id, role, leader, term, commit, applied, firstIndex, lastIndex, confState, progress } =
+      node.status()
+    return {
+      id,
+      pid: process.pid,
+      role,
+      leader,
+      term,
+      commit,
+      applied,
+      firstIndex,
+      lastIndex,
+      voters: [...new Set([...confState.voters, ...confState.votersOutgoing])].sort((a, b) => a - b),
+      learners: confState.learners,
+      progress,
+      keys: store.size,
+      bytes: store.bytes,
+      uptimeSeconds: Math.round(process.uptime()),
+      memoryBytes: process.memoryUsage.rss(),
+      peers: transport.status(),
+      counters,
+      digest: query.digest === '1' ? await store.digest() : undefined,
+    }
+  })
+
+  done()
+}

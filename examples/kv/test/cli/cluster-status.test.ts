@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { formatSummary } from '../../cli/cluster-status.ts'
+import { reachable } from '../support/node-status.ts'
+
+test.each([{ voters: [1, 2] }, { voters: [1], learners: [2] }])('names the leader of %j', (configuration) => {
+  expect(formatSummary([reachable(1, configuration), reachable(2, configuration)])).toBe(
+    '2 of 2 nodes reachable; node 1 is leader in term 3',
+  )
+})
+
+test('does not mistake a node that bootstrapped its own cluster for the leader', () => {
+  expect(formatSummary([reachable(1), reachable(2), reachable(3, { leader: 3, voters: [3], term: 9 })])).toBe(
+    '3 of 3 nodes reachable; node 3 formed a separate cluster (started without --join); node 1 is leader in term 3',
+  )
+})

@@ -1,0 +1,57 @@
+import { spawnSync } from 'node:child_process'
+import { closeSync, openSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
+
+const cluster = await TestCluster.create(3, 0, afterAll)
+const kv = (command: string, ...args: string[]) => run(command, '--at', cluster.endpoints, ...args)
+
+beforeAll(() => cluster.startAll())
+
+test('puts, gets, swaps and deletes a key', async () => {
+  expectExit(await kv('put', 'greeting', 'hello'), 0, /^created greeting, version \d+\n$/)
+  expectExit(await kv('get', 'greeting'), 0, /^hello$/)
+  expectExit(await kv('put', 'greeting', 'x', '--if-absent'), 1, 'Precondition failed')
+  expectExit(await kv('cas', 'greeting', 'hello', 'bye'), 0, 'replaced greeting')
+  expectExit(await kv('cas', 'greeting', 'hello', 'again'), 1, 'the key is at version')
+  expectExit(await kv('delete', 'greeting'), 0, /^deleted greeting\n$/)
+  expectExit(await kv('get', 'greeting'), 1, "Key 'greeting' not found")
+})
+
+test('passes a binary value through stdin and stdout unchanged', async () => {
+  const input = Buffer.of(0xff, 0xfe, 0, 1, 0x0a)
+  spawnSync(process.execPath, [bundle, 'put', 'bytes', '-', '--at', cluster.endpoints], { input })
+  expect(spawnSync(process.execPath, [bundle, 'get', 'bytes', '--at', cluster.endpoints]).stdout).toEqual(
+    input,
+  )
+  expect(JSON.parse((await kv('get', 'bytes', '--json')).output)).toMatchObject({
+    key: 'bytes',
+    base64: '//4AAQo=',
+  })
+})
+
+test('treats arguments after -- as values', async () => {
+  expectExit(await kv('put', '--', '-1', '--help'), 0, /^created -1, /)
+  expect((await cluster.request(1, 'GET', '/kv/-1')).text).toBe('--help')
+})
+
+test('exits with 2 if stdin cannot be read', () => {
+  const directory = openSync(tmpdir(), 'r')
+  onTestFinished(() => closeSync(directory))
+  const { status, stderr } = spawnSync(process.execPath, [bundle, 'put', 'a', '-'], {
+    stdio: [directory, 'pipe', 'pipe'],
+  })
+  expectExit({ code: status, output: stderr.toString() }, 2, 'Cannot read the value from stdin: EISDIR')
+})
+
+test('does not wait for a stalled node that is listed first', async () => {
+  const leader = await cluster.leader(1)
+  const stalled = (leader % 3) + 1
+  cluster.process(stalled).child.kill('SIGSTOP')
+  onTestFinished(() => void cluster.process(stalled).child.kill('SIGCONT'))
+  // Waiting for this timeout would exceed the test's.
+  const options = [`--at=${cluster.httpAddress(stalled)},${cluster.httpAddress(leader)}`, '--timeout=60']
+  expectExit(await run('put', 'a', 'b', ...options), 0, 'created')
+  expectExit(await run('get', 'a', ...options), 0, /^b$/)
+}, 50_000)

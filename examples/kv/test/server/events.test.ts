@@ -1,0 +1,101 @@
+import { once } from 'node:events'
+import { PassThrough } from 'node:stream'
+import { setImmediate } from 'node:timers/promises'
+import websocket from '@fastify/websocket'
+import { fastify } from 'fastify'
+import type { NodeEvent, Status } from 'quorate'
+import { EventFeed, type FeedLine } from 'quorate/events'
+import { expect, onTestFinished, test } from 'vitest'
+import { WebSocket } from 'ws'
+import { eventRoutes } from '../../server/routes/events.ts'
+
+/** Serves the feed of a fake node. */
+async function serve(): Promise<{
+  emit: (event: NodeEvent) => void
+  connect: (query?: string) => Promise<WebSocket>
+}> {
+  const source = new PassThrough({ objectMode: true })
+  const feed = new EventFeed({
+    id: 1,
+    status: () => ({ role: 'leader' }) as Status,
+    async *events() {
+      yield* source as AsyncIterable<NodeEvent>
+    },
+  })
+  const app = fastify()
+  await app.register(websocket).register(eventRoutes, { feed })
+  const url = await app.listen({ host: '127.0.0.1', port: 0 })
+  onTestFinished(() => app.close())
+  return {
+    emit: (event) => source.write(event),
+    async connect(query = '') {
+      const socket = new WebSocket(`${url}/events${query}`)
+      onTestFinished(() => socket.terminate())
+      await once(socket, 'open')
+      return socket
+    },
+  }
+}
+
+test('drops events for a slow client and accounts for them in a summary', async () => {
+  // About 20 MB in total, which exceeds the socket buffers.
+  const count = 40_000
+  const data = new Uint8Array(300)
+  const { emit, connect } = await serve()
+  const socket = await connect()
+  socket.pause()
+  const totals = { received: 0, missed: 0, unseen: 0 }
+  let hasStateAfterSummary = false
+  socket.on('message', (text: Buffer) => {
+    const line = JSON.parse(text.toString()) as FeedLine
+    if (line.type === 'logAppended') totals.received++
+    if (line.type === 'state' && totals.missed > 0) hasStateAfterSummary = true
+    if (line.type === 'summary') {
+      totals.missed += line.missed['logAppended'] ?? 0
+      totals.unseen += line.unseen
+    }
+  })
+
+  for (let sequence = 1; sequence <= count; sequence++) {
+    // Ten events never reach the feed.
+    if (sequence === 1000) sequence += 10
+    const entries = [{ type: 'EntryNormal' as const, term: 1, index: sequence, data }]
+    emit({
+      type: 'logAppended',
+      node: 1,
+      sequence,
+      at: 0,
+      from: sequence,
+      to: sequence,
+      truncatedFrom: null,
+      entries,
+    })
+    if (sequence % 1000 === 0) await setImmediate()
+  }
+  socket.resume()
+
+  await expect.poll(() => totals.received + totals.missed + totals.unseen, { timeout: 20_000 }).toBe(count)
+  expect(totals.missed).toBeGreaterThan(count / 4)
+  expect(totals.unseen).toBe(10)
+  await expect.poll(() => hasStateAfterSummary).toBe(true)
+})
+
+test('disconnects a client that sends a message', async () => {
+  const socket = await (await serve()).connect()
+  socket.send('hello')
+  expect((await once(socket, 'close'))[0]).toBe(1008)
+})
+
+test('validates the resume cursor', async () => {
+  const { connect } = await serve()
+  await expect(connect('?after=1')).rejects.toThrow('400')
+  for (const after of ['', '-1', '1e3', '9'.repeat(16)])
+    await expect(connect(`?incarnation=x&after=${after}`)).rejects.toThrow('400')
+  await connect(`?incarnation=x&after=${'9'.repeat(15)}`)
+})
+
+test('limits the number of subscribers', async () => {
+  const { connect } = await serve()
+  await Promise.all(Array.from({ length: 64 }, () => connect()))
+  await expect(connect()).rejects.toThrow('503')
+})

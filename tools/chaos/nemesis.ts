@@ -1,0 +1,97 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
+import { allLinks, type Link, type LinkState, type SetLinks } from './proxy.ts'
+
+interface Fault {
+  readonly name: string
+  readonly heal: () => void
+}
+
+const maxConcurrentFaults = 2
+
+/** Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. */
+export class Nemesis {
+  /** Number of injected faults by name. */
+  readonly counts: Record<string, number> = {}
+  readonly #cluster: LocalCluster
+  readonly #setLinks: SetLinks
+  readonly #random: () => number
+  readonly #active = new Set<Fault>()
+
+  constructor(cluster: LocalCluster, setLinks: SetLinks, random: () => number) {
+    this.#cluster = cluster
+    this.#setLinks = setLinks
+    this.#random = random
+  }
+
+  get total(): number {
+    return Object.values(this.counts).reduce((sum, count) => sum + count, 0)
+  }
+
+  /** Injects faults until `isDone` returns true, then heals all of them. */
+  async run(isDone: () => boolean): Promise<void> {
+    while (!isDone()) {
+      if (this.#active.size < maxConcurrentFaults) {
+        const fault = this.#inject(await this.#pickTarget())
+        this.counts[fault.name] = (this.counts[fault.name] ?? 0) + 1
+        this.#active.add(fault)
+        setTimeout(() => this.#heal(fault), 300 + this.#random() * 2700).unref()
+      }
+      await sleep(400 + this.#random() * 1200)
+    }
+    for (const fault of this.#active) this.#heal(fault)
+  }
+
+  #inject(target: number): Fault {
+    const cluster = this.#cluster
+    const links = allLinks(cluster.ids)
+    switch (this.#pick(['kill', 'pause', 'partition', 'one-way', 'delay'] as const)) {
+      case 'kill':
+        cluster.kill(target)
+        return { name: 'kill -9', heal: () => cluster.start(target) }
+      case 'pause':
+        cluster.pause(target)
+        return { name: 'pause', heal: () => cluster.resume(target) }
+      case 'partition': {
+        const side = new Set([target])
+        if (this.#random() < 0.5) side.add(this.#pick(cluster.ids.filter((id) => id !== target)))
+        const crossing = links.filter(({ from, to }) => side.has(from) !== side.has(to))
+        const mode = this.#pick(['reset', 'stalled'] as const)
+        return this.#injectLinkFault(`partition (connections ${mode})`, crossing, { mode })
+      }
+      case 'one-way': {
+        const direction = this.#pick(['to', 'from'] as const)
+        const affected = links.filter((link) => link[direction] === target)
+        return this.#injectLinkFault('one-way partition', affected, { mode: 'stalled' })
+      }
+      case 'delay': {
+        // Keep round trips below the election timeout. Longer delays act as a partition (§5.6).
+        const affected = links.filter(() => this.#random() < 0.5)
+        return this.#injectLinkFault('delay', affected, { mode: 'open', delayMs: 5 + this.#random() * 35 })
+      }
+    }
+  }
+
+  #injectLinkFault(name: string, links: readonly Link[], state: LinkState): Fault {
+    this.#setLinks(links, state)
+    return { name, heal: () => this.#setLinks(links, { mode: 'open' }) }
+  }
+
+  #heal(fault: Fault): void {
+    if (this.#active.delete(fault)) fault.heal()
+  }
+
+  /** Picks the leader half of the time, and a random node otherwise. */
+  async #pickTarget(): Promise<number> {
+    const { ids } = this.#cluster
+    const statuses = await Promise.all(ids.map((id) => this.#cluster.status(id, { timeoutMs: 500 })))
+    const [leader] = statuses
+      .flatMap((status) => (status?.role === 'leader' ? status : []))
+      .sort((a, b) => b.term - a.term)
+    return leader !== undefined && this.#random() < 0.5 ? leader.id : this.#pick(ids)
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.#random() * items.length)] as T
+  }
+}
