@@ -5,19 +5,14 @@
  * remaining behavior can be compared with etcd/raft message by message. Nothing here is exported from the package.
  *
  * Each deviation names the test of its behavior, relative to test/core. It also has a script in
- * test/datadriven/etcd/deviations that shows what etcd/raft does instead.
+ * test/datadriven/etcd/interaction/deviations that shows what etcd/raft does instead.
  */
 
 /** The default: every deviation is enabled. */
 export const allDeviations = {
   /**
-   * Safety. A candidate becomes leader only after its own vote is durable. etcd/raft accepts any quorum.
-   * Test: raft/candidate.test.ts
-   */
-  durableSelfVote: true,
-  /**
    * Safety. A leader ignores responses that a follower sent before it was removed and added again (ADR 0005).
-   * Test: features/sessions.test.ts
+   * Test: features/replication-sessions.test.ts
    */
   replicationSessions: true,
   /**
@@ -54,11 +49,6 @@ export const allDeviations = {
    * Test: raft/step.test.ts
    */
   respondToStaleTerm: true,
-  /**
-   * Liveness. A pre-vote granted for an earlier term does not count, so it cannot start a disruptive election.
-   * Test: raft/candidate.test.ts
-   */
-  ignoreStalePreVote: true,
   /**
    * Liveness. A dropped proposal to leave a joint configuration is retried every election timeout. etcd/raft retries
    * only when another entry is applied.

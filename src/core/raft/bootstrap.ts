@@ -1,4 +1,4 @@
-/** The first start of a group without a snapshot: its members are the first entries of everybody's log. */
+/** Bootstraps a cluster without a snapshot, by writing its initial members as the first log entries. */
 
 import { UsageError } from '../errors.ts'
 import type { ConfChangeEntry, NodeId } from '../types.ts'
@@ -7,23 +7,23 @@ import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 import { commitTo } from './commit.ts'
 
-/** A first member. */
+/** An initial voter, as passed to `RawNode.bootstrap`. */
 export interface BootstrapPeer {
   readonly id: NodeId
-  /** Bytes for the application, such as an address; they come out again with the entry. */
+  /** Application data, such as an address. Delivered as the `context` of the configuration change. */
   readonly context?: Uint8Array | undefined
 }
 
 /**
- * Puts one membership change per peer into the empty log, committed in term 1. Every first member must be given the same
- * peers in the same order, or they are not of one group.
+ * Appends one configuration change per peer to the empty log and commits them in term 1. Every initial member must
+ * receive the same peers in the same order, or their logs diverge.
  */
 export function bootstrap(raft: Raft, peers: readonly BootstrapPeer[]): void {
   if (raft.log.lastIndex > 0 || raft.term > 0)
     throw new UsageError(
       'ERR_ALREADY_BOOTSTRAPPED',
-      `Expected an empty storage, got one of term ${raft.term} and index ${raft.log.lastIndex}`,
-      'Leave bootstrap() out',
+      `Cannot bootstrap: storage is not empty (term ${raft.term}, last index ${raft.log.lastIndex})`,
+      'Call bootstrap() only on the first start',
       peers,
     )
   becomeFollower(raft, 1, null)
@@ -36,6 +36,6 @@ export function bootstrap(raft: Raft, peers: readonly BootstrapPeer[]): void {
   raft.log.append(entries)
   trace(raft, { type: 'entriesAppended', entries, truncatedFrom: null })
   commitTo(raft, entries.length)
-  // In force at once, or nobody could ever stand for election: these entries have to be handed out first, and applied.
+  // As in etcd/raft, the initial configuration takes effect now. The application still receives the entries.
   for (const entry of entries) applyConfChange(raft, entry)
 }

@@ -1,4 +1,4 @@
-/** What a candidate does with each message, before its term is raised (thesis §9.6) and after (§5.2). */
+/** Message handling for candidates (§5.2) and pre-candidates (thesis §9.6). */
 
 import type { MsgPreVoteResp, MsgVoteResp } from '../messages.ts'
 import type { DropReason } from '../trace.ts'
@@ -8,55 +8,54 @@ import type { Candidate, PreCandidate, RoleMessage } from './role.ts'
 import { type Raft, trace } from './state.ts'
 import { becomeFollower, becomeLeader } from './transitions.ts'
 
-/** Answers why a proposal or a read was dropped, or null. */
+/** Handles a message. Returns the reason if a proposal or read was dropped, otherwise null. */
 export function stepCandidate(raft: Raft, self: Candidate | PreCandidate, m: RoleMessage): DropReason | null {
   switch (m.type) {
     case 'MsgVoteResp':
-      // The answers to the question and to the election itself are told apart: a grant of one is none of the other.
-      if (self.name === 'candidate') concludeElection(raft, self, m)
+      // Votes and pre-votes are not interchangeable.
+      if (self.name === 'candidate') handleVoteResponse(raft, self, m)
       return null
     case 'MsgPreVoteResp':
-      if (self.name === 'pre-candidate') concludePreVote(raft, self, m)
+      if (self.name === 'pre-candidate') handlePreVoteResponse(raft, self, m)
       return null
     case 'MsgProp':
-      trace(raft, { type: 'proposalDropped', why: 'no-leader' })
+      trace(raft, { type: 'proposalDropped', reason: 'no-leader' })
       return 'no-leader'
     case 'MsgReadIndex':
       return 'no-leader'
     case 'MsgApp':
     case 'MsgHeartbeat':
-    case 'MsgSnap': // whoever sends these leads the term, and has made this node a follower in step.ts
-    case 'MsgTransferLeader': // nobody to pass it on to
-    case 'MsgTimeoutNow': // it stands for election already
+    case 'MsgSnap': // Unreachable: step() has already converted this node to a follower.
+    case 'MsgTransferLeader': // No leader to forward to.
+    case 'MsgTimeoutNow': // Already campaigning.
     case 'MsgAppResp':
     case 'MsgHeartbeatResp':
-    case 'MsgReadIndexResp': // answers to a role that this node has left
+    case 'MsgReadIndexResp': // Responses to a previous role.
       return null
   }
 }
 
-function concludeElection(raft: Raft, self: Candidate, m: MsgVoteResp): void {
+function handleVoteResponse(raft: Raft, self: Candidate, m: MsgVoteResp): void {
   const result = countVote(raft, self, m)
-  // One's own vote is counted when it is durable, and the term with it. Elected by the others before that, a crash could
-  // make this node forget the term, and lead it a second time with another log.
-  const isDurable = self.votes.has(raft.id) || raft.options.etcdCompat
-  if (result === 'won' && isDurable) {
+  // The candidate's own vote arrives once the term is durable. If it won before that, it could crash, forget the term,
+  // and lead the same term again with a different log.
+  if (result === 'won' && self.votes.has(raft.id)) {
     const leader = becomeLeader(raft)
     trace(raft, { type: 'leaderElected' })
     appendNoOp(raft, leader)
-  } else if (result === 'lost') lose(raft, false)
+  } else if (result === 'lost') loseElection(raft, false)
 }
 
-function concludePreVote(raft: Raft, self: PreCandidate, m: MsgPreVoteResp): void {
-  // A grant of an earlier question: that was about this term, and the present one is about the next.
-  if (!m.reject && m.term !== raft.term + 1 && !raft.options.etcdCompat) return
+function handlePreVoteResponse(raft: Raft, self: PreCandidate, m: MsgPreVoteResp): void {
+  // A grant carries the term that was requested. Any other term belongs to an earlier pre-vote.
+  if (!m.reject && m.term !== raft.term + 1) return
   const result = countVote(raft, self, m)
   if (result === 'won') campaign(raft, self.reason, false)
-  else if (result === 'lost') lose(raft, true)
+  else if (result === 'lost') loseElection(raft, true)
 }
 
-/** A majority has refused: back to following, in the same term. What it was asked about later is nobody's term yet. */
-function lose(raft: Raft, preVote: boolean): void {
+/** Reverts to follower in the current term. */
+function loseElection(raft: Raft, preVote: boolean): void {
   trace(raft, { type: 'electionLost', preVote })
   becomeFollower(raft, raft.term, null)
 }

@@ -1,8 +1,9 @@
 /**
- * Candidates and voters tell each other what they know to be committed, as in raft-rs. A membership change is in force for
- * whoever knows it to be committed, and for nobody else; so two voters could each need the other, the one with the shorter log
- * because it goes by the new membership, the one with the longer log because it still counts somebody who is gone, and no
- * leader would ever come of it.
+ * Propagates the commit index through vote requests and responses, as raft-rs does (ADR 0004).
+ *
+ * A configuration change takes effect only on nodes that know it is committed. Without this exchange, elections can
+ * deadlock: one voter has the new configuration but the shorter log, while the voter with the longer log has the old
+ * configuration and waits for the vote of a removed node.
  */
 
 import type { EntryId } from '../types.ts'
@@ -10,24 +11,21 @@ import { commitTo } from './commit.ts'
 import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
-/** The last entry that this node knows to be committed, for a message about a vote. */
+/** Returns the last committed entry, to attach to a vote request or response. */
 export function committedEntry({ log, options }: Raft): EntryId | null {
   const term = log.term(log.committed)
-  if (options.etcdCompat || typeof term === 'string') return null
+  if (!options.deviations.commitByVote || typeof term === 'string') return null
   return { index: log.committed, term }
 }
 
-/**
- * What is committed is committed for everybody: who holds the very entry commits up to it. That index and term are the same
- * says that all before is the same too (§5.3).
- */
+/** Commits up to a peer's last committed entry if the local log contains it. Safe by Log Matching (§5.3). */
 export function learnCommitted(raft: Raft, committed: EntryId | null): void {
   const { log, role } = raft
-  if (committed === null || role.name === 'leader' || raft.options.etcdCompat) return
+  if (committed === null || role.name === 'leader') return
   if (committed.index <= log.committed || !log.matches(committed.index, committed.term)) return
   commitTo(raft, committed.index)
-  // An election by a membership that is over is not gone on with: first the change is applied.
+  // Abandon an election that counts votes in an outdated configuration.
   if (role.name === 'follower' || !log.hasUnappliedConfChange()) return
-  trace(raft, { type: 'electionHeldBack', why: 'unapplied-conf-change' })
+  trace(raft, { type: 'electionSkipped', reason: 'unapplied-conf-change' })
   becomeFollower(raft, raft.term, null)
 }

@@ -1,10 +1,10 @@
-/** When an entry is committed (§5.3, §5.4.2). */
+/** The commit rules (§5.3, §5.4.2). */
 
 import type { LogIndex } from '../types.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
-/** Moves the commit index up to `index`; it never goes back. Answers whether it moved. */
+/** Advances the commit index to `index`, never backward. Returns whether it changed. */
 export function commitTo(raft: Raft, index: LogIndex): boolean {
   const from = raft.log.committed
   const moved = raft.log.commitTo(index)
@@ -13,18 +13,22 @@ export function commitTo(raft: Raft, index: LogIndex): boolean {
 }
 
 /**
- * On a leader: commits what a majority has come to hold. Answers whether the commit index moved.
+ * Commits the entries that a quorum has persisted. Returns whether the commit index changed.
  *
- * Replicas are counted for entries of the leader's own term only; those of earlier terms are committed along with it, for they
- * may still be overwritten although they are on a majority (§5.4.2, figure 8).
+ * Only entries of the current term are committed by counting replicas. An entry of an earlier term can be overwritten
+ * even after a quorum has stored it, so it commits only together with a later entry (§5.4.2, figure 8).
  */
 export function maybeCommit(raft: Raft, leader: Leader): boolean {
-  const held = leader.progress.majorityMatch()
-  // An empty configuration agrees to everything, to Infinity even: no entry is there, and none has a term.
-  return held > raft.log.committed && raft.log.term(held) === raft.term && commitTo(raft, held)
+  const quorumIndex = leader.progress.majorityMatch()
+  // An empty configuration yields Infinity, which fails the term check.
+  return (
+    quorumIndex > raft.log.committed &&
+    raft.log.term(quorumIndex) === raft.term &&
+    commitTo(raft, quorumIndex)
+  )
 }
 
-/** Has this leader committed an entry of its own term? Only then does it know what is committed at all (§8). */
+/** Returns whether an entry of the current term is committed. Until then a leader's commit index may be stale (§8). */
 export function hasCommittedInTerm(raft: Raft): boolean {
   return raft.log.term(raft.log.committed) === raft.term
 }

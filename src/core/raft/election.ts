@@ -1,47 +1,47 @@
-/** Elections: standing for one, asking around first, and deciding for whom to vote (§5.2, §5.4.1, thesis §9.6). */
+/** Leader election: campaigning, pre-vote and voting (§5.2, §5.4.1, thesis §9.6). */
 
 import type { MsgPreVote, MsgPreVoteResp, MsgVote, MsgVoteResp } from '../messages.ts'
 import { jointVote } from '../quorum/joint.ts'
-import type { VoteResult } from '../quorum/vote-result.ts'
+import type { VoteResult } from '../quorum/majority.ts'
 import { isVoter, voterIds } from '../conf-state.ts'
-import { hasRoomFor } from './proposal.ts'
+import { hasIndexesFor } from './proposal.ts'
 import { committedEntry } from './commit-by-vote.ts'
-import type { ElectionReason, ElectionRefusal, VoteRefusal } from '../trace.ts'
+import type { ElectionReason, ElectionRefusal, VoteRejectReason } from '../trace.ts'
 import type { EntryId, NodeId, Term } from '../types.ts'
 import type { Candidate, PreCandidate } from './role.ts'
 import { leaderOf, type Raft, trace } from './state.ts'
 import { becomeCandidate, becomePreCandidate } from './transitions.ts'
 
 /**
- * Stands for election, unless it leads already or must not: then it answers why. Who is told to by the leader does not ask
- * around first (thesis §3.10).
+ * Starts an election and returns null, or returns the reason why this node cannot. The target of a leadership transfer
+ * skips the pre-vote (thesis §3.10).
  */
 export function hup(raft: Raft, reason: ElectionReason): ElectionRefusal | 'already-leader' | null {
   if (raft.role.name === 'leader') return 'already-leader'
-  const why = whyHeldBack(raft, reason)
-  if (why !== null) trace(raft, { type: 'electionHeldBack', why })
+  const refusal = campaignRefusal(raft, reason)
+  if (refusal !== null) trace(raft, { type: 'electionSkipped', reason: refusal })
   else campaign(raft, reason, raft.options.preVote && reason !== 'transfer')
-  return why
+  return refusal
 }
 
-function whyHeldBack(raft: Raft, reason: ElectionReason): ElectionRefusal | null {
-  if (raft.ticks < raft.promisedUntil && reason !== 'transfer') return 'promised'
+function campaignRefusal(raft: Raft, reason: ElectionReason): ElectionRefusal | null {
+  if (raft.ticks < raft.leaseExpiresAt && reason !== 'transfer') return 'in-lease'
   if (!isPromotable(raft)) return 'not-promotable'
-  // Changes take effect when they are applied. Who has yet to apply a committed one might be elected by the majority of a
-  // configuration that is none any more, beside a leader of the new one (etcd#11284, etcd-io/raft#456).
+  // Configuration changes take effect when applied. With one unapplied, this node could win in the old configuration
+  // while another node leads the new one (etcd#11284, etcd-io/raft#456).
   if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'
   if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'term-overflow'
-  return hasRoomFor(raft.log, 1) ? null : 'index-overflow'
+  return hasIndexesFor(raft.log, 1) ? null : 'index-overflow'
 }
 
-/** May this node become leader? Only a voter, and none that waits for a snapshot to be installed. */
+/** Returns whether this node may become leader: it is a voter and has no snapshot waiting to be installed. */
 export function isPromotable(raft: Raft): boolean {
   return isVoter(raft.config, raft.id) && raft.log.unstable.snapshot === null
 }
 
 /**
- * Raises the term and asks everybody for their vote, itself included (§5.2).
- * @param preVote - asks first whether they would vote for it in the next term, which binds nobody (thesis §9.6)
+ * Increments the term and requests votes from all voters (§5.2).
+ * @param preVote - request non-binding votes for the next term instead, and keep the current term (thesis §9.6)
  */
 export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): void {
   if (preVote) becomePreCandidate(raft, reason)
@@ -51,12 +51,12 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
   const term = preVote ? raft.term + 1 : raft.term
-  // What is asked for tells of our term and our log. Sent before they are durable, a crash can take both back, and grants
-  // that arrive after it would elect a node that has lost what it was elected for.
-  const early = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
-  const answer = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
-  // One's own vote counts like any other: when it is durable, and not before.
-  raft.outbox.sendAfterPersist({ type: answer, from: id, to: id, term, reject: false, committed: null })
+  // A request advertises this node's term and log. If a crash loses them after the request was sent, delayed grants
+  // could elect a node that no longer has that log (ADR 0008). With synchronous writes, Ready delays the requests.
+  const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
+  const responseType = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
+  // Like any other vote, the candidate's own counts only once it is durable.
+  raft.outbox.sendAfterPersist({ type: responseType, from: id, to: id, term, reject: false, committed: null })
   for (const to of voterIds(raft.config)) {
     if (to === id) continue
     const request: MsgVote | MsgPreVote = {
@@ -70,12 +70,12 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
       priority: raft.priority,
       committed,
     }
-    if (early) raft.outbox.send(request)
+    if (sendBeforePersist) raft.outbox.send(request)
     else raft.outbox.sendAfterPersist(request)
   }
 }
 
-/** Answers a request for a vote or a pre-vote. Who asks need not be in our configuration, nor we in theirs (thesis §4.2.2). */
+/** Responds to a vote or pre-vote request. Neither node has to be in the other's configuration (thesis §4.2.2). */
 export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
   const preVote = m.type === 'MsgPreVote'
   const refusal = decideVote(m, {
@@ -83,70 +83,70 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
     vote: raft.vote,
     leader: leaderOf(raft),
     ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },
-    // Who may not stand for election has nothing to gain by refusing, and the others might wait for its vote for ever.
+    // A node that cannot become leader must not block an election with its priority.
     ownPriority: isPromotable(raft) ? raft.priority : -Infinity,
   })
-  if (refusal !== null) return refuseVote(raft, m, refusal)
-  // A grant carries the term that was asked about, or a pre-candidate would take it for stale.
+  if (refusal !== null) return rejectVote(raft, m, refusal)
+  // A grant carries the requested term. Otherwise a pre-candidate would discard it as stale.
   respond(raft, m, m.term, false)
   trace(raft, { type: 'voteGranted', candidate: m.from, preVote, voteTerm: m.term })
-  if (preVote) return // thesis §9.6: it binds nobody, and holds nobody's own election up
+  if (preVote) return // A pre-vote is not recorded and does not reset the election timer (thesis §9.6).
   raft.electionElapsed = 0
   raft.vote = m.from
 }
 
 /**
- * Answers no, with our own term (figure 2). Who asks in a term that is over learns of ours by that: not to answer a pre-vote
- * could keep both from ever being elected (etcd#8501).
+ * Rejects a request with the current term, so that a stale candidate catches up (figure 2). Ignoring a stale pre-vote
+ * instead could deadlock elections (etcd#8501).
  */
-export function refuseVote(raft: Raft, m: MsgVote | MsgPreVote, why: VoteRefusal): void {
+export function rejectVote(raft: Raft, m: MsgVote | MsgPreVote, reason: VoteRejectReason): void {
   respond(raft, m, raft.term, true)
   const preVote = m.type === 'MsgPreVote'
-  trace(raft, { type: 'voteRefused', candidate: m.from, preVote, voteTerm: m.term, why })
+  trace(raft, { type: 'voteRejected', candidate: m.from, preVote, voteTerm: m.term, reason })
 }
 
-/** What a vote is decided by, beside the request. */
-export interface Voter {
+/** The local state that decides a vote. */
+export interface VoterState {
   readonly ownTerm: Term
-  /** Whom we have voted for in our term. */
+  /** The candidate that this node voted for in `ownTerm`. */
   readonly vote: NodeId | null
-  /** The leader of our term, if we know it. */
+  /** The leader of `ownTerm`, if known. */
   readonly leader: NodeId | null
   readonly ownLast: EntryId
   readonly ownPriority: number
 }
 
-/** Why the vote is refused, or null if it is granted. */
-export function decideVote(m: MsgVote | MsgPreVote, voter: Voter): VoteRefusal | null {
-  // §5.2: one vote per term. To repeat it is safe, and needed if the answer was lost. A pre-vote is about a later term.
+/** Returns the reason to reject the request, or null to grant it. */
+export function decideVote(m: MsgVote | MsgPreVote, voter: VoterState): VoteRejectReason | null {
+  // One vote per term (§5.2). The same vote may be repeated in case the response was lost, and a pre-vote for a later
+  // term does not conflict with it.
   if (voter.vote !== m.from && !(m.type === 'MsgPreVote' && m.term > voter.ownTerm)) {
     if (voter.vote !== null) return 'already-voted'
-    // There is a leader in this very term, so there is nothing to vote about.
     if (voter.leader !== null) return 'leader-known'
   }
   const last = { term: m.lastLogTerm, index: m.lastLogIndex }
-  // §5.4.1: never help somebody to lead who may miss what is committed.
+  // Election restriction: a candidate with a stale log may lack committed entries (§5.4.1).
   if (!isUpToDate(last, voter.ownLast)) return 'stale-log'
-  // thesis §3.10: the leader has chosen its successor. Differs from raft-rs, where the voters may then still refuse it.
+  // Unlike in raft-rs, a leadership transfer overrides priorities (thesis §3.10).
   if (m.transfer) return null
-  // Of two logs that are equal, the node of higher priority is to lead. Differs from raft-rs, which asks for the longer log
-  // here: of two nodes, one with the later and one with the longer log, then neither might get the other's vote.
+  // Priority only breaks ties between equal logs. raft-rs compares log lengths here, so a node with the later log and a
+  // node with the longer log can reject each other forever.
   return isUpToDate(voter.ownLast, last) && voter.ownPriority > m.priority ? 'lower-priority' : null
 }
 
-/** Is `candidate`'s log at least as up-to-date as `own`? (§5.4.1: the later last term wins, then the longer log.) */
+/** Returns whether the candidate's log is at least as up-to-date, comparing last terms and then lengths (§5.4.1). */
 export function isUpToDate(candidate: EntryId, own: EntryId): boolean {
   return candidate.term > own.term || (candidate.term === own.term && candidate.index >= own.index)
 }
 
-/** Counts an answer to a request for a vote, and says how the election stands (§5.2). */
+/** Records a vote response and returns the state of the election (§5.2). */
 export function countVote(
   raft: Raft,
   self: Candidate | PreCandidate,
   m: MsgVoteResp | MsgPreVoteResp,
 ): VoteResult {
   const granted = !m.reject
-  // The first answer of a node stands: a repeated or reordered one cannot take it back.
+  // Only a voter's first response counts, so duplicate or reordered messages cannot change its vote.
   if (!self.votes.has(m.from)) {
     self.votes.set(m.from, granted)
     trace(raft, { type: 'voteCounted', voter: m.from, granted, preVote: self.name === 'pre-candidate' })

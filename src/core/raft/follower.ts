@@ -1,28 +1,28 @@
-/** What a follower does with each message: the table of contents of a follower's part of the protocol (§5.1). */
+/** Message handling for followers (§5.1). */
 
 import type { MsgProp } from '../messages.ts'
 import type { DropReason } from '../trace.ts'
 import { handleAppend } from './append-entries.ts'
 import { hup } from './election.ts'
-import { handleHeartbeat, noteLeader } from './heartbeat.ts'
+import { handleHeartbeat, recordLeaderContact } from './heartbeat.ts'
 import { handleSnapshot } from './install-snapshot.ts'
 import { handleReadIndexResponse } from './read-index.ts'
 import type { Follower, RoleMessage } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
-/** Answers why a proposal or a read was dropped, or null. */
+/** Handles a message. Returns the reason if a proposal or read was dropped, otherwise null. */
 export function stepFollower(raft: Raft, self: Follower, m: RoleMessage): DropReason | null {
   switch (m.type) {
     case 'MsgApp':
-      noteLeader(raft, self, m)
+      recordLeaderContact(raft, self, m)
       handleAppend(raft, m)
       return null
     case 'MsgHeartbeat':
-      noteLeader(raft, self, m)
+      recordLeaderContact(raft, self, m)
       handleHeartbeat(raft, m)
       return null
     case 'MsgSnap':
-      noteLeader(raft, self, m)
+      recordLeaderContact(raft, self, m)
       handleSnapshot(raft, m)
       return null
     case 'MsgProp':
@@ -50,17 +50,17 @@ export function stepFollower(raft: Raft, self: Follower, m: RoleMessage): DropRe
     case 'MsgAppResp':
     case 'MsgHeartbeatResp':
     case 'MsgVoteResp':
-    case 'MsgPreVoteResp': // answers to a role that this node has left
+    case 'MsgPreVoteResp': // Responses to a previous role.
       return null
   }
 }
 
-/** Passes a proposal on to the leader (§8). Whether it gets into the log is not heard of here. */
+/** Forwards a proposal to the leader (§8). The leader sends no response. */
 function forwardProposal(raft: Raft, self: Follower, m: MsgProp): DropReason | null {
   const dropped =
     self.leader === null ? 'no-leader' : raft.options.disableProposalForwarding ? 'forwarding-disabled' : null
   if (dropped === null)
     raft.outbox.send({ type: 'MsgProp', from: m.from, to: self.leader as number, entries: m.entries })
-  else trace(raft, { type: 'proposalDropped', why: dropped })
+  else trace(raft, { type: 'proposalDropped', reason: dropped })
   return dropped
 }

@@ -1,4 +1,4 @@
-/** Snapshots as the receiver sees them: one that goes beyond what is committed here replaces the whole log (§7). */
+/** The follower's side of snapshot transfer (§7). */
 
 import type { MsgSnap } from '../messages.ts'
 import { isMember } from '../conf-state.ts'
@@ -9,32 +9,33 @@ import { restoreConfig } from './membership.ts'
 import { type Raft, trace } from './state.ts'
 import { becomeFollower } from './transitions.ts'
 
-/** Takes in a snapshot of the leader of this term, and acknowledges what this node has then, once it is durable. */
+/** Restores the snapshot if it is needed, and acknowledges the resulting log once it is durable. */
 export function handleSnapshot(raft: Raft, m: MsgSnap): void {
   acknowledge(raft, m, restore(raft, m) ? raft.log.lastIndex : raft.log.committed)
 }
 
+/** Replaces the log and the configuration with the snapshot. Returns false if the snapshot was ignored. */
 function restore(raft: Raft, { snapshot, session }: MsgSnap): boolean {
   const { index, term, confState } = snapshot
-  if (index <= raft.log.committed) return ignored(raft, snapshot, 'stale')
-  // A leader that tracks this node (and therefore names a session) has made it a member after the snapshot was taken, and
-  // the change follows with the log. From anybody else it is of a group that this node does not belong to.
-  if (session === null && !isMember(confState, raft.id)) return ignored(raft, snapshot, 'not-a-member')
+  if (index <= raft.log.committed) return ignoreSnapshot(raft, snapshot, 'stale')
+  // A session means that the leader tracks this node, so it was added after the snapshot and the change follows in the
+  // log. Without a session, nothing shows that this node belongs to the sender's cluster.
+  if (session === null && !isMember(confState, raft.id)) return ignoreSnapshot(raft, snapshot, 'not-a-member')
   if (raft.log.matches(index, term)) {
-    // All of it is here already; only how far it is committed was not known (§7: "retain log entries following it").
+    // The log already contains the snapshot's last entry: "retain log entries following it" (§7).
     commitTo(raft, index)
-    return ignored(raft, snapshot, 'matches')
+    return ignoreSnapshot(raft, snapshot, 'matches')
   }
-  // One that an application sends may be of a term that this node has not heard of; with an older one it would lead a log
-  // that nobody takes from it.
-  if (term > raft.term && !raft.options.etcdCompat) becomeFollower(raft, term, null)
+  // A snapshot sent by the application can be ahead of this node's term. Peers would reject appends from a leader whose
+  // log has a higher term than the leader itself.
+  if (term > raft.term) becomeFollower(raft, term, null)
   raft.log.restore(snapshot)
   restoreConfig(raft, confState, index)
   trace(raft, { type: 'snapshotRestored', index })
   return true
 }
 
-function ignored(raft: Raft, snapshot: Snapshot, why: 'stale' | 'not-a-member' | 'matches'): false {
-  trace(raft, { type: 'snapshotIgnored', index: snapshot.index, why })
+function ignoreSnapshot(raft: Raft, snapshot: Snapshot, reason: 'stale' | 'not-a-member' | 'matches'): false {
+  trace(raft, { type: 'snapshotIgnored', index: snapshot.index, reason })
   return false
 }

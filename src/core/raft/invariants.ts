@@ -1,16 +1,15 @@
 /**
- * What is always true of a node, in itself and from one moment to the next. Checked after every call with the option
- * `invariants`, in tests and in the simulator. What takes several nodes to tell is the simulator's business.
+ * Invariants of a single node, checked after every call when the `invariants` option is set. The simulator checks the
+ * invariants that span several nodes.
  */
 
-import { InvariantError } from '../errors.ts'
-import { invariant } from '../invariant.ts'
+import { invariant, InvariantError } from '../errors.ts'
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from '../types.ts'
-import { validateConfState } from '../validity.ts'
+import { validateConfState } from '../validate.ts'
 import type { Leader } from './role.ts'
 import type { Raft } from './state.ts'
 
-/** What is remembered of a node to compare it with later. */
+/** The state that is compared between consecutive checks. */
 export interface Observed {
   readonly term: Term
   readonly vote: NodeId | null
@@ -21,13 +20,13 @@ export interface Observed {
   readonly config: ConfState
 }
 
-/** What to compare the next check with. */
+/** Captures the baseline for the next check. */
 export function observe({ term, vote, role, log, config }: Raft): Observed {
   const { committed, applied, lastIndex } = log
   return { term, vote, role: role.name, committed, applied, lastIndex, config }
 }
 
-/** Throws InvariantError, naming the property, if this node is what no node can be. Answers what to compare the next check with. */
+/** Throws InvariantError if an invariant is violated. Returns the baseline for the next check. */
 export function checkInvariants(raft: Raft, before: Observed): Observed {
   const now = observe(raft)
   checkState(raft, now)
@@ -48,8 +47,8 @@ function checkState({ id, log, appliedConfigIndex, configIndex }: Raft, { role, 
 
 function checkLeader({ log, term }: Raft, { pendingConfIndex, progress }: Leader): void {
   const { lastIndex } = log
-  const isOfTerm = log.lastTerm === term || log.unstable.snapshot !== null
-  invariant(isOfTerm, 'the last entry of a leader is of its own term (§8)')
+  const endsInCurrentTerm = log.lastTerm === term || log.unstable.snapshot !== null
+  invariant(endsInCurrentTerm, 'the last entry of a leader has the current term (§8)')
   invariant(pendingConfIndex <= lastIndex, 'pendingConfIndex <= lastIndex')
   for (const { id, match, next } of progress.all)
     if (match >= next || next > lastIndex + 1)
@@ -59,13 +58,13 @@ function checkLeader({ log, term }: Raft, { pendingConfIndex, progress }: Leader
 function checkChange(now: Observed, before: Observed): void {
   for (const name of ['term', 'committed', 'applied'] as const)
     if (now[name] < before[name])
-      throw new InvariantError(`${name} does not go back from ${before[name]} to ${now[name]}`)
+      throw new InvariantError(`${name} never decreases, but went from ${before[name]} to ${now[name]}`)
   if (now.term === before.term) {
-    invariant(before.vote === null || now.vote === before.vote, 'a vote is given once in a term (§5.2)')
-    const led = now.role === 'leader' && before.role === 'leader'
-    invariant(!led || now.lastIndex >= before.lastIndex, 'a leader deletes no entries (§5.3)')
+    invariant(before.vote === null || now.vote === before.vote, 'a node votes at most once per term (§5.2)')
+    const stayedLeader = now.role === 'leader' && before.role === 'leader'
+    invariant(!stayedLeader || now.lastIndex >= before.lastIndex, 'a leader deletes no entries (§5.3)')
   }
-  // Only a new one: configurations are frozen, and the first is from storage, whose answer was looked at.
-  const flaw = now.config === before.config ? null : validateConfState(now.config)
-  if (flaw !== null) throw new InvariantError(`the configuration is a proper one, but ${flaw}`)
+  // Configurations are immutable and the initial one was validated on load, so only a new one needs checking.
+  const problem = now.config === before.config ? null : validateConfState(now.config)
+  if (problem !== null) throw new InvariantError(`the configuration is valid, but ${problem}`)
 }

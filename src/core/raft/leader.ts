@@ -1,7 +1,7 @@
-/** What a leader does with each message: the table of contents of a leader's part of the protocol (§5.3). */
+/** Message handling for leaders (§5.3). */
 
 import type { DropReason } from '../trace.ts'
-import { maybeLeave } from './leaving.ts'
+import { maybeStepDownOnRemoval } from './membership.ts'
 import { proposeOnLeader } from './proposal.ts'
 import { acknowledgeRound, handleReadIndex } from './read-index.ts'
 import { handleAppendResponse, handleHeartbeatResponse } from './replication.ts'
@@ -9,14 +9,14 @@ import type { Leader, RoleMessage } from './role.ts'
 import type { Raft } from './state.ts'
 import { continueTransfer, startTransfer } from './transfer.ts'
 
-/** Answers why a proposal or a read was dropped, or null. */
+/** Handles a message. Returns the reason if a proposal or read was dropped, otherwise null. */
 export function stepLeader(raft: Raft, self: Leader, m: RoleMessage): DropReason | null {
   switch (m.type) {
     case 'MsgAppResp': {
       const progress = self.progress.get(m.from)
-      if (progress === undefined) return null // not a member any more
+      if (progress === undefined) return null // The sender was removed.
       if (handleAppendResponse(raft, self, progress, m)) continueTransfer(raft, self, progress)
-      maybeLeave(raft, self)
+      maybeStepDownOnRemoval(raft, self)
       return null
     }
     case 'MsgHeartbeatResp': {
@@ -38,11 +38,11 @@ export function stepLeader(raft: Raft, self: Leader, m: RoleMessage): DropReason
       return null
     case 'MsgApp':
     case 'MsgHeartbeat':
-    case 'MsgSnap': // there is no other leader in this term (§5.2): only a leader of an earlier term sends these, and that is settled
-    case 'MsgTimeoutNow': // it leads already
+    case 'MsgSnap': // A term has only one leader (§5.2), and step() has handled other terms.
+    case 'MsgTimeoutNow': // Already the leader.
     case 'MsgVoteResp':
-    case 'MsgPreVoteResp': // late votes of an election that is won
-    case 'MsgReadIndexResp': // an answer to a role that this node has left
+    case 'MsgPreVoteResp':
+    case 'MsgReadIndexResp': // Responses to a previous role.
       return null
   }
 }

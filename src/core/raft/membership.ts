@@ -1,68 +1,72 @@
 /**
- * Membership changes as they take effect: when they are applied (thesis §4.1), on every node alike. Differs from the paper,
- * where they do when they are appended: because of this no node stands for election with a committed change unapplied.
+ * Configuration changes (thesis §4.1). As in etcd/raft, a change takes effect when it is applied. In the paper it takes
+ * effect when it is appended (ADR 0004).
  */
 
-import { changeConfig } from '../confchange/changer.ts'
 import { canonicalConfState, isVoter } from '../conf-state.ts'
+import { changeConfig } from '../confchange/changer.ts'
 import type { ByteCount, ConfChangeEntry, ConfState, LogIndex } from '../types.ts'
 import { maybeCommit } from './commit.ts'
-import { beginToLeave } from './leaving.ts'
-import { proposeOnLeader } from './proposal.ts'
+import { appendNoOp, proposeOnLeader } from './proposal.ts'
 import { confirmReads, releaseParkedReads } from './read-index.ts'
 import { broadcastAppend, maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
+import { becomeFollower } from './transitions.ts'
 
-/** Makes a committed change. Throws ConfChangeError where it is impossible; then nothing has changed. */
+/** Applies a committed configuration change. Throws ConfChangeError, with no effect, if the change is invalid. */
 export function applyConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
-  // A snapshot that was installed meanwhile knows of it already: to make the change again would undo later ones (etcd#11510).
+  // An installed snapshot already includes this change. Applying it again would undo later changes (etcd#11510).
   if (entry.index <= raft.appliedConfigIndex) return raft.appliedConfig
   const { config, fresh } = changeConfig(raft.appliedConfig, entry.change)
   raft.appliedConfig = config
   raft.appliedConfigIndex = entry.index
-  // A snapshot that waits to be installed is ahead of the application, which must be told what holds as of this entry: it
-  // may make a snapshot of its own with it.
+  // A pending snapshot has already activated a newer configuration. Still return the configuration as of this entry,
+  // because the application may store it in a snapshot.
   if (entry.index <= raft.configIndex) return config
   raft.configIndex = entry.index
   switchConfig(raft, config, fresh)
   return config
 }
 
-/** Leaves the membership as it is in spite of a committed change. */
+/** Marks a committed configuration change as applied without changing the configuration. */
 export function skipConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
   raft.configIndex = Math.max(raft.configIndex, entry.index)
   raft.appliedConfigIndex = Math.max(raft.appliedConfigIndex, entry.index)
   return raft.appliedConfig
 }
 
-/** The membership comes with a snapshot. */
+/** Activates the configuration of a received snapshot. */
 export function restoreConfig(raft: Raft, confState: ConfState, index: LogIndex): void {
   raft.configIndex = index
   switchConfig(raft, canonicalConfState(confState), new Set())
 }
 
-/** The snapshot is installed: its membership is what the application goes on from. */
+/** Updates the applied configuration after the application has installed a snapshot. */
 export function installConfig(raft: Raft, confState: ConfState, index: LogIndex): void {
   if (index <= raft.appliedConfigIndex) return
   raft.appliedConfig = canonicalConfState(confState)
   raft.appliedConfigIndex = index
 }
 
-/** Entries up to `index` are applied: `size` bytes as counted for the limit on applying, `payload` as for proposals. */
+/**
+ * Records that the entries up to `index` are applied.
+ * @param size - their encoded size, counted against `maxCommittedSizePerReady`
+ * @param payload - their payload size, counted against `maxUncommittedSize`
+ */
 export function appliedTo(raft: Raft, index: LogIndex, size: ByteCount, payload: ByteCount): void {
   const { log, role } = raft
   log.appliedTo(Math.max(index, log.applied), size)
   if (role.name !== 'leader') return
-  // It may have been proposed in an earlier term, and never have been counted.
+  // Clamp at 0: entries from earlier terms were never counted.
   role.uncommittedSize = Math.max(0, role.uncommittedSize - payload)
   maybeLeaveJoint(raft, role)
 }
 
 /**
- * Proposes the end of a joint configuration that is committed and in force, if it is to end by itself (thesis §4.3). Whenever
- * this is dropped, because of a transfer for one, another occasion brings another try (etcd#12136).
+ * Proposes to leave an applied joint configuration that has `autoLeave` set (thesis §4.3). If the proposal is dropped,
+ * for example during a leadership transfer, the next apply or election timeout retries it (etcd#12136).
  */
 export function maybeLeaveJoint(raft: Raft, leader: Leader): void {
   if (raft.config.autoLeave && raft.log.applied >= leader.pendingConfIndex)
@@ -72,27 +76,51 @@ export function maybeLeaveJoint(raft: Raft, leader: Leader): void {
 function switchConfig(raft: Raft, config: ConfState, fresh: ReadonlySet<number>): void {
   raft.config = config
   trace(raft, { type: 'configChanged', confState: config })
-  if (raft.role.name === 'leader') followConfig(raft, raft.role, fresh)
+  if (raft.role.name === 'leader') reconfigureLeader(raft, raft.role, fresh)
 }
 
-/** On a leader: who is in, who is out, and what that changes at once. */
-function followConfig(raft: Raft, leader: Leader, fresh: ReadonlySet<number>): void {
+/** Updates the leader's state for a new configuration. */
+function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number>): void {
   const { config } = raft
-  // A new member is probed from our end; heard from, so that it is given an election timeout to answer.
+  // New members are probed from the end of the log. They start as active, so that they survive the next quorum check.
   leader.progress.reconfigure(config, fresh, Math.max(raft.log.lastIndex, 1), true)
   if (leader.transferee !== null && !isVoter(config, leader.transferee))
     abortTransfer(raft, leader, 'removed')
-  const isOut = leader.progress.get(raft.id)?.isLearner ?? true
-  // thesis §4.2.2: a leader manages the group without counting itself until its removal is committed, and then goes.
-  if (isOut && raft.options.stepDownOnRemoval) beginToLeave(raft, leader)
-  if (isOut && raft.options.etcdCompat) return
-  // The quorum may have shrunk, and what waited for it may be confirmed or committed now.
+  const isRemoved = leader.progress.get(raft.id)?.isLearner ?? true
+  // A removed leader manages the cluster without counting itself until it steps down (thesis §4.2.2).
+  if (isRemoved && raft.options.stepDownOnRemoval) startStepDownOnRemoval(raft, leader)
+  if (isRemoved && !raft.options.deviations.deferredStepDown) return
+  // A smaller quorum may be enough to confirm pending reads and commit pending entries.
   confirmReads(raft, leader)
   if (maybeCommit(raft, leader)) {
     releaseParkedReads(raft, leader)
     return broadcastAppend(raft, leader)
   }
-  // Else tell new members at once that there is something to catch up with.
+  // Probe new members now instead of at the next heartbeat.
   for (const progress of leader.progress.all)
     if (progress.id !== raft.id) maybeSendAppend(raft, progress, false)
+}
+
+/**
+ * Starts stepping down after the leader has applied its own removal or demotion (thesis §4.2.2).
+ *
+ * The remaining voters may not know that the change is committed, in which case they still need this node's vote. The
+ * leader therefore commits one more entry first. Followers persist that entry atomically with the commit index, so
+ * once it commits, a quorum of the new configuration durably knows of the change.
+ */
+export function startStepDownOnRemoval(raft: Raft, leader: Leader): void {
+  if (!raft.options.deviations.deferredStepDown) return stepDownOnRemoval(raft)
+  if (leader.stepDownIndex !== null) return
+  leader.stepDownIndex = raft.log.lastIndex + 1
+  appendNoOp(raft, leader)
+}
+
+/** Steps down if this leader was removed and its final entry is committed. */
+export function maybeStepDownOnRemoval(raft: Raft, { stepDownIndex }: Leader): void {
+  if (stepDownIndex !== null && raft.log.committed >= stepDownIndex) stepDownOnRemoval(raft)
+}
+
+function stepDownOnRemoval(raft: Raft): void {
+  trace(raft, { type: 'steppedDown', reason: 'removed' })
+  becomeFollower(raft, raft.term, null)
 }

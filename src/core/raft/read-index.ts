@@ -1,4 +1,4 @@
-/** Linearizable reads without a log entry: the leader makes sure that it still leads, then names the index to wait for (thesis §6.4). */
+/** ReadIndex: the leader confirms its leadership, then returns the index that a read must wait for (thesis §6.4). */
 
 import type { MsgHeartbeatResp, MsgReadIndexResp } from '../messages.ts'
 import type { LogIndex } from '../types.ts'
@@ -8,76 +8,76 @@ import type { ReadRequest } from './read-only.ts'
 import type { Leader } from './role.ts'
 import type { Raft } from './state.ts'
 
-/** On a leader: takes in a read of its own or of a follower. */
+/** Handles a local or forwarded read request on the leader. */
 export function handleReadIndex(raft: Raft, leader: Leader, request: ReadRequest): void {
-  // §8: a new leader does not know what is committed before it has committed an entry of its own term.
+  // A new leader's commit index may be stale until it commits an entry of its own term (§8).
   if (!hasCommittedInTerm(raft)) leader.reads.parked.push(request)
   else confirmLeadership(raft, leader, request)
 }
 
-/** Something was committed in this term: reads that waited for it go on. */
+/** Resumes the reads that were waiting for the first commit of this term. */
 export function releaseParkedReads(raft: Raft, leader: Leader): void {
   if (leader.reads.parked.length === 0 || !hasCommittedInTerm(raft)) return
   for (const request of leader.reads.parked.splice(0)) confirmLeadership(raft, leader, request)
 }
 
-/** A heartbeat was answered: reads of its round and before are confirmed once a majority has answered. */
+/** Records a heartbeat response and completes the reads that it confirms. */
 export function acknowledgeRound(raft: Raft, leader: Leader, m: MsgHeartbeatResp): void {
-  // Bytes are never of this leader, which sends numbers.
+  // This implementation sends only round numbers as context.
   if (typeof m.context !== 'number') return
   leader.reads.acknowledge(m.from, m.context)
   confirmReads(raft, leader)
 }
 
-/** Answers the reads whose round a majority has answered; also after a change of who that majority is. */
+/** Completes the reads whose round a quorum has acknowledged. */
 export function confirmReads(raft: Raft, leader: Leader): void {
   if (!leader.reads.isWaiting) return
   for (const read of leader.reads.confirm(confirmedRound(raft, leader))) respond(raft, read, read.index)
 }
 
-/** Sends the round that new reads wait for, one for all that came in since the last. */
+/** Sends one heartbeat round for all reads received since the previous round. */
 export function flushReadRound(raft: Raft, leader: Leader): void {
   if (!leader.reads.roundDue) return
   if (raft.options.readOnly === 'safe') leader.reads.nextRound()
   broadcastHeartbeat(raft, leader)
-  // Without others to vote nobody answers, nor need they.
+  // The leader alone may be a quorum.
   confirmReads(raft, leader)
 }
 
-/** On whoever asked: the leader has confirmed a read. */
+/** Reports a forwarded read that the leader has confirmed. */
 export function handleReadIndexResponse(raft: Raft, m: MsgReadIndexResp): void {
   raft.readStates.push({ index: m.index, context: m.context })
 }
 
 function confirmLeadership(raft: Raft, leader: Leader, request: ReadRequest): void {
   const { committed } = raft.log
-  if (isAlone(raft) || (request.requireQuorum !== true && hasLease(raft, leader)))
+  if (isSoleVoter(raft) || (request.requireQuorum !== true && hasLease(raft, leader)))
     return respond(raft, request, committed)
   leader.reads.add(request, committed)
   if (!raft.options.coalesceAppends) flushReadRound(raft, leader)
 }
 
-/** Is this node the only one to vote? Then nobody else can have been elected. */
-function isAlone(raft: Raft): boolean {
+/** Returns whether this node is the only voter, in which case no other leader can exist. */
+function isSoleVoter(raft: Raft): boolean {
   const { voters, votersOutgoing } = raft.config
   return votersOutgoing.length === 0 && voters.length === 1 && voters[0] === raft.id
 }
 
 /**
- * A majority has answered a round of heartbeats so lately that none of them can have voted for anybody else since
- * (thesis §6.4.1). Each of them waits `electionTick` of its own ticks, the first of which may follow at once: hence one less.
+ * Returns whether a quorum acknowledged a heartbeat so recently that it cannot have elected another leader (thesis
+ * §6.4.1). Followers wait `electionTick` ticks, but their first tick may fire immediately, so the lease is one shorter.
  */
 function hasLease(raft: Raft, leader: Leader): boolean {
-  // Who is told to stand for election does not wait for any lease to end (thesis §3.10).
+  // The target of a leadership transfer campaigns without waiting for the lease to expire (thesis §3.10).
   if (raft.options.readOnly !== 'lease-based' || leader.timeoutNowSent) return false
   const start = leader.reads.leaseStart(confirmedRound(raft, leader))
   return start !== null && raft.ticks - start < raft.options.electionTick - 1
 }
 
-/** The last round that a majority of each half has answered; this node answers its own at once. */
+/** Returns the latest round acknowledged by a quorum. The leader implicitly acknowledges every round. */
 function confirmedRound(raft: Raft, leader: Leader): number {
   const { reads } = leader
-  return leader.progress.majorityOf(({ id }) => (id === raft.id ? reads.round : reads.reached(id)))
+  return leader.progress.majorityOf(({ id }) => (id === raft.id ? reads.round : reads.acknowledgedRound(id)))
 }
 
 function respond(raft: Raft, request: ReadRequest, index: LogIndex): void {

@@ -1,39 +1,38 @@
 /**
- * The reads that wait for a leader to be sure that it still is one (thesis §6.4). Rounds of heartbeats are numbered by the
- * leader itself: a number chosen by the client could be used again, and an old answer would then confirm a new read.
+ * The queue of reads that wait for a heartbeat round to confirm leadership (thesis §6.4). The leader numbers the rounds
+ * itself. A client-supplied context could be reused, and a delayed response would then confirm a newer read.
  */
 
-import { lastOf } from '../list-parts.ts'
 import type { LogIndex, NodeId } from '../types.ts'
 
-/** A read, as it came in. */
+/** A request for a read index. */
 export interface ReadRequest {
-  /** Who asked: this node, or a follower that gets the answer. */
+  /** The requesting node: the leader itself or a follower. */
   readonly from: NodeId
   readonly context: Uint8Array
-  /** A lease does not do for it. */
+  /** Confirm by a heartbeat round even if the leader holds a lease. */
   readonly requireQuorum?: boolean
 }
 
 interface WaitingRead extends ReadRequest {
-  /** What was committed when it came in: what it has to see. */
+  /** The commit index when the request arrived. */
   readonly index: LogIndex
-  /** The first round that was sent after it came in. */
+  /** The first round sent after the request arrived. */
   readonly round: number
 }
 
-/** A read that is confirmed. */
+/** A read that may be served once `index` is applied. */
 export interface ConfirmedRead extends ReadRequest {
   readonly index: LogIndex
 }
 
-/** The queue of one leader in one term. */
+/** The pending reads of a leader in one term. */
 export class ReadOnly {
-  /** Reads that came before the leader had committed an entry of its own term, and cannot know yet what to see (§8). */
+  /** Reads received before the leader committed an entry of its own term (§8). */
   readonly parked: ReadRequest[] = []
-  /** Does a round have to be sent for what came in since the last one? */
+  /** Whether a read has arrived since the last round. */
   roundDue = false
-  // What is before #head is confirmed: an answer may confirm one of very many, and the array is cut only now and then.
+  // Reads before #head are confirmed. They are removed in batches to keep confirmation amortized O(1).
   #waiting: WaitingRead[] = []
   #head = 0
   #round = 0
@@ -45,56 +44,56 @@ export class ReadOnly {
     return this.#round
   }
 
-  /** Is anybody waiting for a confirmation? */
+  /** Whether any read is waiting for a round. */
   get isWaiting(): boolean {
     return this.#waiting.length > this.#head
   }
 
-  /** All that has not been answered. */
+  /** Returns all unconfirmed reads. */
   pending(): readonly ReadRequest[] {
     return [...this.parked, ...this.#waiting.slice(this.#head)]
   }
 
-  /** Queues a read at the commit index, for the next round. */
+  /** Queues a read at `index` for the next round. */
   add(request: ReadRequest, index: LogIndex): void {
     this.#waiting.push({ from: request.from, context: request.context, index, round: this.#round + 1 })
     this.roundDue = true
   }
 
-  /** Begins a round. @returns its number */
+  /** Starts a round and returns its number. */
   nextRound(): number {
     this.roundDue = false
     return ++this.#round
   }
 
   /**
-   * Notes when a round went out, for a lease.
-   * @param horizon - the tick before which a round cannot give a lease any more: such rounds are forgotten
+   * Records the tick at which the current round was sent.
+   * @param horizon - rounds sent before this tick are too old for a lease and are discarded
    */
-  sentAt(tick: number, horizon: number): void {
+  recordSent(tick: number, horizon: number): void {
     while ((this.#roundSentAt[0]?.tick ?? Infinity) < horizon) this.#roundSentAt.shift()
-    // The first of a tick stands for all of them: there may be one for each read.
-    if (lastOf(this.#roundSentAt)?.tick !== tick) this.#roundSentAt.push({ round: this.#round, tick })
+    // There may be one round per read, so keep only the first of each tick.
+    if (this.#roundSentAt.at(-1)?.tick !== tick) this.#roundSentAt.push({ round: this.#round, tick })
   }
 
-  /** `from` has answered a heartbeat of this round, and so of all before. */
+  /** Records that `from` has acknowledged `round`, which implies all earlier rounds. */
   acknowledge(from: NodeId, round: number): void {
-    if (round > this.reached(from)) this.#acks.set(from, round)
+    if (round > this.acknowledgedRound(from)) this.#acks.set(from, round)
   }
 
-  /** The last round that `id` has answered. */
-  reached(id: NodeId): number {
+  /** Returns the latest round that `id` has acknowledged. */
+  acknowledgedRound(id: NodeId): number {
     return this.#acks.get(id) ?? 0
   }
 
-  /** A majority has answered `round`: takes out the reads that this confirms, in the order they came. */
+  /** Removes and returns, in arrival order, the reads confirmed by a quorum's acknowledgment of `round`. */
   confirm(round: number): readonly ConfirmedRead[] {
     const waiting = this.#waiting
     let end = this.#head
     while (end < waiting.length && (waiting[end] as WaitingRead).round <= round) end++
     const confirmed = waiting.slice(this.#head, end)
     this.#head = end
-    // What is left moves down only when that is no more than what was confirmed since the last time.
+    // Compact once at least half of the array is confirmed.
     if (2 * end >= waiting.length) {
       this.#waiting = waiting.slice(end)
       this.#head = 0
@@ -102,7 +101,7 @@ export class ReadOnly {
     return confirmed
   }
 
-  /** The tick at which the newest round up to `round` was sent; null if there is none. Forgets all before it. */
+  /** Returns the tick at which `round` was sent, or null if it is no longer recorded. Discards earlier rounds. */
   leaseStart(round: number): number | null {
     while (this.#roundSentAt.length > 1 && (this.#roundSentAt[1]?.round ?? Infinity) <= round)
       this.#roundSentAt.shift()

@@ -1,10 +1,9 @@
-/** Log replication as the leader does it: what to send to whom, and what follows from the answers (§5.3). */
+/** The leader's side of log replication (§5.3). */
 
 import { payloadsSize } from '../entry-size.ts'
-import { none } from '../list-parts.ts'
+import { emptyArray, type LogIndex } from '../types.ts'
 import type { MsgAppResp, MsgAppRespAccept, MsgAppRespReject } from '../messages.ts'
 import type { Progress } from '../tracker/progress.ts'
-import type { LogIndex } from '../types.ts'
 import { acknowledge } from './append-entries.ts'
 import { maybeCommit } from './commit.ts'
 import { releaseParkedReads } from './read-index.ts'
@@ -12,7 +11,7 @@ import type { Leader } from './role.ts'
 import { maybeSendSnapshot } from './snapshot.ts'
 import type { Raft } from './state.ts'
 
-/** Sends everybody what is new: at once, or with `coalesceAppends` when the next Ready is made. */
+/** Sends new entries and the commit index to every peer. With `coalesceAppends`, defers this to the next Ready. */
 export function broadcastAppend(raft: Raft, leader: Leader): void {
   if (raft.options.coalesceAppends) {
     leader.appendsDue = true
@@ -22,30 +21,29 @@ export function broadcastAppend(raft: Raft, leader: Leader): void {
 }
 
 /**
- * With `coalesceAppends`: sends what has come together since the last Ready, to each follower as much as it may take.
- * @param announced - up to where the followers are to hear what is committed, even by an empty message. That is where the application
- * was before: it often proposes when it has applied something, and then the next entries take the commit along
+ * Sends the appends deferred by `coalesceAppends`, up to each follower's flow control limit.
+ * @param announceUpTo - the commit index that followers must learn now, even by an empty MsgApp. It lags one Ready behind,
+ * because applying an entry often triggers a new proposal, whose MsgApp carries the newer commit index for free.
  */
-export function flushAppends(raft: Raft, leader: Leader, announced: LogIndex): void {
-  // Without asynchronous writes a node is told of its own by `advance`, and needs no message for that.
+export function flushAppends(raft: Raft, leader: Leader, announceUpTo: LogIndex): void {
+  // With synchronous writes, `advance` performs the leader's own acknowledgment.
   if (leader.selfAckDue && raft.options.asyncStorageWrites) acknowledgeSelf(raft, leader)
   if (!leader.appendsDue) return
   const { committed } = raft.log
-  // A membership change is told at once: whom it removes nothing is sent to later.
-  const told = announced < leader.pendingConfIndex ? committed : announced
-  leader.appendsDue = told < committed
-  const { all } = leader.progress
-  for (let i = 0; i < all.length; i++) {
-    const progress = all[i] as Progress
+  // Announce a committed configuration change immediately: once it is applied, a removed node receives nothing more.
+  const commitToSend = announceUpTo < leader.pendingConfIndex ? committed : announceUpTo
+  leader.appendsDue = commitToSend < committed
+  for (const progress of leader.progress.all) {
     if (progress.id === raft.id) continue
-    // Without entries only if it tells of a commit that the follower does not know.
-    if (maybeSendAppend(raft, progress, progress.canBumpCommit(told))) sendWhilePossible(raft, progress)
+    // Send an empty MsgApp only if it advances the follower's commit index.
+    if (maybeSendAppend(raft, progress, progress.canBumpCommit(commitToSend)))
+      sendWhilePossible(raft, progress)
   }
 }
 
 /**
- * Sends one MsgApp, or a snapshot where its entries are compacted. Answers whether anything was sent.
- * @param sendIfEmpty - send a MsgApp without entries too: it tells of the commit index, and is a probe
+ * Sends one MsgApp, or a snapshot if the entries are compacted. Returns whether a message was sent.
+ * @param sendIfEmpty - send even without entries, to probe the follower or update its commit index
  */
 export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = true): boolean {
   if (progress.paused) return false
@@ -53,10 +51,10 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
   const prevLogIndex = progress.next - 1
   const prevLogTerm = log.term(prevLogIndex)
   if (typeof prevLogTerm === 'string') return maybeSendSnapshot(raft, progress)
-  // With the window used up an empty one goes out now and then, or nothing would be heard again if all of it were lost.
-  const entries = progress.full ? none : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
+  // When the in-flight window is full, an empty MsgApp lets replication recover if all messages in flight were lost.
+  const entries = progress.full ? emptyArray : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
   if (entries.length === 0 && !sendIfEmpty) return false
-  // The log may have been compacted between the two questions.
+  // Storage may have been compacted since the term lookup.
   if (entries === 'compacted') return maybeSendSnapshot(raft, progress)
   const { id: to, session } = progress
   const commit = log.committed
@@ -71,43 +69,44 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
     entries,
     commit,
   })
-  progress.sent(entries.length, payloadsSize(entries), commit)
+  progress.sentEntries(entries.length, payloadsSize(entries), commit)
   return true
 }
 
 /**
- * The leader's log has grown: it acknowledges to itself like any follower, when the entries are durable. It must not count
- * itself before (thesis §10.2.1, etcd#14370).
+ * Queues the leader's acknowledgment of its own entries. Like a follower, the leader counts toward the quorum only
+ * after they are durable (thesis §10.2.1, etcd#14370).
  */
 export function acknowledgeSelf(raft: Raft, leader: Leader): void {
   leader.selfAckDue = false
   acknowledge(raft, { from: raft.id, session: null }, raft.log.lastIndex)
 }
 
-/** A follower, or this node's own storage, answers a MsgApp. Answers whether it is known to hold more than before. */
+/** Handles a MsgAppResp from a follower or the leader itself. Returns whether replication made progress. */
 export function handleAppendResponse(raft: Raft, leader: Leader, progress: Progress, m: MsgAppResp): boolean {
-  // An answer to an earlier tracking of this follower: since then it was removed, and may have come back without its log.
+  // A stale session: the follower has since been removed and added again, possibly with an empty log (ADR 0005).
   if (m.session !== null && m.session !== progress.session) return false
   progress.recentActive = true
-  // Everybody answers without one to a snapshot that the application has sent by itself. Only a rejection is an answer to us for sure.
-  if (m.session !== null || m.reject) progress.namesSession = m.session !== null
+  // Detect peers without session support. An acceptance without a session is inconclusive, because it may be the
+  // response to a snapshot that the application sent.
+  if (m.session !== null || m.reject) progress.echoesSession = m.session !== null
   if (!m.reject) return handleAccept(raft, leader, progress, m)
   handleReject(raft, progress, m)
   return false
 }
 
-/** A follower answers a heartbeat: it is there, so try again whatever may have been lost. */
+/** Marks the follower as active and resumes replication, in case earlier messages were lost. */
 export function handleHeartbeatResponse(raft: Raft, progress: Progress): void {
   progress.recentActive = true
   progress.resume()
-  // While probing even if nothing is missing, for only an answer to a MsgApp ends the probing.
+  // Probe even an up-to-date follower, because only a MsgAppResp ends StateProbe.
   if (progress.match < raft.log.lastIndex || progress.state.name === 'StateProbe')
     maybeSendAppend(raft, progress)
 }
 
-/** The logs part before `m.rejected`: go back, a whole term at a time, and try again (§5.3). */
+/** Moves `next` back, skipping whole terms, and probes again (§5.3). */
 function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void {
-  // The follower has nothing of a later term than the hint's at or below it; nor can we agree where our own is later.
+  // The follower's entries up to the hint have at most the hint's term, so local entries of later terms cannot match.
   const hint = m.hint.term > 0 ? raft.log.findConflictByTerm(m.hint.index, m.hint.term).index : m.hint.index
   if (!progress.maybeDecrement(m.rejected, hint)) return
   if (progress.state.name === 'StateReplicate') progress.becomeProbe()
@@ -115,17 +114,16 @@ function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void
 }
 
 function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppRespAccept): boolean {
-  // A probed follower that turns out to lack nothing is known to be in step as well (etcd-io/raft#52).
-  const inStep = progress.match === m.match && progress.state.name === 'StateProbe'
-  if (!progress.maybeUpdate(m.match) && !inStep) return false
+  // A probe also succeeds if it only confirms the known match index (etcd-io/raft#52).
+  const confirmsMatch = progress.match === m.match && progress.state.name === 'StateProbe'
+  if (!progress.maybeUpdate(m.match) && !confirmsMatch) return false
   if (progress.state.name === 'StateProbe') progress.becomeReplicate()
   else if (progress.state.name === 'StateReplicate') progress.freeInflights(m.match)
-  // Any snapshot that reconnects the follower with our log will do, be it the one that was sent or not.
+  // StateSnapshot ends once the follower can continue from the log, whichever snapshot it installed.
   else if (progress.match + 1 >= raft.log.firstIndex) progress.becomeReplicate()
 
   const isSelf = progress.id === raft.id
-  // What is committed needs no further majority. In the reference it may make up for a change of the membership that committed nothing.
-  if ((m.match > raft.log.committed || raft.options.etcdCompat) && maybeCommit(raft, leader)) {
+  if (maybeCommit(raft, leader)) {
     releaseParkedReads(raft, leader)
     broadcastAppend(raft, leader)
   } else if (!isSelf && raft.options.coalesceAppends) {
@@ -133,7 +131,7 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
   } else if (!isSelf && progress.canBumpCommit(raft.log.committed)) {
     maybeSendAppend(raft, progress)
   }
-  // The window may have room again for several messages.
+  // The acknowledgment may have freed several slots of the in-flight window.
   if (!isSelf && !raft.options.coalesceAppends) sendWhilePossible(raft, progress)
   return true
 }

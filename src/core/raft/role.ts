@@ -1,6 +1,6 @@
 /**
- * The four roles and the data that exists only in each of them (§5.1, figure 2). A change of role makes a new object,
- * so nothing of an old one is left over.
+ * The roles and their volatile state (§5.1, figure 2). Every transition creates a new object, so no state leaks from
+ * one role into the next.
  */
 
 import type { MsgPreVote, MsgVote, PeerMessage } from '../messages.ts'
@@ -9,53 +9,52 @@ import type { ElectionReason } from '../trace.ts'
 import type { ByteCount, LogIndex, NodeId } from '../types.ts'
 import type { ReadOnly } from './read-only.ts'
 
-/** Answers requests, and waits for a leader or its own timeout. */
+/** Responds to leaders and candidates until its election timer expires. */
 export interface Follower {
   readonly name: 'follower'
-  /** The leader of this term, as soon as it has been heard from. */
+  /** The leader of the current term, if known. */
   leader: NodeId | null
 }
 
-/** Asks whether it would be elected, before it raises its term (thesis §9.6). */
+/** Checks that it could win an election before it increments its term (thesis §9.6). */
 export interface PreCandidate {
   readonly name: 'pre-candidate'
-  /** The first answer of each node counts. */
+  /** Whether each voter that has responded granted its vote. */
   readonly votes: Map<NodeId, boolean>
-  /** Why it asks. */
   readonly reason: ElectionReason
 }
 
-/** Has raised its term and asks for votes (§5.2). */
+/** Has incremented its term and is requesting votes (§5.2). */
 export interface Candidate {
   readonly name: 'candidate'
   readonly votes: Map<NodeId, boolean>
 }
 
-/** The one node of its term that appends to the log (§5.3). */
+/** Accepts proposals and replicates the log (§5.3). */
 export interface Leader {
   readonly name: 'leader'
   readonly progress: ProgressMap
   readonly reads: ReadOnly
-  /** Whom leadership is being handed to (thesis §3.10); proposals are dropped meanwhile. */
+  /** The target of a leadership transfer (thesis §3.10). Proposals are dropped while it is set. */
   transferee: NodeId | null
   /** Ticks since the transfer began. */
   transferElapsed: number
-  /** Has anybody been told to stand for election? From then on this leader's lease is worth nothing. */
+  /** Whether MsgTimeoutNow was sent. That invalidates the lease for the rest of the term. */
   timeoutNowSent: boolean
-  /** No membership change is proposed before this index is applied: it may be one (thesis §4.1). */
+  /** The highest index that may hold a configuration change. The next change waits until it is applied (thesis §4.1). */
   pendingConfIndex: LogIndex
-  /** Payload bytes that were proposed here and are not applied yet. */
+  /** Payload bytes appended by this leader and not yet applied. */
   uncommittedSize: ByteCount
-  /** Once this node has applied its own removal: the index with whose commit it goes; `null` before. See leaving.ts. */
-  leavesAt: LogIndex | null
-  /** With coalesceAppends: something was appended or committed that the followers have not been sent yet. */
+  /** Set once the leader has applied its own removal. It steps down when this index commits. */
+  stepDownIndex: LogIndex | null
+  /** With `coalesceAppends`: there are entries or a commit index to send with the next Ready. */
   appendsDue: boolean
-  /** With coalesceAppends: the leader's own log has grown beyond what it has acknowledged to itself. */
+  /** With `coalesceAppends`: the leader has yet to queue the acknowledgment of its own entries. */
   selfAckDue: boolean
 }
 
-/** What a node is at the moment. */
+/** The current role of a node. */
 export type Role = Follower | PreCandidate | Candidate | Leader
 
-/** What comes to a role: requests for votes are answered by every role alike, in step.ts. */
+/** The messages handled per role. Vote requests are handled the same way in every role, in step.ts. */
 export type RoleMessage = Exclude<PeerMessage, MsgVote | MsgPreVote>

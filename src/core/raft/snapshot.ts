@@ -1,35 +1,39 @@
-/** Snapshots as the leader sees them: sent to whoever is too far behind for the log, and what became of them (§7). */
+/** The leader's side of snapshot transfer (§7), and the transport's delivery reports. */
 
 import { isMember } from '../conf-state.ts'
-import { flawed } from '../log/checked-reader.ts'
+import { invalidStorageResult } from '../log/checked-reader.ts'
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
-/** What became of a snapshot on its way. */
+/** The result of sending a snapshot, as passed to `RawNode.reportSnapshot`. */
 export type SnapshotOutcome = 'finish' | 'failure'
 
-/** Sends a snapshot in place of entries that are compacted. Answers whether it did. */
+/** Sends a snapshot to a follower that needs compacted entries. Returns whether it was sent. */
 export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
-  // A snapshot is dear, and whoever has not been heard from lately would not get it anyhow.
+  // Snapshots are expensive, and an inactive follower is unlikely to receive one.
   if (!progress.recentActive) return false
   const snapshot = raft.log.snapshot()
   if (snapshot === 'temporarily-unavailable') return false
-  // It would leave the follower where entries are missing, and the next would be no better.
-  if (snapshot.index + 1 < raft.log.firstIndex && !raft.options.etcdCompat)
-    throw flawed(
+  // With a gap between the snapshot and the log, the follower could never catch up.
+  if (snapshot.index + 1 < raft.log.firstIndex)
+    throw invalidStorageResult(
       'snapshot()',
-      `it is of ${snapshot.index}, and its log begins at ${raft.log.firstIndex}`,
+      `the snapshot ends at index ${snapshot.index}, but the log starts at ${raft.log.firstIndex}`,
       snapshot,
     )
-  // Whoever starts from that would take the next change of the membership for all of it, and elect itself.
-  if (snapshot.index > 0 && snapshot.confState.voters.length === 0 && !raft.options.etcdCompat)
-    throw flawed('snapshot()', `it is of ${snapshot.index} and names no voter`, snapshot)
+  // The receiver would apply the next configuration change to an empty configuration and could elect itself.
+  if (snapshot.index > 0 && snapshot.confState.voters.length === 0)
+    throw invalidStorageResult(
+      'snapshot()',
+      `the snapshot at index ${snapshot.index} has no voters`,
+      snapshot,
+    )
   const { id: to, session } = progress
-  // etcd-io/raft and raft-rs refuse one that they are no members as of, and would be sent it again and again. Our own take it:
-  // the change that made them members follows with the log.
-  if (!progress.namesSession && !isMember(snapshot.confState, to) && !raft.options.etcdCompat) {
+  // A peer that does not echo its session runs etcd/raft or raft-rs. Those reject a snapshot that does not list them as
+  // a member, so it would be resent forever (ADR 0005).
+  if (session !== null && !progress.echoesSession && !isMember(snapshot.confState, to)) {
     trace(raft, { type: 'snapshotWithheld', to, index: snapshot.index })
     return false
   }
@@ -39,17 +43,17 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   return true
 }
 
-/** The application reports how sending a snapshot went. Either way probing goes on from where it may be. */
+/** Returns the follower to StateProbe after the application reports the result of a snapshot transfer. */
 export function handleSnapshotStatus(leader: Leader, id: NodeId, outcome: SnapshotOutcome): void {
   const progress = leader.progress.get(id)
   if (progress?.state.name !== 'StateSnapshot') return
   if (outcome === 'finish') progress.becomeProbe()
   else progress.snapshotFailed()
-  // After a success its acknowledgement comes by itself; after a failure a heartbeat interval is time enough to recover.
+  // Wait for the MsgAppResp after a success, or for the next heartbeat response after a failure.
   progress.pause()
 }
 
-/** The transport could not deliver: do not stream on as if everything were to arrive. */
+/** Stops pipelining to a follower that the transport cannot reach. */
 export function handleUnreachable(leader: Leader, id: NodeId): void {
   const progress = leader.progress.get(id)
   if (progress?.state.name === 'StateReplicate') progress.becomeProbe()

@@ -1,8 +1,8 @@
-/** How a node comes to be: from its options and what its storage holds, for the first time or again (figure 2). */
+/** Builds a node's initial state from its options and storage, on first start and on restart (figure 2). */
 
 import { changeConfig } from '../confchange/changer.ts'
 import { ConfChangeError, OptionsError } from '../errors.ts'
-import { flawed } from '../log/checked-reader.ts'
+import { invalidStorageResult } from '../log/checked-reader.ts'
 import type { StoredConfState } from '../log/log-reader.ts'
 import { RaftLog } from '../log/raft-log.ts'
 import type { ResolvedRaftOptions } from '../options.ts'
@@ -10,24 +10,24 @@ import { canonicalConfState } from '../conf-state.ts'
 import type { ConfState, HardState, LogIndex, Term } from '../types.ts'
 import { Outbox } from './outbox.ts'
 import type { Raft } from './state.ts'
-import { drawElectionTimeout } from './transitions.ts'
+import { randomizeElectionTimeout } from './transitions.ts'
 
-/** A follower with the term, the vote and the log of its storage. Throws where these do not fit together. */
+/** Creates a follower with the stored term, vote and log. Throws if the stored state is inconsistent. */
 export function startRaft(options: ResolvedRaftOptions): Raft {
   const log = new RaftLog(options.storage, options.maxCommittedSizePerReady)
   const hardState = log.stored.hardState()
   const stored = log.stored.confState()
   checkHardState(log, hardState)
-  if (!options.etcdCompat) checkMembership(stored)
+  checkConfState(stored)
   const applied = appliedAtStart(options, log)
-  checkReach(log, 'confState()', stored.index)
-  // What was applied was committed, whatever the stored commit index says: on its own it is written without a sync.
+  assertWithinLog(log, 'confState()', stored.index)
+  // The stored commit index may lag, because it is written without fsync. Every applied entry is committed.
   log.commitTo(Math.max(hardState?.commit ?? 0, stored.index, applied))
   log.appliedTo(applied, 0)
-  log.durableTo(options.etcdCompat ? Infinity : log.committed)
+  log.commitStableTo(options.deviations.durableConfChange ? log.committed : Infinity)
   const config = configAtStart(log, canonicalConfState(stored.confState), stored.index, applied)
   const configIndex = Math.max(stored.index, applied)
-  const term = termAtStart(options, log, hardState)
+  const term = termAtStart(log, hardState)
   const raft: Raft = {
     id: options.id,
     options,
@@ -43,17 +43,14 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     readStates: [],
     droppedReads: [],
     ticks: 0,
-    // Before a restart it may have confirmed a leader's lease, and does not remember when (thesis §6.4.1).
-    promisedUntil:
-      options.readOnly === 'lease-based' && hardState !== null && !options.etcdCompat
-        ? options.electionTick
-        : 0,
+    // The node may have extended a leader's lease just before it restarted (thesis §6.4.1).
+    leaseExpiresAt: options.readOnly === 'lease-based' && hardState !== null ? options.electionTick : 0,
     electionElapsed: 0,
     heartbeatElapsed: 0,
     randomizedElectionTimeout: options.electionTick,
     priority: options.priority,
   }
-  drawElectionTimeout(raft)
+  randomizeElectionTimeout(raft)
   return raft
 }
 
@@ -61,31 +58,35 @@ function checkHardState(log: RaftLog, hardState: HardState | null): void {
   const { firstIndex, lastIndex } = log
   const { term, commit } = hardState ?? { term: 0, commit: 0 }
   if (commit > lastIndex)
-    throw flawed(
+    throw invalidStorageResult(
       'hardState()',
-      `its log ends at ${lastIndex}, before commit index ${commit}: entries were lost`,
+      `the log ends at ${lastIndex}, before commit index ${commit}: entries were lost`,
       hardState,
     )
   if (lastIndex >= firstIndex && term < log.lastTerm)
-    throw flawed(
+    throw invalidStorageResult(
       'hardState()',
-      `its log is of term ${log.lastTerm}, later than ${term}: a vote was lost`,
+      `the last entry has term ${log.lastTerm}, but the stored term is ${term}: a vote may have been lost`,
       hardState,
     )
 }
 
-/** Whoever begins without those who are voters takes the next change of the membership for all of it, and may elect itself. */
-function checkMembership(stored: StoredConfState): void {
+/**
+ * Requires voters if and only if the configuration's index is above 0. A node without voters would apply the next
+ * change to an empty configuration and could elect itself. Voters at index 0 are in no entry or snapshot, so a node
+ * that joins later would never learn of them.
+ */
+function checkConfState(stored: StoredConfState): void {
   const { index, confState } = stored
-  // As of index 0 no entry and no snapshot tells of any: who joins later would never hear of them.
   if (index > 0 === confState.voters.length > 0) return
-  throw flawed('confState()', index > 0 ? 'it names no voter' : 'no snapshot tells of its voters', stored)
+  const problem = index > 0 ? 'has no voters' : 'has voters that no snapshot records'
+  throw invalidStorageResult('confState()', `the configuration at index ${index} ${problem}`, stored)
 }
 
-/** A snapshot that a group begins with is of term 1 and says nothing; one of a later term says that there was an election. */
-function termAtStart(options: ResolvedRaftOptions, log: RaftLog, hardState: HardState | null): Term {
+/** Returns the stored term, raised to the term of the log. Term 1 is exempt, because bootstrap snapshots use it. */
+function termAtStart(log: RaftLog, hardState: HardState | null): Term {
   const term = hardState?.term ?? 0
-  return log.lastTerm > 1 && !options.etcdCompat ? Math.max(term, log.lastTerm) : term
+  return log.lastTerm > 1 ? Math.max(term, log.lastTerm) : term
 }
 
 function appliedAtStart(options: ResolvedRaftOptions, log: RaftLog): LogIndex {
@@ -96,34 +97,34 @@ function appliedAtStart(options: ResolvedRaftOptions, log: RaftLog): LogIndex {
       'applied',
       `from ${firstIndex - 1} to ${lastIndex}`,
       applied,
-      'Pass that of the state machine',
+      'Pass the last index that the state machine has applied',
     )
   return applied
 }
 
-/** Where a state machine goes on that was rebuilt from the snapshot. */
+/** Returns the applied index of a state machine restored from the stored snapshot. */
 function snapshotIndex(log: RaftLog): LogIndex {
   const snapshot = log.stored.snapshot()
-  // Without one nothing but the beginning of the log says what the state machine can hold.
+  // Without a snapshot, assume that the state machine contains exactly the compacted entries.
   if (snapshot === 'temporarily-unavailable' || snapshot.index === 0) return log.firstIndex - 1
-  checkReach(log, 'snapshot()', snapshot.index)
+  assertWithinLog(log, 'snapshot()', snapshot.index)
   return snapshot.index
 }
 
-/** From what storage starts with, its log must go on: what lies between would be lost. */
-function checkReach({ firstIndex, lastIndex }: RaftLog, call: string, index: LogIndex): void {
+/** Throws unless the log continues from `index` without a gap. */
+function assertWithinLog({ firstIndex, lastIndex }: RaftLog, call: string, index: LogIndex): void {
   if (index < firstIndex - 1 || index > lastIndex)
-    throw flawed(`${call}.index`, `its log goes from ${firstIndex} to ${lastIndex}`, index)
+    throw invalidStorageResult(`${call}.index`, `the log covers indexes ${firstIndex} to ${lastIndex}`, index)
 }
 
-/** What the state machine had applied is not handed out again, its membership changes neither: they are made up for here. */
+/** Replays the configuration changes in `(index, applied]`, which the application will not receive again. */
 function configAtStart(log: RaftLog, confState: ConfState, index: LogIndex, applied: LogIndex): ConfState {
   let config = confState
   for (const entry of log.confChanges(index + 1, applied + 1)) {
     try {
       config = changeConfig(config, entry.change).config
     } catch (error) {
-      // The application may have skipped a change that was impossible, then and now.
+      // The application must have skipped this invalid change before the restart.
       if (!(error instanceof ConfChangeError)) throw error
     }
   }

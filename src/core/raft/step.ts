@@ -1,11 +1,7 @@
-/**
- * Where every message comes in: first the terms are compared (§5.1), then requests for votes are answered, which every role
- * does alike, and the rest goes to the role.
- */
+/** The entry point for messages: compares terms (§5.1), handles vote requests, and dispatches the rest by role. */
 
 import { LogLostError } from '../errors.ts'
 import { payloadsSize, entriesSize } from '../entry-size.ts'
-import { lastOf } from '../list-parts.ts'
 import type {
   MsgPreVote,
   MsgPreVoteResp,
@@ -16,11 +12,11 @@ import type {
 } from '../messages.ts'
 import type { DropReason } from '../trace.ts'
 import type { EntryId, Snapshot, Term } from '../types.ts'
-import { answerStaleLeader } from './append-entries.ts'
+import { respondToStaleLeader } from './append-entries.ts'
 import { stepCandidate } from './candidate.ts'
 import { learnCommitted } from './commit-by-vote.ts'
-import { leaderNamedBy } from './heartbeat.ts'
-import { handleVoteRequest, refuseVote } from './election.ts'
+import { leaderImpliedBy } from './heartbeat.ts'
+import { handleVoteRequest, rejectVote } from './election.ts'
 import { stepFollower } from './follower.ts'
 import { stepLeader } from './leader.ts'
 import { appliedTo, installConfig } from './membership.ts'
@@ -29,17 +25,17 @@ import { becomeFollower } from './transitions.ts'
 
 type TermMessage = Exclude<PeerMessage, { type: 'MsgProp' | 'MsgReadIndex' }>
 
-/** Takes in a message that has been checked. Answers why a proposal or a read was dropped, or null. */
+/** Handles a validated message. Returns the reason if a proposal or read was dropped, otherwise null. */
 export function step(raft: Raft, m: PeerMessage): DropReason | null {
-  // What clients ask for is about no term.
+  // Client requests carry no term.
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') {
-    refuseLostLog(raft, m)
-    // Whatever becomes of it, and of whatever term it is: what is committed is so in every term. An answer of an earlier one may
-    // be all that a candidate ever hears of it, and a request of an earlier one all that somebody hears whom nobody asks.
-    const isVote = isAboutVotes(m)
+    assertLogNotLost(raft, m)
+    // This precedes the term check: a committed entry is committed in every term, and a stale message may be the only
+    // way for this node to learn of it.
+    const isVote = isVoteMessage(m)
     if (isVote) learnCommitted(raft, m.committed)
     const isVoteRequest = isVote && (m.type === 'MsgVote' || m.type === 'MsgPreVote')
-    if (isVoteRequest && keepsFromVoting(raft, m)) {
+    if (isVoteRequest && shouldIgnoreVoteRequest(raft, m)) {
       trace(raft, {
         type: 'voteIgnored',
         candidate: m.from,
@@ -48,9 +44,11 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
       })
       return null
     }
-    // To the reference a message without a term is of the present one.
-    const isOfTerm = m.term === raft.term || (m.term === 0 && raft.options.etcdCompat)
-    if (!isOfTerm && !passesTermGate(raft, m)) return null
+    if (m.term < raft.term) {
+      handleStaleTerm(raft, m)
+      return null
+    }
+    if (m.term > raft.term) handleHigherTerm(raft, m)
     if (isVoteRequest) {
       handleVoteRequest(raft, m)
       return null
@@ -69,91 +67,84 @@ export function step(raft: Raft, m: PeerMessage): DropReason | null {
   }
 }
 
-function isAboutVotes(m: PeerMessage): m is MsgVote | MsgVoteResp | MsgPreVote | MsgPreVoteResp {
+function isVoteMessage(m: PeerMessage): m is MsgVote | MsgVoteResp | MsgPreVote | MsgPreVoteResp {
   const { type } = m
   return type === 'MsgVote' || type === 'MsgVoteResp' || type === 'MsgPreVote' || type === 'MsgPreVoteResp'
 }
 
-/** What a finished write says: `lastEntry` and `snapshot` are durable, as asked for in `term`. */
+/** Records that a write issued in `term` has made `lastEntry` and `snapshot` durable. */
 export function storageAppended(
   raft: Raft,
   term: Term,
   lastEntry: EntryId | null,
   snapshot: Snapshot | null,
 ): void {
-  // In a later term the same entry may have been overwritten and written again, and that write may still be under way.
+  // After a term change, the entry may have been overwritten and appended again, with those writes still in flight.
   if (lastEntry !== null && term === raft.term) raft.log.unstable.stableTo(lastEntry)
-  // A snapshot is committed state: what it stands for holds in every term.
+  // A snapshot contains only committed state, so it is valid in every term.
   if (snapshot === null) return
   raft.log.unstable.stableSnapTo(snapshot.index)
   installConfig(raft, snapshot.confState, snapshot.index)
   appliedTo(raft, snapshot.index, 0, 0)
 }
 
-/** The state machine has done what it was given as MsgStorageApply. */
+/** Records that the state machine has applied the entries of a MsgStorageApply. */
 export function storageApplied(raft: Raft, { entries }: Pick<MsgStorageApplyResp, 'entries'>): void {
-  const last = lastOf(entries)
+  const last = entries.at(-1)
   if (last !== undefined) appliedTo(raft, last.index, entriesSize(entries), payloadsSize(entries))
 }
 
 /**
- * A leader tells nobody of a commit beyond what it has acknowledged. Who hears of one beyond its log has acknowledged what
- * it does not hold any more. Looked at before anything changes: a node that has lost its log is to be left as it is.
+ * Throws LogLostError if this node has lost entries that it acknowledged. A heartbeat's commit index never exceeds the
+ * follower's match index, so it must lie within the log. Runs before any state changes.
  */
-function refuseLostLog(raft: Raft, m: PeerMessage): void {
+function assertLogNotLost(raft: Raft, m: PeerMessage): void {
   if (m.type !== 'MsgHeartbeat' || m.term < raft.term) return
   if (m.term === raft.term && raft.role.name === 'leader') return
   const { lastIndex } = raft.log
   if (m.commit > lastIndex) throw new LogLostError(m.commit, lastIndex)
 }
 
-/** §5.1: who learns of a later term follows in it, and what is of an earlier one is refused. Is the message to be handled? */
-function passesTermGate(raft: Raft, m: TermMessage): boolean {
-  return m.term > raft.term ? admitLater(raft, m) : admitEarlier(raft, m)
+/** Converts to follower in the message's term (§5.1). */
+function handleHigherTerm(raft: Raft, m: TermMessage): void {
+  // Pre-vote requests and grants carry a future term (thesis §9.6). A rejection carries the voter's actual term.
+  if (m.type === 'MsgPreVote') return
+  if (m.type === 'MsgPreVoteResp' && !m.reject) return
+  becomeFollower(raft, m.term, leaderImpliedBy(raft, m))
 }
 
-function admitLater(raft: Raft, m: TermMessage): boolean {
-  // thesis §9.6: to be asked about a later term is not to be in it.
-  if (m.type === 'MsgPreVote') return true
-  // A grant carries the term that was asked about. A rejection carries the term of who rejects, and that one counts.
-  if (m.type === 'MsgPreVoteResp' && !m.reject) return true
-  becomeFollower(raft, m.term, leaderNamedBy(raft, m))
-  return true
-}
-
-/** §5.2: a candidate that hears of the leader of its term has lost, and follows. */
+/** Converts a candidate to follower when it receives a message from the leader of its term (§5.2). */
 function yieldToLeader(raft: Raft, m: TermMessage): void {
   const { name } = raft.role
   if (name === 'follower' || name === 'leader') return
   if (m.type === 'MsgApp' || m.type === 'MsgHeartbeat' || m.type === 'MsgSnap')
-    becomeFollower(raft, raft.term, leaderNamedBy(raft, m))
+    becomeFollower(raft, raft.term, leaderImpliedBy(raft, m))
 }
 
 /**
- * thesis §4.2.3: who has lately heard from a leader does not help to depose it, and does not even answer. A leader that asks
- * somebody to take over has said that this does not count (thesis §3.10).
+ * Returns whether to ignore a vote request because a leader was recently active (thesis §4.2.3). A leadership transfer
+ * overrides this (thesis §3.10).
  */
-function keepsFromVoting(raft: Raft, m: MsgVote | MsgPreVote): boolean {
+function shouldIgnoreVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): boolean {
   if (m.transfer) return false
-  // What was promised for a lease holds whatever has been heard since, and in every term.
-  if (raft.ticks < raft.promisedUntil) return true
-  // Only with checkQuorum: a leader that has lost its quorum steps down then, and is not held on to for ever.
+  // A read lease holds regardless of term changes.
+  if (raft.ticks < raft.leaseExpiresAt) return true
+  // Without checkQuorum, a leader that has lost its quorum would never step down and could block elections forever.
   if (!raft.options.checkQuorum || m.term <= raft.term) return false
   return leaderOf(raft) !== null && raft.electionElapsed < raft.options.electionTick
 }
 
-function admitEarlier(raft: Raft, m: TermMessage): boolean {
-  // The reference leaves it to the candidate to win by itself, unless one of these keeps it from that. But others may have
-  // other options, or this node may be no voter any more.
-  const answers = raft.options.checkQuorum || raft.options.preVote || !raft.options.etcdCompat
-  if (answers && (m.type === 'MsgHeartbeat' || m.type === 'MsgApp')) {
-    // We may be in a later term without the others': cut off, we raised it alone, and now the leader's messages are stale
-    // to us while ours are ignored by the rest. That our term is later makes this leader step down and the next one win us.
-    answerStaleLeader(raft, m.from)
-  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && !raft.options.etcdCompat)) {
-    refuseVote(raft, m, 'stale-term')
+/** Rejects or ignores a message from an earlier term (§5.1). */
+function handleStaleTerm(raft: Raft, m: TermMessage): void {
+  const { respondToStaleTerm } = raft.options.deviations
+  const respondToLeader = respondToStaleTerm || raft.options.checkQuorum || raft.options.preVote
+  if (respondToLeader && (m.type === 'MsgHeartbeat' || m.type === 'MsgApp')) {
+    // This node may have raised its term during a partition. If its vote requests are ignored, or it is no longer a
+    // voter, only this response moves the cluster to a term in which it can rejoin.
+    respondToStaleLeader(raft, m.from)
+  } else if (m.type === 'MsgPreVote' || (m.type === 'MsgVote' && respondToStaleTerm)) {
+    rejectVote(raft, m, 'stale-term')
   } else {
-    trace(raft, { type: 'messageIgnored', from: m.from, message: m.type, why: 'stale-term' })
+    trace(raft, { type: 'messageIgnored', from: m.from, message: m.type, reason: 'stale-term' })
   }
-  return false
 }

@@ -1,4 +1,4 @@
-/** The logical clock: the only time the core knows. */
+/** The logical clock, which drives all timeouts of the core. */
 
 import { broadcastHeartbeat } from './heartbeat.ts'
 import { hup, isPromotable } from './election.ts'
@@ -8,7 +8,7 @@ import { type Raft, trace } from './state.ts'
 import { abortTransfer } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
-/** One tick has passed. */
+/** Advances the clock by one tick. */
 export function tick(raft: Raft): void {
   raft.ticks++
   raft.electionElapsed++
@@ -16,7 +16,7 @@ export function tick(raft: Raft): void {
   else if (raft.electionElapsed >= raft.randomizedElectionTimeout) electionTimeout(raft)
 }
 
-/** §5.2: no leader was heard from for an election timeout, or an election has led to nothing. */
+/** Starts an election when the election timer expires (§5.2). */
 function electionTimeout(raft: Raft): void {
   if (!isPromotable(raft)) return
   raft.electionElapsed = 0
@@ -28,11 +28,10 @@ function tickLeader(raft: Raft, leader: Leader): void {
   if (raft.electionElapsed >= raft.options.electionTick) {
     raft.electionElapsed = 0
     if (raft.options.checkQuorum && !checkQuorum(raft, leader)) return
-    // The reference tries again only when something else is applied, which may be never.
-    if (!raft.options.etcdCompat) maybeLeaveJoint(raft, leader)
+    if (raft.options.deviations.retryAutoLeave) maybeLeaveJoint(raft, leader)
   }
   if (leader.transferee !== null && ++leader.transferElapsed >= raft.options.electionTick) {
-    // thesis §3.10: a transfer that is not over within an election timeout has failed.
+    // A transfer must complete within an election timeout (thesis §3.10).
     abortTransfer(raft, leader, 'timeout')
   }
   if (raft.heartbeatElapsed >= raft.options.heartbeatTick) {
@@ -41,14 +40,14 @@ function tickLeader(raft: Raft, leader: Leader): void {
   }
 }
 
-/** thesis §6.2: a leader that does not hear from a majority steps down, so that its clients look for another. Does it go on? */
+/** Steps down unless a quorum was active since the last check (thesis §6.2). Returns whether the node still leads. */
 function checkQuorum(raft: Raft, leader: Leader): boolean {
   const own = leader.progress.get(raft.id)
   if (own !== undefined) own.recentActive = true
   const active = leader.progress.quorumActive()
   for (const progress of leader.progress.all) if (progress !== own) progress.recentActive = false
   if (active) return true
-  trace(raft, { type: 'steppedDown', why: 'no-quorum' })
+  trace(raft, { type: 'steppedDown', reason: 'no-quorum' })
   becomeFollower(raft, raft.term, null)
   return false
 }

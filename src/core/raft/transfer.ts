@@ -1,4 +1,4 @@
-/** Handing leadership over: bring the target up to date, then tell it to stand for election at once (thesis §3.10). */
+/** Leadership transfer: the leader brings the target up to date, then sends it MsgTimeoutNow (thesis §3.10). */
 
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'
@@ -6,10 +6,10 @@ import { maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
 
-/** Why leadership is not being handed over. */
+/** The reason why a leadership transfer was not started. */
 export type TransferRefusal = 'no-leader' | 'not-a-voter' | 'already-leader' | 'in-progress'
 
-/** On a leader: begins to hand leadership to `target`. Answers why not, or null. */
+/** Starts a transfer to `target` and returns null, or returns the reason why it was not started. */
 export function startTransfer(raft: Raft, leader: Leader, target: NodeId): TransferRefusal | null {
   const progress = leader.progress.get(target)
   if (progress === undefined || progress.isLearner) return 'not-a-voter'
@@ -18,24 +18,23 @@ export function startTransfer(raft: Raft, leader: Leader, target: NodeId): Trans
   if (target === raft.id) return 'already-leader'
   leader.transferee = target
   leader.transferElapsed = 0
-  // The reference counts both on one clock; then a transfer that is tried again and again puts the check of the quorum off.
-  if (raft.options.etcdCompat) raft.electionElapsed = 0
+  if (!raft.options.deviations.separateTransferTimer) raft.electionElapsed = 0
   trace(raft, { type: 'transferStarted', target })
   if (progress.match === raft.log.lastIndex) sendTimeoutNow(raft, leader, target)
   else maybeSendAppend(raft, progress)
   return null
 }
 
-/** The target has acknowledged something: is it up to date now? */
+/** Sends MsgTimeoutNow if this follower is the transfer target and has caught up. */
 export function continueTransfer(raft: Raft, leader: Leader, progress: Progress): void {
   if (leader.transferee === progress.id && progress.match === raft.log.lastIndex)
     sendTimeoutNow(raft, leader, progress.id)
 }
 
-/** Gives a transfer up: proposals are taken again. */
-export function abortTransfer(raft: Raft, leader: Leader, why: 'timeout' | 'replaced' | 'removed'): void {
+/** Aborts the transfer in progress, so that the leader accepts proposals again. */
+export function abortTransfer(raft: Raft, leader: Leader, reason: 'timeout' | 'replaced' | 'removed'): void {
   if (leader.transferee === null) return
-  trace(raft, { type: 'transferAborted', target: leader.transferee, why })
+  trace(raft, { type: 'transferAborted', target: leader.transferee, reason })
   leader.transferee = null
 }
 
