@@ -44,6 +44,8 @@ export class EntryList {
   slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
     const slots = this.#slots as Entry[]
     const from = lo - this.#base
+    // Single-entry reads are common, and a literal is much cheaper than `slice`.
+    if (hi - lo === 1) return [slots[from] as Entry]
     return slots.slice(from, from + countWithin(slots, maxSize, from, hi - this.#base))
   }
 

@@ -254,7 +254,7 @@ function checkEach(options: Readonly<Record<keyof RaftOptions, unknown>>): void 
       throw new OptionsError(name, 'a function', options[name])
 }
 
-function checkConsistency(options: Omit<ResolvedRaftOptions, 'random'>): void {
+function checkConsistency(options: Omit<ResolvedRaftOptions, 'random' | 'deviations'>): void {
   if (options.electionTick <= options.heartbeatTick)
     throw new OptionsError(
       'electionTick',

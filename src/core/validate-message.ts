@@ -84,7 +84,7 @@ export function checkMessage(raft: Raft, value: unknown): asserts value is Messa
     case 'MsgSnap':
       checkAddressing(raft, m)
       checkNotFromSelf(raft, m)
-      checkSnapshot(raft, m)
+      checkSnapshot(m)
       return m.session === null ? undefined : checkSingleLeader(raft, m)
     case 'MsgTimeoutNow':
     case 'MsgTransferLeader':
@@ -288,7 +288,7 @@ function checkHeartbeatResponse(raft: Raft, m: MsgHeartbeatResp): void {
     throw invalidField(m, 'context', `a round up to ${role.reads.round}`)
 }
 
-function checkSnapshot(raft: Raft, m: MsgSnap): void {
+function checkSnapshot(m: MsgSnap): void {
   // An application may send the cluster's bootstrap snapshot before the first election.
   checkTerm(m, 0)
   checkSession(m)

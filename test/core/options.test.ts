@@ -1,6 +1,7 @@
 import { MemStorage, OptionsError, type RaftOptions, seededRandom } from 'quorate'
 import { invariants } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
+import { allDeviations } from '../../src/core/deviations.ts'
 import { resolveOptions } from '../../src/core/options.ts'
 
 const storage = new MemStorage()
@@ -40,7 +41,7 @@ describe('defaults', () => {
       disableConfChangeValidation: false,
       stepDownOnRemoval: true,
       coalesceAppends: true,
-      etcdCompat: false,
+      deviations: allDeviations,
       priority: 0,
       trace: null,
       invariants: null,
@@ -86,7 +87,6 @@ describe('explicit options', () => {
       disableConfChangeValidation: true,
       stepDownOnRemoval: false,
       coalesceAppends: false,
-      etcdCompat: true,
       priority: -7,
       invariants,
     } as const
@@ -113,7 +113,9 @@ describe('explicit options', () => {
 })
 
 describe('null options', () => {
-  const names = Object.keys(resolveOptions(required)).filter((name) => name !== 'id' && name !== 'storage')
+  const names = Object.keys(resolveOptions(required)).filter(
+    (name) => !['id', 'storage', 'deviations'].includes(name),
+  )
   test.each(names)('rejects null for %s', (name) => {
     const error = errorFor({ ...required, [name]: null })
     expect(error.option).toBe(name)

@@ -11,7 +11,7 @@ import {
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
-import { catchError } from '../support/refusal.ts'
+import { catchError } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
 
 const addNode = (nodeId: number): ConfChange => ({ version: 1, type: 'AddNode', nodeId, context: null })
@@ -215,9 +215,14 @@ describe('configuration changes', () => {
     const solo = new Solo({ voters: [1] }).elect()
     const index = solo.node.proposeConfChange(addNode(4)).index as number
     solo.stabilize()
-    const entry: ConfChangeEntry = { type: 'EntryConfChange', term: 1, index, change: addNode(4) as never }
-    expect(solo.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 4] }))
-    expect(solo.node.skipConfChange(entry)).toEqual(confState({ voters: [1, 4] }))
+    const committed: ConfChangeEntry = {
+      type: 'EntryConfChange',
+      term: 1,
+      index,
+      change: addNode(4) as never,
+    }
+    expect(solo.node.applyConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
+    expect(solo.node.skipConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
   })
 })
 
@@ -360,9 +365,7 @@ describe('with asynchronous writes (thesis §10.2.1)', () => {
   test.each([true, false])(
     'a removed leader still accepts its own responses (stepDownOnRemoval %s)',
     (stepDownOnRemoval) => {
-      const solo = new Solo({ asyncStorageWrites: true, stepDownOnRemoval: stepDownOnRemoval })
-        .elect()
-        .acknowledge()
+      const solo = new Solo({ asyncStorageWrites: true, stepDownOnRemoval }).elect().acknowledge()
       solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
       solo.stabilize()
       for (const from of [2, 3]) solo.node.step(message('MsgAppResp', { from, session: from, match: 3 }))
@@ -397,7 +400,7 @@ describe('callbacks', () => {
       for (let i = 0; i < 20; i++) node.tick()
     })
 
-    expect(thrown).toMatchObject({ code: 'ERR_INVARIANT', cause: cause })
+    expect(thrown).toMatchObject({ code: 'ERR_INVARIANT', cause })
     expect(thrown.message).toContain(`\`${name}\``)
     expect(catchError(() => node.tick())).toBe(thrown)
   })
@@ -494,8 +497,8 @@ test('proposeConfChange and bootstrap copy a Buffer context', () => {
   fresh.bootstrap([{ id: 1, context: address }])
   address.fill(0)
 
-  const changes = [...solo.node.ready().entries, ...fresh.ready().entries].map((entry) =>
-    entry.type === 'EntryConfChange' ? Buffer.from(entry.change.context ?? []).toString() : entry.type,
+  const changes = [...solo.node.ready().entries, ...fresh.ready().entries].map((logged) =>
+    logged.type === 'EntryConfChange' ? Buffer.from(logged.change.context ?? []).toString() : logged.type,
   )
   expect(changes).toEqual(['10.0.0.4', '10.0.0.4'])
 })

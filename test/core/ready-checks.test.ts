@@ -16,7 +16,7 @@ import { raftFixture } from '../support/raft-fixture.ts'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message } from '../support/messages.ts'
-import { catchError } from '../support/refusal.ts'
+import { catchError } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
 
 const addNode4 = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
@@ -44,7 +44,7 @@ function takeResponses({ node }: Solo): readonly Message[] {
 }
 
 /** Performs a Ready's write and returns its self-addressed responses, undelivered. */
-function write({ storage, node }: Solo, { storageAppend }: Ready): readonly Message[] {
+function performWrite({ storage, node }: Solo, { storageAppend }: Ready): readonly Message[] {
   if (storageAppend === null) return []
   storage.append({ ...storageAppend, mustSync: true })
   return storageAppend.responses.filter(({ to }) => to === node.id)
@@ -260,7 +260,7 @@ describe('snapshot acknowledgments', () => {
   test('accepts a duplicate', () => {
     const solo = asyncNode()
     solo.node.step(message('MsgSnap'))
-    const responses = write(solo, solo.node.ready())
+    const responses = performWrite(solo, solo.node.ready())
     expectNoMisuse(solo, responses)
     expectNoMisuse(solo, responses)
     expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
@@ -269,9 +269,9 @@ describe('snapshot acknowledgments', () => {
   test('accepts both after two snapshots are written', () => {
     const solo = asyncNode()
     solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
-    const first = write(solo, solo.node.ready())
+    const first = performWrite(solo, solo.node.ready())
     solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    const second = write(solo, solo.node.ready())
+    const second = performWrite(solo, solo.node.ready())
     expectNoMisuse(solo, first)
     expectNoMisuse(solo, second)
     expect(solo.node.status()).toMatchObject({ applied: 9, commit: 9 })
@@ -284,7 +284,7 @@ describe('a configuration change waiting for a durable commit index', () => {
     const solo = asyncNode()
     solo.step(message('MsgApp', { entries: [changeEntry(2)] }))
     solo.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    const early = write(solo, solo.node.ready())
+    const early = performWrite(solo, solo.node.ready())
     solo.node.step(message('MsgHeartbeat', { commit: 2 }))
     const late = solo.node.ready()
     // That write's acknowledgment does not cover the new commit index.
@@ -295,7 +295,7 @@ describe('a configuration change waiting for a durable commit index', () => {
     const responses = next.flatMap(({ storageAppend }) => storageAppend?.responses ?? [])
     const commitAck = responses.find(({ type, to }) => type === 'MsgStorageAppendResp' && to === 1)
     expect(() => solo.node.step(commitAck!)).toThrow(/the hard state of commit index 2/)
-    for (const ready of next) write(solo, ready)
+    for (const ready of next) performWrite(solo, ready)
     expect(() => solo.node.step(commitAck!)).not.toThrow()
   })
 
@@ -305,7 +305,7 @@ describe('a configuration change waiting for a durable commit index', () => {
     const work = (): void => {
       while (solo.node.hasReady()) {
         const ready = solo.node.ready()
-        for (const response of write(solo, ready)) solo.node.step(response)
+        for (const response of performWrite(solo, ready)) solo.node.step(response)
         applies.push(ready.storageApply)
       }
     }
@@ -338,7 +338,7 @@ test('a candidate cannot count its own vote before the first hard state is store
   const ready = solo.node.ready()
   const own = ready.storageAppend!.responses.filter(({ type }) => type === 'MsgVoteResp')
   expect(() => solo.node.step(own[0]!)).toThrow(/does not hold the hard state of term 1/)
-  write(solo, ready)
+  performWrite(solo, ready)
   expectNoMisuse(solo, own)
 })
 
@@ -358,7 +358,7 @@ function manualFollower() {
         write: () => {
           storage.append({ ...storageAppend, mustSync: true })
         },
-        answer: () => {
+        acknowledge: () => {
           for (const response of responses as readonly Message[]) node.step(response)
         },
       }
@@ -377,7 +377,7 @@ describe('reordered write acknowledgments', () => {
     const entries = next()
     snapshot.write()
     entries.write()
-    entries.answer()
+    entries.acknowledge()
 
     expect(node.status().lastIndex).toBe(22)
     // Voting for a log that ends at 20 would lose acknowledged entries.
@@ -392,7 +392,7 @@ describe('reordered write acknowledgments', () => {
       }),
     )
     expect(node.status().vote).toBeNull()
-    snapshot.answer()
+    snapshot.acknowledge()
     expect(node.status()).toMatchObject({ lastIndex: 22, applied: 20 })
   })
 })
@@ -406,10 +406,10 @@ describe('premature write acknowledgments', () => {
     const second = next()
     first.write()
 
-    expect(second.answer).toThrow(expect.objectContaining({ code: 'ERR_READY_MISUSE' }))
+    expect(second.acknowledge).toThrow(expect.objectContaining({ code: 'ERR_READY_MISUSE' }))
     second.write()
-    first.answer()
-    second.answer()
+    first.acknowledge()
+    second.acknowledge()
     expect(node.status().applied).toBe(30)
   })
 
@@ -421,13 +421,13 @@ describe('premature write acknowledgments', () => {
     node.step(message('MsgSnap', { snapshot: snapshotAt(30, 1) }))
     const second = next()
 
-    first.answer()
+    first.acknowledge()
     expect(node.status()).toMatchObject({ applied: before.applied, confState: before.confState })
     first.write()
-    first.answer()
+    first.acknowledge()
     expect(node.status()).toMatchObject({ applied: 20, confState: { voters: [1, 2] } })
     second.write()
-    second.answer()
+    second.acknowledge()
     expect(node.status()).toMatchObject({ applied: 30, confState: before.confState })
   })
 
@@ -443,12 +443,12 @@ describe('premature write acknowledgments', () => {
     next().write()
     node.step(message('MsgApp', { prevLogIndex: 2, prevLogTerm: 1, entries: [], commit: 2 }))
     const early = next()
-    early.answer()
+    early.acknowledge()
 
     const waiting = node.ready()
     expect(waiting.storageApply).toBeNull()
     early.write()
-    early.answer()
+    early.acknowledge()
     expect(node.ready().storageApply?.entries).toEqual([change])
   })
 })

@@ -6,7 +6,7 @@ import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entri
 import { emptyConfState } from '../../src/core/conf-state.ts'
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message, rejection } from '../support/messages.ts'
-import { catchError } from '../support/refusal.ts'
+import { catchError } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
 
 type Method = keyof LogReader

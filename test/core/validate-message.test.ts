@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { message, messageTypes, rejection } from '../support/messages.ts'
-import { catchError, expectRefused, type Refusal } from '../support/refusal.ts'
+import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
 
 describe('valid messages', () => {
@@ -208,7 +208,7 @@ describe('storage responses with asynchronous writes', () => {
   })
 })
 
-type Row = readonly [name: string, wrong: unknown, says: RegExp, more?: Partial<Refusal>]
+type Row = readonly [name: string, invalid: unknown, pattern: RegExp, extra?: Partial<InvalidCall>]
 
 const invalidNumbers = [NaN, -1, 1.5, 2 ** 53, Infinity, '1', {}, undefined, true, 1n]
 const invalidIds = [...invalidNumbers, 0, null]
@@ -506,15 +506,14 @@ describe.each([
   ['snapshots', snapshots],
   ['types and addressing', kinds],
 ] as const)('every role rejects a malformed message without changing state: %s', (_, rows) => {
-  test.each(
-    rows.map(
-      ([name, invalid, pattern, extra]) => [name, { wrong: invalid, says: pattern, more: extra }] as const,
-    ),
-  )('%s', (_name, { wrong: invalid, says: pattern, more: extra }) => {
-    const act = ({ node }: Solo): unknown => node.step(invalid as Message)
-    const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', says: pattern, ...extra }
-    for (const on of ['follower', 'candidate', 'leader'] as const) expectRefused(refusal, on)
-  })
+  test.each(rows.map(([name, invalid, pattern, extra]) => [name, { invalid, pattern, extra }] as const))(
+    '%s',
+    (_name, { invalid, pattern, extra }) => {
+      const act = ({ node }: Solo): unknown => node.step(invalid as Message)
+      const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern, ...extra }
+      for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(refusal, role)
+    },
+  )
 })
 
 describe('responses to a leader', () => {
@@ -541,7 +540,7 @@ describe('responses to a leader', () => {
     ],
   ])('rejects %s', (_, invalid, pattern) => {
     const act = ({ node }: Solo): unknown => node.step(invalid)
-    expectRefused({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', says: pattern }, 'leader')
+    expectRejected({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern }, 'leader')
   })
 })
 
@@ -560,9 +559,9 @@ describe('malformed storage responses', () => {
     (name, _, overrides) => {
       const act = ({ node }: Solo): unknown =>
         node.step(malformed('MsgStorageAppendResp', overrides) as Message)
-      const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', says: new RegExp(name) }
-      for (const on of ['follower', 'candidate'] as const)
-        expectRefused(refusal, on, { asyncStorageWrites: true })
+      const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: new RegExp(name) }
+      for (const role of ['follower', 'candidate'] as const)
+        expectRejected(refusal, role, { asyncStorageWrites: true })
     },
   )
 
@@ -575,10 +574,11 @@ describe('malformed storage responses', () => {
       (input, row) => [row, input] as const,
     ),
   )('rejects a MsgStorageApplyResp with entries that ready() did not return (case %i)', (_, x) => {
-    const act = (on: Solo): unknown => on.node.step(malformed('MsgStorageApplyResp', { entries: x }) as never)
-    const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', says: /entries/ }
-    for (const on of ['follower', 'candidate'] as const)
-      expectRefused(refusal, on, { asyncStorageWrites: true })
+    const act = ({ node }: Solo): unknown =>
+      node.step(malformed('MsgStorageApplyResp', { entries: x }) as never)
+    const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: /entries/ }
+    for (const role of ['follower', 'candidate'] as const)
+      expectRejected(refusal, role, { asyncStorageWrites: true })
   })
 
   test.each(['MsgStorageAppendResp', 'MsgStorageApplyResp'] as const)(
@@ -587,7 +587,7 @@ describe('malformed storage responses', () => {
       const overrides = { lastEntry: { term: 1, index: 2 }, entries: [entry(2, 1)] }
       const act = ({ node }: Solo): unknown => node.step(malformed(type, overrides) as Message)
       const pattern = /asyncStorageWrites/
-      expectRefused({ act, error: MessageError, code: 'ERR_LOCAL_MESSAGE', says: pattern }, 'follower')
+      expectRejected({ act, error: MessageError, code: 'ERR_LOCAL_MESSAGE', pattern }, 'follower')
     },
   )
 })
@@ -595,11 +595,11 @@ describe('malformed storage responses', () => {
 describe('a second leader in one term (§5.2)', () => {
   const second = (['MsgApp', 'MsgHeartbeat', 'MsgSnap'] as const).map((type) => message(type, { from: 3 }))
 
-  test.each(second.map((m) => [m.type, m] as const))('rejects its %s', (_, wrong) => {
-    const act = ({ node }: Solo): unknown => node.step(wrong)
-    const says = /of term 1 from its leader, node [12], got one from node 3/
-    for (const on of ['follower', 'leader'] as const)
-      expectRefused({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', says }, on)
+  test.each(second.map((m) => [m.type, m] as const))('rejects its %s', (_, invalid) => {
+    const act = ({ node }: Solo): unknown => node.step(invalid)
+    const pattern = /of term 1 from its leader, node [12], got one from node 3/
+    for (const role of ['follower', 'leader'] as const)
+      expectRejected({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern }, role)
   })
 
   test('accepts a snapshot without a session from another node', () => {
@@ -608,12 +608,6 @@ describe('a second leader in one term (§5.2)', () => {
     solo.step(message('MsgSnap', { from: 3, session: null, snapshot: snapshotAt(9, 1) }))
     expect(solo.node.status()).toMatchObject({ leader: 2, commit: 9 })
   })
-
-  test('is followed with etcdCompat', () => {
-    const solo = new Solo({ etcdCompat: true })
-    for (const from of [2, 3]) solo.step(message('MsgHeartbeat', { from }))
-    expect(solo.node.status().leader).toBe(3)
-  })
 })
 
 test('a snapshot sent by the application does not establish a leader', () => {
@@ -621,10 +615,4 @@ test('a snapshot sent by the application does not establish a leader', () => {
   solo.node.campaign()
   solo.step(message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
   expect(solo.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 9 })
-})
-
-test('accepts a snapshot from the node itself with etcdCompat (§7)', () => {
-  const solo = new Solo({ etcdCompat: true })
-  solo.step(message('MsgSnap', { from: 1, session: null, snapshot: snapshotAt(9, 1) }))
-  expect(solo.node.status()).toMatchObject({ role: 'follower', commit: 9, lastIndex: 9 })
 })

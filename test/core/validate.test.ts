@@ -36,7 +36,7 @@ import {
   withDefaults,
 } from '../../src/core/validate.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
-import { catchError, expectRefused, type Refusal } from '../support/refusal.ts'
+import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
 
 import fc from 'fast-check'
@@ -322,15 +322,20 @@ describe('validateConfChange', () => {
   })
 })
 
-const code = 'ERR_INVALID_ARGUMENT'
 const errorMessage = (act: () => unknown) => catchError(act).message
 
 describe('argument checks', () => {
   test('argumentError carries the fix, value and cause', () => {
-    const cause = new Error('why')
+    const cause = new Error('boom')
     const error = argumentError('Expected this', 'Do that', 5, cause)
     expect(error).toBeInstanceOf(UsageError)
-    expect(error).toMatchObject({ code, message: 'Expected this. Do that', fix: 'Do that', value: 5, cause })
+    expect(error).toMatchObject({
+      code: 'ERR_INVALID_ARGUMENT',
+      message: 'Expected this. Do that',
+      fix: 'Do that',
+      value: 5,
+      cause,
+    })
   })
 
   test('checkId requires a positive safe integer', () => {
@@ -439,7 +444,7 @@ describe('copyConfChange', () => {
       /`nodeId` .* got 0/,
     ],
   ])('rejects %s', (_, input, pattern) => {
-    expect(catchError(() => copyConfChange(input)).code).toBe(code)
+    expect(catchError(() => copyConfChange(input)).code).toBe('ERR_INVALID_ARGUMENT')
     expect(errorMessage(() => copyConfChange(input))).toMatch(pattern)
   })
 })
@@ -538,7 +543,7 @@ describe('the public entrySize and payloadSize', () => {
     { ...entry(1, 1), data: {} },
     { type: 'EntryConfChange', term: 1, index: 1, change: {} },
   ])('reject the malformed entry %o', (value) => {
-    const error = { ...usageError, value: value }
+    const error = { ...usageError, value }
     expect(() => entrySize(value as Entry)).toThrow(expect.objectContaining(error))
     if (value === null || value === undefined || !('data' in value))
       expect(() => payloadSize(value as Entry)).toThrow(expect.objectContaining(error))
@@ -557,7 +562,7 @@ describe('the public entrySize and payloadSize', () => {
 const invalidIds = [0, -1, NaN, 1.5, 2 ** 53, Infinity, '1', null, undefined, {}, 1n, true]
 const invalidBytes = ['text', 5, null, undefined, {}, [1, 2], new ArrayBuffer(2), new Uint16Array(2)]
 
-type Row = readonly [name: string, refusal: Refusal]
+type Row = readonly [name: string, refusal: InvalidCall]
 
 const argument = { error: UsageError, code: 'ERR_INVALID_ARGUMENT' } as const
 
@@ -565,11 +570,11 @@ const argument = { error: UsageError, code: 'ERR_INVALID_ARGUMENT' } as const
 function rowsFor(
   name: string,
   values: readonly unknown[],
-  rejection: (value: unknown) => Partial<Refusal>,
+  rejection: (value: unknown) => Partial<InvalidCall>,
 ): Row[] {
   return values.map((value) => [
     `${name} ${describeValue(value)}`,
-    { ...argument, value, says: /./, ...rejection(value) } as Refusal,
+    { ...argument, value, pattern: /./, ...rejection(value) } as InvalidCall,
   ])
 }
 
@@ -598,34 +603,34 @@ const changeEntry = (overrides: object) =>
 const ids: readonly Row[] = [
   ...rowsFor('transferLeadership to', invalidIds, (id) => ({
     act: ({ node }) => node.transferLeadership(id as number),
-    says: /`target` to be a safe integer >= 1/,
+    pattern: /`target` to be a safe integer >= 1/,
   })),
   ...rowsFor('reportUnreachable of', invalidIds, (id) => ({
     act: ({ node }) => node.reportUnreachable(id as number),
-    says: /`id` to be a safe integer >= 1/,
+    pattern: /`id` to be a safe integer >= 1/,
   })),
   ...rowsFor('reportSnapshot of', invalidIds, (id) => ({
     act: ({ node }) => node.reportSnapshot(id as number, 'finish'),
-    says: /`id` to be a safe integer >= 1/,
+    pattern: /`id` to be a safe integer >= 1/,
   })),
 ]
 
 const proposals: readonly Row[] = [
   ...rowsFor('propose', invalidBytes, (data) => ({
     act: ({ node }) => node.propose(data as Uint8Array),
-    says: /`data` to be a Uint8Array/,
+    pattern: /`data` to be a Uint8Array/,
   })),
   ...rowsFor('proposeBatch containing', invalidBytes, (data) => ({
     act: ({ node }) => node.proposeBatch([bytes('fine'), data as Uint8Array]),
-    says: /`batch\[1\]` to be a Uint8Array/,
+    pattern: /`batch\[1\]` to be a Uint8Array/,
   })),
   ...rowsFor('proposeBatch', [null, undefined, 'text', 5, {}, bytes('x')], (batch) => ({
     act: ({ node }) => node.proposeBatch(batch as Uint8Array[]),
-    says: /`batch` to be an array/,
+    pattern: /`batch` to be an array/,
   })),
   [
     'proposeBatch with a hole',
-    { ...argument, act: ({ node }) => node.proposeBatch(withHole), says: /`batch\[0\]` to be/ },
+    { ...argument, act: ({ node }) => node.proposeBatch(withHole), pattern: /`batch\[0\]` to be/ },
   ],
   [
     'proposeBatch with an empty batch',
@@ -633,28 +638,28 @@ const proposals: readonly Row[] = [
       act: ({ node }) => node.proposeBatch([]),
       error: UsageError,
       code: 'ERR_EMPTY_PROPOSAL',
-      says: /at least one entry, got none/,
+      pattern: /at least one entry, got none/,
     },
   ],
   ...rowsFor('readIndex', invalidBytes, (context) => ({
     act: ({ node }) => node.readIndex(context as Uint8Array),
-    says: /`context` to be a Uint8Array/,
+    pattern: /`context` to be a Uint8Array/,
   })),
 ]
 
 const membership: readonly Row[] = [
   ...rowsFor('proposeConfChange of', [null, undefined, 5, 'AddNode', {}, []], (input) => ({
     act: ({ node }) => node.proposeConfChange(input as never),
-    says: /a valid configuration change, but/,
+    pattern: /a valid configuration change, but/,
     value: undefined,
   })).map(withoutValue),
   ...rowsFor('proposeConfChange with nodeId', invalidIds, (nodeId) => ({
     act: ({ node }) => node.proposeConfChange(changeV1({ nodeId })),
-    says: /nodeId/,
+    pattern: /nodeId/,
   })).map(withoutValue),
   ...rowsFor('proposeConfChange of version 2 with nodeId', invalidIds, (nodeId) => ({
     act: ({ node }) => node.proposeConfChange(changeV2({ changes: [{ type: 'AddNode', nodeId }] })),
-    says: /nodeId/,
+    pattern: /nodeId/,
   })).map(withoutValue),
   ...(
     [
@@ -667,7 +672,7 @@ const membership: readonly Row[] = [
     ] as const
   ).map(([name, input, pattern]): Row => [
     `proposeConfChange ${name}`,
-    { ...argument, act: ({ node }) => node.proposeConfChange(input), says: pattern },
+    { ...argument, act: ({ node }) => node.proposeConfChange(input), pattern },
   ]),
   ...(['applyConfChange', 'skipConfChange'] as const).flatMap((method) =>
     (
@@ -683,7 +688,7 @@ const membership: readonly Row[] = [
       ] as const
     ).map(([name, input, pattern]): Row => [
       `${method} of ${name}`,
-      { ...argument, act: ({ node }) => node[method](input as ConfChangeEntry), says: pattern },
+      { ...argument, act: ({ node }) => node[method](input as ConfChangeEntry), pattern },
     ]),
   ),
 ]
@@ -691,22 +696,22 @@ const membership: readonly Row[] = [
 const others: readonly Row[] = [
   ...rowsFor('reportSnapshot with outcome', ['ok', undefined, null, true], (outcome) => ({
     act: ({ node }) => node.reportSnapshot(2, outcome as 'finish'),
-    says: /`outcome` to be "finish" or "failure"/,
+    pattern: /`outcome` to be "finish" or "failure"/,
   })),
   ...rowsFor('setPriority to', [NaN, 0.5, '1', null, undefined, Infinity], (priority) => ({
     act: ({ node }) => node.setPriority(priority as number),
-    says: /`priority` to be a safe integer/,
+    pattern: /`priority` to be a safe integer/,
   })),
   ...rowsFor('setRandomizedElectionTimeout to', [0, -1, NaN, 0.5, '1', null, Infinity], (ticks) => ({
     act: ({ node }) => node.setRandomizedElectionTimeout(ticks as number),
-    says: /`ticks` to be a safe integer >= 1/,
+    pattern: /`ticks` to be a safe integer >= 1/,
   })),
 ]
 
 /** Drops the expectation that the error message quotes the value. */
 function withoutValue([name, rejection]: Row): Row {
-  const { act, error, code, says: pattern } = rejection
-  return [name, { act, error, code, says: pattern }]
+  const { act, error, code, pattern } = rejection
+  return [name, { act, error, code, pattern }]
 }
 
 describe.each([
@@ -716,7 +721,7 @@ describe.each([
   ['other methods', others],
 ] as const)('RawNode rejects invalid arguments without changing state: %s', (_, rows) => {
   test.each(rows)('%s', (_name, rejection) => {
-    for (const role of ['follower', 'candidate', 'leader'] as const) expectRefused(rejection, role)
+    for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(rejection, role)
   })
 })
 
@@ -738,7 +743,6 @@ describe('RawNode rejects invalid options', () => {
     'disableConfChangeValidation',
     'stepDownOnRemoval',
     'coalesceAppends',
-    'etcdCompat',
     'invariants',
   ] as const
   const rows: readonly (readonly [string, unknown])[] = [
@@ -833,9 +837,9 @@ describe('bootstrap', () => {
 
   test('RawNode rejects a storage that has a log or a term', () => {
     for (const role of ['follower', 'candidate', 'leader'] as const) {
-      const act: Refusal['act'] = ({ node }) => node.bootstrap([{ id: 1 }])
+      const act: InvalidCall['act'] = ({ node }) => node.bootstrap([{ id: 1 }])
       const pattern = /storage is not empty \(term \d, last index \d\)/
-      expectRefused({ act, error: UsageError, code: 'ERR_ALREADY_BOOTSTRAPPED', says: pattern }, role)
+      expectRejected({ act, error: UsageError, code: 'ERR_ALREADY_BOOTSTRAPPED', pattern }, role)
     }
   })
 })

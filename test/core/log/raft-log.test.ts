@@ -1,26 +1,27 @@
+import { deepStrictEqual, strictEqual } from 'node:assert'
 import { type Entry, MemStorage, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { RaftLog } from '../../../src/core/log/raft-log.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
 
 /** Returns a storage with a snapshot at index 3, term 1, and entries 4 to 6 with terms 1, 2, 2. */
-function storage(): MemStorage {
+function exampleStorage(): MemStorage {
   const stored = new MemStorage()
   stored.append({ hardState: null, entries: [], snapshot: snapshotAt(3, 1), mustSync: true })
   stored.append({ hardState: null, entries: entriesOf([1, 2, 2], 4), snapshot: null, mustSync: true })
   return stored
 }
 
-/** Returns a log over `storage()` with unstable entries 7 and 8 of term 3. */
-function log(maxApplyingSize = Infinity): RaftLog {
-  const raftLog = new RaftLog(storage(), maxApplyingSize)
+/** Returns a log over `exampleStorage()` with unstable entries 7 and 8 of term 3. */
+function exampleLog(maxApplyingSize = Infinity): RaftLog {
+  const raftLog = new RaftLog(exampleStorage(), maxApplyingSize)
   raftLog.append(entriesOf([3, 3], 7))
   return raftLog
 }
 
 describe('a new log', () => {
   test('starts after the snapshot, with only the snapshot committed', () => {
-    const fresh = new RaftLog(storage(), Infinity)
+    const fresh = new RaftLog(exampleStorage(), Infinity)
 
     expect(fresh.firstIndex).toBe(4)
     expect(fresh.lastIndex).toBe(6)
@@ -30,7 +31,7 @@ describe('a new log', () => {
   })
 
   test('rejects a storage whose last index is below firstIndex - 1', () => {
-    const faulty = Object.assign(storage(), { lastIndex: () => 2 })
+    const faulty = Object.assign(exampleStorage(), { lastIndex: () => 2 })
     expect(() => new RaftLog(faulty, Infinity)).toThrow(
       /returned 2 .* from lastIndex\(\).* its log begins at 4/,
     )
@@ -45,11 +46,11 @@ describe('term', () => {
     ['reads an unstable entry', 8, 3],
     ['returns "unavailable" beyond the end', 9, 'unavailable'],
   ])('%s', (_, index, term) => {
-    expect(log().term(index)).toBe(term)
+    expect(exampleLog().term(index)).toBe(term)
   })
 
   test('prefers an unstable entry to the stored one that it replaces', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.append([entry(5, 4)])
 
     expect(raftLog.term(5)).toBe(4)
@@ -59,31 +60,31 @@ describe('term', () => {
   })
 
   test('throws if storage has no term for its last entry', () => {
-    const faulty = Object.assign(storage(), { term: () => 'unavailable' as const })
+    const faulty = Object.assign(exampleStorage(), { term: () => 'unavailable' as const })
     expect(() => new RaftLog(faulty, Infinity).lastTerm).toThrow(StorageError)
   })
 })
 
 describe('reading entries', () => {
   test('reads from storage, from the unstable tail, and across both', () => {
-    expect(termsOf(log().slice(4, 6, Infinity) as never)).toEqual([1, 2])
-    expect(termsOf(log().slice(7, 9, Infinity) as never)).toEqual([3, 3])
-    expect(termsOf(log().slice(5, 8, Infinity) as never)).toEqual([2, 2, 3])
-    expect(log().slice(5, 5, Infinity)).toEqual([])
+    expect(termsOf(exampleLog().slice(4, 6, Infinity) as never)).toEqual([1, 2])
+    expect(termsOf(exampleLog().slice(7, 9, Infinity) as never)).toEqual([3, 3])
+    expect(termsOf(exampleLog().slice(5, 8, Infinity) as never)).toEqual([2, 2, 3])
+    expect(exampleLog().slice(5, 5, Infinity)).toEqual([])
   })
 
   test('stops at maxSize but returns at least one entry', () => {
-    expect(log().slice(4, 9, 0)).toHaveLength(1)
-    expect(log().slice(7, 9, 0)).toHaveLength(1)
-    expect(log().slice(6, 9, 25)).toHaveLength(2)
+    expect(exampleLog().slice(4, 9, 0)).toHaveLength(1)
+    expect(exampleLog().slice(7, 9, 0)).toHaveLength(1)
+    expect(exampleLog().slice(6, 9, 25)).toHaveLength(2)
   })
 
   test('does not continue in the unstable tail when storage has reached the limit', () => {
-    expect(termsOf(log().slice(4, 9, 12) as never)).toEqual([1])
+    expect(termsOf(exampleLog().slice(4, 9, 12) as never)).toEqual([1])
   })
 
   test('leaves no gap after a short read from storage', () => {
-    const shortReading = storage()
+    const shortReading = exampleStorage()
     const raftLog = new RaftLog(shortReading, Infinity)
     shortReading.entries = (lo: number) => [entry(lo, 1)]
     raftLog.append(entriesOf([3, 3], 7))
@@ -91,24 +92,24 @@ describe('reading entries', () => {
   })
 
   test('handles compacted and out-of-range indexes', () => {
-    expect(log().slice(3, 5, Infinity)).toBe('compacted')
-    expect(log().entriesFrom(2, Infinity)).toBe('compacted')
-    expect(log().entriesFrom(8, Infinity)).toEqual([entry(8, 3)])
-    expect(log().entriesFrom(9, Infinity)).toEqual([])
-    expect(log().entriesFrom(12, Infinity)).toEqual([])
-    expect(() => log().slice(5, 10, Infinity)).toThrow(/is within the log/)
-    expect(() => log().slice(6, 5, Infinity)).toThrow(/is within the log/)
+    expect(exampleLog().slice(3, 5, Infinity)).toBe('compacted')
+    expect(exampleLog().entriesFrom(2, Infinity)).toBe('compacted')
+    expect(exampleLog().entriesFrom(8, Infinity)).toEqual([entry(8, 3)])
+    expect(exampleLog().entriesFrom(9, Infinity)).toEqual([])
+    expect(exampleLog().entriesFrom(12, Infinity)).toEqual([])
+    expect(() => exampleLog().slice(5, 10, Infinity)).toThrow(/is within the log/)
+    expect(() => exampleLog().slice(6, 5, Infinity)).toThrow(/is within the log/)
   })
 
   test('returns "compacted" if storage was compacted since the last read', () => {
-    const racing = storage()
+    const racing = exampleStorage()
     const raftLog = new RaftLog(racing, Infinity)
     racing.entries = () => 'compacted'
     expect(raftLog.slice(4, 6, Infinity)).toBe('compacted')
   })
 
   test('throws if storage reports written entries as unavailable', () => {
-    const faulty = storage()
+    const faulty = exampleStorage()
     const raftLog = new RaftLog(faulty, Infinity)
     faulty.entries = () => 'unavailable'
     expect(() => raftLog.slice(4, 6, Infinity)).toThrow(
@@ -125,7 +126,7 @@ describe('conflicts (§5.3)', () => {
     ['a conflict in the middle', entriesOf([2, 4], 5), 6],
     ['a conflict at the first entry', entriesOf([4, 4], 4), 4],
   ])('findConflict handles %s', (_, entries, conflict) => {
-    expect(log().findConflict(entries)).toBe(conflict)
+    expect(exampleLog().findConflict(entries)).toBe(conflict)
   })
 
   test.each([
@@ -136,7 +137,7 @@ describe('conflicts (§5.3)', () => {
     ['term 0 beyond the end', 12, 3, { term: 0, index: 12 }],
     ['index 0 for index 0', 0, 3, { term: 0, index: 0 }],
   ])('findConflictByTerm returns %s (thesis §3.5)', (_, index, term, hint) => {
-    expect(log().findConflictByTerm(index, term)).toEqual(hint)
+    expect(exampleLog().findConflictByTerm(index, term)).toEqual(hint)
   })
 
   test('findConflictByTerm returns index 0 if every term is higher', () => {
@@ -148,7 +149,7 @@ describe('conflicts (§5.3)', () => {
 
 describe('committing (§5.3)', () => {
   test('never lowers the commit index', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     expect(raftLog.commitTo(5)).toBe(true)
     expect(raftLog.commitTo(5)).toBe(false)
     expect(raftLog.commitTo(4)).toBe(false)
@@ -156,11 +157,11 @@ describe('committing (§5.3)', () => {
   })
 
   test('rejects a commit index beyond the log', () => {
-    expect(() => log().commitTo(9)).toThrow(/commit index 9 <= last index 8/)
+    expect(() => exampleLog().commitTo(9)).toThrow(/commit index 9 <= last index 8/)
   })
 
   test('rejects overwriting a committed entry (§5.4)', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.commitTo(5)
     expect(() => raftLog.append([entry(5, 9)])).toThrow(/committed entry 5 is never overwritten/)
     raftLog.append([])
@@ -170,7 +171,7 @@ describe('committing (§5.3)', () => {
 
 describe('snapshots (§7)', () => {
   test('restore replaces the log and commits up to the snapshot', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.restore(snapshotAt(20, 4))
 
     expect([raftLog.firstIndex, raftLog.lastIndex, raftLog.lastTerm, raftLog.committed]).toEqual([
@@ -183,14 +184,14 @@ describe('snapshots (§7)', () => {
   })
 
   test('returns the stored snapshot if none is pending', () => {
-    expect(log().snapshot()).toMatchObject({ index: 3 })
+    expect(exampleLog().snapshot()).toMatchObject({ index: 3 })
     expect(new RaftLog(new MemStorage(), Infinity).snapshot()).toBe('temporarily-unavailable')
   })
 })
 
 describe('applying', () => {
   test('returns unstable committed entries only if allowed', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.commitTo(8)
 
     expect(termsOf(raftLog.nextCommitted(true))).toEqual([1, 2, 2, 3, 3])
@@ -198,7 +199,7 @@ describe('applying', () => {
   })
 
   test('does not return an entry twice', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.commitTo(6)
     raftLog.acceptApplying(6, 30, true)
 
@@ -210,7 +211,7 @@ describe('applying', () => {
   })
 
   test('pauses at the size limit and resumes once entries are applied', () => {
-    const raftLog = log(20)
+    const raftLog = exampleLog(20)
     raftLog.commitTo(8)
     const first = raftLog.nextCommitted(true)
     expect(first.map(({ index }) => index)).toEqual([4, 5].slice(0, first.length))
@@ -222,7 +223,7 @@ describe('applying', () => {
   })
 
   test('pauses after a truncated batch even below the limit', () => {
-    const raftLog = log(1000)
+    const raftLog = exampleLog(1000)
     raftLog.commitTo(8)
     raftLog.acceptApplying(6, 500, true)
     expect(raftLog.hasNextCommitted(true)).toBe(false)
@@ -233,7 +234,7 @@ describe('applying', () => {
   })
 
   test('stays paused until the size in flight is below the limit', () => {
-    const raftLog = log(20)
+    const raftLog = exampleLog(20)
     raftLog.commitTo(8)
     raftLog.acceptApplying(5, 30, true)
     raftLog.appliedTo(4, 5)
@@ -245,7 +246,7 @@ describe('applying', () => {
   })
 
   test('limits a batch to the remaining budget', () => {
-    const raftLog = log(40)
+    const raftLog = exampleLog(40)
     raftLog.commitTo(8)
     raftLog.acceptApplying(5, 25, true)
     raftLog.appliedTo(4, 5)
@@ -257,7 +258,7 @@ describe('applying', () => {
     [19, true],
     [20, false],
   ])('with a limit of 20 and %d bytes in flight, hasNextCommitted returns %s', (size, expected) => {
-    const raftLog = log(20)
+    const raftLog = exampleLog(20)
     raftLog.commitTo(6)
     raftLog.acceptApplying(6, size, true)
     raftLog.commitTo(8)
@@ -266,7 +267,7 @@ describe('applying', () => {
   })
 
   test('returns nothing while a snapshot is pending', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.commitTo(5)
     raftLog.restore(snapshotAt(20, 4))
 
@@ -275,19 +276,19 @@ describe('applying', () => {
   })
 
   test('enforces applied <= applying <= committed', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.acceptApplying(3, 0, true)
     raftLog.appliedTo(3, 0)
     expect(raftLog.applied).toBe(3)
 
-    expect(() => log().acceptApplying(2, 0, true)).toThrow(/applying <= committed/)
-    expect(() => log().acceptApplying(4, 0, true)).toThrow(/applying <= committed/)
-    expect(() => log().appliedTo(4, 0)).toThrow(/applied 3 <= 4 <= committed 3/)
-    expect(() => log().appliedTo(2, 0)).toThrow(/applied 3 <= 2 <= committed 3/)
+    expect(() => exampleLog().acceptApplying(2, 0, true)).toThrow(/applying <= committed/)
+    expect(() => exampleLog().acceptApplying(4, 0, true)).toThrow(/applying <= committed/)
+    expect(() => exampleLog().appliedTo(4, 0)).toThrow(/applied 3 <= 4 <= committed 3/)
+    expect(() => exampleLog().appliedTo(2, 0)).toThrow(/applied 3 <= 2 <= committed 3/)
   })
 
   test('throws if storage has compacted unapplied entries', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     raftLog.commitTo(6)
     stored.append({
@@ -307,7 +308,7 @@ describe('hasUnappliedConfChange', () => {
   const change = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
 
   test.each([1, Infinity])('finds a committed change with an apply limit of %d bytes', (size) => {
-    const raftLog = log(size)
+    const raftLog = exampleLog(size)
     raftLog.append([{ type: 'EntryConfChange', term: 3, index: 9, change }])
     raftLog.commitTo(8)
     expect(raftLog.hasUnappliedConfChange()).toBe(false)
@@ -317,7 +318,7 @@ describe('hasUnappliedConfChange', () => {
   })
 
   test('ignores applied changes', () => {
-    const raftLog = log()
+    const raftLog = exampleLog()
     raftLog.append([{ type: 'EntryConfChangeV2', term: 3, index: 9, change: null }])
     raftLog.commitTo(9)
     raftLog.appliedTo(9, 0)
@@ -326,7 +327,7 @@ describe('hasUnappliedConfChange', () => {
   })
 
   test('throws if storage has compacted unapplied entries', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     raftLog.commitTo(6)
     stored.entries = () => 'compacted'
@@ -339,7 +340,7 @@ describe('hasUnappliedConfChange', () => {
 describe('the configuration change barrier', () => {
   /** Returns a fully stable log with a change at index 9 and a command at 10. No commit index is persisted. */
   function written() {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     const change = { type: 'EntryConfChangeV2', term: 3, index: 9, change: null } as const
     const entries = [...entriesOf([3, 3], 7), change, entry(10, 3)]
@@ -397,7 +398,7 @@ describe('an inconsistent storage', () => {
     method: K,
     corrupt: (actual: ReturnType<MemStorage[K]>) => unknown,
   ) {
-    const stored = storage()
+    const stored = exampleStorage()
     const call = stored[method].bind(stored) as (...args: never[]) => ReturnType<MemStorage[K]>
     let isCorrupting = false
     const faulty = { [method]: (...args: never[]) => (isCorrupting ? corrupt(call(...args)) : call(...args)) }
@@ -423,7 +424,7 @@ describe('an inconsistent storage', () => {
   })
 
   test('checks the last term after an overwrite', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     raftLog.append([entry(5, 3)])
     expect(raftLog.term(4)).toBe(1)
@@ -440,14 +441,14 @@ describe('an inconsistent storage', () => {
   })
 
   test('rejects entries that disagree with term()', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     stored.entries = () => entriesOf([1, 1], 4)
     expect(() => raftLog.slice(4, 6, Infinity)).toThrow(/their terms disagree/)
   })
 
   test('rejects entries with a term below the preceding one', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const raftLog = new RaftLog(stored, Infinity)
     stored.entries = () => entriesOf([1, 2], 6)
     raftLog.append(entriesOf([2, 2], 7))
@@ -457,7 +458,7 @@ describe('an inconsistent storage', () => {
   })
 
   test('rejects at startup a last entry that disagrees with term()', () => {
-    const stored = Object.assign(storage(), { term: () => 3 })
+    const stored = Object.assign(exampleStorage(), { term: () => 3 })
     expect(() => new RaftLog(stored, Infinity)).toThrow(
       /returned 3 .* from term\(6\).* but entries\(\) reports 2/,
     )
@@ -502,7 +503,7 @@ describe('an inconsistent storage', () => {
   })
 
   test('tolerates a missing term at firstIndex - 1', () => {
-    const stored = storage()
+    const stored = exampleStorage()
     const call = stored.term.bind(stored)
     stored.term = (index) => (index === 3 ? 'compacted' : call(index))
     expect(termsOf(new RaftLog(stored, Infinity).slice(4, 6, Infinity) as never)).toEqual([1, 2])
@@ -518,7 +519,7 @@ describe('an inconsistent storage', () => {
     ['entry', 'entries() reports unavailable', { entries: () => 'unavailable' as const }],
     ['term', '"unavailable" (string) from term(6)', { term: () => 'unavailable' as const }],
   ])('rejects at startup an unavailable last %s', (_, message, faulty) => {
-    expect(() => new RaftLog(Object.assign(storage(), faulty), Infinity)).toThrow(message)
+    expect(() => new RaftLog(Object.assign(exampleStorage(), faulty), Infinity)).toThrow(message)
   })
 
   test('rejects at startup a sole entry that disagrees with term()', () => {
@@ -672,15 +673,16 @@ class Model {
     return this.entries.slice(lo - this.base.index - 1, hi - this.base.index)
   }
 
+  /** Runs after every command, so it uses node:assert, which is much cheaper than `expect`. */
   check(): void {
     const { log, base, last } = this
-    expect([log.firstIndex, log.lastIndex, log.committed]).toEqual([base.index + 1, last, this.committed])
-    expect(log.applied).toBe(this.applied)
+    deepStrictEqual([log.firstIndex, log.lastIndex, log.committed], [base.index + 1, last, this.committed])
+    strictEqual(log.applied, this.applied)
     for (let index = Math.max(0, base.index - 1); index <= last + 1; index++)
-      expect([index, log.term(index)]).toEqual([index, this.termAt(index)])
-    expect(log.slice(base.index + 1, last + 1, Infinity)).toEqual(this.entries)
+      deepStrictEqual([index, log.term(index)], [index, this.termAt(index)])
+    deepStrictEqual(log.slice(base.index + 1, last + 1, Infinity), this.entries)
     if (last > base.index) expect(log.slice(base.index + 1, last + 1, 0)).toHaveLength(1)
-    expect(log.slice(base.index, last + 1, Infinity)).toBe('compacted')
+    strictEqual(log.slice(base.index, last + 1, Infinity), 'compacted')
   }
 
   /** Flushes all writes, then checks that storage alone holds the whole log. */
