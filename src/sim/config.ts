@@ -1,6 +1,6 @@
 import { OptionsError } from '../core/errors.ts'
-import type { Micros } from './env/scheduler.ts'
 import { Rng } from './env/rng.ts'
+import type { Micros } from './env/scheduler.ts'
 import { randomFaultRates, faultKinds, type FaultRates, noFaults } from './faults/faults.ts'
 
 /** The `RawNode` options shared by all nodes of a run. */

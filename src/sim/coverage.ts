@@ -24,9 +24,9 @@ export const requiredCoverage = [
   'vote rejected: lower-priority',
   'vote request ignored while a leader is active',
   'vote for a candidate outside the local voter set',
-  'election held back: not-promotable',
-  'election held back: in-lease',
-  'election held back: unapplied-conf-change',
+  'election skipped: not-promotable',
+  'election skipped: in-lease',
+  'election skipped: unapplied-conf-change',
   'sole voter elected',
   'forced election',
   'election during a lease',
@@ -133,5 +133,5 @@ export type CoveragePoint =
   | `transfer refused: ${TransferRefusal}`
   | 'transfer aborted: removed'
   | 'snapshot ignored: not-a-member'
-  | 'election held back: term-overflow'
-  | 'election held back: index-overflow'
+  | 'election skipped: term-overflow'
+  | 'election skipped: index-overflow'

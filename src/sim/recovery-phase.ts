@@ -1,11 +1,11 @@
 import { majoritySize } from '../core/quorum/majority.ts'
 import type { NodeId } from '../core/types.ts'
+import { limits, LivenessChecker } from './checkers/liveness.ts'
+import type { SimNode } from './env/node.ts'
 import type { Rng } from './env/rng.ts'
 import { runPartialConfChange } from './faults/partial-conf-change.ts'
-import type { SimNode } from './env/node.ts'
-import type { Simulation } from './simulation.ts'
 import { runStaleLeaseRead } from './faults/stale-lease-read.ts'
-import { limits, LivenessChecker } from './checkers/liveness.ts'
+import type { Simulation } from './simulation.ts'
 
 /** The second phase of a run: stops fault injection and checks liveness in a series of scenarios. */
 export class RecoveryPhase {

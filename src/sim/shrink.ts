@@ -1,7 +1,7 @@
+import { type SimConfig, randomVariation } from './config.ts'
 import { Rng } from './env/rng.ts'
 import { type FaultKind, faultKinds } from './faults/faults.ts'
 import { type SimResult, simulate } from './simulate.ts'
-import { type SimConfig, randomVariation } from './config.ts'
 
 /** The smallest failing run that {@link shrink} found. */
 export interface ShrinkResult {

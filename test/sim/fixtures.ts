@@ -1,7 +1,7 @@
 /** Fixtures that inject only the faults that a test asks for. */
 
-import { Faults, type FaultRates, noFaults } from '../../src/sim/faults/faults.ts'
 import { randomConfig, type SimRaftOptions, type SimConfig } from '../../src/sim/config.ts'
+import { Faults, type FaultRates, noFaults } from '../../src/sim/faults/faults.ts'
 
 /** A probability of 1, in parts per million. */
 export const always = 1_000_000

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { simulate } from '../../src/sim/simulate.ts'
 import { randomConfig } from '../../src/sim/config.ts'
+import { simulate } from '../../src/sim/simulate.ts'
 
 /** Declares a test for each seed from `first` to `last`. */
 export function testSeeds(first: number, last: number): void {

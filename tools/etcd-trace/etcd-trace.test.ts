@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
-import { recordEtcdTrace } from './etcd-trace.ts'
 import { randomConfig } from '../../src/sim/config.ts'
+import { recordEtcdTrace } from './etcd-trace.ts'
 
 const seeds = [1, 2, 3, 4, 5, 6]
 const names: ReadonlySet<unknown> = new Set([

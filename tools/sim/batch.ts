@@ -1,9 +1,9 @@
 /** Runs seeds and aggregates their results. */
 
-import { faultKinds } from '../../src/sim/faults/faults.ts'
-import { requiredCoverage } from '../../src/sim/coverage.ts'
-import { simulate } from '../../src/sim/simulate.ts'
 import { randomConfig } from '../../src/sim/config.ts'
+import { requiredCoverage } from '../../src/sim/coverage.ts'
+import { faultKinds } from '../../src/sim/faults/faults.ts'
+import { simulate } from '../../src/sim/simulate.ts'
 
 export interface FailedSeed {
   readonly seed: number

@@ -1,11 +1,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import { pageAddress } from '../../examples/visualizer/url.ts'
 import { toFragment, serializeRun } from '../../examples/visualizer/session/link.ts'
-import { simulate } from '../../src/sim/simulate.ts'
+import { pageAddress } from '../../examples/visualizer/url.ts'
 import { randomConfig } from '../../src/sim/config.ts'
 import { shrink } from '../../src/sim/shrink.ts'
+import { simulate } from '../../src/sim/simulate.ts'
 import type { FailedSeed } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */

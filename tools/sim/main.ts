@@ -1,7 +1,7 @@
 /** Entry point of `npm run sim`. */
 
-import { minSeedsForCoverage, missingCoverage } from './batch.ts'
 import { writeEtcdTrace } from '../etcd-trace/etcd-trace.ts'
+import { minSeedsForCoverage, missingCoverage } from './batch.ts'
 import { failureLines } from './failure.ts'
 import { help, parseSimOptions } from './options.ts'
 import { runAll } from './pool.ts'

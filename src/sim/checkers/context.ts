@@ -1,9 +1,9 @@
 import type { RawNode } from '../../core/raw-node.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { Scheduler } from '../env/scheduler.ts'
-import type { Disk } from '../env/disk.ts'
-import type { CoveragePoint } from '../coverage.ts'
 import type { SimConfig } from '../config.ts'
+import type { CoveragePoint } from '../coverage.ts'
+import type { Disk } from '../env/disk.ts'
+import type { Scheduler } from '../env/scheduler.ts'
 import type { Invariant } from '../world.ts'
 
 /** The parts of the simulation that the checkers use. */

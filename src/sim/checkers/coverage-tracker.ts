@@ -28,7 +28,7 @@ export class CoverageTracker {
       case 'electionStarted':
         return this.#electionStarted(event)
       case 'electionSkipped':
-        return context.cover(`election held back: ${event.reason}`)
+        return context.cover(`election skipped: ${event.reason}`)
       case 'electionLost':
         return context.cover(event.preVote ? 'pre-vote lost' : 'election lost')
       case 'leaderElected':

@@ -1,8 +1,8 @@
-import type { Micros } from '../env/scheduler.ts'
-import type { SimNode } from '../env/node.ts'
-import { formatConfState } from './apply.ts'
 import { oneWayTime } from '../config.ts'
+import type { SimNode } from '../env/node.ts'
+import type { Micros } from '../env/scheduler.ts'
 import type { Simulation } from '../simulation.ts'
+import { formatConfState } from './apply.ts'
 
 /** Time limits in election timeouts. */
 export const limits = { leader: 10, commit: 20, convergence: 50 } as const

@@ -1,8 +1,8 @@
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
 import type { Disk } from '../env/disk.ts'
-import { type Ledger, ShadowLog } from './ledger.ts'
 import type { CheckerContext } from './context.ts'
+import { type Ledger, ShadowLog } from './ledger.ts'
 
 /** A node's state, reconstructed from its trace events. */
 export interface NodeView {

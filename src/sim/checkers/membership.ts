@@ -1,6 +1,6 @@
 import { majoritySize } from '../../core/quorum/majority.ts'
-import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
 import type { TraceEvent } from '../../core/trace.ts'
+import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
 import { formatConfState } from './apply.ts'
 import type { CheckerContext } from './context.ts'
 import type { LogChecker, NodeView } from './logs.ts'

@@ -7,13 +7,13 @@ import type { ApplyResult, SimStateMachine } from '../env/state-machine.ts'
 import type { Observer } from '../world.ts'
 import { ApplyChecker } from './apply.ts'
 import type { CheckerContext } from './context.ts'
-import { ProgressChecker } from './progress.ts'
+import { CoverageTracker } from './coverage-tracker.ts'
 import { DurabilityChecker } from './durability.ts'
+import { LeaseChecker } from './leases.ts'
 import { Ledger } from './ledger.ts'
 import { LogChecker } from './logs.ts'
 import { MembershipChecker } from './membership.ts'
-import { LeaseChecker } from './leases.ts'
-import { CoverageTracker } from './coverage-tracker.ts'
+import { ProgressChecker } from './progress.ts'
 
 /** Dispatches simulation events to the invariant checkers. */
 export class Oracle implements Observer {

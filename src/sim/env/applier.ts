@@ -1,9 +1,9 @@
 import { ConfChangeError } from '../../core/errors.ts'
 import type { RawNode } from '../../core/raw-node.ts'
 import type { ConfState, Entry, LogIndex, NodeId, ReadState, Snapshot, Term } from '../../core/types.ts'
+import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
 import { SimStateMachine } from './state-machine.ts'
-import type { World } from '../world.ts'
 
 /** The response to a client's command or read. */
 export type ClientResult =

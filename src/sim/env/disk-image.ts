@@ -1,5 +1,5 @@
-import { countWithin } from '../../core/entry-size.ts'
 import { emptyConfState } from '../../core/conf-state.ts'
+import { countWithin } from '../../core/entry-size.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
 import type { ByteCount, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
 

@@ -1,8 +1,8 @@
 import type { Compacted, LogReader, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
 import type { ByteCount, Entry, HardState, LogIndex, NodeId, Snapshot, Term } from '../../core/types.ts'
-import type { Rng } from './rng.ts'
 import type { Faults } from '../faults/faults.ts'
 import { type DiskRecord, DiskImage } from './disk-image.ts'
+import type { Rng } from './rng.ts'
 
 /** A simulated I/O error. */
 export class DiskError extends Error {

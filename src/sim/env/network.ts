@@ -1,9 +1,9 @@
 import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { Scheduler, Micros } from './scheduler.ts'
-import { Rng, type Ppm } from './rng.ts'
-import type { Faults } from '../faults/faults.ts'
 import type { SimConfig } from '../config.ts'
+import type { Faults } from '../faults/faults.ts'
+import { Rng, type Ppm } from './rng.ts'
+import type { Scheduler, Micros } from './scheduler.ts'
 
 /** Receives the outcome of each message. */
 export interface Delivery {

@@ -7,12 +7,12 @@ import type { MsgStorageAppend, MsgStorageApply, PeerMessage, StorageResponse } 
 import type { RawNode } from '../../core/raw-node.ts'
 import type { Ready } from '../../core/ready.ts'
 import type { Entry, NodeId } from '../../core/types.ts'
-import type { Micros } from './scheduler.ts'
-import type { Applier } from './applier.ts'
-import type { Rng } from './rng.ts'
-import type { Disk } from './disk.ts'
 import type { RequiredCoveragePoint } from '../coverage.ts'
 import type { World } from '../world.ts'
+import type { Applier } from './applier.ts'
+import type { Disk } from './disk.ts'
+import type { Rng } from './rng.ts'
+import type { Micros } from './scheduler.ts'
 
 /** A point in the Ready loop where a crash can be injected. */
 export type CrashSite =

@@ -1,10 +1,10 @@
 import { majoritySize } from '../../core/quorum/majority.ts'
-import type { Micros } from '../env/scheduler.ts'
-import type { Rng } from '../env/rng.ts'
 import { electionTimeout, roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import type { FaultTargets } from './targets.ts'
+import type { Rng } from '../env/rng.ts'
+import type { Micros } from '../env/scheduler.ts'
 import type { World } from '../world.ts'
+import type { FaultTargets } from './targets.ts'
 
 /**
  * Provokes the append ABA race described in etcd-io/raft. A new leader overwrites entries that the old

@@ -1,11 +1,11 @@
 import { emptyConfState } from '../../core/conf-state.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
-import type { Rng } from '../env/rng.ts'
 import { electionTimeout, roundTripTime } from '../config.ts'
 import type { SimNode } from '../env/node.ts'
-import { directionsBetween, type FaultTargets } from './targets.ts'
+import type { Rng } from '../env/rng.ts'
 import type { World } from '../world.ts'
+import { directionsBetween, type FaultTargets } from './targets.ts'
 
 interface Duel {
   readonly rivals: readonly [SimNode, SimNode]

@@ -1,9 +1,9 @@
 import type { ConfChangeSingle, LogIndex, NodeId } from '../../core/types.ts'
-import type { Rng } from '../env/rng.ts'
-import type { SimNode } from '../env/node.ts'
 import { formatConfState } from '../checkers/apply.ts'
-import { maxNodes, type FaultTargets } from './targets.ts'
+import type { SimNode } from '../env/node.ts'
+import type { Rng } from '../env/rng.ts'
 import type { World } from '../world.ts'
+import { maxNodes, type FaultTargets } from './targets.ts'
 
 /** A simulated operator who adds, removes, promotes and demotes members at random. */
 export class Operator {

@@ -1,12 +1,12 @@
 import type { RawNode } from '../../core/raw-node.ts'
 import type { NodeId } from '../../core/types.ts'
-import { encodeCommand } from '../env/state-machine.ts'
 import type { SimNode } from '../env/node.ts'
-import type { Simulation } from '../simulation.ts'
+import { encodeCommand } from '../env/state-machine.ts'
 import { type Direction, directionsBetween, maxNodes } from '../faults/targets.ts'
+import type { Simulation } from '../simulation.ts'
 import type { Action, Target } from './action.ts'
-import type { ClientResponse } from './events.ts'
 import type { EventReporter } from './event-reporter.ts'
+import type { ClientResponse } from './events.ts'
 
 /** The duration of a pause that only a `resume` action ends. */
 const forever = 2 ** 50

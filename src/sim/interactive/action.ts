@@ -1,6 +1,6 @@
 import type { ConfChangeSingle, ConfChangeTransition, NodeId } from '../../core/types.ts'
-import type { Micros } from '../env/scheduler.ts'
 import type { Ppm } from '../env/rng.ts'
+import type { Micros } from '../env/scheduler.ts'
 
 /** A node id, or `leader` for the leader with the highest term at the time of the action. */
 export type Target = NodeId | 'leader'

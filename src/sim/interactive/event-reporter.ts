@@ -3,12 +3,12 @@ import type { Message, PeerMessage } from '../../core/messages.ts'
 import type { ProgressStatus, Status } from '../../core/status.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../core/types.ts'
-import type { Micros } from '../env/scheduler.ts'
 import type { Disk, DiskRecovery } from '../env/disk.ts'
-import type { PendingIo } from '../env/ready-loop.ts'
-import type { SimStateMachine } from '../env/state-machine.ts'
 import type { Flight, Traffic } from '../env/network.ts'
 import type { SimNode } from '../env/node.ts'
+import type { PendingIo } from '../env/ready-loop.ts'
+import type { Micros } from '../env/scheduler.ts'
+import type { SimStateMachine } from '../env/state-machine.ts'
 import type { Observer } from '../world.ts'
 import type { NodeCondition, SimEvent, StoredLog } from './events.ts'
 
@@ -39,9 +39,9 @@ export class EventReporter implements Partial<Observer>, Traffic {
   /** The ids of messages that have arrived but have not been handled. */
   readonly #waiting = new Map<Message, number[]>()
 
-  constructor(sim: SimView, write: (event: SimEvent) => void) {
+  constructor(sim: SimView, onEvent: (event: SimEvent) => void) {
     this.#sim = sim
-    this.#onEvent = write
+    this.#onEvent = onEvent
   }
 
   /** Returns the message in flight with this id. */

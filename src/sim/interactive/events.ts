@@ -3,9 +3,9 @@ import type { Message, PeerMessage } from '../../core/messages.ts'
 import type { Status } from '../../core/status.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId } from '../../core/types.ts'
-import type { Micros } from '../env/scheduler.ts'
 import type { DiskRecovery } from '../env/disk.ts'
 import type { PendingIo } from '../env/ready-loop.ts'
+import type { Micros } from '../env/scheduler.ts'
 import type { Action } from './action.ts'
 
 /** The log on a node's disk. */

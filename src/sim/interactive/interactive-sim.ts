@@ -1,13 +1,13 @@
-import type { Micros } from '../env/scheduler.ts'
-import { checkHistory } from '../simulate.ts'
-import { RecoveryPhase } from '../recovery-phase.ts'
 import type { SimConfig } from '../config.ts'
+import type { Micros } from '../env/scheduler.ts'
+import { RecoveryPhase } from '../recovery-phase.ts'
+import { checkHistory } from '../simulate.ts'
 import { Simulation } from '../simulation.ts'
 import { type Invariant, Violation } from '../world.ts'
-import type { Action, ScheduledAction } from './action.ts'
-import type { SimEvent } from './events.ts'
 import { ActionRunner } from './action-runner.ts'
+import type { Action, ScheduledAction } from './action.ts'
 import { EventReporter } from './event-reporter.ts'
+import type { SimEvent } from './events.ts'
 
 /** Plain data that fully determines an interactive run. */
 export interface Recording {

@@ -2,9 +2,9 @@
 
 import type { ConfState, Entry, LogIndex } from '../../core/types.ts'
 import { applyChange, formatConfig, isMember, isSameConfig } from './configuration.ts'
-import { fail, type Server, type ModelState, type TraceEventOf } from './state.ts'
 import { updateConfirmedRound } from './reads.ts'
 import { resetSession } from './replication.ts'
+import { fail, type Server, type ModelState, type TraceEventOf } from './state.ts'
 
 /** Checks that a new configuration comes from a committed change or from a snapshot. */
 export function configChanged(

@@ -3,6 +3,7 @@
  * (figure 2, "before responding to RPCs").
  */
 
+import { unreachable } from '../../core/errors.ts'
 import type {
   MsgApp,
   MsgAppRespAccept,
@@ -13,11 +14,10 @@ import type {
   PeerMessage,
 } from '../../core/messages.ts'
 import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
-import { unreachable } from '../../core/errors.ts'
 import { formatEntryId } from './abstract-log.ts'
 import { isSameConfig } from './configuration.ts'
-import { fail, type Leadership, type Server, type ModelState } from './state.ts'
 import { checkReadResponse, roundSent } from './reads.ts'
+import { fail, type Leadership, type Server, type ModelState } from './state.ts'
 
 export function sent(state: ModelState, s: Server, m: PeerMessage): void {
   if ('committed' in m && m.committed !== null) checkCommitted(state, s, m.committed)

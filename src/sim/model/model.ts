@@ -5,7 +5,6 @@ import type { ConfState, Entry, LogIndex, NodeId } from '../../core/types.ts'
 import type { Disk } from '../env/disk.ts'
 import type { Observer } from '../world.ts'
 import { applied, configChanged, restored, snapshotRestored, snapshotted } from './apply.ts'
-import { fail, type ModelOptions, type Server, ModelState } from './state.ts'
 import {
   countVoteResponse,
   electionLost,
@@ -17,10 +16,11 @@ import {
   voteGranted,
   voteRejected,
 } from './elections.ts'
+import { checkSelfResponse, sent } from './messages.ts'
 import { readRequested, roundAcknowledged } from './reads.ts'
 import { acknowledged, appendRejected, committed, entriesAppended } from './replication.ts'
 import { started, synced } from './restart.ts'
-import { checkSelfResponse, sent } from './messages.ts'
+import { fail, type ModelOptions, type Server, ModelState } from './state.ts'
 
 /**
  * A reference model of Raft that shares no protocol code with the core. The oracle checks that a run

@@ -1,8 +1,8 @@
 /** Model rules for persistence and restarts (figure 2, §5.5). */
 
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import type { Disk } from '../env/disk.ts'
 import type { DiskImage } from '../env/disk-image.ts'
+import type { Disk } from '../env/disk.ts'
 import { AbstractLog, formatEntryId } from './abstract-log.ts'
 import { formatConfig, isSameConfig } from './configuration.ts'
 import { fail, type Server, type ModelState } from './state.ts'

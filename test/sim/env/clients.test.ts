@@ -3,8 +3,8 @@ import type { LogIndex } from '../../../src/core/types.ts'
 import type { Operation } from '../../../src/sim/env/clients.ts'
 import { Rng } from '../../../src/sim/env/rng.ts'
 import { isList } from '../../../src/sim/env/state-machine.ts'
-import { Simulation } from '../../../src/sim/simulation.ts'
 import { directionsBetween } from '../../../src/sim/faults/targets.ts'
+import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig, rates } from '../fixtures.ts'
 
 /** Starts a cluster and runs it long enough to elect a leader. */

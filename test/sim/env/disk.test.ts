@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { Entry, HardState, Snapshot, Term } from '../../../src/core/types.ts'
-import { Rng } from '../../../src/sim/env/rng.ts'
-import { Disk, DiskError } from '../../../src/sim/env/disk.ts'
-import type { FaultRates } from '../../../src/sim/faults/faults.ts'
 import { type DiskRecord, DiskImage } from '../../../src/sim/env/disk-image.ts'
+import { Disk, DiskError } from '../../../src/sim/env/disk.ts'
+import { Rng } from '../../../src/sim/env/rng.ts'
+import type { FaultRates } from '../../../src/sim/faults/faults.ts'
 import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
 import { always, faultsWith } from '../fixtures.ts'
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../../src/core/types.ts'
 import { Rng } from '../../../src/sim/env/rng.ts'
 import { AppendAba } from '../../../src/sim/faults/append-aba.ts'
-import { Simulation } from '../../../src/sim/simulation.ts'
 import { directionsBetween } from '../../../src/sim/faults/targets.ts'
+import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig } from '../fixtures.ts'
 
 class TestCluster extends Simulation {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
 import type { NodeId } from '../../../src/core/types.ts'
 import { Rng } from '../../../src/sim/env/rng.ts'
-import { Simulation } from '../../../src/sim/simulation.ts'
 import { LeaderChurn } from '../../../src/sim/faults/leader-churn.ts'
 import { directionsBetween } from '../../../src/sim/faults/targets.ts'
+import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig } from '../fixtures.ts'
 
 /** A cluster whose only source of faults is leader churn. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
 import type { ConfState, NodeId } from '../../../src/core/types.ts'
+import { formatConfState } from '../../../src/sim/checkers/apply.ts'
 import { Rng } from '../../../src/sim/env/rng.ts'
 import { Operator } from '../../../src/sim/faults/operator.ts'
-import { formatConfState } from '../../../src/sim/checkers/apply.ts'
 import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig } from '../fixtures.ts'
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { Rng } from '../../../src/sim/env/rng.ts'
-import { runPartialConfChange } from '../../../src/sim/faults/partial-conf-change.ts'
 import { formatConfState } from '../../../src/sim/checkers/apply.ts'
 import { LivenessChecker } from '../../../src/sim/checkers/liveness.ts'
-import { Simulation } from '../../../src/sim/simulation.ts'
+import { Rng } from '../../../src/sim/env/rng.ts'
+import { runPartialConfChange } from '../../../src/sim/faults/partial-conf-change.ts'
 import { directionsBetween } from '../../../src/sim/faults/targets.ts'
+import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig } from '../fixtures.ts'
 
 /** Returns a running cluster whose fault phase has ended. */

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { Rng } from '../../../src/sim/env/rng.ts'
 import { LivenessChecker } from '../../../src/sim/checkers/liveness.ts'
-import { Simulation } from '../../../src/sim/simulation.ts'
+import { Rng } from '../../../src/sim/env/rng.ts'
 import { runStaleLeaseRead } from '../../../src/sim/faults/stale-lease-read.ts'
+import { Simulation } from '../../../src/sim/simulation.ts'
 import { testConfig } from '../fixtures.ts'
 
 /** Runs the scenario on a cluster that uses lease-based reads. */

@@ -1,4 +1,3 @@
-import { describe, expect, test } from 'vitest'
 import {
   type Action,
   type SimEvent,
@@ -8,6 +7,7 @@ import {
   simulate,
   randomConfig,
 } from 'quorate/sim'
+import { describe, expect, test } from 'vitest'
 
 const second = 1_000_000
 

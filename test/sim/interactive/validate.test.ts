@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest'
 import { randomConfig, validateAction, validateRecording, faultFreeConfig } from 'quorate/sim'
+import { describe, expect, test } from 'vitest'
 
 const valid = {
   config: faultFreeConfig(1),

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { changeConfig } from '../../../src/core/confchange/changer.ts'
 import { emptyConfState } from '../../../src/core/conf-state.ts'
+import { changeConfig } from '../../../src/core/confchange/changer.ts'
 import { ConfChangeError } from '../../../src/core/errors.ts'
 import type { ConfChange, ConfState } from '../../../src/core/types.ts'
 import { applyChange, isElectionLost, isQuorum, isSameConfig } from '../../../src/sim/model/configuration.ts'

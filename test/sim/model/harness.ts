@@ -14,8 +14,8 @@ import type {
   Snapshot,
   Term,
 } from '../../../src/core/types.ts'
-import { Rng } from '../../../src/sim/env/rng.ts'
 import { Disk } from '../../../src/sim/env/disk.ts'
+import { Rng } from '../../../src/sim/env/rng.ts'
 import { Faults, noFaults } from '../../../src/sim/faults/faults.ts'
 import { Model } from '../../../src/sim/model/model.ts'
 import { Violation } from '../../../src/sim/world.ts'
