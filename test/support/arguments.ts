@@ -1,16 +1,14 @@
-/** Command lines of the programs in this repository. */
-
 /**
- * Ties a negative number to the option before it. `parseArgs` takes it for an option of its own, and calls the first one ambiguous instead
- * of leaving it to the program to say which numbers it takes.
+ * Rewrites `--option -1` as `--option=-1`. Otherwise `parseArgs` rejects the option as ambiguous before the program can
+ * validate the number.
  */
 export function withNegatives(args: readonly string[]): string[] {
-  const tied: string[] = []
+  const result: string[] = []
   for (const arg of args) {
-    const before = tied.at(-1)
-    if (/^-[\d.]/.test(arg) && before !== undefined && /^--[^=]+$/.test(before))
-      tied[tied.length - 1] = `${before}=${arg}`
-    else tied.push(arg)
+    const previous = result.at(-1)
+    if (/^-[\d.]/.test(arg) && previous !== undefined && /^--[^=]+$/.test(previous))
+      result[result.length - 1] = `${previous}=${arg}`
+    else result.push(arg)
   }
-  return tied
+  return result
 }

@@ -1,177 +1,304 @@
 /**
- * A cluster in memory in which nothing happens by itself: messages wait on the wire, Readys wait to be worked off, and time
- * stands still until somebody ticks. Every call is checked against the properties of figure 3 (safety.ts).
+ * A deterministic in-memory cluster of RawNodes. The test drives every tick, Ready and message delivery.
+ *
+ * By default there are three voters without pre-vote or checkQuorum, and every election timeout is the maximum (19 ticks).
+ * Each log starts with a bootstrap snapshot at index 1, so the first leader's no-op has index 2 and its first proposal index 3.
  */
 
 import {
   type ConfChange,
+  type ConfChangeEntry,
+  type Entry,
   MemStorage,
+  type Message,
   MessageError,
   type NodeId,
   type PeerMessage,
-  type RoleName,
-  type TraceEvent,
+  type RawNode,
+  type Ready,
+  type Snapshot,
 } from 'quorate'
 import { invariants } from 'quorate/testing'
-import { bytes } from './entries.ts'
-import { Safety } from './safety.ts'
-import { type NodeOptions, type Observer, Server } from './server.ts'
+import { bytes, commands, confChange } from './entries.ts'
+import { type CrashPoint, type NodeOptions, type Observer, Server } from './server.ts'
 
-/** What a cluster is made of. Servers beyond the first members wait, empty, to be added. */
-export interface ClusterOptions {
-  readonly voters: number
-  readonly learners?: number
-  readonly spares?: number
-  readonly options?: NodeOptions
-  /** Options of single servers, by id. */
-  readonly each?: (id: NodeId) => NodeOptions
-  /** Do all clocks run equally fast, and does nobody stand for election before its time? Lease reads are right only then. */
-  readonly lockstep?: boolean
-  /** Does the state machine survive a crash, so that a node starts with `applied`? */
-  readonly durableMachine?: (id: NodeId) => boolean
-  readonly onTrace?: (event: TraceEvent) => void
+export interface ClusterOptions extends NodeOptions {
+  /** The ids of the voters, or their number. */
+  readonly voters?: number | readonly NodeId[]
+  readonly learners?: readonly NodeId[]
+  /** Replaces the bootstrapped storage of some servers. */
+  readonly storages?: ReadonlyMap<NodeId, MemStorage>
+  /** Overrides options for one node. Called at each start. */
+  readonly perNode?: (id: NodeId) => NodeOptions
+  /** Calls `reportSnapshot` on the sender whenever a MsgSnap is delivered or lost, as a transport would. */
+  readonly reportSnapshots?: boolean
+  readonly observer?: Observer
 }
 
-/** Servers, and the wire between them. */
-export class Cluster {
-  readonly servers: readonly Server[]
-  readonly lockstep: boolean
-  readonly safety = new Safety(1)
-  /** Messages on their way, in the order they were sent. */
-  readonly wire: PeerMessage[] = []
-  readonly #cut = new Set<NodeId>()
+type Filter<M = PeerMessage> = (message: M) => boolean
+type PeerMessageOf<T extends PeerMessage['type']> = Extract<PeerMessage, { type: T }>
 
-  constructor({ voters, learners = 0, spares = 0, ...rest }: ClusterOptions) {
-    this.lockstep = rest.lockstep ?? false
-    const observer = this.#watch(rest.onTrace)
-    const ids = Array.from({ length: voters + learners + spares }, (_, i) => i + 1)
-    const members = { voters: ids.slice(0, voters), learners: ids.slice(voters, voters + learners) }
-    this.servers = ids.map((id) => {
-      const storage = id <= voters + learners ? MemStorage.bootstrap(members) : new MemStorage()
-      const options = {
-        electionTick: 5,
-        heartbeatTick: 1,
-        ...rest.options,
-        ...rest.each?.(id),
-        invariants,
-      }
-      return new Server(id, storage, options, rest.durableMachine?.(id) ?? false, observer)
-    })
-    for (const server of this.servers) server.start()
+const all = () => true
+const defaults = { preVote: false, checkQuorum: false, random: () => 0.99, invariants }
+
+export class Cluster {
+  readonly observer: Observer | undefined
+  /** Messages awaiting delivery, in send order. */
+  inFlight: PeerMessage[] = []
+  /** Every message sent, including dropped and held ones. */
+  sent: PeerMessage[] = []
+  /** Handles each committed configuration change. Tests may replace it. */
+  onConfChange = (node: RawNode, entry: ConfChangeEntry): unknown => node.applyConfChange(entry)
+  readonly #options: NodeOptions
+  readonly #perNode: ClusterOptions['perNode']
+  readonly #reportSnapshots: boolean
+  readonly #servers = new Map<NodeId, Server>()
+  readonly #drops = new Set<Filter>()
+  readonly #holds = new Map<Filter, PeerMessage[]>()
+  #partitions: readonly (readonly NodeId[])[] = []
+
+  constructor({
+    voters = 3,
+    learners = [],
+    storages,
+    perNode,
+    reportSnapshots = false,
+    observer,
+    ...options
+  }: ClusterOptions = {}) {
+    this.observer = observer
+    this.#options = { ...defaults, ...options }
+    this.#perNode = perNode
+    this.#reportSnapshots = reportSnapshots
+    const voterIds = typeof voters === 'number' ? Array.from({ length: voters }, (_, i) => i + 1) : voters
+    for (const id of [...voterIds, ...learners])
+      this.add(id, storages?.get(id) ?? MemStorage.bootstrap({ voters: voterIds, learners }))
+  }
+
+  // Servers
+
+  get servers(): Server[] {
+    return [...this.#servers.values()]
   }
 
   server(id: NodeId): Server {
-    const server = this.servers[id - 1]
-    if (server === undefined) throw new Error(`there is no server ${id}`)
+    const server = this.#servers.get(id)
+    if (server === undefined) throw new Error(`server ${id} does not exist`)
     return server
   }
 
-  role(id: NodeId): RoleName {
-    return this.server(id).node.status().role
+  /** Starts a server, replacing any with the same id. Does not change the configuration. */
+  add(id: NodeId, storage = new MemStorage()): void {
+    this.#servers.set(id, new Server(id, storage, this))
+    this.restart(id)
   }
 
-  /** The commands that server `id` has applied. */
-  log(id: NodeId): readonly string[] {
-    return this.server(id).machine.commands
+  /** Starts an empty server and adds it to the configuration through `leader`. */
+  join(id: NodeId, leader: NodeId, type: 'AddNode' | 'AddLearnerNode' = 'AddLearnerNode'): void {
+    this.add(id)
+    this.proposeChange(leader, confChange(type, id))
+    this.stabilize()
   }
 
-  /** The running leader of the latest term. */
-  leader(): Server | null {
-    let leader: Server | null = null
-    for (const server of this.servers) {
-      if (!server.isUp || server.node.status().role !== 'leader') continue
-      if (leader === null || server.node.status().term > leader.node.status().term) leader = server
-    }
-    return leader
+  crash(id: NodeId, point?: CrashPoint): void {
+    this.server(id).crash(point)
   }
 
-  /** Makes `id` stand for election, and lets everything settle. */
-  elect(id: NodeId): void {
-    this.server(id).call((node) => node.campaign())
-    this.settle()
+  restart(id: NodeId, overrides: NodeOptions = {}): void {
+    this.server(id).start({ ...this.#options, ...this.#perNode?.(id), ...overrides })
   }
+
+  // State. These are arrow functions so that tests can write `ids.map(cluster.role)`.
+
+  node = (id: NodeId) => this.server(id).node
+  storage = (id: NodeId) => this.server(id).storage
+  status = (id: NodeId) => this.node(id).status()
+  role = (id: NodeId) => this.status(id).role
+  term = (id: NodeId) => this.status(id).term
+  progress = (leader: NodeId, peer: NodeId) => this.status(leader).progress.find(({ id }) => id === peer)
+  applied = (id: NodeId): readonly string[] => this.server(id).applied
+  reads = (id: NodeId): readonly string[] => this.server(id).reads
+  trace = (id: NodeId) => this.server(id).trace
+  stalled = (id: NodeId) => this.server(id).stalled
+  /** Returns the terms of the persisted entries. */
+  terms = (id: NodeId) => this.entries(id).map(({ term }) => term)
+  /** Returns the commands in the persisted entries. */
+  log = (id: NodeId) => commands(this.entries(id))
+
+  /** Returns the persisted entries that have not been compacted. */
+  entries(id: NodeId): readonly Entry[] {
+    const storage = this.storage(id)
+    if (storage.lastIndex() < storage.firstIndex()) return []
+    return storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) as readonly Entry[]
+  }
+
+  /** Returns the running leader with the highest term. */
+  leader(): Server | undefined {
+    const leaders = this.servers.filter(({ id, isUp }) => isUp && this.role(id) === 'leader')
+    return leaders.sort((a, b) => this.term(b.id) - this.term(a.id))[0]
+  }
+
+  /** Returns the sent messages of one type. */
+  sentOf<T extends PeerMessage['type']>(
+    type: T,
+    filter: Filter<PeerMessageOf<T>> = all,
+  ): readonly PeerMessageOf<T>[] {
+    return this.sent.filter((m): m is PeerMessageOf<T> => m.type === type).filter((m) => filter(m))
+  }
+
+  // Input
 
   propose(id: NodeId, command: string) {
     return this.server(id).call((node) => node.propose(bytes(command)))
   }
 
-  change(id: NodeId, change: ConfChange) {
+  proposeChange(id: NodeId, change: ConfChange) {
     return this.server(id).call((node) => node.proposeConfChange(change))
   }
 
-  /** Asks for a read, which has to see all that is committed by now. */
   read(id: NodeId, context: string) {
-    this.safety.expectRead(context)
+    this.observer?.readRequested(context)
     return this.server(id).call((node) => node.readIndex(bytes(context)))
   }
 
-  tick(times = 1, rounds = Infinity): void {
-    for (let i = 0; i < times; i++) {
-      for (const server of this.servers) if (server.isUp) server.call((node) => node.tick())
-      this.settle(rounds)
+  tick(id: NodeId, times = 1): void {
+    for (let i = 0; i < times; i++) this.server(id).call((node) => node.tick())
+  }
+
+  /** Elects `id` or throws. With checkQuorum, first ticks the reachable followers until their leader lease expires. */
+  elect(id: NodeId): void {
+    if (this.#options.checkQuorum === true)
+      for (const peer of this.#runningIds())
+        if (this.#isConnected(id, peer) && this.role(peer) === 'follower')
+          this.tick(peer, this.#options.electionTick ?? 10)
+    this.node(id).campaign()
+    this.stabilize()
+    if (this.role(id) !== 'leader') throw new Error(`node ${id} was not elected`)
+  }
+
+  /** Snapshots the state machine and compacts the log up to `compactTo`. */
+  snapshot(id: NodeId, compactTo = this.status(id).applied): Snapshot {
+    const snapshot = this.server(id).createSnapshot()
+    this.storage(id).compact(compactTo)
+    return snapshot
+  }
+
+  // Processing. See Server for the individual steps.
+
+  process = (id: NodeId) => this.server(id).process()
+  processAppend = (id: NodeId) => this.server(id).processJob('appends')
+  processApply = (id: NodeId) => this.server(id).processJob('applies')
+  handleReady = (id: NodeId, ready: Ready) => this.server(id).handleReady(ready)
+
+  /** Processes all pending work on `ids`, then delivers their messages. Returns false if they were idle. */
+  round(ids: readonly NodeId[] = [...this.#servers.keys()]): boolean {
+    let progressed = false
+    for (const id of ids) while (this.process(id)) progressed = true
+    return this.deliver((m) => ids.includes(m.to)) > 0 || progressed
+  }
+
+  /** Runs rounds until `ids` (default: all servers) are idle. */
+  stabilize(...ids: NodeId[]): void {
+    for (let i = 0; i < 1000; i++) if (!this.round(ids.length > 0 ? ids : undefined)) return
+    throw new Error('the cluster did not stabilize in 1000 rounds')
+  }
+
+  /** Ticks `ids` (default: all running servers) `ticks` times, stabilizing the whole cluster after each tick. */
+  run(ticks: number, ids: readonly NodeId[] = this.#runningIds()): void {
+    for (let i = 0; i < ticks; i++) {
+      for (const id of ids) this.tick(id)
+      this.stabilize()
     }
   }
 
-  /** These servers reach only each other, and so do the others. */
-  partition(...ids: readonly NodeId[]): void {
-    for (const id of ids) this.#cut.add(id)
+  // Network
+
+  /** Allows messages only within each group. A server that is in no group is isolated. */
+  partition(...groups: readonly (readonly NodeId[])[]): void {
+    this.#partitions = groups
   }
 
-  /** Everybody reaches everybody again. */
   heal(): void {
-    this.#cut.clear()
+    this.#partitions = []
   }
 
-  /** Works and delivers until there is nothing left to do, or `rounds` are over. */
-  settle(rounds = Infinity): void {
-    for (let round = 0; round < rounds; round++) {
-      let worked = false
-      for (const server of this.servers) worked = server.finish() || worked
-      if (this.wire.length === 0 && !worked) return
-      for (const message of this.wire.splice(0)) this.carry(message)
+  /** Drops matching messages sent from now on. Returns a function that stops dropping. */
+  drop(filter: Filter): () => void {
+    this.#drops.add(filter)
+    return () => void this.#drops.delete(filter)
+  }
+
+  /** Holds matching messages sent from now on. `release` ends the hold and puts the selected messages in flight. */
+  hold(filter: Filter) {
+    const messages: PeerMessage[] = []
+    this.#holds.set(filter, messages)
+    const release = (select: Filter = all) => {
+      this.#holds.delete(filter)
+      this.inFlight.push(...messages.filter((m) => select(m)))
     }
+    return { messages, release }
   }
 
-  /** Brings one message to where it is meant for, unless something is in the way. */
-  carry(message: PeerMessage): void {
-    const target = this.server(message.to)
-    const arrives = target.isUp && this.#cut.has(message.from) === this.#cut.has(message.to)
-    if (message.type === 'MsgSnap') this.#reportSnapshot(message, arrives)
-    if (!arrives) return
-    try {
-      target.call((node) => node.step(message))
-    } catch (error) {
-      // What a node that has been removed still answers is to be dropped.
-      if (!(error instanceof MessageError) || error.code !== 'ERR_UNKNOWN_PEER') throw error
+  send(message: PeerMessage): void {
+    this.sent.push(message)
+    if (!this.#isConnected(message.from, message.to)) return this.lose(message)
+    for (const filter of this.#drops) if (filter(message)) return this.lose(message)
+    const [, queue = this.inFlight] = [...this.#holds].find(([filter]) => filter(message)) ?? []
+    queue.push(message)
+  }
+
+  /** Removes and returns the matching messages in flight. */
+  take(filter: Filter): readonly PeerMessage[] {
+    const taken: PeerMessage[] = []
+    for (const message of this.inFlight.splice(0)) {
+      if (filter(message)) taken.push(message)
+      else this.inFlight.push(message)
     }
+    return taken
   }
 
-  /** A message is lost on the way. */
+  /** Delivers the matching messages in flight and returns their number. */
+  deliver(filter: Filter = all): number {
+    const messages = this.take(filter)
+    for (const message of messages) this.deliverMessage(message)
+    return messages.length
+  }
+
+  /** Delivers a message unless its recipient is down or partitioned from the sender. */
+  deliverMessage(message: PeerMessage): void {
+    if (!this.server(message.to).isUp || !this.#isConnected(message.from, message.to))
+      return this.lose(message)
+    this.#reportSnapshot(message, 'finish')
+    this.step(message)
+  }
+
+  /** Handles a message that will never be delivered. */
   lose(message: PeerMessage): void {
-    if (message.type === 'MsgSnap') this.#reportSnapshot(message, false)
+    this.#reportSnapshot(message, 'failure')
   }
 
-  #watch(onTrace?: (event: TraceEvent) => void): Observer {
-    const { safety, wire } = this
-    return {
-      started: (server) => safety.started(server),
-      traced(server, event) {
-        safety.traced(server, event)
-        onTrace?.(event)
-      },
-      called: (server) => safety.called(server),
-      sent(server, message) {
-        safety.sent(server, message)
-        wire.push(message)
-      },
-      applied: (server, entry) => safety.applied(server, entry),
-      restored: (server, snapshot) => safety.restored(server, snapshot),
-      read: (server, context, index) => safety.read(server, context, index),
+  /** Steps a message into its recipient, bypassing the network. Ignores responses from nonmembers. */
+  step(message: Message): void {
+    try {
+      this.server(message.to).call((node) => node.step(message))
+    } catch (error) {
+      if (!(error instanceof MessageError && error.code === 'ERR_UNKNOWN_PEER')) throw error
     }
   }
 
-  #reportSnapshot({ from, to }: PeerMessage, arrived: boolean): void {
-    const sender = this.server(from)
-    if (sender.isUp) sender.call((node) => node.reportSnapshot(to, arrived ? 'finish' : 'failure'))
+  #reportSnapshot({ type, from, to }: PeerMessage, status: 'finish' | 'failure'): void {
+    if (type === 'MsgSnap' && this.#reportSnapshots && this.server(from).isUp)
+      this.server(from).call((node) => node.reportSnapshot(to, status))
+  }
+
+  #isConnected(a: NodeId, b: NodeId): boolean {
+    return (
+      this.#partitions.length === 0 ||
+      this.#partitions.some((group) => group.includes(a) && group.includes(b))
+    )
+  }
+
+  #runningIds(): NodeId[] {
+    return this.servers.filter(({ isUp }) => isUp).map(({ id }) => id)
   }
 }

@@ -1,17 +1,17 @@
-/** What the tests of MemStorage begin with, and look at. */
+/** MemStorage fixtures. */
 
-import { type HardState, MemStorage, type WriteBatch } from 'quorate'
+import { type HardState, MemStorage, type NodeId, type Term, type WriteBatch } from 'quorate'
 import { entriesOf, snapshotAt } from './entries.ts'
 
-/** As of the end of {@link filled}. */
+/** The hard state of {@link filled}. */
 export const hardState: HardState = { term: 2, vote: 1, commit: 6 }
 
-/** Appends a batch that holds no more than this. */
+/** Appends a batch whose omitted fields are empty. */
 export function write(storage: MemStorage, batch: Partial<WriteBatch>): void {
   storage.append({ hardState: null, entries: [], snapshot: null, mustSync: true, ...batch })
 }
 
-/** A snapshot at 3 of term 1, entries 4 to 7 of terms 1, 1, 2, 2, and 6 committed. */
+/** Returns a storage with a snapshot at index 3 (term 1), entries 4 to 7 (terms 1, 1, 2, 2) and commit index 6. */
 export function filled(): MemStorage {
   const storage = new MemStorage()
   write(storage, { snapshot: snapshotAt(3, 1) })
@@ -19,7 +19,18 @@ export function filled(): MemStorage {
   return storage
 }
 
-/** Everything a storage answers. */
+/** Returns a bootstrapped storage with one entry per element of `terms`, starting at index 2. */
+export function storageOf(
+  voters: readonly NodeId[],
+  terms: readonly Term[],
+  { term = terms.at(-1) ?? 1, vote = null, commit = 1 }: Partial<HardState> = {},
+): MemStorage {
+  const storage = MemStorage.bootstrap({ voters })
+  write(storage, { hardState: { term, vote, commit }, entries: entriesOf(terms, 2) })
+  return storage
+}
+
+/** Returns the whole readable state of a storage. */
 export function contents(storage: MemStorage) {
   const [first, last] = [storage.firstIndex(), storage.lastIndex()]
   return {

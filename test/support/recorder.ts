@@ -1,20 +1,22 @@
-/** A node that takes down what a transport tells it, and tests that wait for it. */
+/** A recording TransportHandler and sample messages for transport tests. */
 
 import { setTimeout } from 'node:timers/promises'
 import type { NodeId, PeerMessage, TransportHandler } from 'quorate'
+import { confState } from './entries.ts'
+import { msgApp, msgHeartbeat, msgSnap } from './messages.ts'
 
 export class Recorder implements TransportHandler {
   readonly received: PeerMessage[] = []
   readonly unreachables: NodeId[] = []
   readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
-  /** What it does when it is told something. */
-  react: (message: PeerMessage) => void = () => {}
-  handleRequest: (peer: NodeId, question: Uint8Array) => Promise<Uint8Array> = (_, question) =>
-    Promise.resolve(question)
+  /** Called for each received message. */
+  onReceive: (message: PeerMessage) => void = () => {}
+  handleRequest: (peer: NodeId, request: Uint8Array) => Promise<Uint8Array> = (_, request) =>
+    Promise.resolve(request)
 
   receive(message: PeerMessage): void {
     this.received.push(message)
-    this.react(message)
+    this.onReceive(message)
   }
 
   unreachable(peer: NodeId): void {
@@ -25,42 +27,41 @@ export class Recorder implements TransportHandler {
     this.snapshots.push({ peer, outcome })
   }
 
-  /** The terms of the heartbeats that have come, in order. */
-  get beats(): number[] {
+  /** The terms of the received heartbeats, in order. */
+  get heartbeatTerms(): number[] {
     return this.received.flatMap((message) => (message.type === 'MsgHeartbeat' ? [message.term] : []))
   }
 }
 
-/** Waits until it is so, and fails if that takes too long. */
-export async function until(isTrue: () => boolean, what = 'it', patience = 5000): Promise<void> {
-  const end = performance.now() + patience
-  while (!isTrue()) {
-    if (performance.now() > end) throw new Error(`Expected ${what} within ${patience} ms`)
+/** Polls `condition` until it holds. Throws after `timeoutMs`. */
+export async function until(
+  condition: () => boolean,
+  description = 'the condition',
+  timeoutMs = 5000,
+): Promise<void> {
+  const deadline = performance.now() + timeoutMs
+  while (!condition()) {
+    if (performance.now() > deadline)
+      throw new Error(`Timed out after ${timeoutMs} ms waiting for ${description}`)
     await setTimeout(2)
   }
 }
 
-/** A small message, told apart by its term. */
-export function beat(from: NodeId, to: NodeId, term = 1): PeerMessage {
-  return { type: 'MsgHeartbeat', from, to, term, commit: 0, context: null }
+/** Returns a heartbeat. Tests use its term as a sequence number. */
+export function heartbeat(from: NodeId, to: NodeId, term = 1): PeerMessage {
+  return msgHeartbeat([from, to, term])
 }
 
-/** A message with so many bytes. */
+/** Returns a MsgApp with one entry of `size` bytes. */
 export function append(from: NodeId, to: NodeId, size: number, index = 1): PeerMessage {
   const data = new Uint8Array(size)
-  const before = { prevLogIndex: index - 1, prevLogTerm: 1, session: null, commit: 0 }
-  return {
-    type: 'MsgApp',
-    from,
-    to,
-    term: 1,
-    ...before,
+  return msgApp([from, to, 1], {
+    prevLogIndex: index - 1,
     entries: [{ type: 'EntryNormal', index, term: 1, data }],
-  }
+  })
 }
 
-/** A snapshot with these bytes. */
+/** Returns a MsgSnap that carries `data`. */
 export function snap(from: NodeId, to: NodeId, data: Uint8Array, index = 5): PeerMessage {
-  const confState = { voters: [1, 2], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  return { type: 'MsgSnap', from, to, term: 2, session: null, snapshot: { index, term: 2, confState, data } }
+  return msgSnap([from, to, 2], { index, term: 2, confState: confState({ voters: [1, 2] }), data })
 }

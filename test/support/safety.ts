@@ -1,20 +1,19 @@
 /**
- * The five properties of figure 3, checked over all servers of a cluster after every single call, and what they rest on:
- * promises are durable before they are made, and nobody votes twice. It watches from outside: traces, storages, messages.
+ * Checks the five properties of figure 3 after every call to a node. Also checks that reads are linearizable, that a server
+ * persists before it responds, and that it votes once per term. Uses only traces, status, storage and messages.
  */
 
 import type { Entry, LogIndex, NodeId, PeerMessage, RoleName, Snapshot, Term, TraceEvent } from 'quorate'
-import { commandsOf } from './machine.ts'
-import type { Observer, Server } from './server.ts'
+import { type Observer, type Server, snapshotCommands } from './server.ts'
 import { text } from './entries.ts'
 
-/** One slot of the log, as all servers must agree on it. */
+/** The term and content of the entry at one index. */
 interface Slot {
   readonly term: Term
   readonly content: string
 }
 
-/** What is known of a server's log: everything behind `base`, durable or not. */
+/** A copy of a server's state, rebuilt from its trace. Includes unpersisted entries. `base` is the snapshot index. */
 interface Shadow {
   base: LogIndex
   baseTerm: Term
@@ -23,25 +22,20 @@ interface Shadow {
   role: RoleName
 }
 
-/** Finds out whether a cluster ever breaks a promise. */
-export class Safety implements Observer {
-  /** The highest commit index that any server has ever known. */
-  highestCommit: LogIndex = 0
+export class SafetyChecker implements Observer {
+  /** The highest commit index on any server so far. The bootstrap snapshot at index 1 starts out committed. */
+  #highestCommit: LogIndex = 1
   readonly #shadows = new Map<NodeId, Shadow>()
-  readonly #leaders = new Map<Term, string>()
+  readonly #leaders = new Map<Term, NodeId>()
   readonly #votes = new Map<string, NodeId>()
-  /** What stands before each entry there ever was: the inductive step of Log Matching. */
+  /** Maps each `index@term` to the previous entry's term and its own content. Log Matching follows by induction. */
   readonly #entries = new Map<string, string>()
-  readonly #committed = new Map<LogIndex, Slot & { readonly in: Term }>()
+  readonly #committed = new Map<LogIndex, Slot & { readonly commitTerm: Term }>([
+    [1, { term: 1, content: '-', commitTerm: 0 }],
+  ])
   readonly #reads = new Map<string, LogIndex>()
-  /** What a trace has shown, kept until the call is over: a trace must not throw. */
+  /** Thrown after the current call returns, because a trace listener must not throw. */
   #violation: unknown = null
-
-  /** The index of the first members' snapshot is committed from the beginning. */
-  constructor(firstSnapshot: LogIndex) {
-    this.#committed.set(firstSnapshot, { term: 1, content: '-', in: 0 })
-    this.highestCommit = firstSnapshot
-  }
 
   started(server: Server): void {
     const { storage } = server
@@ -55,54 +49,53 @@ export class Safety implements Observer {
       role: 'follower',
     }
     this.#shadows.set(server.id, shadow)
-    this.#commit(server, shadow, server.node.status().commit)
+    this.#onCommit(server, shadow, server.node.status().commit)
     this.called(server)
   }
 
   traced(server: Server, event: TraceEvent): void {
     const shadow = this.#shadows.get(server.id)
-    if (shadow === undefined) return // while it is being made
+    if (shadow === undefined) return // The node is still being constructed.
     try {
-      this.#follow(server, shadow, event)
+      this.#onEvent(server, shadow, event)
     } catch (error) {
       this.#violation ??= error
     }
   }
 
-  #follow(server: Server, shadow: Shadow, event: TraceEvent): void {
-    if (event.type === 'entriesAppended') this.#append(server, shadow, event.entries, event.truncatedFrom)
-    else if (event.type === 'committed') this.#commit(server, shadow, event.to)
-    else if (event.type === 'snapshotRestored') this.#install(server, shadow, event.index)
+  #onEvent(server: Server, shadow: Shadow, event: TraceEvent): void {
+    if (event.type === 'entriesAppended') this.#onAppend(server, shadow, event.entries, event.truncatedFrom)
+    else if (event.type === 'committed') this.#onCommit(server, shadow, event.to)
+    else if (event.type === 'snapshotRestored') this.#onSnapshot(server, shadow, event.index)
     else if (event.type === 'roleChanged') {
       shadow.role = event.to
-      if (event.to === 'leader') this.#lead(server, shadow, event.term)
+      if (event.to === 'leader') this.#onElected(server, shadow, event.term)
     }
   }
 
-  /** The traces must not have missed anything. */
+  /** Verifies that the trace accounts for the node's status. */
   called(server: Server): void {
     if (this.#violation instanceof Error) throw this.#violation
     const shadow = this.#shadowOf(server)
     const { lastIndex, commit, role } = server.node.status()
-    if (lastIndex !== lastOf(shadow))
-      violated(server, `has a log to ${lastIndex}, traced to ${lastOf(shadow)}`)
+    if (lastIndex !== lastIndexOf(shadow))
+      violated(server, `has last index ${lastIndex}, traced ${lastIndexOf(shadow)}`)
     if (commit !== shadow.commit) violated(server, `has commit ${commit}, traced ${shadow.commit}`)
     if (role !== shadow.role) violated(server, `is ${role}, traced as ${shadow.role}`)
   }
 
   sent(server: Server, message: PeerMessage): void {
     const { type } = message
-    if (type === 'MsgVoteResp' && !message.reject) this.#vote(server, message.term, message.to)
-    if (type === 'MsgVote') this.#vote(server, message.term, server.id)
+    if (type === 'MsgVoteResp' && !message.reject) this.#onVote(server, message.term, message.to)
+    if (type === 'MsgVote') this.#onVote(server, message.term, server.id)
     if (type !== 'MsgAppResp' && type !== 'MsgVoteResp') return
     const { storage } = server
     const durable = storage.hardState()?.term ?? 0
-    if (durable < message.term)
-      violated(server, `sends a ${type} of term ${message.term} before that is durable`)
-    // What a later term has replaced before it was written is as good as written and replaced.
+    if (durable < message.term) violated(server, `sends ${type} before persisting term ${message.term}`)
+    // A later term may have replaced the acknowledged entries before they were written, which is safe.
     const isCurrent = durable === message.term
     if (isCurrent && type === 'MsgAppResp' && !message.reject && storage.lastIndex() < message.match)
-      violated(server, `acknowledges ${message.match} with a durable log to ${storage.lastIndex()}`)
+      violated(server, `acknowledges index ${message.match} but has persisted only ${storage.lastIndex()}`)
   }
 
   applied(server: Server, entry: Entry): void {
@@ -121,47 +114,42 @@ export class Safety implements Observer {
       const content = this.#committed.get(index)?.content ?? '-'
       if (content.startsWith('=')) expected.push(content.slice(1))
     }
-    const got = commandsOf(snapshot)
-    if (got.join() !== expected.join())
-      violated(server, `restores [${got.join()}] at ${snapshot.index}, others applied [${expected.join()}]`)
-  }
-
-  /** A read is asked for: it has to see everything that is committed anywhere by now. */
-  expectRead(context: string): void {
-    this.#reads.set(context, this.highestCommit)
-  }
-
-  read(server: Server, context: Uint8Array, index: LogIndex): void {
-    const wanted = this.#reads.get(text(context)) ?? 0
-    if (index < wanted)
+    const actual = snapshotCommands(snapshot)
+    if (actual.join() !== expected.join())
       violated(
         server,
-        `reads ${text(context)} at ${index}, when ${wanted} was committed before it was asked for`,
+        `restores [${actual.join()}] at ${snapshot.index}, others applied [${expected.join()}]`,
       )
   }
 
-  #lead(server: Server, shadow: Shadow, term: Term): void {
-    const name = `${server.id} in its life ${server.life}`
+  readRequested(context: string): void {
+    this.#reads.set(context, this.#highestCommit)
+  }
+
+  readConfirmed(server: Server, context: string, index: LogIndex): void {
+    const minIndex = this.#reads.get(context) ?? 0
+    if (index < minIndex)
+      violated(server, `serves "${context}" at index ${index}, but ${minIndex} was already committed`)
+  }
+
+  #onElected(server: Server, shadow: Shadow, term: Term): void {
     const other = this.#leaders.get(term)
     if (other !== undefined) violated(server, `leads term ${term}, as did ${other} (Election Safety)`)
-    this.#leaders.set(term, name)
+    this.#leaders.set(term, server.id)
     for (const [index, slot] of this.#committed) {
-      if (slot.in >= term || index <= shadow.base) continue
+      if (slot.commitTerm >= term || index <= shadow.base) continue
       if (slotAt(shadow, index)?.term !== slot.term)
         violated(server, `leads term ${term} without the committed entry ${index} (Leader Completeness)`)
     }
   }
 
-  #append(server: Server, shadow: Shadow, entries: readonly Entry[], truncatedFrom: LogIndex | null): void {
+  #onAppend(server: Server, shadow: Shadow, entries: readonly Entry[], truncatedFrom: LogIndex | null): void {
     const first = entries[0]?.index ?? 0
-    const last = lastOf(shadow)
+    const last = lastIndexOf(shadow)
     if (shadow.role === 'leader' && (truncatedFrom !== null || first !== last + 1))
       violated(server, `changes its log at ${first} as leader (Leader Append-Only)`)
     if (first > last + 1 || first <= shadow.base || (truncatedFrom ?? last + 1) !== first)
-      violated(
-        server,
-        `appends at ${first}, truncating from ${truncatedFrom ?? 'nothing'}, to a log to ${last}`,
-      )
+      violated(server, `appends at index ${first} with last index ${last} and truncatedFrom ${truncatedFrom}`)
     if (first <= shadow.commit) violated(server, `replaces the committed entry ${first}`)
     shadow.entries.length = first - 1 - shadow.base
     for (const entry of entries) {
@@ -175,13 +163,13 @@ export class Safety implements Observer {
     }
   }
 
-  #commit(server: Server, shadow: Shadow, to: LogIndex): void {
+  #onCommit(server: Server, shadow: Shadow, to: LogIndex): void {
     const { term } = server.node.status()
     for (let index = shadow.commit + 1; index <= to; index++) {
       const slot = slotAt(shadow, index)
       if (slot === undefined) return violated(server, `commits ${index}, which it does not hold`)
       const known = this.#committed.get(index)
-      if (known === undefined) this.#committed.set(index, { ...slot, in: term })
+      if (known === undefined) this.#committed.set(index, { ...slot, commitTerm: term })
       else if (known.term !== slot.term || known.content !== slot.content)
         violated(
           server,
@@ -189,10 +177,10 @@ export class Safety implements Observer {
         )
     }
     shadow.commit = Math.max(shadow.commit, to)
-    this.highestCommit = Math.max(this.highestCommit, to)
+    this.#highestCommit = Math.max(this.#highestCommit, to)
   }
 
-  #install(server: Server, shadow: Shadow, index: LogIndex): void {
+  #onSnapshot(server: Server, shadow: Shadow, index: LogIndex): void {
     const slot = this.#committed.get(index)
     if (slot === undefined) return violated(server, `restores a snapshot at ${index}, which is not committed`)
     if (shadow.role !== 'follower') violated(server, `restores a snapshot as ${shadow.role}`)
@@ -202,7 +190,7 @@ export class Safety implements Observer {
     shadow.commit = index
   }
 
-  #vote(server: Server, term: Term, candidate: NodeId): void {
+  #onVote(server: Server, term: Term, candidate: NodeId): void {
     const key = `${server.id} in term ${term}`
     const other = this.#votes.get(key)
     if (other !== undefined && other !== candidate)
@@ -217,7 +205,7 @@ export class Safety implements Observer {
   }
 }
 
-function lastOf(shadow: Shadow): LogIndex {
+function lastIndexOf(shadow: Shadow): LogIndex {
   return shadow.base + shadow.entries.length
 }
 
@@ -227,7 +215,7 @@ function slotAt(shadow: Shadow, index: LogIndex): Slot | undefined {
   return index === shadow.base ? { term: shadow.baseTerm, content: '?' } : undefined
 }
 
-/** Commands begin with "=", so that nothing else is taken for one. */
+/** Returns a comparable form of an entry's payload. Only commands start with "=". */
 function contentOf(entry: Entry): string {
   if (entry.type === 'EntryNormal') return entry.data === null ? '-' : `=${text(entry.data)}`
   return entry.change === null ? 'leave' : JSON.stringify(entry.change)
@@ -237,6 +225,6 @@ function describe(entry: Entry): string {
   return `${contentOf(entry)}@${entry.term}`
 }
 
-function violated(server: Server, what: string): never {
-  throw new Error(`server ${server.id} ${what}`)
+function violated(server: Server, violation: string): never {
+  throw new Error(`server ${server.id} ${violation}`)
 }

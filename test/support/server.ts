@@ -1,16 +1,13 @@
-/**
- * One server of a test cluster: a RawNode, the storage that survives a crash, and a state machine. It works off its Readys
- * one small phase at a time, so that a crash, a tick or a message can come between any two of them.
- */
+/** One server of a test cluster: a RawNode, storage that survives crashes, and a state machine that records commands. */
 
 import {
   type ConfChangeEntry,
+  type ConfState,
   type Entry,
   type HardState,
+  type LogIndex,
   type MemStorage,
   type Message,
-  type MsgStorageAppend,
-  type MsgStorageApply,
   type NodeId,
   type PeerMessage,
   type RaftOptions,
@@ -18,260 +15,254 @@ import {
   type Ready,
   type Snapshot,
   type TraceEvent,
+  type WriteBatch,
 } from 'quorate'
-import { Machine } from './machine.ts'
+import { bytes, commands, text } from './entries.ts'
 
-/** What a server is told to do with its node; what makes it a certain server comes from elsewhere. */
-export type NodeOptions = Partial<Omit<RaftOptions, 'id' | 'storage' | 'trace' | 'applied'>>
+/** The RawNode options that a test may set. */
+export type NodeOptions = Partial<Omit<RaftOptions, 'id' | 'storage' | 'trace'>>
 
-/** Whoever watches a server. */
+/** Hooks for checking a server from the outside. */
 export interface Observer {
-  /** The node has been made, from what storage holds. */
   started(server: Server): void
   traced(server: Server, event: TraceEvent): void
-  /** A call to the node has returned. */
+  /** Runs after each {@link Server.call}. */
   called(server: Server): void
   sent(server: Server, message: PeerMessage): void
   applied(server: Server, entry: Entry): void
   restored(server: Server, snapshot: Snapshot): void
-  read(server: Server, context: Uint8Array, index: number): void
+  readRequested(context: string): void
+  readConfirmed(server: Server, context: string, index: LogIndex): void
 }
 
-/** Where in the work on a Ready a server is. */
-type Phase = 'idle' | 'taken' | 'spoken' | 'written' | 'promised' | 'applied'
+/** The parts of the cluster that a server uses. */
+interface Environment {
+  readonly observer: Observer | undefined
+  send(message: PeerMessage): void
+  onConfChange(node: RawNode, entry: ConfChangeEntry): unknown
+}
 
-/** A server, running or crashed. */
+/** `appends` and `applies` are used only with `asyncStorageWrites`. */
+const queueNames = ['ready', 'appends', 'applies'] as const
+type QueueName = (typeof queueNames)[number]
+
+/** The remaining steps of a Ready or storage request. A crash, tick or message can occur between any two steps. */
+type Job = (() => void)[]
+
+/** When to crash: before taking the next Ready, after sending its `messages`, or after also persisting it. */
+export type CrashPoint = 'idle' | 'before-write' | 'after-write'
+
+/** Returns the commands in a snapshot. The bootstrap snapshot has no data. */
+export function snapshotCommands({ data }: Snapshot): string[] {
+  return data.length === 0 ? [] : (JSON.parse(text(data)) as string[])
+}
+
 export class Server {
   readonly id: NodeId
   readonly storage: MemStorage
-  readonly machine = new Machine()
-  /** Counts the starts: a node that comes back is another one. */
-  life = 0
-  /** A lazy server that writes asynchronously applies nothing before it is told to. */
-  isLazy = false
-  readonly #options: NodeOptions
-  readonly #durableMachine: boolean
-  readonly #observer: Observer
+  readonly trace: TraceEvent[] = []
+  /** The queues that {@link process} skips. */
+  readonly stalled = new Set<QueueName>()
+  /** Read results since the last start, as `context@index` or `context dropped`. */
+  reads: string[] = []
+  /** The state machine: all applied commands, in order. */
+  applied: string[] = []
+  appliedIndex: LogIndex = 0
+  #appliedConfState: ConfState | null = null
+  readonly #env: Environment
+  readonly #queues: Record<QueueName, Job[]> = { ready: [], appends: [], applies: [] }
   #node: RawNode | null = null
-  #phase: Phase = 'idle'
-  #ready: Ready | null = null
-  #appends: MsgStorageAppend[] = []
-  #applies: MsgStorageApply[] = []
-  #appendWritten = false
-  #applyDone = false
-  #synced: HardState | null = null
+  #isAsync = false
+  #syncedHardState: HardState | null = null
 
-  constructor(
-    id: NodeId,
-    storage: MemStorage,
-    options: NodeOptions,
-    durableMachine: boolean,
-    observer: Observer,
-  ) {
+  constructor(id: NodeId, storage: MemStorage, env: Environment) {
     this.id = id
     this.storage = storage
-    this.#options = options
-    this.#durableMachine = durableMachine
-    this.#observer = observer
+    this.#env = env
   }
 
   get isUp(): boolean {
     return this.#node !== null
   }
 
-  /** The running node. */
   get node(): RawNode {
     if (this.#node === null) throw new Error(`server ${this.id} is down`)
     return this.#node
   }
 
-  /** Starts it with what its storage holds. */
-  start(): void {
-    if (this.#node !== null) return
-    this.life++
-    this.#synced = this.storage.hardState()
-    const { storage, machine, id } = this
-    const kept = storage.hardState()?.commit ?? 0
-    const resumes = this.#durableMachine && machine.index >= storage.firstIndex() - 1 && machine.index <= kept
-    if (!resumes) machine.restore(storage.snapshot())
-    this.#node = new RawNode({
-      ...this.#options,
-      id,
-      storage,
-      applied: resumes ? machine.index : undefined,
-      trace: (event) => this.#observer.traced(this, event),
-    })
-    this.#observer.started(this)
+  /** Starts a node from storage. Keeps the state machine if `options.applied` is set, and otherwise restores the snapshot. */
+  start(options: NodeOptions): void {
+    const { id, storage } = this
+    const trace = (event: TraceEvent) => {
+      this.trace.push(event)
+      this.#env.observer?.traced(this, event)
+    }
+    this.#node = new RawNode({ ...options, id, storage, trace })
+    this.#isAsync = options.asyncStorageWrites ?? false
+    this.#syncedHardState = storage.hardState()
+    this.reads = []
+
+    const snapshot = storage.snapshot()
+    if (options.applied !== undefined) this.appliedIndex = options.applied
+    else if (snapshot === 'temporarily-unavailable') {
+      this.applied = []
+      this.appliedIndex = 0
+      this.#appliedConfState = null
+    } else this.#restore(snapshot)
+    this.#env.observer?.started(this)
   }
 
-  /** Loses everything that was not written; what was written and not synced too, if `losesUnsynced`. */
-  crash(losesUnsynced = false): void {
+  /** Stops the node and discards all queued work. */
+  crash(point: CrashPoint = 'idle'): void {
+    if (point !== 'idle') {
+      const ready = this.node.ready()
+      this.#send(ready.messages)
+      if (point === 'after-write') {
+        for (const [persist] of this.#queues.appends) persist?.()
+        this.#persist(ready)
+      }
+    }
     this.#node = null
-    this.#phase = 'idle'
-    this.#ready = null
-    this.#appends = []
-    this.#applies = []
-    this.#appendWritten = false
-    this.#applyDone = false
-    const synced = this.#synced
-    if (losesUnsynced && !this.#durableMachine && synced !== null && synced !== this.storage.hardState())
-      this.storage.append({ hardState: synced, entries: [], snapshot: null, mustSync: true })
+    for (const name of queueNames) this.#queues[name] = []
   }
 
-  /** Calls the node, and lets the observer look at it afterwards. */
+  /** Simulates power loss after a crash by reverting to the last synced hard state. Entries are always synced. */
+  discardUnsynced(): void {
+    this.storage.append({ hardState: this.#syncedHardState, entries: [], snapshot: null, mustSync: true })
+  }
+
+  /** Calls the node, then notifies the observer. */
   call<T>(action: (node: RawNode) => T): T {
     const { node } = this
     try {
       return action(node)
     } finally {
-      this.#observer.called(this)
+      this.#env.observer?.called(this)
     }
   }
 
-  /** One phase of whatever there is to do. `choice` picks one of the queues of a node that writes asynchronously. */
-  work(choice = 0): boolean {
-    if (this.#node === null) return false
-    if (this.#options.asyncStorageWrites !== true) return this.#workInOrder()
-    const queues = [() => this.#take(), () => this.#workOnAppends(), () => this.#workOnApplies()]
-    for (let i = 0; i < queues.length; i++) if (queues[(i + choice) % queues.length]?.() === true) return true
-    return false
+  /** Completes one job from each queue that is not stalled. Returns false if there was none. */
+  process(): boolean {
+    let progressed = false
+    for (const name of queueNames) if (!this.stalled.has(name) && this.processJob(name)) progressed = true
+    return progressed
   }
 
-  /** Everything there is to do. */
-  finish(): boolean {
-    let worked = false
-    while (this.isLazy ? this.#workOnWrites() : this.work()) worked = true
-    return worked
+  /** Completes the next job in a queue, even if the queue is stalled. Returns false if there was none. */
+  processJob(name: QueueName): boolean {
+    if (name === 'ready') this.#takeReady()
+    const job = this.#queues[name].shift()
+    for (const step of job ?? []) step()
+    return job !== undefined
   }
 
-  /** Takes a snapshot of the state machine and drops the log up to `kept` entries before it. Answers whether it could. */
-  compact(kept: number): boolean {
-    const { storage, machine, node } = this
-    const stored = storage.confState().index
-    const index = Math.min(machine.index, storage.hardState()?.commit ?? 0)
-    if (index !== machine.index || index <= stored) return false
-    storage.createSnapshot(index, machine.confState ?? node.status().confState, machine.save())
-    // Only what the node knows to be applied may go.
-    const upTo = Math.min(index, node.status().applied) - kept
-    if (upTo >= storage.firstIndex()) storage.compact(upTo)
-    return true
-  }
-
-  #workOnWrites(): boolean {
-    if (this.#node === null) return false
-    if (this.#options.asyncStorageWrites !== true) return this.#workInOrder()
-    return this.#take() || this.#workOnAppends()
-  }
-
-  #workInOrder(): boolean {
-    const ready = this.#ready
-    if (ready === null) {
-      if (!this.call((node) => node.hasReady())) return false
-      this.#ready = this.call((node) => node.ready())
-      this.#phase = 'taken'
-      return true
+  /** Runs a single step, trying the queues in rotation from `firstQueue`, including stalled ones. */
+  processStep(firstQueue: number): void {
+    for (let i = 0; i < queueNames.length; i++) {
+      const name = queueNames[(firstQueue + i) % queueNames.length]!
+      if (name === 'ready' && this.#takeReady()) return
+      const [job] = this.#queues[name]
+      if (job === undefined) continue
+      job.shift()?.()
+      if (job.length === 0) this.#queues[name].shift()
+      return
     }
-    this.#phase = this.#workOn(ready, this.#phase)
-    if (this.#phase === 'idle') this.#ready = null
+  }
+
+  /** Processes a Ready that the test took itself. */
+  handleReady(ready: Ready): void {
+    for (const step of this.#readySteps(ready)) step()
+  }
+
+  /** Stores a snapshot of the state machine. */
+  createSnapshot(): Snapshot {
+    const confState = this.#appliedConfState ?? this.node.status().confState
+    return this.storage.createSnapshot(this.appliedIndex, confState, bytes(JSON.stringify(this.applied)))
+  }
+
+  #takeReady(): boolean {
+    if (!this.isUp || this.#queues.ready.length > 0 || !this.call((node) => node.hasReady())) return false
+    this.#queues.ready.push(this.#readySteps(this.call((node) => node.ready())))
     return true
   }
 
-  #workOn(ready: Ready, phase: Phase): Phase {
-    switch (phase) {
-      case 'taken':
-        this.#send(ready.messages)
-        return 'spoken'
-      case 'spoken':
-        this.storage.append(ready)
-        if (ready.mustSync || ready.snapshot !== null) this.#synced = this.storage.hardState()
-        return 'written'
-      case 'written':
-        this.#send(ready.persistedMessages)
-        return 'promised'
-      case 'promised':
+  #readySteps(ready: Ready): Job {
+    if (this.#isAsync) return [() => this.#dispatch(ready)]
+    return [
+      () => this.#send(ready.messages),
+      () => this.#persist(ready),
+      () => this.#send(ready.persistedMessages),
+      () => {
         if (ready.snapshot !== null) this.#restore(ready.snapshot)
-        this.#applyAll(ready.committedEntries)
-        this.#hear(ready)
-        return 'applied'
-      case 'applied':
-      case 'idle':
-        this.call((node) => node.advance(ready))
-        return 'idle'
-    }
+        this.#apply(ready.committedEntries)
+        this.#recordReads(ready)
+      },
+      () => this.call((node) => node.advance(ready)),
+    ]
   }
 
-  #take(): boolean {
-    if (!this.call((node) => node.hasReady())) return false
-    const ready = this.call((node) => node.ready())
+  /** Sends the messages of an asynchronous Ready and queues its storage requests. */
+  #dispatch(ready: Ready): void {
+    const { storageAppend: append, storageApply: apply } = ready
     this.#send(ready.messages)
-    this.#hear(ready)
-    if (ready.storageAppend !== null) this.#appends.push(ready.storageAppend)
-    if (ready.storageApply !== null) this.#applies.push(ready.storageApply)
-    return true
+    this.#recordReads(ready)
+    if (append !== null)
+      this.#queues.appends.push([
+        () => {
+          this.#persist({ ...append, mustSync: append.responses.length > 0 })
+          if (append.snapshot !== null) this.#restore(append.snapshot)
+        },
+        () => this.#respond(append.responses),
+      ])
+    if (apply !== null)
+      this.#queues.applies.push([() => this.#apply(apply.entries), () => this.#respond(apply.responses)])
   }
 
-  #workOnAppends(): boolean {
-    const write = this.#appends[0]
-    if (write === undefined) return false
-    if (!this.#appendWritten) {
-      this.storage.append({ ...write, mustSync: write.responses.length > 0 })
-      if (write.responses.length > 0) this.#synced = this.storage.hardState()
-      if (write.snapshot !== null) this.#restore(write.snapshot)
-      this.#appendWritten = true
-      return true
+  #persist(batch: WriteBatch): void {
+    this.storage.append(batch)
+    if (batch.mustSync || batch.snapshot !== null) this.#syncedHardState = this.storage.hardState()
+  }
+
+  #respond(responses: readonly Message[]): void {
+    for (const response of responses) {
+      if (response.to === this.id) this.call((node) => node.step(response))
+      else this.#send([response as PeerMessage])
     }
-    this.#appends.shift()
-    this.#appendWritten = false
-    for (const response of write.responses) this.#respond(response)
-    return true
-  }
-
-  #workOnApplies(): boolean {
-    const apply = this.#applies[0]
-    if (apply === undefined) return false
-    if (!this.#applyDone) {
-      this.#applyAll(apply.entries)
-      this.#applyDone = true
-      return true
-    }
-    this.#applies.shift()
-    this.#applyDone = false
-    for (const response of apply.responses) this.#respond(response)
-    return true
-  }
-
-  #respond(response: Message): void {
-    if (response.to === this.id) this.call((node) => node.step(response))
-    else this.#send([response as PeerMessage])
   }
 
   #send(messages: readonly PeerMessage[]): void {
-    for (const message of messages) this.#observer.sent(this, message)
-  }
-
-  #hear({ readStates }: Ready): void {
-    for (const { context, index } of readStates) this.#observer.read(this, context, index)
-  }
-
-  #restore(snapshot: Snapshot): void {
-    this.#observer.restored(this, snapshot)
-    this.machine.restore(snapshot)
-  }
-
-  #applyAll(entries: readonly Entry[]): void {
-    for (const entry of entries) {
-      // With asynchronous applies a snapshot may have overtaken them.
-      if (entry.index <= this.machine.index && this.#options.asyncStorageWrites === true) {
-        if (entry.type !== 'EntryNormal') this.#change(entry)
-        continue
-      }
-      this.#observer.applied(this, entry)
-      this.machine.apply(entry)
-      if (entry.type !== 'EntryNormal') this.machine.confState = this.#change(entry)
+    for (const message of messages) {
+      this.#env.observer?.sent(this, message)
+      this.#env.send(message)
     }
   }
 
-  #change(entry: ConfChangeEntry) {
-    return this.call((node) => node.applyConfChange(entry))
+  #recordReads({ readStates, droppedReads }: Ready): void {
+    for (const { context, index } of readStates) {
+      this.#env.observer?.readConfirmed(this, text(context), index)
+      this.reads.push(`${text(context)}@${index}`)
+    }
+    for (const context of droppedReads) this.reads.push(`${text(context)} dropped`)
+  }
+
+  #restore(snapshot: Snapshot): void {
+    this.#env.observer?.restored(this, snapshot)
+    this.applied = snapshotCommands(snapshot)
+    this.appliedIndex = snapshot.index
+    this.#appliedConfState = snapshot.confState
+  }
+
+  #apply(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (entry.type !== 'EntryNormal') this.call((node) => this.#env.onConfChange(node, entry))
+      // The append queue may have installed a snapshot that covers this entry.
+      if (this.#isAsync && entry.index <= this.appliedIndex) continue
+      if (entry.index !== this.appliedIndex + 1)
+        throw new Error(`server ${this.id} applied entry ${entry.index} after entry ${this.appliedIndex}`)
+      this.#env.observer?.applied(this, entry)
+      this.applied.push(...commands([entry]))
+      this.appliedIndex = entry.index
+      if (entry.type !== 'EntryNormal') this.#appliedConfState = this.node.status().confState
+    }
   }
 }

@@ -1,80 +1,82 @@
-/** A store for snapshots that is as slow, and fails when, a test wants. */
+/** A SnapshotStore with hooks for injecting delays and failures. */
 
 import type { Snapshot, SnapshotStore } from 'quorate'
 
-/** Bytes in memory, by ticket. Those of others are counted and checked, and not kept. */
-export class TestStore implements SnapshotStore {
+/** Generates snapshot data from a fixed pattern, and verifies received data without storing it. */
+export class TestSnapshotStore implements SnapshotStore {
   readonly #sizes = new Map<string, number>()
-  /** Called before each piece that is read, and for each that is received. */
+  /** Hooks that run before each chunk is read and after each chunk is received. */
   beforeRead: () => Promise<void> | void = () => {}
   onChunk: (bytes: number) => Promise<void> | void = () => {}
   received = 0
-  /** How `receive` ended, each time. */
-  readonly ends: string[] = []
+  /** The outcome of each `receive` call. */
+  readonly outcomes: string[] = []
 
-  /** A ticket for so many bytes, made up when they are read. */
-  hold(name: string, size: number): Uint8Array {
+  /** Registers a snapshot of `size` bytes and returns its reference. */
+  add(name: string, size: number): Uint8Array {
     this.#sizes.set(name, size)
     return new Uint8Array(Buffer.from(name))
   }
 
-  /** Only who reads it already can go on. */
-  drop(name: string): void {
+  /** Removes a snapshot. Reads in progress continue. */
+  remove(name: string): void {
     this.#sizes.delete(name)
   }
 
-  /** All that it reads of a name. */
+  /** Returns the full contents of a snapshot. */
   async bytesOf(name: string): Promise<Uint8Array> {
-    const pieces: Uint8Array[] = []
-    for await (const piece of this.read(Buffer.from(name))) pieces.push(piece)
-    return Buffer.concat(pieces)
+    const chunks: Uint8Array[] = []
+    for await (const chunk of this.read(Buffer.from(name))) chunks.push(chunk)
+    return Buffer.concat(chunks)
   }
 
   save(): Promise<Uint8Array> {
-    throw new Error('not needed here')
+    throw new Error('not implemented')
   }
 
-  size(ticket: Uint8Array): number {
-    const size = this.#sizes.get(Buffer.from(ticket).toString())
+  size(ref: Uint8Array): number {
+    const size = this.#sizes.get(Buffer.from(ref).toString())
     if (size === undefined) throw new Error('there is no such snapshot')
     return size
   }
 
-  async *read(ticket: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
-    const size = this.size(ticket)
-    const piece = 100_000
-    for (let at = 0; at < size; at += piece) {
+  async *read(ref: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
+    const size = this.size(ref)
+    const chunkSize = 100_000
+    for (let offset = 0; offset < size; offset += chunkSize) {
       await this.beforeRead()
-      yield new Uint8Array(pattern.subarray(at % period, (at % period) + Math.min(piece, size - at)))
+      yield new Uint8Array(
+        pattern.subarray(offset % period, (offset % period) + Math.min(chunkSize, size - offset)),
+      )
     }
   }
 
   async receive(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<Snapshot> {
-    let at = 0
+    let offset = 0
     try {
       for await (const chunk of chunks) {
         await this.onChunk(chunk.length)
-        if (chunk[0] !== byteAt(at) || chunk.at(-1) !== byteAt(at + chunk.length - 1))
-          throw new Error(`other bytes at ${at}`)
-        at += chunk.length
+        if (chunk[0] !== byteAt(offset) || chunk.at(-1) !== byteAt(offset + chunk.length - 1))
+          throw new Error(`unexpected data at offset ${offset}`)
+        offset += chunk.length
         this.received += chunk.length
       }
     } catch (error) {
-      this.ends.push((error as Error).message)
+      this.outcomes.push((error as Error).message)
       throw error
     }
-    this.ends.push('whole')
-    return { ...snapshot, data: this.hold(`received ${at}`, at) }
+    this.outcomes.push('complete')
+    return { ...snapshot, data: this.add(`received ${offset}`, offset) }
   }
 
-  keep(): Promise<void> {
+  retain(): Promise<void> {
     return Promise.resolve()
   }
 }
 
-/** Bytes that repeat only after a while. */
+/** The length after which the generated data repeats. */
 const period = 65_536
-const pattern = Uint8Array.from({ length: 4 * period }, (_, at) => (at * 7 + (at >>> 8)) & 255)
+const pattern = Uint8Array.from({ length: 4 * period }, (_, offset) => (offset * 7 + (offset >>> 8)) & 255)
 
 function byteAt(position: number): number {
   return pattern[position % period]!

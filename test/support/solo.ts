@@ -1,4 +1,4 @@
-/** One node with its storage, driven by hand: whoever it talks to is played by the test. */
+/** A single RawNode and its storage, for unit tests that write the messages of its peers by hand. */
 
 import {
   type ConfState,
@@ -18,16 +18,15 @@ import {
 import { invariants } from 'quorate/testing'
 import { message } from './messages.ts'
 
-/** A node of the plain algorithm, 1 of three voters, unless something else is said. */
+/** Defaults to node 1 of three voters, without pre-vote or checkQuorum. */
 export interface SoloOptions extends Partial<RaftOptions> {
   readonly voters?: readonly NodeId[]
   readonly learners?: readonly NodeId[]
   readonly storage?: MemStorage
-  /** What the node reads from; its own storage if nothing is said. */
+  /** Replaces `storage` for reads by the node. */
   readonly reader?: LogReader
 }
 
-/** The node, its storage, and what it has said and done so far. */
 export class Solo {
   readonly storage: MemStorage
   readonly node: RawNode
@@ -39,25 +38,25 @@ export class Solo {
   constructor({ voters = [1, 2, 3], learners = [], storage, reader, ...options }: SoloOptions = {}) {
     this.#async = options.asyncStorageWrites ?? false
     this.storage = storage ?? MemStorage.bootstrap({ voters, learners })
-    const plain = { id: 1, preVote: false, checkQuorum: false, invariants }
-    this.node = new RawNode({ ...plain, ...options, storage: reader ?? this.storage })
+    const defaults = { id: 1, preVote: false, checkQuorum: false, invariants }
+    this.node = new RawNode({ ...defaults, ...options, storage: reader ?? this.storage })
   }
 
-  /** Takes in a message, and works off what follows from it. */
+  /** Steps a message and processes all resulting Readys. */
   step(m: Message): Dropped | null {
     const dropped = this.node.step(m)
-    this.finish()
+    this.stabilize()
     return dropped
   }
 
-  /** Works off all Readys, in order. */
-  finish(): this {
-    while (this.node.hasReady()) this.handle(this.node.ready())
+  /** Processes all pending Readys. */
+  stabilize(): this {
+    while (this.node.hasReady()) this.handleReady(this.node.ready())
     return this
   }
 
-  /** Works off one Ready. */
-  handle(ready: Ready): void {
+  /** Processes one Ready, including its asynchronous storage requests. */
+  handleReady(ready: Ready): void {
     this.#sent.push(...ready.messages)
     if (ready.storageAppend === null) this.storage.append(ready)
     else this.#write(ready.storageAppend)
@@ -79,32 +78,32 @@ export class Solo {
     }
   }
 
-  /** What it has sent since this was last asked. */
+  /** Returns and clears the sent messages. */
   takeSent(): PeerMessage[] {
     const sent = this.#sent
     this.#sent = []
     return sent
   }
 
-  /** What it has sent of one type since anything was last taken. */
-  takeType<T extends PeerMessage['type']>(type: T): Extract<PeerMessage, { type: T }>[] {
+  /** Returns the sent messages of one type and clears all of them. */
+  takeSentOf<T extends PeerMessage['type']>(type: T): Extract<PeerMessage, { type: T }>[] {
     return this.takeSent().filter((m): m is Extract<PeerMessage, { type: T }> => m.type === type)
   }
 
-  /** Makes it leader: it stands for election, and everybody grants it their vote. */
+  /** Campaigns and grants every vote request. */
   elect(): this {
     this.node.campaign()
-    this.finish()
-    for (const { from, to, term } of this.takeType('MsgVote'))
+    this.stabilize()
+    for (const { from, to, term } of this.takeSentOf('MsgVote'))
       this.step(message('MsgVoteResp', { from: to, to: from, term }))
     return this
   }
 
-  /** Everybody who was sent entries acknowledges them, until there is nothing more to acknowledge. */
-  acknowledge(...by: readonly NodeId[]): this {
-    for (let sent = this.takeType('MsgApp'); sent.length > 0; sent = this.takeType('MsgApp')) {
+  /** Acknowledges appends until the node sends no more. If `peers` are given, only they respond. */
+  acknowledge(...peers: readonly NodeId[]): this {
+    for (let sent = this.takeSentOf('MsgApp'); sent.length > 0; sent = this.takeSentOf('MsgApp')) {
       for (const { to, term, session, prevLogIndex, entries } of sent) {
-        if (by.length > 0 && !by.includes(to)) continue
+        if (peers.length > 0 && !peers.includes(to)) continue
         const match = prevLogIndex + entries.length
         this.step(message('MsgAppResp', { from: to, to: this.node.id, term, session, match }))
       }

@@ -1,20 +1,20 @@
 import { MemStorage, RawNode, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { bytes, textOf } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { bytes, text } from '../../support/entries.ts'
 
 const threePeers = [{ id: 1, context: bytes('one') }, { id: 2 }, { id: 3 }]
 
-/** Three servers without storages that begin with a snapshot. */
-function bare(): PaperCluster {
-  const c = new PaperCluster({ nodes: 0 })
+/** Returns three servers with empty storage. */
+function emptyCluster(): Cluster {
+  const c = new Cluster({ voters: 0 })
   for (const id of [1, 2, 3]) c.add(id)
   return c
 }
 
-test('bootstrap writes the first members as membership changes of term 1, committed, with their contexts', () => {
-  const c = bare()
+test('bootstrap() appends a committed configuration change in term 1 for each peer', () => {
+  const c = emptyCluster()
   c.node(1).bootstrap(threePeers)
 
   const ready = c.node(1).ready()
@@ -27,11 +27,11 @@ test('bootstrap writes the first members as membership changes of term 1, commit
   ])
   expect(ready.committedEntries).toEqual(ready.entries)
   const contexts = ready.entries.map((e) => (e.type === 'EntryConfChange' ? e.change.context : null))
-  expect(contexts.map((context) => context && textOf(context))).toEqual(['one', null, null])
+  expect(contexts.map((context) => context && text(context))).toEqual(['one', null, null])
 })
 
-test('the members are in force at once, and an election waits until their entries are applied', () => {
-  const c = bare()
+test('the initial configuration takes effect immediately, but elections wait until its entries are applied', () => {
+  const c = emptyCluster()
   c.node(1).bootstrap(threePeers)
   expect(c.status(1).confState.voters).toEqual([1, 2, 3])
 
@@ -43,8 +43,8 @@ test('the members are in force at once, and an election waits until their entrie
   expect(c.role(1)).toBe('candidate')
 })
 
-test('a group whose members were all given the same peers elects and commits', () => {
-  const c = bare()
+test('servers bootstrapped with the same peers elect a leader and commit', () => {
+  const c = emptyCluster()
   for (const id of [1, 2, 3]) c.node(id).bootstrap(threePeers)
   c.stabilize()
 
@@ -56,8 +56,8 @@ test('a group whose members were all given the same peers elects and commits', (
   expect(c.terms(1)).toEqual([1, 1, 1, 2, 2])
 })
 
-test('after a restart the same entries are applied again, and the members are the same', () => {
-  const c = bare()
+test('a restarted server rebuilds the configuration by replaying the bootstrap entries', () => {
+  const c = emptyCluster()
   for (const id of [1, 2, 3]) c.node(id).bootstrap(threePeers)
   c.stabilize()
 
@@ -71,18 +71,18 @@ test('after a restart the same entries are applied again, and the members are th
   expect(c.role(3)).toBe('leader')
 })
 
-test('a storage that is not empty is not bootstrapped: neither one with a log nor one with a snapshot', () => {
-  const c = bare()
+test('bootstrap() rejects a node that has entries or a snapshot', () => {
+  const c = emptyCluster()
   c.node(1).bootstrap(threePeers)
-  expect(() => c.node(1).bootstrap(threePeers)).toThrow(/Leave bootstrap\(\) out/)
+  expect(() => c.node(1).bootstrap(threePeers)).toThrow(/storage is not empty/)
 
   const node = new RawNode({ id: 1, storage: MemStorage.bootstrap({ voters: [1] }) })
   expect(() => node.bootstrap([{ id: 1 }])).toThrow(UsageError)
   expect(node.status().confState.voters).toEqual([1])
 })
 
-test('peers are a list of different ids, and a mistake in it changes nothing', () => {
-  const c = bare()
+test('bootstrap() rejects an invalid peer list without changing state', () => {
+  const c = emptyCluster()
 
   for (const peers of [[], [{ id: 0 }], [{ id: 1 }, { id: 1 }], [{ id: 1, context: 'x' }], 5])
     expect(() => c.node(1).bootstrap(peers as never)).toThrow(UsageError)
@@ -91,8 +91,8 @@ test('peers are a list of different ids, and a mistake in it changes nothing', (
   expect(c.node(1).hasReady()).toBe(false)
 })
 
-test('MemStorage.bootstrap begins with a snapshot of the members, and whoever joins later is sent that', () => {
-  const c = new PaperCluster({ nodes: [1, 2], learners: [3] })
+test('MemStorage.bootstrap creates a snapshot that is sent to servers that join later', () => {
+  const c = new Cluster({ voters: [1, 2], learners: [3] })
   expect(c.status(1)).toMatchObject({ firstIndex: 2, lastIndex: 1, commit: 1, applied: 1 })
   expect(c.status(1).confState).toMatchObject({ voters: [1, 2], learners: [3] })
   c.elect(1)
@@ -105,15 +105,15 @@ test('MemStorage.bootstrap begins with a snapshot of the members, and whoever jo
   expect(c.status(9).confState).toMatchObject({ voters: [1, 2], learners: [3, 9] })
 })
 
-test('MemStorage.bootstrap refuses members that cannot be', () => {
+test('MemStorage.bootstrap rejects an invalid configuration', () => {
   expect(() => MemStorage.bootstrap({ voters: [] })).toThrow(UsageError)
   expect(() => MemStorage.bootstrap({ voters: [1, 1] })).toThrow(UsageError)
   expect(() => MemStorage.bootstrap({ voters: [1], learners: [1] })).toThrow(UsageError)
   expect(() => MemStorage.bootstrap({ voters: [0] })).toThrow(UsageError)
 })
 
-test('a node that waits to be added knows nobody and stands for no election', () => {
-  const c = bare()
+test('a node with empty storage has no voters and does not campaign', () => {
+  const c = emptyCluster()
 
   c.tick(1, 100)
   c.node(1).campaign()

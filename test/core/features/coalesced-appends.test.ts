@@ -1,42 +1,42 @@
-/** `coalesceAppends`: what a leader has to say to its followers waits for the next Ready, and is said in as few messages as may be. */
+/** With `coalesceAppends` a leader defers appends until the next Ready and combines them into as few messages as possible. */
 
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { commands, v1 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { commands, confChange } from '../../support/entries.ts'
 
-const sentTo = (c: PaperCluster, to: number) =>
+const sentTo = (c: Cluster, to: number) =>
   c.sentOf('MsgApp', (m) => m.to === to).map((m) => [commands(m.entries).join(''), m.commit])
 
-/** Node 1 leads, and has heard that everybody holds these commands; it has had no Ready since. */
-function commit(c: PaperCluster, letters: string): void {
+/** Commits one command per letter on node 1, and stops before the Ready that reports the commit. */
+function commit(c: Cluster, letters: string): void {
   c.elect(1)
   for (const command of letters) c.propose(1, command)
-  c.pump(1)
+  c.process(1)
   c.deliver()
-  for (const id of [2, 3]) c.pump(id)
+  for (const id of [2, 3]) c.process(id)
   c.deliver()
   c.sent = []
 }
 
-test('what is proposed between two Readys leaves as one message to each follower', () => {
-  const c = new PaperCluster()
+test('proposals between two Readys share one message per follower', () => {
+  const c = new Cluster()
   c.elect(1)
   c.sent = []
 
   for (const command of 'abc') c.propose(1, command)
-  c.pump(1)
+  c.process(1)
 
   expect([sentTo(c, 2), sentTo(c, 3)]).toEqual([[['abc', 2]], [['abc', 2]]])
 })
 
-test('switched off each proposal leaves by itself', () => {
-  const c = new PaperCluster({ coalesceAppends: false })
+test('without coalesceAppends each proposal has its own message', () => {
+  const c = new Cluster({ coalesceAppends: false })
   c.elect(1)
   c.sent = []
 
   for (const command of 'abc') c.propose(1, command)
-  c.pump(1)
+  c.process(1)
 
   expect(sentTo(c, 2)).toEqual([
     ['a', 2],
@@ -45,8 +45,8 @@ test('switched off each proposal leaves by itself', () => {
   ])
 })
 
-test('nothing is said before ready() is called, and hasReady() knows that something will be', () => {
-  const c = new PaperCluster()
+test('hasReady() is true while appends are deferred', () => {
+  const c = new Cluster()
   c.elect(1)
   expect(c.node(1).hasReady()).toBe(false)
 
@@ -56,27 +56,27 @@ test('nothing is said before ready() is called, and hasReady() knows that someth
   expect(c.node(1).ready().messages.length).toBe(2)
 })
 
-test('a commit and what was proposed meanwhile share a message', () => {
-  const c = new PaperCluster()
+test('a new commit index and a new proposal share a message', () => {
+  const c = new Cluster()
   c.elect(1)
   c.propose(1, 'a')
-  c.pump(1)
+  c.process(1)
   c.deliver()
-  for (const id of [2, 3]) c.pump(id)
+  for (const id of [2, 3]) c.process(id)
   c.sent = []
 
   c.deliver()
   c.propose(1, 'b')
-  c.pump(1)
+  c.process(1)
 
   expect(sentTo(c, 2)).toEqual([['b', 3]])
 })
 
-test('a commit alone is told by an empty message, once', () => {
-  const c = new PaperCluster()
+test('a new commit index without new entries is sent once, in an empty append', () => {
+  const c = new Cluster()
   c.elect(1)
   c.propose(1, 'a')
-  c.pump(1)
+  c.process(1)
   c.sent = []
 
   c.stabilize()
@@ -84,59 +84,58 @@ test('a commit alone is told by an empty message, once', () => {
   expect([sentTo(c, 2), sentTo(c, 3)]).toEqual([[['', 3]], [['', 3]]])
 })
 
-test('followers are told of a commit one Ready after the application: what it proposes then takes the commit along', () => {
-  const c = new PaperCluster()
+test('the commit index is delayed by one Ready so that a follow-up proposal can carry it', () => {
+  const c = new Cluster()
   commit(c, 'a')
 
-  // when the leader has one Ready, with the entry to apply, and the application answers it with the next proposal
-  c.pump(1)
+  // The application proposes again in response to the applied entry.
+  c.process(1)
   expect(c.applied(1)).toEqual(['a'])
   expect(sentTo(c, 2)).toEqual([])
   c.propose(1, 'b')
-  c.pump(1)
+  c.process(1)
 
-  // then there is one message for both
   expect([sentTo(c, 2), sentTo(c, 3)]).toEqual([[['b', 3]], [['b', 3]]])
 })
 
-test('a commit of which more is handed out with each Ready waits for one of them only', () => {
-  const c = new PaperCluster({ maxCommittedSizePerReady: 1 })
+test('the commit index is delayed by only one Ready, even if applying takes several', () => {
+  const c = new Cluster({ maxCommittedSizePerReady: 1 })
   commit(c, 'abcd')
 
-  c.pump(1)
+  c.process(1)
   expect(sentTo(c, 2)).toEqual([])
-  c.pump(1)
+  c.process(1)
 
   expect(c.status(1).applied).toBeLessThan(6)
   expect(sentTo(c, 2)).toEqual([['', 6]])
 })
 
-// Broken: the leader had applied the removal by the next Ready, and sends nothing to who is no member.
-test('who is removed is told of it with the Ready that hands the change out', () => {
-  const c = new PaperCluster()
+// By the next Ready the leader has applied the removal and no longer sends to that follower.
+test('the commit index of a removal is not delayed, so the removed follower receives it', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.change(1, v1('RemoveNode', 3))
+  c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
 
   expect(c.status(3).confState.voters).toEqual([1, 2])
 })
 
-test('a large backlog is cut by maxSizePerMsg, and a window’s worth of it leaves at once', () => {
-  const c = new PaperCluster({ maxSizePerMsg: 100, maxInflightMsgs: 3 })
+test('a backlog is split by maxSizePerMsg and limited by maxInflightMsgs', () => {
+  const c = new Cluster({ maxSizePerMsg: 100, maxInflightMsgs: 3 })
   c.elect(1)
   c.sent = []
 
   for (let i = 0; i < 10; i++) c.propose(1, 'x'.repeat(90))
-  c.pump(1)
+  c.process(1)
   expect(sentTo(c, 2).length).toBe(3)
 
   c.stabilize()
   expect(c.applied(2).length).toBe(10)
 })
 
-test('both ways come to the same logs', () => {
+test('the logs are the same with and without coalescing', () => {
   const logs = [true, false].map((coalesceAppends) => {
-    const c = new PaperCluster({ coalesceAppends, nodes: 5 })
+    const c = new Cluster({ coalesceAppends, voters: 5 })
     c.elect(1)
     for (const command of 'abc') c.propose(1, command)
     c.crash(5)
@@ -157,15 +156,15 @@ test('both ways come to the same logs', () => {
   ])
 })
 
-test('what was proposed and not said yet is not said in a later term', () => {
-  const c = new PaperCluster()
+test('deferred appends are not sent after the leader steps down', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.propose(1, 'never said')
+  c.propose(1, 'unsent')
   c.sent = []
 
   c.step({ type: 'MsgHeartbeat', from: 2, to: 1, term: 5, commit: 0, context: null })
   c.stabilize(1)
 
   expect(c.sentOf('MsgApp')).toEqual([])
-  expect(c.log(1)).toEqual(['never said'])
+  expect(c.log(1)).toEqual(['unsent'])
 })

@@ -1,13 +1,14 @@
 import { seededRandom } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { type ClusterOptions, PaperCluster } from '../../support/paper-cluster.ts'
-import { v1 } from '../../support/paper-server.ts'
+import { etcdCompat } from '../../../src/core/deviations.ts'
+import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
+import { confChange } from '../../support/entries.ts'
 
-const careful = { preVote: true, checkQuorum: true } as const
-/** One entry per message, so that a test can hold back the one and let the other pass. */
-const oneByOne = { maxSizePerMsg: 0, coalesceAppends: false } as const
+const preVoteAndCheckQuorum = { preVote: true, checkQuorum: true } as const
+/** Sends one entry per message, so that a test can drop individual entries. */
+const oneEntryPerMessage = { maxSizePerMsg: 0, coalesceAppends: false } as const
 
-/** Node 2 asks for a vote in term 2, and knows that entry 3 is committed. */
+/** A vote request from node 2 in term 2, which reports entry 3 as committed. */
 const requestOfNode2 = {
   from: 2,
   term: 2,
@@ -18,8 +19,8 @@ const requestOfNode2 = {
   committed: { index: 3, term: 1 },
 } as const
 
-/** Lets time pass for these nodes until one of them leads. */
-function leads(c: PaperCluster, ...ids: readonly number[]): boolean {
+/** Ticks `ids` and returns whether one of them becomes leader. */
+function electsLeader(c: Cluster, ...ids: readonly number[]): boolean {
   for (let t = 0; t < 1000; t++) {
     for (const id of ids) c.tick(id)
     c.stabilize(...ids)
@@ -29,69 +30,71 @@ function leads(c: PaperCluster, ...ids: readonly number[]): boolean {
 }
 
 /**
- * Node 4 is dead, and is removed from {1,2,3,4} by entry 3; behind it comes entry 4. Node 2 has entry 3 and knows that it is
- * committed; node 3 has entry 4 too, and does not know. Then the leader dies.
+ * Entry 3 removes the crashed node 4 from {1,2,3,4}. Node 2 has entry 3 and knows that it is committed. Node 3 also has
+ * entry 4, but does not know that entry 3 is committed. Then the leader crashes.
  */
-function removedWhileDead(options: ClusterOptions): PaperCluster {
-  const c = new PaperCluster({ nodes: 4, random: seededRandom(1), ...oneByOne, ...options })
+function partiallyAppliedRemoval(options: ClusterOptions): Cluster {
+  const c = new Cluster({ voters: 4, random: seededRandom(1), ...oneEntryPerMessage, ...options })
   c.elect(1)
   c.crash(4)
   c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.entries.some(({ index }) => index > 3))
   c.drop((m) => m.to === 3 && (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') && m.commit >= 3)
-  c.change(1, v1('RemoveNode', 4))
+  c.proposeChange(1, confChange('RemoveNode', 4))
   c.propose(1, 'x')
   c.stabilize()
   for (let i = 0; i < 3 && c.status(2).commit < 3; i++) {
-    c.node(1).reportUnreachable(2) // else it waits for an acknowledgement of the entry that was lost
+    c.node(1).reportUnreachable(2) // Stop waiting for the acknowledgment of the dropped entry.
     c.tick(1)
     c.stabilize()
   }
   expect(c.status(2)).toMatchObject({ commit: 3, lastIndex: 3, confState: { voters: [1, 2, 3] } })
   expect(c.status(3)).toMatchObject({ commit: 2, lastIndex: 4, confState: { voters: [1, 2, 3, 4] } })
   c.crash(1)
-  c.wire = []
+  c.inFlight = []
   c.heal()
   return c
 }
 
-describe('candidates and voters tell each other what is committed (as raft-rs)', () => {
-  // Broken: 2 needs the vote of 3, whose log is longer; 3 needs a third vote, for it still counts node 4.
-  test.each([{}, careful])(
-    'a majority of the newest membership elects, though the longer log is with who has not heard of it: after a removal, %o',
+describe('vote messages carry the commit index (as in raft-rs)', () => {
+  // Otherwise node 3 rejects node 2 for its shorter log, and cannot win itself because it still counts node 4.
+  test.each([{}, preVoteAndCheckQuorum])(
+    'a leader is elected although the node with the longest log has not applied a removal, %o',
     (options) => {
-      expect(leads(removedWhileDead(options), 2, 3)).toBe(true)
+      expect(electsLeader(partiallyAppliedRemoval(options), 2, 3)).toBe(true)
     },
   )
 
-  test('the reference does not, and there that group is lost', () => {
-    expect(leads(removedWhileDead({ etcdCompat: true }), 2, 3)).toBe(false)
+  test('with etcdCompat no leader is elected after a partially applied removal', () => {
+    expect(electsLeader(partiallyAppliedRemoval(etcdCompat), 2, 3)).toBe(false)
   })
 
-  // Broken: node 2 counts {1,2} and has the longer log, node 3 counts {1,2,3}.
-  test.each([{}, careful])('and after an addition, %o', (options) => {
-    const c = new PaperCluster({ nodes: 2, random: seededRandom(1), maxSizePerMsg: 0, ...options })
-    c.elect(1)
-    c.add(3)
-    c.change(1, v1('AddNode', 3))
-    c.propose(1, 'x')
-    c.drop((m) => m.to === 2 && (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') && m.commit >= 3)
-    c.drop((m) => m.to === 3 && m.type === 'MsgApp' && m.prevLogIndex === 3 && c.sentOf('MsgSnap').length > 0)
-    c.stabilize()
-    for (let i = 0; i < 3; i++) {
-      c.tick(1)
+  // Node 2 has the longer log and the voters {1,2}; node 3 has the voters {1,2,3}.
+  test.each([{}, preVoteAndCheckQuorum])(
+    'a leader is elected although the node with the longest log has not applied an addition, %o',
+    (options) => {
+      const c = new Cluster({ voters: 2, random: seededRandom(1), maxSizePerMsg: 0, ...options })
+      c.elect(1)
+      c.add(3)
+      c.proposeChange(1, confChange('AddNode', 3))
+      c.propose(1, 'x')
+      c.drop((m) => m.to === 2 && (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') && m.commit >= 3)
+      c.drop(
+        (m) => m.to === 3 && m.type === 'MsgApp' && m.prevLogIndex === 3 && c.sentOf('MsgSnap').length > 0,
+      )
       c.stabilize()
-    }
-    expect(c.status(2)).toMatchObject({ commit: 2, lastIndex: 4, confState: { voters: [1, 2] } })
-    expect(c.status(3)).toMatchObject({ commit: 3, lastIndex: 3, confState: { voters: [1, 2, 3] } })
-    c.crash(1)
-    c.wire = []
-    c.heal()
+      c.run(3, [1])
+      expect(c.status(2)).toMatchObject({ commit: 2, lastIndex: 4, confState: { voters: [1, 2] } })
+      expect(c.status(3)).toMatchObject({ commit: 3, lastIndex: 3, confState: { voters: [1, 2, 3] } })
+      c.crash(1)
+      c.inFlight = []
+      c.heal()
 
-    expect(leads(c, 2, 3)).toBe(true)
-  })
+      expect(electsLeader(c, 2, 3)).toBe(true)
+    },
+  )
 
-  test('a candidate that learns of a change of the membership goes back to follow, and applies it first', () => {
-    const c = removedWhileDead({})
+  test('a candidate that learns of a committed configuration change steps down and applies it', () => {
+    const c = partiallyAppliedRemoval({})
     c.node(3).campaign()
     c.stabilize(3)
     expect(c.role(3)).toBe('candidate')
@@ -110,11 +113,11 @@ describe('candidates and voters tell each other what is committed (as raft-rs)',
     expect(c.status(3).confState.voters).toEqual([1, 2, 3])
   })
 
-  // Broken: who is asked by nobody, and is always ahead in terms, never heard what was committed.
+  // Otherwise a candidate whose term is always ahead would never learn the commit index.
   test.each(['MsgVote', 'MsgPreVote'] as const)(
-    'a %s of an earlier term tells of it all the same',
+    'a %s with a stale term still advances the commit index',
     (type) => {
-      const c = removedWhileDead({})
+      const c = partiallyAppliedRemoval({})
       for (let i = 0; i < 3; i++) c.node(3).campaign()
       c.stabilize(3)
       expect(c.term(3)).toBeGreaterThan(2)
@@ -131,16 +134,15 @@ describe('candidates and voters tell each other what is committed (as raft-rs)',
     },
   )
 
-  // Broken: without an answer to its requests a candidate goes from term to term, and what a removed voter, who stands no more
-  // itself, answered to its pre-votes was of an earlier one.
+  // A removed voter no longer campaigns, so its term can stay below the pre-candidate's.
   test.each([{ preVote: true }, { preVote: true, checkQuorum: true }])(
-    'nor does it matter of which term an answer is: who was removed need not be in the term of who asks, %o',
+    'a response from a removed voter in a lower term still advances the commit index, %o',
     (options) => {
-      // given node 1, which alone knows that it was removed, and node 2 in a later term
-      const c = new PaperCluster({ nodes: 2, random: seededRandom(1), ...options })
+      // Only node 1 knows that it was removed, and node 2 is in a higher term.
+      const c = new Cluster({ voters: 2, random: seededRandom(1), ...options })
       c.elect(1)
       c.drop((m) => m.to === 2 && (m.type === 'MsgApp' || m.type === 'MsgHeartbeat') && m.commit >= 3)
-      c.change(1, v1('RemoveNode', 1))
+      c.proposeChange(1, confChange('RemoveNode', 1))
       c.stabilize()
       expect([c.status(1).confState.voters, c.status(2).confState.voters]).toEqual([[2], [1, 2]])
       c.partition([1], [2])
@@ -152,14 +154,14 @@ describe('candidates and voters tell each other what is committed (as raft-rs)',
       c.heal()
       expect([c.term(1), c.term(2)]).toEqual([1, 2])
 
-      expect(leads(c, 1, 2)).toBe(true)
+      expect(electsLeader(c, 1, 2)).toBe(true)
 
       expect(c.status(2)).toMatchObject({ role: 'leader', confState: { voters: [2] } })
     },
   )
 
-  test('an entry of another term at that index is not taken for the one that is committed', () => {
-    const c = removedWhileDead({})
+  test('the reported commit is ignored unless it matches an uncommitted local entry', () => {
+    const c = partiallyAppliedRemoval({})
     c.node(3).campaign()
     c.stabilize(3)
 
@@ -169,8 +171,8 @@ describe('candidates and voters tell each other what is committed (as raft-rs)',
     expect(c.status(3)).toMatchObject({ role: 'candidate', commit: 2 })
   })
 
-  test('a leader does not listen to that: it knows by itself what is committed in its term', () => {
-    const c = new PaperCluster({ nodes: 3 })
+  test('a leader ignores the commit index in a vote request', () => {
+    const c = new Cluster({ voters: 3 })
     c.elect(1)
     c.partition([1])
     c.propose(1, 'x')

@@ -1,20 +1,24 @@
 import { type ConfChange, ConfChangeError, ReadyMisuseError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { bytes, v1, v2 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { bytes, confChange, confChangeV2 } from '../../support/entries.ts'
 
-function cluster(options = {}): PaperCluster {
-  const c = new PaperCluster({ learners: [4, 5], ...options })
+function electedCluster(options = {}): Cluster {
+  const c = new Cluster({ learners: [4, 5], ...options })
   c.elect(1)
   return c
 }
 
-test('a refused change uses up an index: an entry without a command stands there', () => {
-  const c = cluster()
-  c.change(1, v1('RemoveNode', 5))
+test('a rejected change is replaced by a no-op entry', () => {
+  const c = electedCluster()
+  c.proposeChange(1, confChange('RemoveNode', 5))
 
-  expect(c.change(1, v1('RemoveNode', 4))).toEqual({ refused: 'conf-change-in-progress', index: 4, term: 1 })
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toEqual({
+    refused: 'conf-change-in-progress',
+    index: 4,
+    term: 1,
+  })
   c.stabilize()
 
   expect(c.entries(2).at(-1)).toEqual({ type: 'EntryNormal', index: 4, term: 1, data: null })
@@ -24,49 +28,53 @@ test('a refused change uses up an index: an entry without a command stands there
     term: 1,
     type: 'confChangeRefused',
     index: 4,
-    why: 'conf-change-in-progress',
+    reason: 'conf-change-in-progress',
   })
 })
 
 test.each([
-  ['not-joint', v2('auto')],
-  ['impossible', v2('auto', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
-  ['impossible', v2('explicit', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
-] as const)('outside of a joint configuration it is %s that %#', (why, change) => {
-  const c = cluster()
+  ['not-joint', confChangeV2('auto')],
+  ['invalid-conf-change', confChangeV2('auto', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
+  ['invalid-conf-change', confChangeV2('explicit', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
+] as const)('outside a joint configuration an invalid change is rejected as %s (%#)', (reason, change) => {
+  const c = electedCluster()
 
-  expect(c.change(1, change)).toMatchObject({ refused: why })
+  expect(c.proposeChange(1, change)).toMatchObject({ refused: reason })
   c.stabilize()
 
   expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3], votersOutgoing: [] })
 })
 
-test('in a joint configuration nothing is possible but to leave it', () => {
-  const c = cluster()
-  c.change(1, v2('explicit', ['AddNode', 4]))
+test('a joint configuration accepts only the change that leaves it', () => {
+  const c = electedCluster()
+  c.proposeChange(1, confChangeV2('explicit', ['AddNode', 4]))
   c.stabilize()
 
-  expect(c.change(1, v1('RemoveNode', 2))).toMatchObject({ refused: 'still-joint' })
-  expect(c.change(1, v2('explicit', ['RemoveNode', 2]))).toMatchObject({ refused: 'still-joint' })
-  expect(c.change(1, v2('auto'))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 2))).toMatchObject({ refused: 'still-joint' })
+  expect(c.proposeChange(1, confChangeV2('explicit', ['RemoveNode', 2]))).toMatchObject({
+    refused: 'still-joint',
+  })
+  expect(c.proposeChange(1, confChangeV2('auto'))).not.toHaveProperty('refused')
   c.stabilize()
 
   expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3, 4], votersOutgoing: [] })
 })
 
-test('a change may be proposed again as soon as the one before is applied, whatever became of it', () => {
-  const c = cluster()
+test('a new change is accepted once the previous one is skipped', () => {
+  const c = electedCluster()
   c.onConfChange = (node, entry) => node.skipConfChange(entry)
 
-  expect(c.change(1, v1('RemoveNode', 5))).not.toHaveProperty('refused')
-  expect(c.change(1, v1('RemoveNode', 4))).toMatchObject({ refused: 'conf-change-in-progress' })
+  expect(c.proposeChange(1, confChange('RemoveNode', 5))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).toMatchObject({
+    refused: 'conf-change-in-progress',
+  })
   c.stabilize()
 
-  expect(c.change(1, v1('RemoveNode', 4))).not.toHaveProperty('refused')
+  expect(c.proposeChange(1, confChange('RemoveNode', 4))).not.toHaveProperty('refused')
 })
 
-test('with disableConfChangeValidation all of it gets into the log, and fails where it is applied', () => {
-  const c = cluster({ disableConfChangeValidation: true })
+test('with disableConfChangeValidation an invalid change is appended and fails when applied', () => {
+  const c = electedCluster({ disableConfChangeValidation: true })
   const errors: unknown[] = []
   c.onConfChange = (node, entry) => {
     try {
@@ -77,9 +85,9 @@ test('with disableConfChangeValidation all of it gets into the log, and fails wh
     }
   }
 
-  expect(c.change(1, v1('AddNode', 4))).toEqual({ index: 3, term: 1 })
-  expect(c.change(1, v1('AddNode', 5))).toEqual({ index: 4, term: 1 })
-  expect(c.change(1, v2('auto'))).toEqual({ index: 5, term: 1 })
+  expect(c.proposeChange(1, confChange('AddNode', 4))).toEqual({ index: 3, term: 1 })
+  expect(c.proposeChange(1, confChange('AddNode', 5))).toEqual({ index: 4, term: 1 })
+  expect(c.proposeChange(1, confChangeV2('auto'))).toEqual({ index: 5, term: 1 })
   c.stabilize()
 
   expect(c.status(1).confState.voters).toEqual([1, 2, 3, 4, 5])
@@ -88,65 +96,65 @@ test('with disableConfChangeValidation all of it gets into the log, and fails wh
   expect(errors[0]).toMatchObject({ code: 'ERR_CONF_CHANGE', rule: 'not-joint' })
 })
 
-test('an impossible change that is applied throws and changes nothing; skipConfChange gets past it', () => {
-  const c = cluster({ disableConfChangeValidation: true })
-  c.change(1, v2('auto'))
-  const rules: unknown[] = []
+test('applying an invalid change throws without changing state, and the change can then be skipped', () => {
+  const c = electedCluster({ disableConfChangeValidation: true })
+  c.proposeChange(1, confChangeV2('auto'))
+  const skipped: unknown[] = []
   c.onConfChange = (node, entry) => {
     const before = node.status().confState
     expect(() => node.applyConfChange(entry)).toThrow(ConfChangeError)
     expect(node.status().confState).toEqual(before)
-    rules.push(node.skipConfChange(entry))
+    skipped.push(node.skipConfChange(entry))
   }
 
   c.stabilize()
 
-  expect(rules.length).toBe(5)
+  expect(skipped.length).toBe(5)
 })
 
-test('a change that is neither applied nor skipped is not advanced over', () => {
-  const c = cluster()
-  c.change(1, v1('RemoveNode', 5))
+test('advance() throws if a change was neither applied nor skipped', () => {
+  const c = electedCluster()
+  c.proposeChange(1, confChange('RemoveNode', 5))
   c.onConfChange = () => null
 
   expect(() => c.stabilize()).toThrow(ReadyMisuseError)
   expect(c.status(1).applied).toBe(2)
 })
 
-test('applied twice a change is made once', () => {
-  const c = cluster()
+test('applyConfChange() is idempotent', () => {
+  const c = electedCluster()
   c.onConfChange = (node, entry) => [node.applyConfChange(entry), node.applyConfChange(entry)]
 
-  c.change(1, v2('implicit', ['AddNode', 4], ['RemoveNode', 2]))
+  c.proposeChange(1, confChangeV2('implicit', ['AddNode', 4], ['RemoveNode', 2]))
   c.stabilize()
 
   expect(c.status(1).confState).toMatchObject({ voters: [1, 3, 4], votersOutgoing: [] })
 })
 
-test('the application may veto steps of a change by setting their nodeId to 0, the same ones on every node', () => {
-  const c = cluster()
+test('the application can cancel part of a change by setting its nodeId to 0', () => {
+  const c = electedCluster()
   c.onConfChange = (node, entry) => {
     if (entry.type !== 'EntryConfChangeV2' || entry.change === null) return node.applyConfChange(entry)
-    const changes = entry.change.changes.map((one) => (one.nodeId === 5 ? { ...one, nodeId: 0 } : one))
+    const changes = entry.change.changes.map((step) => (step.nodeId === 5 ? { ...step, nodeId: 0 } : step))
     return node.applyConfChange({ ...entry, change: { ...entry.change, changes } })
   }
 
-  c.change(1, v2('implicit', ['AddNode', 4], ['AddNode', 5]))
+  c.proposeChange(1, confChangeV2('implicit', ['AddNode', 4], ['AddNode', 5]))
   c.stabilize()
 
   for (const id of [1, 2, 3, 4, 5])
     expect(c.status(id).confState).toMatchObject({ voters: [1, 2, 3, 4], learners: [5] })
 })
 
-test('a context is carried through the log to whoever applies the change', () => {
-  const c = cluster()
+test('every node receives the context of a change', () => {
+  const c = electedCluster()
   const contexts: unknown[] = []
   c.onConfChange = (node, entry) => {
     contexts.push(entry.change?.context)
     return node.applyConfChange(entry)
   }
 
-  c.change(1, { ...v1('UpdateNode', 2), context: bytes('a new address') })
+  c.proposeChange(1, { ...confChange('UpdateNode', 2), context: bytes('a new address') })
   c.stabilize()
 
   expect(contexts).toEqual(Array(5).fill(bytes('a new address')))
@@ -154,25 +162,25 @@ test('a context is carried through the log to whoever applies the change', () =>
 })
 
 test.each([
-  [{ ...v1('AddNode', 0) }],
-  [{ ...v1('AddNode', 1.5) }],
-  [{ ...v1('AddNode', 4), type: 'AddVoter' }],
-  [{ ...v1('AddNode', 4), version: 3 }],
-  [{ ...v2('auto', ['AddNode', 0]) }],
-  [{ ...v2('auto', ['AddNode', 4]), transition: 'sometimes' }],
-  [{ ...v2('auto', ['AddNode', 4]), changes: null }],
-  [{ ...v1('AddNode', 4), context: 'x' }],
+  [{ ...confChange('AddNode', 0) }],
+  [{ ...confChange('AddNode', 1.5) }],
+  [{ ...confChange('AddNode', 4), type: 'AddVoter' }],
+  [{ ...confChange('AddNode', 4), version: 3 }],
+  [{ ...confChangeV2('auto', ['AddNode', 0]) }],
+  [{ ...confChangeV2('auto', ['AddNode', 4]), transition: 'sometimes' }],
+  [{ ...confChangeV2('auto', ['AddNode', 4]), changes: null }],
+  [{ ...confChange('AddNode', 4), context: 'x' }],
   [null],
-])('what is no change is refused before anything happens %#', (change) => {
-  const c = cluster()
+])('a malformed change throws and appends nothing (%#)', (change) => {
+  const c = electedCluster()
 
-  expect(() => c.change(1, change as unknown as ConfChange)).toThrow(UsageError)
+  expect(() => c.proposeChange(1, change as unknown as ConfChange)).toThrow(UsageError)
   expect(c.status(1).lastIndex).toBe(2)
 })
 
-test('only entries that are committed, and that are changes, are taken by applyConfChange', () => {
-  const c = cluster()
-  const entry = { type: 'EntryConfChange', term: 1, index: 9, change: v1('AddNode', 4) } as const
+test('applyConfChange() accepts only committed configuration changes', () => {
+  const c = electedCluster()
+  const entry = { type: 'EntryConfChange', term: 1, index: 9, change: confChange('AddNode', 4) } as const
 
   expect(() => c.node(1).applyConfChange(entry)).toThrow(/Expected a committed entry/)
   expect(() =>

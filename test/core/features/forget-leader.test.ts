@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { requestPreVote } from '../../support/paper-messages.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { msgPreVote } from '../../support/messages.ts'
 
-const careful = { preVote: true, checkQuorum: true } as const
+const preVoteAndCheckQuorum = { preVote: true, checkQuorum: true } as const
 
 test('a follower that forgets its leader votes again before the timeout', () => {
-  const c = new PaperCluster(careful)
+  const c = new Cluster(preVoteAndCheckQuorum)
   c.elect(1)
   c.crash(1)
   c.node(2).campaign()
@@ -20,8 +20,8 @@ test('a follower that forgets its leader votes again before the timeout', () => 
   expect(c.role(2)).toBe('leader')
 })
 
-test('it stays in its term with its vote, and its timer goes on', () => {
-  const c = new PaperCluster(careful)
+test('forgetLeader() keeps the term, vote and election timer', () => {
+  const c = new Cluster(preVoteAndCheckQuorum)
   c.elect(1)
   c.tick(2, 3)
   const { term, vote, electionElapsed } = c.status(2)
@@ -32,8 +32,8 @@ test('it stays in its term with its vote, and its timer goes on', () => {
   expect(c.trace(2).at(-1)).toEqual({ node: 2, term: 1, type: 'leaderChanged', leader: null })
 })
 
-test('it learns of its leader again with the next message of it', () => {
-  const c = new PaperCluster(careful)
+test('a follower learns the leader again from the next heartbeat', () => {
+  const c = new Cluster(preVoteAndCheckQuorum)
   c.elect(1)
   c.node(2).forgetLeader()
   expect(c.propose(2, 'x')).toEqual({ dropped: 'no-leader' })
@@ -45,8 +45,8 @@ test('it learns of its leader again with the next message of it', () => {
   expect(c.propose(2, 'x')).toEqual({ forwarded: 1 })
 })
 
-test('on a leader and on a candidate it has no effect', () => {
-  const c = new PaperCluster()
+test('forgetLeader() has no effect on a leader or candidate', () => {
+  const c = new Cluster()
   c.elect(1)
   c.node(1).forgetLeader()
   expect(c.status(1)).toMatchObject({ role: 'leader', leader: 1 })
@@ -57,20 +57,20 @@ test('on a leader and on a candidate it has no effect', () => {
   expect(c.status(2)).toMatchObject({ role: 'candidate', term: 2 })
 })
 
-test('with lease reads it has none either: the follower has promised to hold on to its leader', () => {
-  const c = new PaperCluster({ ...careful, readOnly: 'lease-based' })
+test('forgetLeader() has no effect with lease reads', () => {
+  const c = new Cluster({ ...preVoteAndCheckQuorum, readOnly: 'lease-based' })
   c.elect(1)
   c.node(2).forgetLeader()
 
-  c.step(requestPreVote([3, 2, 2], { lastLogIndex: 2 }))
+  c.step(msgPreVote([3, 2, 2], { lastLogIndex: 2 }))
   c.stabilize(2)
 
   expect(c.status(2).leader).toBe(1)
   expect(c.sentOf('MsgPreVoteResp', (m) => m.from === 2 && m.term === 2)).toEqual([])
 })
 
-test('the application is told by the next Ready that there is no leader', () => {
-  const c = new PaperCluster()
+test('the Ready after forgetLeader() reports no leader', () => {
+  const c = new Cluster()
   c.elect(1)
 
   c.node(2).forgetLeader()

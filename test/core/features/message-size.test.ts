@@ -1,21 +1,21 @@
 import { type Entry, entrySize } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
+import { Cluster } from '../../support/cluster.ts'
 
 const kilobyte = 'x'.repeat(1024)
 const sizeOf = (entries: readonly Entry[]) => entries.reduce((sum, entry) => sum + entrySize(entry), 0)
 
-/** Node 1 leads; its link to node 2 streams, and what was sent until now is forgotten. */
-function cluster(maxSizePerMsg: number): PaperCluster {
-  const c = new PaperCluster({ maxSizePerMsg })
+/** Elects node 1 and clears the record of sent messages. */
+function electedCluster(maxSizePerMsg: number): Cluster {
+  const c = new Cluster({ maxSizePerMsg })
   c.elect(1)
   c.sent = []
   return c
 }
 
-test('entries that together are larger than maxSizePerMsg are spread over several messages', () => {
-  const c = cluster(3 * 1024)
+test('entries are split into messages of at most maxSizePerMsg bytes', () => {
+  const c = electedCluster(3 * 1024)
 
   for (let i = 0; i < 7; i++) c.propose(1, kilobyte)
   c.stabilize()
@@ -26,8 +26,8 @@ test('entries that together are larger than maxSizePerMsg are spread over severa
   expect(c.log(2).length).toBe(7)
 })
 
-test('the limit is of the encoded entry, and reached exactly it still fits', () => {
-  const measure = cluster(1 << 20)
+test('maxSizePerMsg is an inclusive limit on the encoded size', () => {
+  const measure = electedCluster(1 << 20)
   measure.propose(1, kilobyte)
   measure.stabilize()
   const [message] = measure.sentOf('MsgApp', (m) => m.entries.length === 1)
@@ -37,7 +37,7 @@ test('the limit is of the encoded entry, and reached exactly it still fits', () 
     [two, [2, 2]],
     [two - 1, [1, 1, 1, 1]],
   ] as const) {
-    const c = cluster(limit)
+    const c = electedCluster(limit)
     for (let i = 0; i < 4; i++) c.propose(1, kilobyte)
     c.stabilize()
     const messages = c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0)
@@ -45,8 +45,8 @@ test('the limit is of the encoded entry, and reached exactly it still fits', () 
   }
 })
 
-test('an entry that is larger than maxSizePerMsg travels alone', () => {
-  const c = cluster(100)
+test('an entry larger than maxSizePerMsg is sent alone', () => {
+  const c = electedCluster(100)
 
   for (const command of ['a', kilobyte, 'b', 'c']) c.propose(1, command)
   c.stabilize()
@@ -56,8 +56,8 @@ test('an entry that is larger than maxSizePerMsg travels alone', () => {
   expect(c.applied(2)).toEqual(['a', kilobyte, 'b', 'c'])
 })
 
-test('with 0 every message carries one entry', () => {
-  const c = cluster(0)
+test('maxSizePerMsg 0 sends one entry per message', () => {
+  const c = electedCluster(0)
 
   for (const command of ['a', 'b', 'c']) c.propose(1, command)
   c.stabilize()
@@ -65,8 +65,8 @@ test('with 0 every message carries one entry', () => {
   expect(c.sentOf('MsgApp', (m) => m.to === 3 && m.entries.length > 0).length).toBe(3)
 })
 
-test('with Infinity all that is missing comes in one message', () => {
-  const c = cluster(Infinity)
+test('maxSizePerMsg Infinity sends the whole backlog in one message', () => {
+  const c = electedCluster(Infinity)
   c.crash(2)
   for (let i = 0; i < 500; i++) c.propose(1, kilobyte)
   c.stabilize()
@@ -80,8 +80,8 @@ test('with Infinity all that is missing comes in one message', () => {
   expect(c.applied(2).length).toBe(500)
 })
 
-test('the limit holds where a message is made of stored entries and of such that are not written yet', () => {
-  const c = cluster(2.5 * 1024)
+test('maxSizePerMsg applies to a message with both stable and unstable entries', () => {
+  const c = electedCluster(2.5 * 1024)
   c.partition([1, 3], [2])
   c.propose(1, kilobyte)
   c.stabilize()
@@ -93,7 +93,7 @@ test('the limit holds where a message is made of stored entries and of such that
   const ready = c.node(1).ready()
   expect(ready.entries.map(({ index }) => index)).toEqual([4, 5])
   const first = ready.messages.find((m) => m.to === 2)
-  c.handle(1, ready)
+  c.handleReady(1, ready)
   c.stabilize()
 
   expect(first).toMatchObject({ type: 'MsgApp', prevLogIndex: 2, entries: [{ index: 3 }, { index: 4 }] })

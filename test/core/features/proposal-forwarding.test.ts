@@ -1,11 +1,11 @@
 import { MessageError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { bytes, v1 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { bytes, confChange } from '../../support/entries.ts'
 
-test('a follower passes a proposal on to its leader, and finds it in the log', () => {
-  const c = new PaperCluster()
+test('a follower forwards a proposal to the leader and later applies it', () => {
+  const c = new Cluster()
   c.elect(1)
 
   expect(c.propose(2, 'x')).toEqual({ forwarded: 1 })
@@ -15,8 +15,8 @@ test('a follower passes a proposal on to its leader, and finds it in the log', (
   expect(c.applied(2)).toEqual(['x'])
 })
 
-test('a batch is passed on and appended in one piece', () => {
-  const c = new PaperCluster()
+test('a batch is forwarded in one message', () => {
+  const c = new Cluster()
   c.elect(1)
 
   c.node(2).proposeBatch([bytes('a'), bytes('b')])
@@ -26,35 +26,40 @@ test('a batch is passed on and appended in one piece', () => {
   expect(c.applied(2)).toEqual(['a', 'b'])
 })
 
-test('membership changes are passed on too', () => {
-  const c = new PaperCluster()
+test('a follower forwards configuration changes', () => {
+  const c = new Cluster()
   c.elect(1)
 
-  expect(c.change(3, v1('RemoveNode', 2))).toEqual({ forwarded: 1 })
+  expect(c.proposeChange(3, confChange('RemoveNode', 2))).toEqual({ forwarded: 1 })
   c.stabilize()
 
   expect(c.status(3).confState.voters).toEqual([1, 3])
 })
 
-test('with disableProposalForwarding a follower drops proposals, and says so', () => {
-  const c = new PaperCluster({ disableProposalForwarding: true })
+test('with disableProposalForwarding a follower drops proposals and reports the reason', () => {
+  const c = new Cluster({ disableProposalForwarding: true })
   c.elect(1)
 
   expect(c.propose(2, 'x')).toEqual({ dropped: 'forwarding-disabled' })
-  expect(c.change(2, v1('RemoveNode', 3))).toEqual({ dropped: 'forwarding-disabled' })
+  expect(c.proposeChange(2, confChange('RemoveNode', 3))).toEqual({ dropped: 'forwarding-disabled' })
   c.stabilize()
 
   expect(c.sentOf('MsgProp')).toEqual([])
-  expect(c.trace(2)).toContainEqual({ node: 2, term: 1, type: 'proposalDropped', why: 'forwarding-disabled' })
+  expect(c.trace(2)).toContainEqual({
+    node: 2,
+    term: 1,
+    type: 'proposalDropped',
+    reason: 'forwarding-disabled',
+  })
   expect(c.propose(1, 'x')).toEqual({ index: 3, term: 1 })
 })
 
-test('a proposal that reaches who leads no more is passed on once more, and still names who made it', () => {
-  const c = new PaperCluster()
+test('a former leader forwards a proposal again and keeps the original sender', () => {
+  const c = new Cluster()
   c.elect(1)
   const late = c.hold((m) => m.type === 'MsgProp')
   c.propose(3, 'x')
-  c.pump(3)
+  c.process(3)
   c.elect(2)
 
   late.release()
@@ -67,20 +72,20 @@ test('a proposal that reaches who leads no more is passed on once more, and stil
   expect(c.applied(3)).toEqual(['x'])
 })
 
-test('a proposal that reaches somebody without a leader is lost, and step() says why', () => {
-  const c = new PaperCluster()
+test('step() reports a forwarded proposal as dropped if there is no leader', () => {
+  const c = new Cluster()
 
   expect(
     c.node(1).step({ type: 'MsgProp', from: 2, to: 1, entries: [{ type: 'EntryNormal', data: bytes('x') }] }),
   ).toEqual({ dropped: 'no-leader' })
 })
 
-test('a proposal is not bound to a term: it may come late, and counts in the term it comes in', () => {
-  const c = new PaperCluster()
+test('a delayed proposal is appended in the term in which it arrives', () => {
+  const c = new Cluster()
   c.elect(1)
   const late = c.hold((m) => m.type === 'MsgProp')
   c.propose(3, 'x')
-  c.pump(3)
+  c.process(3)
   c.elect(2)
   c.elect(1)
 
@@ -90,8 +95,8 @@ test('a proposal is not bound to a term: it may come late, and counts in the ter
   expect(c.entries(1).at(-1)).toMatchObject({ term: 3, data: bytes('x') })
 })
 
-test('nothing is proposed without entries, and no mistake in a proposal changes anything', () => {
-  const c = new PaperCluster()
+test('an empty or malformed proposal throws without changing state', () => {
+  const c = new Cluster()
   c.elect(1)
 
   expect(() => c.node(1).proposeBatch([])).toThrow(UsageError)

@@ -1,17 +1,17 @@
 import { MessageError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { heartbeatResp } from '../../support/paper-messages.ts'
-import { bytes, v1 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { bytes, confChange } from '../../support/entries.ts'
+import { msgHeartbeatResp } from '../../support/messages.ts'
 
-test('a read of the leader is confirmed by the next round of heartbeats', () => {
-  const c = new PaperCluster()
+test('a read on the leader is confirmed by the next heartbeat round', () => {
+  const c = new Cluster()
   c.elect(1)
   c.sent = []
 
-  expect(c.read(1, 'r')).toEqual({ asked: 1 })
-  c.pump(1)
+  expect(c.read(1, 'r')).toEqual({ leader: 1 })
+  c.process(1)
   expect(c.sentOf('MsgHeartbeat').map(({ to, context }) => [to, context])).toEqual([
     [2, 1],
     [3, 1],
@@ -22,12 +22,12 @@ test('a read of the leader is confirmed by the next round of heartbeats', () => 
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('reads are confirmed in the order they came in, each at the commit index of its time', () => {
-  const c = new PaperCluster()
+test('reads are confirmed in order, each with the commit index at the time of its request', () => {
+  const c = new Cluster()
   c.elect(1)
 
   c.read(1, 'a')
-  c.pump(1)
+  c.process(1)
   c.propose(1, 'x')
   c.stabilize()
   c.read(1, 'b')
@@ -37,13 +37,13 @@ test('reads are confirmed in the order they came in, each at the commit index of
   expect(c.reads(1)).toEqual(['a@2', 'b@3', 'c@3'])
 })
 
-test('a lost round delays a read, and the next heartbeat makes up for it', () => {
-  const c = new PaperCluster()
+test('the next heartbeat confirms a read whose round was lost', () => {
+  const c = new Cluster()
   c.elect(1)
-  const lost = c.drop((m) => m.type === 'MsgHeartbeat')
+  const stopDropping = c.drop((m) => m.type === 'MsgHeartbeat')
   c.read(1, 'r')
   c.stabilize()
-  lost()
+  stopDropping()
   expect(c.reads(1)).toEqual([])
 
   c.tick(1)
@@ -52,8 +52,8 @@ test('a lost round delays a read, and the next heartbeat makes up for it', () =>
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('heartbeats carry no round while nobody reads', () => {
-  const c = new PaperCluster()
+test('heartbeats carry no context when no read is pending', () => {
+  const c = new Cluster()
   c.elect(1)
   c.read(1, 'r')
   c.stabilize()
@@ -65,11 +65,11 @@ test('heartbeats carry no round while nobody reads', () => {
   expect(c.sentOf('MsgHeartbeat').map(({ context }) => context)).toEqual([null, null])
 })
 
-test('an answer to a round that was never sent is refused, and confirms nothing', () => {
-  const c = new PaperCluster()
+test('a response to a round that was never sent is rejected', () => {
+  const c = new Cluster()
   c.elect(1)
 
-  expect(() => c.step(heartbeatResp([2, 1, 1], 5))).toThrow(MessageError)
+  expect(() => c.step(msgHeartbeatResp([2, 1, 1], 5))).toThrow(MessageError)
   c.drop((m) => m.type === 'MsgHeartbeat')
   c.read(1, 'r')
   c.stabilize()
@@ -77,8 +77,8 @@ test('an answer to a round that was never sent is refused, and confirms nothing'
   expect(c.reads(1)).toEqual([])
 })
 
-test('each read asks a majority anew: that one was confirmed a moment ago is no lease', () => {
-  const c = new PaperCluster()
+test('each read needs a new quorum confirmation', () => {
+  const c = new Cluster()
   c.elect(1)
   c.read(1, 'a')
   c.stabilize()
@@ -90,8 +90,8 @@ test('each read asks a majority anew: that one was confirmed a moment ago is no 
   expect(c.reads(1)).toEqual(['a@2'])
 })
 
-test('learners answer rounds, and are counted for none', () => {
-  const c = new PaperCluster({ nodes: 3, learners: [4, 5] })
+test('responses from learners do not confirm a read', () => {
+  const c = new Cluster({ voters: 3, learners: [4, 5] })
   c.elect(1)
   c.partition([1, 4, 5])
 
@@ -102,15 +102,12 @@ test('learners answer rounds, and are counted for none', () => {
   expect(c.reads(1)).toEqual([])
 })
 
-test('a read that waits when the leader steps down ends with its leadership, and is told so', () => {
-  const c = new PaperCluster({ checkQuorum: true })
+test('pending reads are reported as dropped when the leader steps down', () => {
+  const c = new Cluster({ checkQuorum: true })
   c.elect(1)
   c.partition([1], [2, 3])
   c.read(1, 'r')
-  for (let i = 0; i < 30; i++) {
-    c.tick(1)
-    c.stabilize()
-  }
+  c.run(30, [1])
 
   expect(c.role(1)).toBe('follower')
   expect(c.reads(1)).toEqual(['r dropped'])
@@ -119,17 +116,17 @@ test('a read that waits when the leader steps down ends with its leadership, and
     term: 1,
     type: 'readDropped',
     context: bytes('r'),
-    why: 'leadership-lost',
+    reason: 'leadership-lost',
   })
 })
 
-test('a read that was parked for the first commit of a term is not answered in a later one', () => {
-  const c = new PaperCluster()
+test('a read waiting for the first commit of a term is not served in a later term', () => {
+  const c = new Cluster()
   c.elect(1)
-  const cut = c.drop((m) => m.type === 'MsgAppResp')
+  const stopDropping = c.drop((m) => m.type === 'MsgAppResp')
   c.elect(2)
   c.read(2, 'parked')
-  cut()
+  stopDropping()
   c.elect(3)
   expect(c.role(2)).toBe('follower')
 
@@ -139,8 +136,8 @@ test('a read that was parked for the first commit of a term is not answered in a
   expect(c.reads(2)).toEqual(['parked dropped'])
 })
 
-test('who does not know a leader cannot ask, and a candidate neither', () => {
-  const c = new PaperCluster()
+test('a candidate or a follower without a leader drops reads', () => {
+  const c = new Cluster()
   expect(c.read(1, 'r')).toEqual({ dropped: 'no-leader' })
 
   c.partition([1])
@@ -148,21 +145,21 @@ test('who does not know a leader cannot ask, and a candidate neither', () => {
   expect(c.read(1, 'r')).toEqual({ dropped: 'no-leader' })
 })
 
-test('a follower’s read is not heard of again if the leader changes: it is the reader who asks again', () => {
-  const c = new PaperCluster()
+test('a forwarded read gets no result if the leader changes', () => {
+  const c = new Cluster()
   c.elect(1)
   c.hold((m) => m.type === 'MsgReadIndex')
-  expect(c.read(3, 'r')).toEqual({ asked: 1 })
+  expect(c.read(3, 'r')).toEqual({ leader: 1 })
   c.stabilize()
   c.elect(2)
   expect(c.reads(3)).toEqual([])
 
   c.read(3, 'r again')
-  expect(c.wire).toEqual([])
+  expect(c.inFlight).toEqual([])
 })
 
-test('the only voter of a group answers at once, but not before it has committed an entry of its term', () => {
-  const c = new PaperCluster({ nodes: 1 })
+test('a single voter serves a read only after committing an entry in its term', () => {
+  const c = new Cluster({ voters: 1 })
   c.elect(1)
   c.propose(1, 'x')
   c.stabilize()
@@ -170,36 +167,36 @@ test('the only voter of a group answers at once, but not before it has committed
   c.restart(1)
 
   c.node(1).campaign()
-  c.handle(1, c.node(1).ready())
+  c.handleReady(1, c.node(1).ready())
   expect(c.role(1)).toBe('leader')
   c.read(1, 'r')
   const ready = c.node(1).ready()
   expect(ready.readStates).toEqual([])
-  c.handle(1, ready)
+  c.handleReady(1, ready)
   c.stabilize()
 
   expect(c.reads(1)).toEqual(['r@4'])
 })
 
-test('without coalesceAppends each read sends its round at once, and one answer confirms all up to its own', () => {
-  const c = new PaperCluster({ coalesceAppends: false })
+test('without coalesceAppends each read starts a round, and a response confirms all earlier rounds', () => {
+  const c = new Cluster({ coalesceAppends: false })
   c.elect(1)
   c.sent = []
 
   c.read(1, 'a')
   c.read(1, 'b')
-  c.pump(1)
+  c.process(1)
   expect(c.sentOf('MsgHeartbeat', (m) => m.to === 2).map(({ context }) => context)).toEqual([1, 2])
 
-  c.step(heartbeatResp([3, 1, 1], 2))
-  c.pump(1)
+  c.step(msgHeartbeatResp([3, 1, 1], 2))
+  c.process(1)
   expect(c.reads(1)).toEqual(['a@2', 'b@2'])
 })
 
-test('a leader that was removed, and stays, confirms reads by those who vote', () => {
-  const c = new PaperCluster({ stepDownOnRemoval: false })
+test('a removed leader does not count itself when confirming reads', () => {
+  const c = new Cluster({ stepDownOnRemoval: false })
   c.elect(1)
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
 
   c.partition([1, 2])
@@ -213,23 +210,22 @@ test('a leader that was removed, and stays, confirms reads by those who vote', (
   expect(c.reads(1)).toEqual(['r@3'])
 })
 
-test('a context that is no Uint8Array is the caller’s mistake', () => {
-  const c = new PaperCluster()
+test('readIndex() rejects a context that is not a Uint8Array', () => {
+  const c = new Cluster()
   c.elect(1)
 
   expect(() => c.node(1).readIndex('r' as never)).toThrow(UsageError)
-  expect(c.read(1, '')).toEqual({ asked: 1 })
+  expect(c.read(1, '')).toEqual({ leader: 1 })
 })
 
-// Nobody is left to answer a round; what the round was for has become true by itself.
-test('a read that waits when the quorum shrinks to the leader is confirmed', () => {
-  const c = new PaperCluster({ nodes: 2 })
+test('a pending read is confirmed when the leader becomes the only voter', () => {
+  const c = new Cluster({ voters: 2 })
   c.elect(1)
   const late = c.hold((m) => m.from === 2)
-  c.change(1, v1('RemoveNode', 2))
+  c.proposeChange(1, confChange('RemoveNode', 2))
   c.stabilize()
   c.read(1, 'r')
-  c.pump(1)
+  c.process(1)
   for (const m of late.messages.filter(({ type }) => type === 'MsgAppResp')) c.step(m)
   c.crash(2)
   c.stabilize()
@@ -240,9 +236,8 @@ test('a read that waits when the quorum shrinks to the leader is confirmed', () 
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-// Its answer must not be refused as that of an unknown peer: it was asked.
-test('a read is answered by a leader that is not in the configuration of the follower yet', () => {
-  const c = new PaperCluster({ asyncStorageWrites: true })
+test('a follower accepts a read response from a leader that is not yet in its configuration', () => {
+  const c = new Cluster({ asyncStorageWrites: true })
   c.elect(1)
   c.stalled(3).add('applies')
   c.join(9, 1, 'AddNode')

@@ -1,46 +1,41 @@
 import { UsageError } from 'quorate'
 import { expect, test } from 'vitest'
+import { Cluster } from '../../support/cluster.ts'
+import { confChange } from '../../support/entries.ts'
+import { msgAppResp, msgSnap } from '../../support/messages.ts'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { accept } from '../../support/paper-messages.ts'
-
-const progressOf = (c: PaperCluster, peer: number) => c.status(1).progress.find(({ id }) => id === peer)
-
-/** Node 3 is too far behind for the log of node 1, which has just sent it a snapshot of index 7; it is lost. */
-function snapshotLost(): PaperCluster {
-  const c = new PaperCluster()
+/** Returns a cluster in which node 1 has sent node 3 a snapshot at index 7, and the message was lost. */
+function snapshotLost(): Cluster {
+  const c = new Cluster()
   c.elect(1)
   c.partition([1, 2], [3])
   for (const command of 'abcde') c.propose(1, command)
   c.stabilize()
   c.snapshot(1)
   c.heal()
-  const lost = c.drop((m) => m.type === 'MsgSnap')
+  const stopDropping = c.drop((m) => m.type === 'MsgSnap')
   c.tick(1)
   c.stabilize()
-  lost()
+  stopDropping()
   c.sent = []
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 7, match: 2, next: 8 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 7, match: 2, next: 8 })
   return c
 }
 
-test('while a snapshot is on its way nothing else is sent but heartbeats', () => {
+test('a leader sends only heartbeats while a snapshot is in flight', () => {
   const c = snapshotLost()
 
   c.propose(1, 'x')
-  for (let i = 0; i < 5; i++) {
-    c.tick(1)
-    c.stabilize()
-  }
+  c.run(5, [1])
 
   expect(c.sent.filter((m) => m.to === 3).map(({ type }) => type)).toEqual(Array(5).fill('MsgHeartbeat'))
 })
 
-test('told that it failed, the leader tries again after the next heartbeat, with another snapshot', () => {
+test('after a reported failure the leader resends the snapshot on the next heartbeat response', () => {
   const c = snapshotLost()
 
   c.node(1).reportSnapshot(3, 'failure')
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 3, paused: true })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 3, paused: true })
   c.stabilize()
   expect(c.sentOf('MsgSnap')).toEqual([])
 
@@ -50,15 +45,15 @@ test('told that it failed, the leader tries again after the next heartbeat, with
   expect(c.applied(3)).toEqual(['a', 'b', 'c', 'd', 'e'])
 })
 
-test('told that it arrived, the leader goes on behind it, also if the acknowledgement is lost', () => {
+test('after a reported success the leader probes from the index after the snapshot', () => {
   const c = snapshotLost()
 
   c.node(1).reportSnapshot(3, 'finish')
 
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 8, paused: true })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 8, paused: true })
 })
 
-test('told that it arrived although it did not, the leader finds out by the first rejection', () => {
+test('the leader resends a snapshot that was wrongly reported as delivered', () => {
   const c = snapshotLost()
   c.node(1).reportSnapshot(3, 'finish')
 
@@ -70,37 +65,37 @@ test('told that it arrived although it did not, the leader finds out by the firs
   expect(c.applied(3)).toEqual(['a', 'b', 'c', 'd', 'e'])
 })
 
-test('a follower that has got there by another way ends the wait: any place that the log reaches will do', () => {
+test('replication resumes when the follower acknowledges a snapshot from another source', () => {
   const c = snapshotLost()
   c.propose(1, 'f')
   c.stabilize()
 
-  // It has installed a snapshot of index 8, made by node 2, and says so.
+  // Node 3 installs a snapshot at index 8 that node 2 created.
   const installed = c.snapshot(2)
   c.step({
     type: 'MsgSnap',
     from: 1,
     to: 3,
     term: 1,
-    session: progressOf(c, 3)?.session ?? 0,
+    session: c.progress(1, 3)?.session ?? 0,
     snapshot: installed,
   })
   c.stabilize()
 
   expect(installed.index).toBe(8)
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateReplicate', match: 8 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateReplicate', match: 8 })
 })
 
-test('an acknowledgement that the log does not reach leaves the wait as it is', () => {
+test('an acknowledgment of a compacted index does not end StateSnapshot', () => {
   const c = snapshotLost()
 
-  c.step(accept([3, 1, 1], 4, progressOf(c, 3)?.session))
+  c.step(msgAppResp([3, 1, 1], 4, c.progress(1, 3)?.session))
 
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateSnapshot', match: 4, pendingSnapshot: 7 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateSnapshot', match: 4, pendingSnapshot: 7 })
 })
 
-test('reports on who waits for no snapshot, is no member, or by who does not lead change nothing', () => {
-  const c = new PaperCluster()
+test('reportSnapshot() has no effect without a pending snapshot, and validates its arguments', () => {
+  const c = new Cluster()
   c.elect(1)
   const before = c.status(1).progress
 
@@ -113,8 +108,8 @@ test('reports on who waits for no snapshot, is no member, or by who does not lea
   expect(() => c.node(1).reportSnapshot(0, 'finish')).toThrow(UsageError)
 })
 
-test('a follower that was not heard from lately is sent no snapshot, which it would hardly get', () => {
-  const c = new PaperCluster({ checkQuorum: true, electionTick: 10 })
+test('a leader sends no snapshot to an inactive follower', () => {
+  const c = new Cluster({ checkQuorum: true, electionTick: 10 })
   c.elect(1)
   c.crash(3)
   c.propose(1, 'x')
@@ -137,18 +132,38 @@ test('a follower that was not heard from lately is sent no snapshot, which it wo
   expect(c.applied(3)[0]).toBe('x')
 })
 
-test('unreachable: a leader that streamed sends one message at a time until it hears something', () => {
-  const c = new PaperCluster()
+test('reportUnreachable() moves a follower to StateProbe until it responds', () => {
+  const c = new Cluster()
   c.elect(1)
   const held = c.hold((m) => m.type === 'MsgAppResp' && m.from === 3)
   c.propose(1, 'a')
   c.stabilize()
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateReplicate', match: 2, next: 4 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateReplicate', match: 2, next: 4 })
 
   c.node(1).reportUnreachable(3)
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 3 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 3 })
 
   held.release()
   c.stabilize()
-  expect(progressOf(c, 3)).toMatchObject({ state: 'StateReplicate', match: 3, next: 4 })
+  expect(c.progress(1, 3)).toMatchObject({ state: 'StateReplicate', match: 3, next: 4 })
+})
+
+test('a snapshot sent by the application does not make the leader withhold its own from a new member (§7)', () => {
+  const c = new Cluster({ voters: 1, preVote: true, checkQuorum: true })
+  c.elect(1)
+  for (let i = 0; i < 5; i++) c.propose(1, 'x')
+  c.stabilize()
+  const snapshot = c.snapshot(1)
+  c.proposeChange(1, confChange('AddLearnerNode', 2))
+  c.stabilize()
+
+  // The leader's probe is lost, and the application sends the snapshot without a session.
+  c.inFlight = []
+  c.add(2)
+  c.step(msgSnap([1, 2, 1], snapshot))
+  c.stabilize()
+  c.run(50, [1])
+
+  expect(c.status(2).lastIndex).toBe(c.status(1).lastIndex)
+  expect(c.trace(1).map(({ type }) => type)).not.toContain('snapshotWithheld')
 })

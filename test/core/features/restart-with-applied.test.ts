@@ -1,12 +1,14 @@
 import { type EntryConfChange, MemStorage, OptionsError, RawNode, StorageError } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { storageOf, v1, v2 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { confChange, confChangeV2 } from '../../support/entries.ts'
+import { storageOf } from '../../support/mem-storage.ts'
+import { readerOf } from '../../support/faulty-storage.ts'
 
-/** Node 1 has the commands a to e at indexes 3 to 7, all applied, and its first snapshot is at 1. */
-function five(): PaperCluster {
-  const c = new PaperCluster()
+/** Crashes node 1 after it has applied commands at indexes 3 to 7. Its snapshot is at index 1. */
+function crashedAfterFiveCommands(): Cluster {
+  const c = new Cluster()
   c.elect(1)
   for (const command of 'abcde') c.propose(1, command)
   c.stabilize()
@@ -14,8 +16,8 @@ function five(): PaperCluster {
   return c
 }
 
-test('what the state machine had applied is not handed out again', () => {
-  const c = five()
+test('entries up to the applied option are not delivered again', () => {
+  const c = crashedAfterFiveCommands()
 
   c.restart(1, { applied: 5 })
   expect(c.status(1)).toMatchObject({ applied: 5, commit: 7 })
@@ -24,22 +26,18 @@ test('what the state machine had applied is not handed out again', () => {
   expect(committedEntries.map(({ index }) => index)).toEqual([6, 7])
 })
 
-test('told nothing, a node begins behind the snapshot of its storage', () => {
-  const c = five()
+test('the applied index defaults to the snapshot index', () => {
+  const c = crashedAfterFiveCommands()
 
   c.restart(1)
 
   expect(c.status(1).applied).toBe(1)
-  expect(
-    c
-      .node(1)
-      .ready()
-      .committedEntries.map(({ index }) => index),
-  ).toEqual([2, 3, 4, 5, 6, 7])
+  const { committedEntries } = c.node(1).ready()
+  expect(committedEntries.map(({ index }) => index)).toEqual([2, 3, 4, 5, 6, 7])
 })
 
-test('a snapshot that is newer than the log’s beginning counts as applied', () => {
-  const c = new PaperCluster()
+test('entries covered by the snapshot count as applied even if they are still in the log', () => {
+  const c = new Cluster()
   c.elect(1)
   for (const command of 'abc') c.propose(1, command)
   c.stabilize()
@@ -53,8 +51,8 @@ test('a snapshot that is newer than the log’s beginning counts as applied', ()
   expect(c.node(1).hasReady()).toBe(false)
 })
 
-test('a state machine that is older than the snapshot may begin before it, as far as the log reaches', () => {
-  const c = new PaperCluster()
+test('the applied index may precede the snapshot if the log still has the entries', () => {
+  const c = new Cluster()
   c.elect(1)
   for (const command of 'abc') c.propose(1, command)
   c.stabilize()
@@ -63,27 +61,23 @@ test('a state machine that is older than the snapshot may begin before it, as fa
 
   c.restart(1, { applied: 3 })
 
-  expect(
-    c
-      .node(1)
-      .ready()
-      .committedEntries.map(({ index }) => index),
-  ).toEqual([4, 5])
+  const { committedEntries } = c.node(1).ready()
+  expect(committedEntries.map(({ index }) => index)).toEqual([4, 5])
 })
 
-test.each([0, 8, 99])('applied %i lies outside of the stored log, 1 to 7, and is refused', (applied) => {
-  const c = five()
+test.each([0, 8, 99])('applied index %i is rejected because it is outside the stored log', (applied) => {
+  const c = crashedAfterFiveCommands()
 
   expect(() => c.restart(1, { applied })).toThrow(OptionsError)
   expect(() => c.restart(1, { applied })).toThrow(/from 1 to 7/)
 })
 
-test('membership changes up to there are in force from the start, without being handed out', () => {
-  const c = new PaperCluster()
+test('configuration changes up to the applied index take effect at startup without being delivered', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.change(1, v1('RemoveNode', 3))
+  c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
-  c.change(1, v1('AddLearnerNode', 3))
+  c.proposeChange(1, confChange('AddLearnerNode', 3))
   c.stabilize()
   c.crash(1)
 
@@ -96,33 +90,33 @@ test('membership changes up to there are in force from the start, without being 
   expect(c.node(1).hasReady()).toBe(false)
 })
 
-test('a joint configuration too is in force after a restart, and its end is not forgotten', () => {
-  const c = new PaperCluster()
+test('a joint configuration is restored at startup and can then be left', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.change(1, v2('explicit', ['RemoveNode', 2], ['RemoveNode', 3]))
+  c.proposeChange(1, confChangeV2('explicit', ['RemoveNode', 2], ['RemoveNode', 3]))
   c.stabilize()
   c.crash(1)
 
   c.restart(1, { applied: 3 })
   expect(c.status(1).confState).toMatchObject({ voters: [1], votersOutgoing: [1, 2, 3] })
   c.elect(1)
-  c.change(1, v2('auto'))
+  c.proposeChange(1, confChangeV2('auto'))
   c.stabilize()
 
   expect(c.status(1).confState).toMatchObject({ voters: [1], votersOutgoing: [] })
 })
 
-test('a change that is handed out again although the configuration has it is made only once', () => {
-  const c = new PaperCluster()
+test('replaying a change that the stored configuration already includes has no effect', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.change(1, v1('RemoveNode', 3))
+  c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
-  c.change(1, v1('AddNode', 3))
+  c.proposeChange(1, confChange('AddNode', 3))
   c.stabilize()
   c.snapshot(1, 2)
   c.crash(1)
 
-  // The state machine is behind the snapshot: entries 3 and 4 come again, and the first of them is undone by the second.
+  // The state machine is older than the snapshot, so entries 3 and 4 are delivered again.
   c.restart(1, { applied: 2 })
   const seen: number[] = []
   c.onConfChange = (node, entry) => {
@@ -134,10 +128,10 @@ test('a change that is handed out again although the configuration has it is mad
   expect(seen).toEqual([3, 4])
 })
 
-test('a committed change that is not applied yet holds elections back until it is', () => {
-  const c = new PaperCluster()
+test('a restarted node does not campaign until it has applied a committed change', () => {
+  const c = new Cluster()
   c.elect(1)
-  c.change(1, v1('RemoveNode', 3))
+  c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
   c.crash(1)
   c.restart(1, { applied: 2 })
@@ -150,24 +144,28 @@ test('a committed change that is not applied yet holds elections back until it i
   expect(c.role(1)).toBe('candidate')
 })
 
-test('storage that does not fit together is refused: entries without a term, a commit beyond the log, a lost term', () => {
-  const start = (storage: MemStorage) => () =>
-    new PaperCluster({ nodes: [1], storages: new Map([[1, storage]]) })
+test('startup rejects a missing hard state, a commit index past the log, and a term below the last entry’s', () => {
+  const start = (storage: MemStorage) => () => new Cluster({ voters: [1], storages: new Map([[1, storage]]) })
   const withoutHardState = MemStorage.bootstrap({ voters: [1] })
-  const entry: EntryConfChange = { type: 'EntryConfChange', term: 1, index: 2, change: v1('AddNode', 2) }
+  const entry: EntryConfChange = {
+    type: 'EntryConfChange',
+    term: 1,
+    index: 2,
+    change: confChange('AddNode', 2),
+  }
   withoutHardState.append({ hardState: null, entries: [entry], snapshot: null, mustSync: true })
 
   expect(start(withoutHardState)).toThrow(StorageError)
   expect(start(storageOf([1], [1, 1], { commit: 4 }))).toThrow(/entries were lost/)
-  expect(start(storageOf([1], [1, 3], { term: 2 }))).toThrow(/a vote was lost/)
+  expect(start(storageOf([1], [1, 3], { term: 2 }))).toThrow(/a vote may have been lost/)
   expect(start(storageOf([1], [1, 3]))).not.toThrow()
 })
 
-test('a membership change that was skipped stays skipped, if what it left is stored', () => {
-  const c = new PaperCluster()
+test('a skipped change stays skipped after a restart if the configuration was saved', () => {
+  const c = new Cluster()
   c.onConfChange = (node, entry) => c.storage(node.id).saveConfState(node.skipConfChange(entry), entry.index)
   c.elect(1)
-  c.change(1, v1('AddNode', 4))
+  c.proposeChange(1, confChange('AddNode', 4))
   c.stabilize()
   const { applied, confState } = c.status(1)
   expect(confState.voters).toEqual([1, 2, 3])
@@ -182,8 +180,7 @@ test('a membership change that was skipped stays skipped, if what it left is sto
   expect(c.status(1)).toMatchObject({ applied, confState })
 })
 
-// Broken: it was taken for the beginning of the log, and what lay between was never applied.
-test('a snapshot from before the beginning of the log is refused: the state machine would lack what lies between', () => {
+test('startup rejects a gap between the snapshot and the first log entry', () => {
   const storage = MemStorage.bootstrap({ voters: [1] })
   const entries = [2, 3, 4, 5].map((index) => ({ type: 'EntryNormal', term: 1, index, data: null }) as const)
   storage.append({ hardState: { term: 1, vote: 1, commit: 5 }, entries, snapshot: null, mustSync: true })
@@ -191,12 +188,10 @@ test('a snapshot from before the beginning of the log is refused: the state mach
   storage.createSnapshot(4, storage.confState().confState, new Uint8Array())
   storage.compact(4)
 
-  const forgetful = Object.assign(Object.create(storage) as MemStorage, { snapshot: () => old })
-  for (const method of ['hardState', 'confState', 'firstIndex', 'lastIndex', 'term', 'entries'] as const)
-    Object.assign(forgetful, { [method]: storage[method].bind(storage) })
+  const staleReader = readerOf(storage, { snapshot: () => old })
 
-  expect(() => new RawNode({ id: 1, storage: forgetful })).toThrow(
-    /snapshot\(\)\.index with 1 .* but its log goes from 5/,
+  expect(() => new RawNode({ id: 1, storage: staleReader })).toThrow(
+    /returned 1 .* from snapshot\(\)\.index, but the log covers indexes 5/,
   )
   expect(new RawNode({ id: 1, storage }).status().applied).toBe(4)
 })

@@ -1,14 +1,14 @@
 import type { PeerMessage } from 'quorate'
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { v1, v2 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { confChange, confChangeV2 } from '../../support/entries.ts'
 
 test('a leader that applies its own removal becomes a follower in the same term', () => {
-  const c = new PaperCluster()
+  const c = new Cluster()
   c.elect(1)
 
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
 
   expect(c.status(1)).toMatchObject({
@@ -19,11 +19,11 @@ test('a leader that applies its own removal becomes a follower in the same term'
   })
 })
 
-test('a leader that is made a learner steps down too, and goes on receiving the log', () => {
-  const c = new PaperCluster()
+test('a leader demoted to learner steps down and keeps receiving entries', () => {
+  const c = new Cluster()
   c.elect(1)
 
-  c.change(1, v1('AddLearnerNode', 1))
+  c.proposeChange(1, confChange('AddLearnerNode', 1))
   c.stabilize()
   expect(c.role(1)).toBe('follower')
   c.elect(2)
@@ -34,81 +34,75 @@ test('a leader that is made a learner steps down too, and goes on receiving the 
   expect(c.status(1).confState).toMatchObject({ voters: [2, 3], learners: [1] })
 })
 
-test('in a joint configuration it leads on while it votes in the outgoing half', () => {
-  const c = new PaperCluster({ learners: [4] })
+test('a removed leader stays while it is an outgoing voter of a joint configuration', () => {
+  const c = new Cluster({ learners: [4] })
   c.elect(1)
-  c.change(1, v2('explicit', ['RemoveNode', 1], ['AddNode', 4]))
+  c.proposeChange(1, confChangeV2('explicit', ['RemoveNode', 1], ['AddNode', 4]))
   c.stabilize()
   expect(c.role(1)).toBe('leader')
   c.propose(1, 'x')
   c.stabilize()
 
-  c.change(1, v2('auto'))
+  c.proposeChange(1, confChangeV2('auto'))
   c.stabilize()
 
   expect(c.role(1)).toBe('follower')
   for (const id of [2, 3, 4]) expect(c.applied(id)).toEqual(['x'])
 })
 
-test('before it goes it has told all who can hear it that its removal is committed', () => {
-  const c = new PaperCluster({ asyncStorageWrites: true })
+test('a removed leader sends the commit index of its removal before stepping down', () => {
+  const c = new Cluster({ asyncStorageWrites: true })
   c.elect(1)
 
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
 
   expect([2, 3].map((id) => c.status(id).commit)).toEqual([3, 3])
 })
 
-test('it leads on, taking no proposals, until a majority of those who stay holds what tells of its removal', () => {
-  const c = new PaperCluster({ nodes: 5 })
+test('a removed leader drops proposals and stays until a majority knows that the removal is committed', () => {
+  const c = new Cluster({ voters: 5 })
   c.elect(1)
   const isLast = (m: PeerMessage): boolean => m.type === 'MsgAppResp' && !m.reject && m.match === 4
   const late = c.hold((m) => isLast(m) && m.from > 3)
-  const lost = c.drop((m) => isLast(m) && m.from === 3)
-  c.change(1, v1('RemoveNode', 1))
+  const stopDropping = c.drop((m) => isLast(m) && m.from === 3)
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
   expect([2, 3, 4, 5].map((id) => c.status(id).confState.voters.length)).toEqual([4, 4, 4, 4])
   expect([c.role(1), c.propose(1, 'x')]).toEqual(['leader', { dropped: 'removed' }])
 
-  lost()
+  stopDropping()
   for (const m of late.messages) c.step(m)
   expect(c.role(1)).toBe('follower')
 })
 
-test('as long as they have not heard of it, it does not go', () => {
-  const c = new PaperCluster()
+test('a removed leader stays while its final append is not delivered', () => {
+  const c = new Cluster()
   c.elect(1)
-  const cut = c.drop((m) => m.type === 'MsgApp' && m.commit >= 3)
-  c.change(1, v1('RemoveNode', 1))
-  for (let i = 0; i < 30; i++) {
-    c.tick(1)
-    c.stabilize()
-  }
+  const stopDropping = c.drop((m) => m.type === 'MsgApp' && m.commit >= 3)
+  c.proposeChange(1, confChange('RemoveNode', 1))
+  c.run(30, [1])
   expect(c.role(1)).toBe('leader')
 
-  cut()
+  stopDropping()
   c.tick(1)
   c.stabilize()
   expect(c.role(1)).toBe('follower')
   c.elect(2)
 })
 
-/** Time passes on all of them, until a node leads or it has been long enough. */
-function tickUntilLed(c: PaperCluster, by: number): void {
-  for (let i = 0; i < 200 && c.role(by) !== 'leader'; i++) {
-    for (const id of [1, 2]) c.tick(id)
-    c.stabilize()
-  }
+/** Ticks all servers until `id` is leader, for at most 200 ticks. */
+function tickUntilLeader(c: Cluster, id: number): void {
+  for (let i = 0; i < 200 && c.role(id) !== 'leader'; i++) c.run(1)
 }
 
 test.each([true, false])(
-  'cut off it steps down like any leader, and when it is asked for its vote it tells what is committed (preVote: %s)',
+  'an isolated removed leader steps down and reports the commit index in vote responses (preVote: %s)',
   (preVote) => {
-    const c = new PaperCluster({ nodes: 2, checkQuorum: true, preVote })
+    const c = new Cluster({ voters: 2, checkQuorum: true, preVote })
     c.elect(1)
-    const cut = c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.commit >= 3)
-    c.change(1, v1('RemoveNode', 1))
+    const stopDropping = c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.commit >= 3)
+    c.proposeChange(1, confChange('RemoveNode', 1))
     c.stabilize()
     expect([c.status(1).confState.voters, c.status(2).confState.voters]).toEqual([[2], [1, 2]])
     c.partition([1], [2])
@@ -116,41 +110,40 @@ test.each([true, false])(
     c.stabilize()
     expect(c.role(1)).toBe('follower')
 
-    // Node 1 holds one entry more, and is no voter any more; node 2 needs its vote, and may not have it. But it holds what it
-    // is told of, and that is that it does not need it.
+    // Node 1 has the longer log and rejects node 2. The rejection commits the removal on node 2, which then wins alone.
     expect(c.status(1).lastIndex).toBeGreaterThan(c.status(2).lastIndex)
     c.heal()
-    cut()
-    tickUntilLed(c, 2)
+    stopDropping()
+    tickUntilLeader(c, 2)
 
     expect([c.role(1), c.role(2)]).toEqual(['follower', 'leader'])
     expect(c.status(2).confState.voters).toEqual([2])
   },
 )
 
-test('restarted before the others know, it tells them all the same', () => {
-  const c = new PaperCluster({ nodes: 2 })
+test('a removed leader that restarts still reports the commit index of its removal', () => {
+  const c = new Cluster({ voters: 2 })
   c.elect(1)
-  const cut = c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.commit >= 3)
-  c.change(1, v1('RemoveNode', 1))
+  const stopDropping = c.drop((m) => m.to === 2 && m.type === 'MsgApp' && m.commit >= 3)
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
   c.crash(1)
   c.restart(1)
   c.stabilize(1)
-  cut()
+  stopDropping()
   expect(c.status(1)).toMatchObject({ role: 'follower', confState: { voters: [2] } })
 
-  tickUntilLed(c, 2)
+  tickUntilLeader(c, 2)
 
   expect(c.status(2).confState.voters).toEqual([2])
   expect(c.role(1)).toBe('follower')
 })
 
-test('a transfer that is under way ends with it, and a read is confirmed by those who let it go', () => {
-  const c = new PaperCluster()
+test('stepping down on removal ends a transfer, and a pending read is still confirmed', () => {
+  const c = new Cluster()
   c.elect(1)
   c.drop((m) => m.type === 'MsgTimeoutNow')
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.node(1).transferLeadership(2)
   c.read(1, 'r')
   c.stabilize()
@@ -159,16 +152,13 @@ test('a transfer that is under way ends with it, and a read is confirmed by thos
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('switched off, a removed leader stays, keeps its followers from electing, and takes no proposals', () => {
-  const c = new PaperCluster({ stepDownOnRemoval: false, checkQuorum: true, electionTick: 10 })
+test('without stepDownOnRemoval a removed leader suppresses elections and drops proposals', () => {
+  const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true, electionTick: 10 })
   c.elect(1)
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
 
-  for (let i = 0; i < 50; i++) {
-    for (const id of [1, 2, 3]) c.tick(id)
-    c.stabilize()
-  }
+  c.run(50, [1, 2, 3])
 
   expect([1, 2, 3].map(c.role)).toEqual(['leader', 'follower', 'follower'])
   expect(c.propose(1, 'x')).toEqual({ dropped: 'removed' })
@@ -177,10 +167,10 @@ test('switched off, a removed leader stays, keeps its followers from electing, a
   expect(c.log(2)).toEqual([])
 })
 
-test('switched off, it hands leadership over when it is asked to, and learns of it by the answers to its heartbeats', () => {
-  const c = new PaperCluster({ stepDownOnRemoval: false, checkQuorum: true })
+test('without stepDownOnRemoval a removed leader can transfer leadership', () => {
+  const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true })
   c.elect(1)
-  c.change(1, v1('RemoveNode', 1))
+  c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
 
   expect(c.node(1).transferLeadership(2)).toEqual({ started: 2 })
@@ -192,12 +182,12 @@ test('switched off, it hands leadership over when it is asked to, and learns of 
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'leader', 'follower'])
 })
 
-test('the removal of others does not make a leader step down', () => {
-  const c = new PaperCluster()
+test('removing other voters does not make the leader step down', () => {
+  const c = new Cluster()
   c.elect(1)
 
   for (const id of [2, 3]) {
-    c.change(1, v1('RemoveNode', id))
+    c.proposeChange(1, confChange('RemoveNode', id))
     c.stabilize()
   }
 

@@ -1,14 +1,13 @@
-/** A mistake that others have made about linearizable reads, as the schedule that brings it to light. */
+/** A schedule that exposed a stale read in another Raft implementation. */
 
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
+import { Cluster } from '../../support/cluster.ts'
 
-// Broken: the answers to heartbeats are told apart by what the client chose to call its read. It asks a second time under
-// the same name; meanwhile node 2 leads and has written. Late answers to the first attempt then confirm the second read on
-// the deposed leader, and it is answered without what was written before it was asked.
-test('B64: the delayed answers to a first attempt confirm the repeated read of a deposed leader', () => {
-  const c = new PaperCluster()
+// Bug (etcd#20418): heartbeat responses are matched by the client's read context. The client retries with the same context after a new
+// leader has committed a write, and delayed responses to the first attempt confirm the retry on the deposed leader.
+test('delayed heartbeat responses do not confirm a retried read with the same context', () => {
+  const c = new Cluster()
   c.elect(1)
   const late = c.hold((m) => m.type === 'MsgHeartbeatResp' && m.to === 1)
   c.read(1, 'balance')
@@ -21,11 +20,11 @@ test('B64: the delayed answers to a first attempt confirm the repeated read of a
   c.stabilize()
   expect(c.role(1)).toBe('leader')
   c.read(1, 'balance')
-  c.pump(1)
+  c.process(1)
   c.heal()
   for (const m of late.messages) c.step(m)
-  c.pump(1)
+  c.process(1)
 
-  // The first attempt is confirmed, and rightly: nobody else led when it was asked. The second is not.
+  // Only the first attempt is confirmed. It was requested before node 2 became leader.
   expect(c.reads(1)).toEqual(['balance@2'])
 })

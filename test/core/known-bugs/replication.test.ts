@@ -1,15 +1,14 @@
-/** Mistakes that others have made in replication, each as the schedule that brings it to light. */
+/** Schedules that exposed replication bugs in other Raft implementations. */
 
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { commands, v1 } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { commands, confChange } from '../../support/entries.ts'
 
-// Broken: an entry counts as committed when it is on a majority, whatever its term. Node 1 then answers its client after it
-// has brought "old" to nodes 3 and 4 in its second term; node 5, whose last entry is of a later term, is elected after it
-// and overwrites "old" everywhere (figure 8).
-test('B01: an entry of an earlier term is committed by counting its copies, and then overwritten', () => {
-  const c = new PaperCluster({ nodes: 5, maxSizePerMsg: 0 })
+// Bug (logcabin#44): any entry on a majority counts as committed. Node 1 applies "old" after replicating it in a later term. Node 5,
+// whose last entry has a higher term, is then elected and overwrites it (figure 8).
+test('an entry from a previous term is not committed by counting replicas', () => {
+  const c = new Cluster({ voters: 5, maxSizePerMsg: 0 })
   c.elect(1)
   c.partition([1, 2])
   c.propose(1, 'old')
@@ -17,21 +16,21 @@ test('B01: an entry of an earlier term is committed by counting its copies, and 
   c.crash(1)
 
   c.partition([3, 4, 5])
-  const cut = c.drop((m) => m.type === 'MsgApp')
+  const stopDropping = c.drop((m) => m.type === 'MsgApp')
   c.elect(5)
   expect([1, 2, 3, 4, 5].map((id) => c.terms(id).join())).toEqual(['1,1', '1,1', '1', '1', '1,2'])
-  cut()
+  stopDropping()
   c.crash(5)
 
   c.restart(1)
   c.partition([1, 2, 3, 4])
-  // The first entry of its new term gets to nobody who holds the one before it.
+  // Keep the new term's no-op from every follower that could accept it.
   c.drop((m) => m.type === 'MsgApp' && m.from === 1 && m.prevLogIndex === 3 && c.terms(m.to).length === 2)
   c.node(1).campaign()
   c.stabilize()
   c.elect(1)
   expect([1, 2, 3, 4].map((id) => c.log(id))).toEqual([['old'], ['old'], ['old'], ['old']])
-  const answered = c.applied(1).includes('old')
+  const acknowledged = c.applied(1).includes('old')
   c.crash(1)
 
   c.restart(5)
@@ -40,18 +39,18 @@ test('B01: an entry of an earlier term is committed by counting its copies, and 
   c.stabilize()
   c.elect(5)
   expect([2, 3, 4, 5].map((id) => c.log(id))).toEqual([[], [], [], []])
-  expect(answered).toBe(false)
+  expect(acknowledged).toBe(false)
 })
 
-// Broken: a follower drops what lies behind prevLogIndex and then appends. The first message comes a second time, after the
-// follower has acknowledged more: it loses that, and with the leader's crash nobody has it who can be elected.
-test('B31: an old message cuts off entries that a later one has brought and that are acknowledged', () => {
-  const c = new PaperCluster()
+// Bug (openraft commit 9540c904): a follower always truncates after prevLogIndex. A duplicate of an earlier append deletes acknowledged entries, which
+// are lost when the leader crashes.
+test('a duplicate append does not truncate acknowledged entries', () => {
+  const c = new Cluster()
   c.elect(1)
   c.partition([1, 2], [3])
   c.drop((m) => m.type === 'MsgApp' && m.commit > 2)
   c.propose(1, 'a')
-  c.pump(1)
+  c.process(1)
   const [first] = c.sentOf('MsgApp', (m) => m.to === 2 && commands(m.entries).includes('a'))
   c.propose(1, 'b')
   c.stabilize()
@@ -68,74 +67,65 @@ test('B31: an old message cuts off entries that a later one has brought and that
   expect(c.log(2)).toEqual(['a', 'b'])
 })
 
-// Broken: a follower that is asked about a place before its commit index looks for the entry, does not find it any more and
-// says no; for the leader that is a stray answer, as the place is at its nextIndex never again. Neither moves.
-test('B39: a follower has compacted entries whose acknowledgement was lost, and turns their repetition down for ever', () => {
-  const c = new PaperCluster()
+// Bug (scylla#9552): a follower rejects an append whose previous entry it has compacted, so the leader never finds a matching index.
+test('replication resumes after a follower compacts entries whose acknowledgments were lost', () => {
+  const c = new Cluster()
   c.elect(1)
-  const lost = c.drop((m) => m.type === 'MsgAppResp' && m.from === 3)
+  const stopDropping = c.drop((m) => m.type === 'MsgAppResp' && m.from === 3)
   for (const command of ['a', 'b', 'c']) c.propose(1, command)
   c.stabilize()
   expect(c.applied(3)).toEqual(['a', 'b', 'c'])
   c.snapshot(3)
-  lost()
+  stopDropping()
   c.node(1).reportUnreachable(3)
-  const progress = () => c.status(1).progress.find(({ id }) => id === 3)
+  const progress = () => c.progress(1, 3)
   expect(progress()).toMatchObject({ state: 'StateProbe', match: 2 })
 
   c.propose(1, 'd')
-  for (let i = 0; i < 5; i++) {
-    c.tick(1)
-    c.stabilize()
-  }
+  c.run(5, [1])
 
   expect(c.applied(3)).toEqual(['a', 'b', 'c', 'd'])
   expect(progress()).toMatchObject({ state: 'StateReplicate', match: 6 })
 })
 
-// Broken: answers are told apart by their term only. Node 3 is removed and added again, with an empty disk, within one term;
-// then its old acknowledgement comes. The leader believes that it holds what it does not: it sends what follows, is told no,
-// takes that for an old answer, and tries again for ever, or tells it of a commit beyond its log.
-test('B40: a late acknowledgement from before a removal sets the match of the server that came back', () => {
-  const c = new PaperCluster({ nodes: 3 })
+// Bug (raft-rs#571): responses are matched only by term. Node 3 is removed and re-added with an empty disk in one term, and an old
+// acknowledgment sets its match too high. The leader then ignores its rejections or sends a commit index past its log.
+test('an acknowledgment from before a removal does not set the match of a re-added server', () => {
+  const c = new Cluster({ voters: 3 })
   c.elect(1)
   const late = c.hold((m) => m.type === 'MsgAppResp' && m.from === 3)
   for (const command of ['a', 'b', 'c']) c.propose(1, command)
   c.stabilize()
-  c.change(1, v1('RemoveNode', 3))
+  c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
   c.crash(3)
 
-  // The new one hears nothing yet when the answers of the old one come in.
+  // The old acknowledgments arrive before the new node 3 has received anything.
   c.add(3)
-  const news = c.hold((m) => m.to === 3)
-  c.change(1, v1('AddLearnerNode', 3))
+  const held = c.hold((m) => m.to === 3)
+  c.proposeChange(1, confChange('AddLearnerNode', 3))
   c.stabilize()
   late.release()
   c.stabilize()
-  expect(c.status(1).progress.find(({ id }) => id === 3)).toMatchObject({ match: 0, state: 'StateProbe' })
+  expect(c.progress(1, 3)).toMatchObject({ match: 0, state: 'StateProbe' })
 
   c.snapshot(1)
-  news.release()
-  for (let i = 0; i < 5; i++) {
-    c.tick(1)
-    c.stabilize()
-  }
+  held.release()
+  c.run(5, [1])
   expect(c.applied(3)).toEqual(['a', 'b', 'c'])
 })
 
-// Broken: with the window used up nothing is sent until something is acknowledged. If all that was in it is lost, nothing
-// ever is: heartbeats go to and fro, and the follower stays behind for ever.
-test('B44: all messages of a full window are lost, and the leader waits for their acknowledgement', () => {
-  const c = new PaperCluster({ maxInflightMsgs: 4 })
+// Bug (etcd#14633): a full window blocks appends until an acknowledgment arrives. If the whole window is lost, none ever does.
+test('replication resumes after every message in a full window is lost', () => {
+  const c = new Cluster({ maxInflightMsgs: 4 })
   c.elect(1)
-  const lost = c.drop((m) => m.type === 'MsgApp' && m.to === 3)
+  const stopDropping = c.drop((m) => m.type === 'MsgApp' && m.to === 3)
   for (let i = 0; i < 10; i++) {
     c.propose(1, `${i}`)
     c.stabilize()
   }
-  expect(c.status(1).progress.find(({ id }) => id === 3)?.inflight).toMatchObject({ count: 4, full: true })
-  lost()
+  expect(c.progress(1, 3)?.inflight).toMatchObject({ count: 4, full: true })
+  stopDropping()
 
   c.tick(1)
   c.stabilize()

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { storageOf } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { storageOf } from '../../support/mem-storage.ts'
 
-// The terms of the entries from index 1 on, as in the figure. Index 1 of all logs is the first snapshot here.
+// Entry terms starting at index 1, as in the figure. Here index 1 is the bootstrap snapshot.
 const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]
 const followers = {
   a: [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -14,15 +14,15 @@ const followers = {
   f: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
 }
 
-/** Node 1 leads term 8 with the figure's log; node 2 has `log`, and node 3 gives its vote and is heard of no more. */
-function clusterWith(log: readonly number[]): PaperCluster {
+/** Elects node 1 in term 8 with the vote of node 3. Node 2 has `log` and is still partitioned. */
+function clusterWith(log: readonly number[]): Cluster {
   const voters = [1, 2, 3]
   const storages = new Map([
     [1, storageOf(voters, leader.slice(1), { term: 7 })],
     [2, storageOf(voters, log.slice(1), { term: 7 })],
     [3, storageOf(voters, [], { term: 7 })],
   ])
-  const c = new PaperCluster({ storages })
+  const c = new Cluster({ storages })
   c.partition([1, 3])
   c.drop((m) => m.to === 3 && m.type === 'MsgApp')
   c.elect(1)
@@ -31,7 +31,7 @@ function clusterWith(log: readonly number[]): PaperCluster {
 }
 
 test.each(Object.entries(followers))(
-  'the follower (%s) is brought to the log of the leader of term 8, whatever it lacks or has too much (figure 7)',
+  'the log of follower (%s) converges to the leader’s (figure 7)',
   (_, log) => {
     const c = clusterWith(log)
 
@@ -46,7 +46,7 @@ test.each(Object.entries(followers))(
 )
 
 test.each(Object.entries(followers))(
-  'the follower (%s) needs no more questions than it has terms in conflict, and two (figure 7)',
+  'follower (%s) rejects at most one probe per conflicting term, plus one (figure 7)',
   (_, log) => {
     const c = clusterWith(log)
     const conflicting = new Set(log.filter((term, i) => leader[i] !== term))
@@ -60,13 +60,13 @@ test.each(Object.entries(followers))(
   },
 )
 
-test('all seven together: the leader of the figure is elected by (a), (b), (e) and (f), and all logs become its (figure 7)', () => {
+test('followers (a), (b), (e) and (f) elect the leader, and all seven logs converge (figure 7)', () => {
   const voters = [1, 2, 3, 4, 5, 6, 7]
   const logs = [leader, ...Object.values(followers)]
   const storages = new Map(
     voters.map((id) => [id, storageOf(voters, (logs[id - 1] ?? []).slice(1), { term: 7 })]),
   )
-  const c = new PaperCluster({ nodes: 7, storages })
+  const c = new Cluster({ voters: 7, storages })
 
   c.elect(1)
 

@@ -1,51 +1,52 @@
 import { beforeEach, expect, test } from 'vitest'
 
-import { PaperCluster } from '../../support/paper-cluster.ts'
-import { append, entriesAt } from '../../support/paper-messages.ts'
-import { storageOf } from '../../support/paper-server.ts'
+import { Cluster } from '../../support/cluster.ts'
+import { entriesOf } from '../../support/entries.ts'
+import { storageOf } from '../../support/mem-storage.ts'
+import { msgApp } from '../../support/messages.ts'
 
 const voters = [1, 2, 3, 4, 5]
-let c: PaperCluster
+let c: Cluster
 
-// At the beginning of (c), in the figure's own numbers: S1 led term 2 and had its entry 2 on S2; S5 led term 3 by the votes
-// of S3, S4 and itself, and told nobody of its entry. S1 is back, and knows that there was a term 3.
+// The state at the start of (c). S1 led term 2 and replicated entry 2 to S2. S5 won term 3 with votes from S3 and S4 and
+// did not replicate its own entry 2. S1 has restarted and has seen term 3.
 beforeEach(() => {
   const entry2 = [2, 2, null, null, 3]
   const term = [3, 2, 3, 3, 3]
   const storages = new Map(
     voters.map((id) => {
-      const of = entry2[id - 1] ?? null
-      return [id, storageOf(voters, of === null ? [] : [of], { term: term[id - 1] ?? 0 })]
+      const entryTerm = entry2[id - 1] ?? null
+      return [id, storageOf(voters, entryTerm === null ? [] : [entryTerm], { term: term[id - 1] ?? 0 })]
     }),
   )
-  c = new PaperCluster({ nodes: 5, storages })
+  c = new Cluster({ voters: 5, storages })
 })
 
-/** S1 leads term 4 by the votes of S2 and S3, and brings its entry 2 of term 2 to S3, but not yet what follows it. */
-function spreadEntryOfTerm2(): void {
+/** Elects S1 in term 4 and replicates its entry from term 2 to S3, but not its no-op from term 4. */
+function replicateEntryOfTerm2(): void {
   c.partition([1, 2, 3], [4, 5])
-  const cut = c.drop((m) => m.type === 'MsgApp')
+  const stopDropping = c.drop((m) => m.type === 'MsgApp')
   c.node(1).campaign()
   c.stabilize()
   expect([c.role(1), c.term(1)]).toEqual(['leader', 4])
 
-  c.step(append([1, 2, 4], { entries: entriesAt(2, 2) }))
-  c.step(append([1, 3, 4], { entries: entriesAt(2, 2) }))
+  c.step(msgApp([1, 2, 4], { entries: entriesOf([2], 2) }))
+  c.step(msgApp([1, 3, 4], { entries: entriesOf([2], 2) }))
   c.stabilize()
-  cut()
+  stopDropping()
   expect([1, 2, 3, 5].map((id) => c.terms(id)[0])).toEqual([2, 2, 2, 3])
   expect(c.status(1).progress.map(({ match }) => match)).toEqual([3, 2, 2, 0, 0])
 }
 
-test('in (c) the entry of term 2 is on a majority, and yet it is not committed (figure 8)', () => {
-  spreadEntryOfTerm2()
+test('(c): an entry from term 2 is on a majority but is not committed (figure 8)', () => {
+  replicateEntryOfTerm2()
 
   expect([1, 2, 3].map((id) => c.status(id).commit)).toEqual([1, 1, 1])
   expect([1, 2, 3].flatMap(c.applied)).toEqual([])
 })
 
-test('in (d) it is overwritten: S5 is elected for term 5 by S2, S3 and S4, and its entry of term 3 wins (figure 8)', () => {
-  spreadEntryOfTerm2()
+test('(d): S5 wins term 5 and overwrites the entry from term 2 (figure 8)', () => {
+  replicateEntryOfTerm2()
 
   c.crash(1)
   c.heal()
@@ -64,7 +65,7 @@ test('in (d) it is overwritten: S5 is elected for term 5 by S2, S3 and S4, and i
   expect(c.applied(1)).toEqual(['2@3'])
 })
 
-test('in (e) an entry of term 4 is on a majority, and with it both are committed: S5 can win no more (figure 8)', () => {
+test('(e): an entry from term 4 on a majority commits both entries, and S5 cannot win (figure 8)', () => {
   c.partition([1, 2, 3], [4, 5])
   c.elect(1)
   expect(c.applied(1)).toEqual(['2@2'])

@@ -1,19 +1,19 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { answerStaleLeader, handleAppend } from '../../../src/core/raft/append-entries.ts'
+import { respondToStaleLeader, handleAppend } from '../../../src/core/raft/append-entries.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'
-import { bare, sentBy } from '../../support/bare.ts'
+import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf, termsOf } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 
-/** A follower in term 9 whose log has these terms from index 2 on. */
+/** Returns a follower in term 9 with entries of the given terms, starting at index 2. */
 function follower(terms: readonly number[], commit = 1) {
-  const { raft, events } = bare({ log: entriesOf(terms, 2), commit })
+  const { raft, events } = raftFixture({ log: entriesOf(terms, 2), commit })
   raft.term = 9
   return { raft, events }
 }
 
-/** A MsgApp of node 2 that leads term 9. */
+/** Returns a MsgApp from node 2, the leader of term 9. */
 const append = (prevLogIndex: number, prevLogTerm: number, terms: readonly number[], commit = 0) =>
   message('MsgApp', {
     term: 9,
@@ -38,58 +38,61 @@ const accepted = (match: number) => ({
   match,
 })
 
-describe('a message', () => {
+describe('handleAppend', () => {
   test.each([
-    ['behind the end adds', [1, 1], append(3, 1, [2, 2]), { log: [1, 1, 2, 2], match: 5, cut: null }],
-    ['that the log has all of adds nothing', [1, 1, 2], append(2, 1, [1, 2]), { log: [1, 1, 2], match: 4 }],
     [
-      'of which the log has a part adds the rest',
+      'appends new entries',
+      [1, 1],
+      append(3, 1, [2, 2]),
+      { log: [1, 1, 2, 2], match: 5, truncatedFrom: null },
+    ],
+    ['skips existing entries', [1, 1, 2], append(2, 1, [1, 2]), { log: [1, 1, 2], match: 4 }],
+    [
+      'appends only the missing suffix',
       [1, 2],
       append(2, 1, [2, 2]),
-      { log: [1, 2, 2], match: 4, cut: null },
+      { log: [1, 2, 2], match: 4, truncatedFrom: null },
     ],
+    ['keeps entries past the end of the message', [1, 2, 2], append(2, 1, [2]), { log: [1, 2, 2], match: 3 }],
     [
-      'behind which the log goes on cuts nothing off',
-      [1, 2, 2],
-      append(2, 1, [2]),
-      { log: [1, 2, 2], match: 3 },
-    ],
-    [
-      'without entries is acknowledged where it stands',
+      'acknowledges prevLogIndex for an empty message',
       [1, 1, 2],
       append(3, 1, []),
       { log: [1, 1, 2], match: 3 },
     ],
     [
-      'in conflict from its first entry on replaces',
+      'truncates at a conflict with the first sent entry',
       [1, 2, 2],
       append(2, 1, [3]),
-      { log: [1, 3], match: 3, cut: 3 },
+      { log: [1, 3], match: 3, truncatedFrom: 3 },
     ],
     [
-      'in conflict with the last entry replaces that',
+      'replaces a conflicting last entry',
       [1, 2],
       append(2, 1, [3]),
-      { log: [1, 3], match: 3, cut: 3 },
+      { log: [1, 3], match: 3, truncatedFrom: 3 },
     ],
     [
-      'in conflict later replaces from there',
+      'truncates at a conflict with a later sent entry',
       [1, 2, 2, 2],
       append(2, 1, [2, 3]),
-      { log: [1, 2, 3], match: 4, cut: 4 },
+      { log: [1, 2, 3], match: 4, truncatedFrom: 4 },
     ],
   ])('%s', (_, terms, m, expected) => {
-    const { log, match, cut }: { log: number[]; match: number; cut?: number | null } = expected
+    const { log, match, truncatedFrom }: { log: number[]; match: number; truncatedFrom?: number | null } =
+      expected
     const { raft, events } = follower(terms)
     handleAppend(raft, m)
 
     expect(logOf(raft)).toEqual(log)
-    expect(sentBy(raft)).toEqual({ now: [], later: [accepted(match)] })
-    const told = events.flatMap((event) => (event.type === 'entriesAppended' ? [event.truncatedFrom] : []))
-    expect(told).toEqual(cut === undefined ? [] : [cut])
+    expect(drainOutbox(raft)).toEqual({ now: [], later: [accepted(match)] })
+    const truncations = events.flatMap((event) =>
+      event.type === 'entriesAppended' ? [event.truncatedFrom] : [],
+    )
+    expect(truncations).toEqual(truncatedFrom === undefined ? [] : [truncatedFrom])
   })
 
-  test('tells the trace of the entries that are new, and of those only', () => {
+  test('traces only the new entries', () => {
     const { raft, events } = follower([1, 1])
     handleAppend(raft, append(2, 1, [1, 2, 2]))
     expect(events).toEqual([
@@ -97,128 +100,114 @@ describe('a message', () => {
     ])
   })
 
-  test('from before what is committed is not looked at: it is acknowledged with the commit index', () => {
+  test('responds with the commit index if prevLogIndex is below it', () => {
     const { raft } = follower([1, 1, 1], 4)
-    // Its previous entry is of another term here, which cannot be, and nobody would know.
+    // The mismatched prevLogTerm shows that the consistency check is skipped.
     handleAppend(raft, append(3, 5, [5, 5], 9))
-    expect(sentBy(raft).later).toEqual([accepted(4)])
+    expect(drainOutbox(raft).later).toEqual([accepted(4)])
     expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 1], 4])
   })
 
-  test('that begins right behind what is committed is looked at', () => {
+  test('processes a message whose prevLogIndex equals the commit index', () => {
     const { raft } = follower([1, 1, 1], 3)
     handleAppend(raft, append(3, 1, [2], 4))
-    expect(sentBy(raft).later).toEqual([accepted(4)])
+    expect(drainOutbox(raft).later).toEqual([accepted(4)])
     expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 2], 4])
   })
 })
 
 describe('the commit index', () => {
   test.each([
-    ['follows what the leader has committed', 3, 3],
-    ['goes no further than the message vouches for, though the log does', 9, 4],
-    ['never goes back', 0, 2],
-  ])('%s', (_, told, commit) => {
+    ['advances to the leader’s commit index', 3, 3],
+    ['does not pass the last entry in the message', 9, 4],
+    ['never decreases', 0, 2],
+  ])('%s', (_, leaderCommit, commit) => {
     const { raft } = follower([1, 1, 1, 1, 1], 2)
-    handleAppend(raft, append(3, 1, [1], told))
+    handleAppend(raft, append(3, 1, [1], leaderCommit))
     expect(raft.log.committed).toBe(commit)
   })
 })
 
-describe('a message that does not fit', () => {
+describe('a failed consistency check', () => {
   test.each([
-    ['where the log has ended', [1, 1], append(7, 2, [2]), 7, { index: 3, term: 1 }],
-    ['where the log is of another term', [1, 1, 3, 3], append(5, 2, [2]), 5, { index: 3, term: 1 }],
-    ['in an earlier term than all of the log has', [4, 4], append(3, 3, [3]), 3, { index: 1, term: 1 }],
-    [
-      'at the end, in a term that goes back only by length',
-      [1, 2, 2],
-      append(9, 2, []),
-      9,
-      { index: 4, term: 2 },
-    ],
-  ] as const)('%s is rejected, with a hint how far to go back', (_, terms, m, rejected, hint) => {
+    ['prevLogIndex is past the log', [1, 1], append(7, 2, [2]), 7, { index: 3, term: 1 }],
+    ['prevLogTerm differs', [1, 1, 3, 3], append(5, 2, [2]), 5, { index: 3, term: 1 }],
+    ['prevLogTerm is below every entry’s term', [4, 4], append(3, 3, [3]), 3, { index: 1, term: 1 }],
+    ['the log ends early in the same term', [1, 2, 2], append(9, 2, []), 9, { index: 4, term: 2 }],
+  ] as const)('is rejected with a hint when %s', (_, terms, m, rejected, hint) => {
     const { raft, events } = follower(terms)
     handleAppend(raft, m)
 
     const { match: _match, ...envelope } = accepted(0)
-    expect(sentBy(raft)).toEqual({ now: [], later: [{ ...envelope, reject: true, rejected, hint }] })
+    expect(drainOutbox(raft)).toEqual({ now: [], later: [{ ...envelope, reject: true, rejected, hint }] })
     expect([logOf(raft), raft.log.committed]).toEqual([terms, 1])
     expect(events).toEqual([{ node: 1, term: 9, type: 'appendRejected', leader: 2, prevLogIndex: rejected }])
   })
 })
 
-describe('whatever a leader sends of its log', () => {
-  /** A log of the leader and one of this node, which part somewhere; and where a message begins and how much it brings. */
+describe('for arbitrary divergent logs', () => {
+  /** Two logs with a shared prefix, and the range of the leader's log that is sent. */
   const anyLogs = fc.record({
     shared: fc.array(fc.integer({ min: 1, max: 2 }), { maxLength: 4 }),
-    leaders: fc.array(fc.constantFrom(4, 6, 8), { maxLength: 4 }),
-    own: fc.array(fc.constantFrom(3, 5, 7), { maxLength: 4 }),
+    leaderSuffix: fc.array(fc.constantFrom(4, 6, 8), { maxLength: 4 }),
+    followerSuffix: fc.array(fc.constantFrom(3, 5, 7), { maxLength: 4 }),
     from: fc.nat(8),
     count: fc.nat(8),
     committed: fc.nat(4),
-    told: fc.nat(12),
+    leaderCommit: fc.nat(12),
   })
   const ordered = (terms: readonly number[]) => [...terms].sort((a, b) => a - b)
 
-  test('an acknowledgement vouches for entries that are the leader’s, and nothing of what was committed is touched', () => {
-    let accepting = 0
+  test('acknowledged entries match the leader’s, and committed entries never change', () => {
+    let acceptedRuns = 0
     fc.assert(
-      fc.property(anyLogs, ({ shared, leaders, own, from, count, committed, told }) => {
-        const common = ordered(shared)
-        const log = [...common, ...ordered(own)]
-        const leader = [1, ...common, ...ordered(leaders)]
-        const before = 1 + Math.min(committed, common.length)
-        const { raft } = follower(log, before)
-        const prev = 1 + Math.min(from, leader.length - 1)
-        const sent = leader.slice(prev, prev + count)
+      fc.property(
+        anyLogs,
+        ({ shared, leaderSuffix, followerSuffix, from, count, committed, leaderCommit }) => {
+          const common = ordered(shared)
+          const log = [...common, ...ordered(followerSuffix)]
+          const leader = [1, ...common, ...ordered(leaderSuffix)]
+          const before = 1 + Math.min(committed, common.length)
+          const { raft } = follower(log, before)
+          const prev = 1 + Math.min(from, leader.length - 1)
+          const sent = leader.slice(prev, prev + count)
 
-        handleAppend(raft, append(prev, leader[prev - 1]!, sent, told))
+          handleAppend(raft, append(prev, leader[prev - 1]!, sent, leaderCommit))
 
-        const [answer] = sentBy(raft).later
-        if (answer?.type !== 'MsgAppResp') throw new Error('it is not answered')
-        const now = [1, ...logOf(raft)]
-        expect(now.slice(0, before)).toEqual(leader.slice(0, before))
-        if (answer.reject) {
-          expect(now).toEqual([1, ...log])
-          expect(raft.log.committed).toBe(before)
-          // The hint is an entry of this log at or before that place, of no later term; what is the same lies before it too.
-          const { index, term } = answer.hint
-          expect(now[index - 1]).toBe(term)
-          expect([index <= prev, term <= leader[prev - 1]!]).toEqual([true, true])
-          expect(index).toBeGreaterThanOrEqual(1 + common.length)
-          return
-        }
-        accepting++
-        const last = prev < before ? before : prev + sent.length
-        expect(answer.match).toBe(last)
-        expect(now.slice(0, last)).toEqual(leader.slice(0, last))
-        expect(raft.log.committed).toBe(prev < before ? before : Math.max(before, Math.min(told, last)))
-        // Cut off only by a real conflict.
-        const same = sent.every((term, i) => log[prev - 1 + i] === term || prev - 1 + i >= log.length)
-        if (prev < before || same) expect(now.slice(0, 1 + log.length)).toEqual([1, ...log])
-      }),
+          const [response] = drainOutbox(raft).later
+          if (response?.type !== 'MsgAppResp') throw new Error('expected a MsgAppResp')
+          const after = [1, ...logOf(raft)]
+          expect(after.slice(0, before)).toEqual(leader.slice(0, before))
+          if (response.reject) {
+            expect(after).toEqual([1, ...log])
+            expect(raft.log.committed).toBe(before)
+            // The hint is a local entry between the end of the shared prefix and prevLogIndex, with term <= prevLogTerm.
+            const { index, term } = response.hint
+            expect(after[index - 1]).toBe(term)
+            expect([index <= prev, term <= leader[prev - 1]!]).toEqual([true, true])
+            expect(index).toBeGreaterThanOrEqual(1 + common.length)
+            return
+          }
+          acceptedRuns++
+          const last = prev < before ? before : prev + sent.length
+          expect(response.match).toBe(last)
+          expect(after.slice(0, last)).toEqual(leader.slice(0, last))
+          expect(raft.log.committed).toBe(
+            prev < before ? before : Math.max(before, Math.min(leaderCommit, last)),
+          )
+          // Only a conflict truncates the log.
+          const same = sent.every((term, i) => log[prev - 1 + i] === term || prev - 1 + i >= log.length)
+          if (prev < before || same) expect(after.slice(0, 1 + log.length)).toEqual([1, ...log])
+        },
+      ),
       { numRuns: 500 },
     )
-    expect(accepting).toBeGreaterThan(100)
+    expect(acceptedRuns).toBeGreaterThan(100)
   })
 })
 
-test('a leader of an earlier term is told the present one, as an answer to no session that acknowledges nothing', () => {
+test('the response to a stale leader has the current term, match 0 and session 0', () => {
   const { raft } = follower([1])
-  answerStaleLeader(raft, 3)
-  expect(sentBy(raft)).toEqual({ now: [], later: [{ ...accepted(0), to: 3, session: 0 }] })
+  respondToStaleLeader(raft, 3)
+  expect(drainOutbox(raft)).toEqual({ now: [], later: [{ ...accepted(0), to: 3, session: 0 }] })
 })
-
-test.each([
-  ['behind the end', 2, 1, [1, 1, 1]],
-  ['in place of a tail', 1, 1, [1, 2, 2, 2]],
-])(
-  'a transport may hand in entries in an array with methods of its own, %s',
-  (_, prevLogIndex, prevLogTerm, terms) => {
-    const { raft } = follower([1])
-    const m = append(prevLogIndex, prevLogTerm, terms)
-    handleAppend(raft, { ...m, entries: Object.assign([...m.entries], { slice: () => [] }) })
-    expect(raft.log.lastIndex).toBe(prevLogIndex + terms.length)
-  },
-)

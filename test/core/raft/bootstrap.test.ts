@@ -6,7 +6,7 @@ import { Solo } from '../../support/solo.ts'
 const change = (nodeId: number, context: Uint8Array | null = null) =>
   ({ version: 1, type: 'AddNode', nodeId, context }) as const
 
-describe('the first start of a group without a snapshot', () => {
+describe('bootstrap', () => {
   test('writes one membership change per peer, committed in term 1', () => {
     const solo = new Solo({ storage: new MemStorage() })
     solo.node.bootstrap([{ id: 1, context: bytes('here') }, { id: 2 }, { id: 3 }])
@@ -19,48 +19,48 @@ describe('the first start of a group without a snapshot', () => {
       { type: 'EntryConfChange', term: 1, index: 3, change: change(3) },
     ])
     expect(ready.committedEntries).toEqual(ready.entries)
-    solo.handle(ready)
+    solo.handleReady(ready)
     expect(solo.confState).toEqual(confState())
     expect(solo.node.status()).toMatchObject({ role: 'follower', applied: 3 })
   })
 
-  test('is in force at once: a single member can stand for election before it has applied anything', () => {
+  test('applies the configuration immediately, and a single voter elects itself', () => {
     const solo = new Solo({ storage: new MemStorage() })
     solo.node.bootstrap([{ id: 1 }])
     expect(solo.confState.voters).toEqual([1])
-    solo.finish().node.campaign()
-    solo.finish()
+    solo.stabilize().node.campaign()
+    solo.stabilize()
     expect(solo.node.status()).toMatchObject({ role: 'leader', term: 2, commit: 2 })
   })
 
-  test('is told entry by entry: whoever follows the trace knows what is then committed', () => {
+  test('traces the appended entries and the commit index', () => {
     const events: TraceEvent[] = []
     const solo = new Solo({ storage: new MemStorage(), trace: (event) => events.push(event) })
     solo.node.bootstrap([{ id: 1 }, { id: 2 }])
     const { entries } = solo.node.ready()
-    const told = events.filter(({ type }) => type === 'entriesAppended' || type === 'committed')
-    expect(told).toMatchObject([
+    const traced = events.filter(({ type }) => type === 'entriesAppended' || type === 'committed')
+    expect(traced).toMatchObject([
       { type: 'entriesAppended', term: 1, entries, truncatedFrom: null },
       { type: 'committed', from: 0, to: 2 },
     ])
   })
 
-  test('is the same again after a restart', () => {
+  test('yields the same configuration after a restart', () => {
     const storage = new MemStorage()
     const first = new Solo({ storage })
     first.node.bootstrap([{ id: 1 }, { id: 2 }])
-    first.finish()
+    first.stabilize()
 
     const second = new Solo({ storage })
     expect(second.confState).toEqual(confState({ voters: [] }))
-    expect(second.finish().confState).toEqual(confState({ voters: [1, 2] }))
+    expect(second.stabilize().confState).toEqual(confState({ voters: [1, 2] }))
     expect(new Solo({ storage, applied: 2 }).confState).toEqual(confState({ voters: [1, 2] }))
   })
 
   test.each([
-    ['entries', MemStorage.bootstrap({ voters: [1] })],
+    ['a snapshot', MemStorage.bootstrap({ voters: [1] })],
     ['a term', termOnly()],
-  ])('is refused where storage holds %s already', (_, storage) => {
+  ])('throws if storage already has %s', (_, storage) => {
     const solo = new Solo({ storage })
     expect(() => solo.node.bootstrap([{ id: 1 }])).toThrow(
       expect.objectContaining({ code: 'ERR_ALREADY_BOOTSTRAPPED' }),

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest'
 import { commitTo, maybeCommit } from '../../../src/core/raft/commit.ts'
-import { bareLeader } from '../../support/bare.ts'
+import { leaderFixture } from '../../support/raft-fixture.ts'
 import { confState, entriesOf } from '../../support/entries.ts'
 
 describe('a leader', () => {
-  test('commits what a majority has come to hold, once', () => {
-    const { raft, leader, events } = bareLeader({ log: entriesOf([1], 2) })
+  test('commits an entry once a majority has it', () => {
+    const { raft, leader, events } = leaderFixture({ log: entriesOf([1], 2) })
     expect(maybeCommit(raft, leader)).toBe(false)
     for (const id of [1, 2]) leader.progress.get(id)?.maybeUpdate(3)
     expect(maybeCommit(raft, leader)).toBe(true)
@@ -13,23 +13,23 @@ describe('a leader', () => {
     expect([raft.log.committed, events]).toMatchObject([3, [{ type: 'committed', from: 1, to: 3 }]])
   })
 
-  test('counts replicas of entries of its own term only (§5.4.2, figure 8)', () => {
-    const { raft, leader } = bareLeader({ log: entriesOf([1, 2], 2) })
+  test('counts replicas only for entries of its own term (§5.4.2, figure 8)', () => {
+    const { raft, leader } = leaderFixture({ log: entriesOf([1, 2], 2) })
     for (const id of [1, 2]) leader.progress.get(id)?.maybeUpdate(2)
     expect([maybeCommit(raft, leader), raft.log.committed]).toEqual([false, 1])
     for (const id of [1, 2]) leader.progress.get(id)?.maybeUpdate(3)
     expect([maybeCommit(raft, leader), raft.log.committed]).toEqual([true, 3])
   })
 
-  test('commits nothing where nobody is there to hold it', () => {
-    const { raft, leader } = bareLeader({ log: entriesOf([1], 2) })
+  test('commits nothing without voters', () => {
+    const { raft, leader } = leaderFixture({ log: entriesOf([1], 2) })
     leader.progress.reconfigure(confState({ voters: [] }), new Set(), 1, true)
     expect(maybeCommit(raft, leader)).toBe(false)
     expect(raft.log.committed).toBe(1)
   })
 })
 
-test('a commit index that is reached already is no news', () => {
-  const { raft, events } = bareLeader({ log: entriesOf([1], 2), commit: 2 })
+test('commitTo returns false for an index that is already committed', () => {
+  const { raft, events } = leaderFixture({ log: entriesOf([1], 2), commit: 2 })
   expect([commitTo(raft, 2), commitTo(raft, 1), events]).toEqual([false, false, []])
 })

@@ -1,4 +1,4 @@
-/** What `invariants` would notice: each property is broken by hand, on a node that is otherwise fine. */
+/** Corrupts a valid node in one way at a time and checks that `checkInvariants` reports it. */
 
 import { InvariantError, MemStorage } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -21,7 +21,7 @@ function leader(): Raft {
   return raft
 }
 
-function broken(raft: Raft, before: Observed = observe(raft)): string {
+function violationOf(raft: Raft, before: Observed = observe(raft)): string {
   try {
     checkInvariants(raft, before)
   } catch (error) {
@@ -31,75 +31,75 @@ function broken(raft: Raft, before: Observed = observe(raft)): string {
   return 'nothing'
 }
 
-describe('a node in itself', () => {
-  test('is fine in each role', () => {
+describe('state invariants', () => {
+  test('a valid node passes in each role', () => {
     const candidate = follower()
     becomeCandidate(candidate)
-    for (const raft of [follower(), candidate, leader()]) expect(broken(raft)).toBe('nothing')
+    for (const raft of [follower(), candidate, leader()]) expect(violationOf(raft)).toBe('nothing')
   })
 
   test('a candidate and a leader have voted for themselves (§5.2)', () => {
     const candidate = follower()
     becomeCandidate(candidate)
     candidate.vote = 2
-    expect(broken(candidate)).toMatch(/a candidate votes for itself/)
+    expect(violationOf(candidate)).toMatch(/a candidate votes for itself/)
     const raft = leader()
     raft.vote = 2
-    expect(broken(raft)).toMatch(/a candidate votes for itself/)
+    expect(violationOf(raft)).toMatch(/a candidate votes for itself/)
   })
 
   test('the last entry of a leader is of its own term (§8)', () => {
     const raft = leader()
     raft.term = 2
-    expect(broken(raft)).toMatch(/of its own term/)
+    expect(violationOf(raft)).toMatch(/has the current term/)
   })
 
-  test('nobody is known to hold more than the leader', () => {
+  test('no follower’s match exceeds the leader’s last index', () => {
     const raft = leader()
     if (raft.role.name === 'leader') raft.role.progress.get(2)?.maybeUpdate(3)
-    expect(broken(raft)).toMatch(/match 3 < next 4 <= lastIndex \+ 1 for node 2/)
+    expect(violationOf(raft)).toMatch(/match 3 < next 4 <= lastIndex \+ 1 for node 2/)
   })
 
   test('a pending membership change is in the log', () => {
     const raft = leader()
     if (raft.role.name === 'leader') raft.role.pendingConfIndex = 3
-    expect(broken(raft)).toMatch(/pendingConfIndex <= lastIndex/)
+    expect(violationOf(raft)).toMatch(/pendingConfIndex <= lastIndex/)
   })
 
-  test('the configuration is a proper one', () => {
+  test('the configuration is valid', () => {
     const raft = follower()
     const before = observe(raft)
     raft.config = confState({ voters: [1, 1] })
-    expect(broken(raft, before)).toMatch(/voters names a node twice/)
+    expect(violationOf(raft, before)).toMatch(/voters contains a node twice/)
     raft.config = confState({ autoLeave: true })
-    expect(broken(raft, before)).toMatch(/joint configuration/)
+    expect(violationOf(raft, before)).toMatch(/joint configuration/)
   })
 })
 
-describe('a node from one moment to the next', () => {
-  const moments: readonly (readonly [string, Partial<Observed>, RegExp])[] = [
-    ['terms', { term: 9 }, /term does not go back from 9 to 1/],
-    ['the commit index', { committed: 9 }, /committed does not go back from 9/],
-    ['the applied index', { applied: 9 }, /applied does not go back from 9/],
+describe('monotonicity invariants', () => {
+  const rollbacks: readonly (readonly [string, Partial<Observed>, RegExp])[] = [
+    ['the term', { term: 9 }, /term never decreases, but went from 9 to 1/],
+    ['the commit index', { committed: 9 }, /committed never decreases, but went from 9/],
+    ['the applied index', { applied: 9 }, /applied never decreases, but went from 9/],
     ['the log of a leader', { lastIndex: 9 }, /a leader deletes no entries/],
-    ['a vote', { vote: 3 }, /a vote is given once/],
+    ['a vote', { vote: 3 }, /votes at most once per term/],
   ]
-  test.each(moments)('does not take back %s', (_, before, message) => {
+  test.each(rollbacks)('a rollback of %s is reported', (_, before, message) => {
     const raft = leader()
-    expect(broken(raft, { ...observe(raft), ...before })).toMatch(message)
+    expect(violationOf(raft, { ...observe(raft), ...before })).toMatch(message)
   })
 
-  test('may lose entries as follower, and its vote with a new term', () => {
+  test('a follower may truncate entries and clear its vote in a new term', () => {
     const raft = follower()
     const before = { ...observe(raft), lastIndex: 9, vote: 3 }
     becomeFollower(raft, 5, 2)
-    expect(broken(raft, before)).toBe('nothing')
+    expect(violationOf(raft, before)).toBe('nothing')
   })
 })
 
-test('roles are changed in the order of figure 4 only', () => {
+test('only the role transitions of figure 4 are allowed', () => {
   const raft = leader()
-  expect(() => becomeCandidate(raft)).toThrow(/a leader does not stand for election/)
+  expect(() => becomeCandidate(raft)).toThrow(/a leader does not campaign/)
   expect(() => becomeLeader(follower())).toThrow(/only a candidate becomes leader/)
   expect(() => becomeFollower(raft, 0, null)).toThrow(/the term went from 1 to 0/)
 })

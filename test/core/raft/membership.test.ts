@@ -1,26 +1,37 @@
-import { type ConfChange, type ConfChangeEntry, type Message, MemStorage, type Ready } from 'quorate'
+import { type ConfChangeEntry, MemStorage, type Message, type Ready, seededRandom } from 'quorate'
 import { describe, expect, test } from 'vitest'
-import { Cluster } from '../../support/cluster.ts'
-import { bytes, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
+import { etcdCompat } from '../../../src/core/deviations.ts'
+import { maybeStepDownOnRemoval, startStepDownOnRemoval } from '../../../src/core/raft/membership.ts'
+import { leaderFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
+import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
+import { bytes, confChange, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
+import { SafetyChecker } from '../../support/safety.ts'
 import { Solo } from '../../support/solo.ts'
 
-const v1 = (type: 'AddNode' | 'RemoveNode' | 'AddLearnerNode', nodeId: number): ConfChange => ({
-  version: 1,
-  type,
-  nodeId,
-  context: null,
-})
+function electedCluster(options: ClusterOptions): Cluster {
+  const c = new Cluster({
+    preVote: true,
+    checkQuorum: true,
+    electionTick: 5,
+    random: seededRandom(1),
+    reportSnapshots: true,
+    observer: new SafetyChecker(),
+    ...options,
+  })
+  c.elect(1)
+  return c
+}
 
-function leader(options = {}): Solo {
+function soloLeader(options = {}): Solo {
   return new Solo(options).elect().acknowledge()
 }
 
-describe('on a leader, a change that is applied', () => {
-  test('brings a new member the log at once', () => {
-    const solo = leader()
-    solo.node.proposeConfChange(v1('AddNode', 4))
-    solo.finish()
+describe('applying a configuration change', () => {
+  test('probes a new member immediately', () => {
+    const solo = soloLeader()
+    solo.node.proposeConfChange(confChange('AddNode', 4))
+    solo.stabilize()
     solo.takeSent()
     solo.step(message('MsgAppResp', { session: 2, match: 3 }))
 
@@ -29,20 +40,20 @@ describe('on a leader, a change that is applied', () => {
     expect(solo.takeSent().some(({ to }) => to === 4)).toBe(true)
   })
 
-  test('may commit at once what waited for a larger majority', () => {
-    const solo = leader({ voters: [1, 2] })
-    solo.node.proposeConfChange(v1('RemoveNode', 2))
+  test('commits pending entries if the quorum shrinks', () => {
+    const solo = soloLeader({ voters: [1, 2] })
+    solo.node.proposeConfChange(confChange('RemoveNode', 2))
     solo.node.propose(bytes('waits'))
-    solo.finish()
+    solo.stabilize()
     solo.step(message('MsgAppResp', { session: 2, match: 3 }))
     expect(solo.node.status().commit).toBe(4)
   })
 
-  test('removes the leader, which steps down when enough of those who stay know (thesis §4.2.2)', () => {
-    const solo = leader()
-    solo.node.proposeConfChange(v1('RemoveNode', 1))
-    for (const from of [2, 3]) solo.finish().step(message('MsgAppResp', { from, session: from, match: 3 }))
-    // One more entry, by which they learn that the change is committed.
+  test('makes a removed leader step down once a majority knows of the removal (thesis §4.2.2)', () => {
+    const solo = soloLeader()
+    solo.node.proposeConfChange(confChange('RemoveNode', 1))
+    for (const from of [2, 3]) solo.stabilize().step(message('MsgAppResp', { from, session: from, match: 3 }))
+    // The no-op at index 4 carries the commit index of the removal.
     expect(solo.node.status()).toMatchObject({ role: 'leader', lastIndex: 4, confState: { voters: [2, 3] } })
     solo.step(message('MsgAppResp', { from: 2, session: 2, match: 4 }))
     expect(solo.node.status().role).toBe('leader')
@@ -50,21 +61,21 @@ describe('on a leader, a change that is applied', () => {
     expect(solo.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 4 })
   })
 
-  test('makes a learner of the leader, which steps down too', () => {
-    const solo = leader()
-    solo.node.proposeConfChange(v1('AddLearnerNode', 1))
-    solo.finish().acknowledge(2, 3)
+  test('makes a demoted leader step down', () => {
+    const solo = soloLeader()
+    solo.node.proposeConfChange(confChange('AddLearnerNode', 1))
+    solo.stabilize().acknowledge(2, 3)
     expect(solo.node.status()).toMatchObject({ role: 'follower', confState: { learners: [1] } })
   })
 
-  test('leaves a joint configuration by itself, when it is to (thesis §4.3)', () => {
-    const solo = leader()
+  test('leaves a joint configuration automatically with autoLeave (thesis §4.3)', () => {
+    const solo = soloLeader()
     const changes = [
       { type: 'AddNode', nodeId: 4 },
       { type: 'RemoveNode', nodeId: 3 },
     ] as const
     solo.node.proposeConfChange({ version: 2, transition: 'auto', changes, context: null })
-    solo.finish()
+    solo.stabilize()
     solo.step(message('MsgAppResp', { session: 2, match: 3 }))
     expect(solo.confState).toEqual(
       confState({ voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true }),
@@ -74,7 +85,7 @@ describe('on a leader, a change that is applied', () => {
     expect(solo.confState).toEqual(confState({ voters: [1, 2, 4] }))
   })
 
-  test('that is impossible changes nothing, and can be skipped', () => {
+  test('throws for an invalid change, which can then be skipped', () => {
     const solo = new Solo()
     const leave: ConfChangeEntry = { type: 'EntryConfChangeV2', term: 1, index: 2, change: null }
     solo.node.step(message('MsgApp', { entries: [leave], commit: 2 }))
@@ -87,9 +98,9 @@ describe('on a leader, a change that is applied', () => {
   })
 
   test.each([
-    ['where it comes by itself', 'implicit' as const, true],
-    ['where somebody has to propose it', 'explicit' as const, false],
-  ])('is to be applied if it is the end of a joint configuration, %s', (_, transition, isRefused) => {
+    ['required with autoLeave', 'implicit' as const, true],
+    ['optional without autoLeave', 'explicit' as const, false],
+  ])('that leaves a joint configuration is %s', (_, transition, mustApply) => {
     const solo = new Solo()
     const changes = [{ type: 'AddNode', nodeId: 4 }] as const
     const enter: ConfChangeEntry = {
@@ -103,31 +114,31 @@ describe('on a leader, a change that is applied', () => {
     const ready = solo.node.ready()
     solo.storage.append(ready)
     const joint = solo.node.applyConfChange(enter)
-    if (isRefused) expect(() => solo.node.skipConfChange(leave)).toThrow(/joint configuration must end/)
+    if (mustApply) expect(() => solo.node.skipConfChange(leave)).toThrow(/Cannot skip the automatic exit/)
     else expect(solo.node.skipConfChange(leave)).toEqual(joint)
   })
 })
 
-describe('on a leader, what a smaller quorum commits at once', () => {
-  test('is told to the followers', () => {
-    const solo = leader({ voters: [1, 2, 3, 4] })
-    solo.node.proposeConfChange(v1('RemoveNode', 4))
+describe('a commit caused by a smaller quorum', () => {
+  test('is broadcast to the followers', () => {
+    const solo = soloLeader({ voters: [1, 2, 3, 4] })
+    solo.node.proposeConfChange(confChange('RemoveNode', 4))
     solo.node.propose(bytes('waits'))
-    solo.finish().takeSent()
+    solo.stabilize().takeSent()
     solo.step(message('MsgAppResp', { from: 3, session: null, match: 3 }))
     solo.step(message('MsgAppResp', { from: 2, session: null, match: 4 }))
     expect(solo.confState.voters).toEqual([1, 2, 3])
     expect(solo.node.status().commit).toBe(4)
     expect(
       solo
-        .takeType('MsgApp')
+        .takeSentOf('MsgApp')
         .filter(({ commit }) => commit === 4)
         .map(({ to }) => to),
     ).toEqual([2, 3])
   })
 })
 
-test('the end of a joint configuration is proposed once, and not with everything that is applied before it', () => {
+test('auto-leave is proposed only once', () => {
   const solo = new Solo({ maxCommittedSizePerReady: 1 }).elect().acknowledge()
   const changes = [
     { type: 'AddNode', nodeId: 4 },
@@ -135,19 +146,19 @@ test('the end of a joint configuration is proposed once, and not with everything
   ] as const
   solo.node.proposeConfChange({ version: 2, transition: 'implicit', changes, context: null })
   solo.node.propose(bytes('x'))
-  solo.finish()
+  solo.stabilize()
   for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, session: null, match: 4 }))
   expect(solo.confState.autoLeave).toBe(true)
   expect(solo.node.status()).toMatchObject({ applied: 4, commit: 4, lastIndex: 5 })
 })
 
-test('a snapshot that is said to be written once more does not bring its membership back', () => {
+test('a duplicate storage response for a snapshot does not restore its old configuration', () => {
   const solo = new Solo({ asyncStorageWrites: true })
   solo.node.step(message('MsgSnap'))
   const { storageAppend } = solo.node.ready()
   solo.storage.append({ ...storageAppend!, mustSync: true })
   const written = storageAppend!.responses.filter(({ to }) => to === 1)
-  for (const answer of written) solo.node.step(answer)
+  for (const response of written) solo.node.step(response)
   const changed = (index: number, type: 'AddNode' | 'RemoveNode', nodeId: number): readonly number[] => {
     const change = { version: 1, type, nodeId, context: null } as const
     const entries = [{ type: 'EntryConfChange', term: 1, index, change }] as const
@@ -155,17 +166,17 @@ test('a snapshot that is said to be written once more does not bring its members
     return solo.confState.voters
   }
   expect(changed(6, 'RemoveNode', 3)).toEqual([1, 2])
-  for (const answer of written) solo.node.step(answer)
+  for (const response of written) solo.node.step(response)
   expect(changed(7, 'AddNode', 5)).toEqual([1, 2, 5])
 })
 
-describe('sessions: an answer from before a removal counts no more (etcd-io/raft#349)', () => {
-  test('of a member that came back within the term', () => {
-    const solo = leader({ voters: [1, 2, 3, 4, 5] })
+describe('replication sessions (etcd-io/raft#349)', () => {
+  test('a leader ignores a response sent before a member was removed and re-added', () => {
+    const solo = soloLeader({ voters: [1, 2, 3, 4, 5] })
     const session = solo.node.status().progress[1]!.session
-    for (const change of [v1('RemoveNode', 2), v1('AddNode', 2)]) {
+    for (const change of [confChange('RemoveNode', 2), confChange('AddNode', 2)]) {
       solo.node.proposeConfChange(change)
-      solo.finish().acknowledge(3, 4, 5)
+      solo.stabilize().acknowledge(3, 4, 5)
     }
     const late: Message = message('MsgAppResp', { session, match: 3 })
     solo.step(late)
@@ -176,25 +187,25 @@ describe('sessions: an answer from before a removal counts no more (etcd-io/raft
     expect(solo.node.status().progress[1]).toMatchObject({ match: 3 })
   })
 
-  test('is returned with every answer', () => {
+  test('a follower echoes the session in every response', () => {
     const solo = new Solo()
     solo.step(message('MsgApp', { session: 7 }))
     solo.step(message('MsgApp', { session: 8, prevLogIndex: 9, entries: [] }))
     solo.step(message('MsgSnap', { session: 9 }))
-    expect(solo.takeType('MsgAppResp').map(({ session }) => session)).toEqual([7, 8, 9])
+    expect(solo.takeSentOf('MsgAppResp').map(({ session }) => session)).toEqual([7, 8, 9])
   })
 })
 
-describe('a snapshot brings the membership', () => {
+describe('a snapshot that supersedes a pending configuration change', () => {
   const entry: ConfChangeEntry = {
     type: 'EntryConfChange',
     term: 1,
     index: 2,
-    change: v1('AddNode', 9) as never,
+    change: confChange('AddNode', 9),
   }
 
-  /** A change is handed out to be applied, and before it is a snapshot arrives that goes further. */
-  function overtaken(options = {}): { solo: Solo; ready: Ready } {
+  /** Steps a newer snapshot after a Ready has committed `entry` but before it is applied. */
+  function superseded(options = {}): { solo: Solo; ready: Ready } {
     const solo = new Solo(options)
     solo.node.step(message('MsgApp', { entries: [entry], commit: 2 }))
     const ready = solo.node.ready()
@@ -202,17 +213,17 @@ describe('a snapshot brings the membership', () => {
     return { solo, ready }
   }
 
-  test('and changes up to there are not made again (etcd#11510)', () => {
-    const { solo, ready } = overtaken()
-    solo.handle(ready)
-    solo.finish()
+  test('determines the final configuration (etcd#11510)', () => {
+    const { solo, ready } = superseded()
+    solo.handleReady(ready)
+    solo.stabilize()
     expect(solo.confState).toEqual(confState({ voters: [1, 2] }))
   })
 
-  // Found by the simulator: told of the membership to come, an application stored it with a snapshot of its own from before
-  // that, and made the changes in between a second time after a restart.
-  test('and until it is installed the application is told of the membership as of what it applies', () => {
-    const { solo, ready } = overtaken()
+  // Otherwise the application could store the future configuration in an older snapshot of its own, and replay the
+  // changes in between on top of it after a restart.
+  test('does not affect the reported configuration until it is installed', () => {
+    const { solo, ready } = superseded()
     solo.storage.append(ready)
     expect(solo.confState).toEqual(confState())
     expect(solo.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 2, 3, 9] }))
@@ -220,8 +231,8 @@ describe('a snapshot brings the membership', () => {
     expect(solo.node.status()).toMatchObject({ applied: 2, confState: confState({ voters: [1, 2, 3, 9] }) })
   })
 
-  test('and changes that it overtakes on their way to the state machine need not be made', () => {
-    const { solo, ready } = overtaken({ asyncStorageWrites: true })
+  test('makes applying the change a no-op once it is installed', () => {
+    const { solo, ready } = superseded({ asyncStorageWrites: true })
     const next = solo.node.ready()
     for (const work of [ready.storageAppend!, next.storageAppend!]) {
       solo.storage.append(work)
@@ -232,94 +243,68 @@ describe('a snapshot brings the membership', () => {
   })
 })
 
-describe('a new member of a group that began with a snapshot', () => {
-  test('gets the log though the first snapshot does not name it', () => {
-    const c = new Cluster({ voters: 1, spares: 1 })
-    c.elect(1)
-    c.change(1, v1('AddNode', 2))
-    c.settle(50)
-    c.propose(1, 'both have it')
-    c.settle(50)
-    expect(c.log(2)).toEqual(['both have it'])
-    expect(c.server(2).node.status().confState.voters).toEqual([1, 2])
-  })
-
-  test('is sent one snapshot, not one after the other', () => {
-    let snapshots = 0
-    const c = new Cluster({
-      voters: 1,
-      spares: 1,
-      onTrace: ({ type }) => void (type === 'snapshotSent' && snapshots++),
-    })
-    c.elect(1)
-    c.change(1, v1('AddNode', 2))
-    c.settle(50)
-    expect(snapshots).toBe(1)
-  })
+test('a new member catches up from a single snapshot that predates its membership', () => {
+  const c = electedCluster({ voters: 1 })
+  c.join(2, 1, 'AddNode')
+  c.propose(1, 'x')
+  c.stabilize()
+  expect(c.applied(2)).toEqual(['x'])
+  expect(c.status(2).confState.voters).toEqual([1, 2])
+  expect(c.trace(1).filter(({ type }) => type === 'snapshotSent')).toHaveLength(1)
 })
 
-describe('a learner', () => {
-  test('of a later term learns of its leader, whatever the options (§5.1)', () => {
-    const c = new Cluster({ voters: 1, learners: 1, options: { preVote: false, checkQuorum: false } })
-    c.elect(1)
-    c.server(2).call((node) => node.step(message('MsgVoteResp', { from: 1, to: 2, term: 7, reject: true })))
-    c.settle()
-    for (let i = 0; i < 30; i++) c.tick()
-    c.propose(c.leader()?.id ?? 1, 'x')
-    c.tick(3)
-    expect(c.log(2)).toEqual(['x'])
-  })
+test('a learner with a higher term rejoins even without pre-vote or checkQuorum (§5.1)', () => {
+  const c = electedCluster({ voters: 1, learners: [2], preVote: false, checkQuorum: false })
+  c.step(message('MsgVoteResp', { from: 1, to: 2, term: 7, reject: true }))
+  c.run(30)
+  c.propose(1, 'x')
+  c.run(3)
+  expect(c.applied(2)).toEqual(['x'])
 })
 
 describe('a leader that removes itself (thesis §4.2.2)', () => {
-  /** Leader 1 of two has committed and applied its removal; 2 has not heard of it, and holds less log than 1. */
+  /** Node 1 has applied its removal. Node 2 has a shorter log and does not know that the removal is committed. */
   function removed(): Cluster {
-    const c = new Cluster({ voters: 2 })
-    c.elect(1)
-    c.change(1, v1('RemoveNode', 1))
-    c.server(1).finish()
-    for (const m of c.wire.splice(0)) c.carry(m)
-    c.server(2).finish()
-    const acknowledgement = c.wire.splice(0)
-    c.propose(1, 'not replicated any more')
-    c.server(1).finish()
-    c.wire.length = 0
-    for (const m of acknowledgement) c.carry(m)
-    c.server(1).finish()
-    c.wire.length = 0
-    expect(c.server(1).node.status().confState.voters).toEqual([2])
-    expect(c.server(2).node.status().confState.voters).toEqual([1, 2])
+    const c = electedCluster({ voters: 2 })
+    c.proposeChange(1, confChange('RemoveNode', 1))
+    c.stabilize(1)
+    c.stabilize(2)
+    c.propose(1, 'unreplicated')
+    c.stabilize(1)
+    c.inFlight = []
+    expect(c.status(1).confState.voters).toEqual([2])
+    expect(c.status(2).confState.voters).toEqual([1, 2])
     return c
   }
 
-  test('goes only when those who stay can do without it', () => {
+  test('steps down only when the remaining voter can be elected', () => {
     const c = removed()
-    for (let i = 0; i < 100; i++) c.tick()
-    expect(c.leader()?.id).toBe(2)
+    c.run(100)
+    expect(c.soloLeader()?.id).toBe(2)
     expect(c.role(1)).toBe('follower')
   })
 
-  test('waits for them even if they are cut off for longer than an election timeout', () => {
+  test('is replaced even after a partition longer than the election timeout', () => {
     const c = removed()
-    c.partition(1)
-    for (let i = 0; i < 30; i++) c.tick()
+    c.partition([1], [2])
+    c.run(30)
     c.heal()
-    for (let i = 0; i < 100; i++) c.tick()
-    expect(c.leader()?.id).toBe(2)
+    c.run(100)
+    expect(c.soloLeader()?.id).toBe(2)
   })
 
-  test('takes no proposals meanwhile', () => {
+  test('drops proposals while waiting to step down', () => {
     expect(removed().propose(1, 'x')).toEqual({ dropped: 'removed' })
   })
 
-  test('goes also if it is added again meanwhile: then it is a voter like any other', () => {
-    const solo = leader()
-    solo.node.proposeConfChange(v1('AddLearnerNode', 1))
-    solo.finish()
+  test('steps down even if it is re-added first, and can be elected again', () => {
+    const solo = soloLeader()
+    solo.node.proposeConfChange(confChange('AddLearnerNode', 1))
+    solo.stabilize()
     for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, session: from, match: 3 }))
-    // Index 4 is what the others are to learn of it by: it goes with its commit.
-    expect(solo.node.proposeConfChange(v1('AddNode', 1))).toMatchObject({ index: 5 })
-    solo.finish()
+    // Index 4 is the no-op whose commit makes the leader step down.
+    expect(solo.node.proposeConfChange(confChange('AddNode', 1))).toMatchObject({ index: 5 })
+    solo.stabilize()
     solo.step(message('MsgAppResp', { from: 2, session: 2, match: 5 }))
     solo.step(message('MsgAppResp', { from: 3, session: 3, match: 5 }))
     expect(solo.confState).toEqual(confState())
@@ -328,21 +313,21 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
   })
 })
 
-test('a member far behind is told apart from one that is gone: nothing is sent to who has not been heard from', () => {
+test('a leader sends a snapshot to a lagging member only after it responds', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const solo = new Solo({ storage }).elect().acknowledge(2)
   solo.node.proposeBatch(entriesOf([1, 1]).map(({ data }) => data!))
-  solo.finish().acknowledge(2)
+  solo.stabilize().acknowledge(2)
   storage.createSnapshot(3, confState(), bytes(''))
   storage.compact(3)
   solo.takeSent()
   solo.node.tick()
-  expect(solo.finish().takeType('MsgSnap')).toEqual([])
+  expect(solo.stabilize().takeSentOf('MsgSnap')).toEqual([])
   solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
-  expect(solo.takeType('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 3 } }])
+  expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 3 } }])
 })
 
-describe('the entry of a change that is applied', () => {
+describe('the entry passed to applyConfChange', () => {
   const change = {
     version: 2,
     transition: 'auto',
@@ -350,9 +335,9 @@ describe('the entry of a change that is applied', () => {
     changes: [{ type: 'AddNode', nodeId: 4 }],
   } as const
 
-  /** A leader that has handed out one change to be applied, and its entry. */
-  function handedOut(): { solo: Solo; entry: ConfChangeEntry } {
-    const solo = leader()
+  /** Returns a leader and the committed change from its pending Ready. */
+  function committedChange(): { solo: Solo; entry: ConfChangeEntry } {
+    const solo = soloLeader()
     solo.node.proposeConfChange(change)
     const ready = solo.node.ready()
     solo.storage.append(ready)
@@ -365,22 +350,102 @@ describe('the entry of a change that is applied', () => {
   test.each([
     ['another node', { changes: [{ type: 'AddNode', nodeId: 5 }] }],
     ['another type', { changes: [{ type: 'RemoveNode', nodeId: 4 }] }],
-    ['another step more', { changes: [...change.changes, { type: 'RemoveNode', nodeId: 3 }] }],
+    ['an extra step', { changes: [...change.changes, { type: 'RemoveNode', nodeId: 3 }] }],
     ['another transition', { transition: 'explicit' }],
-  ] as const)('is as the log has it: %s is refused', (_, parts) => {
-    const { solo, entry } = handedOut()
-    const forged = { ...entry, change: { ...change, ...parts } } as ConfChangeEntry
-    expect(() => solo.node.applyConfChange(forged)).toThrow(/as the log has it, got another/)
-    expect(() => solo.node.skipConfChange({ ...entry, change: null } as never)).toThrow(/got another/)
+  ] as const)('is rejected if it differs from the log: %s', (_, overrides) => {
+    const { solo, entry } = committedChange()
+    const forged = { ...entry, change: { ...change, ...overrides } } as ConfChangeEntry
+    expect(() => solo.node.applyConfChange(forged)).toThrow(/differs from the entry in the log/)
+    expect(() => solo.node.skipConfChange({ ...entry, change: null } as never)).toThrow(
+      /differs from the entry in the log/,
+    )
     expect(solo.node.applyConfChange(entry).voters).toEqual([1, 2, 3, 4])
   })
 
-  test('may be a copy, and may have a step vetoed by the application', () => {
-    const { solo, entry } = handedOut()
+  test('may be a copy with a step canceled by the application', () => {
+    const { solo, entry } = committedChange()
     const vetoed = {
       ...entry,
       change: { ...change, changes: [{ type: 'AddNode', nodeId: 0 }] },
     } as ConfChangeEntry
     expect(solo.node.applyConfChange(structuredClone(vetoed)).voters).toEqual([1, 2, 3])
   })
+})
+
+/** Returns a leader that has committed its whole log (last index 4) and has just applied its own removal. */
+function removedLeader(options: FixtureOptions = {}) {
+  const fixture = leaderFixture({ log: entriesOf([1, 1], 2), ...options })
+  const { raft, leader } = fixture
+  raft.log.commitTo(4)
+  raft.config = confState({ voters: [2, 3] })
+  leader.progress.reconfigure(raft.config, new Set(), 5, true)
+  fixture.events.length = 0
+  startStepDownOnRemoval(raft, leader)
+  return fixture
+}
+
+/** Commits up to `commit` and returns whether the node is still leader. */
+function staysLeader({ raft, leader }: ReturnType<typeof removedLeader>, commit: number): boolean {
+  raft.log.commitTo(commit)
+  maybeStepDownOnRemoval(raft, leader)
+  return raft.role === leader
+}
+
+describe('a leader that has applied its removal (thesis §4.2.2)', () => {
+  test('appends a no-op and stays leader until it commits', () => {
+    const fixture = removedLeader()
+    expect(fixture.leader.stepDownIndex).toBe(5)
+    expect(fixture.raft.log.entriesFrom(5, Infinity)).toEqual([
+      { type: 'EntryNormal', index: 5, term: 1, data: null },
+    ])
+    expect(typesOf(fixture.events)).toEqual(['entriesAppended'])
+    expect(staysLeader(fixture, 4)).toBe(true)
+  })
+
+  test('steps down in the same term when the no-op commits', () => {
+    const fixture = removedLeader()
+    fixture.events.length = 0
+    expect(staysLeader(fixture, 5)).toBe(false)
+    expect(fixture.raft).toMatchObject({ term: 1, vote: 1, role: { name: 'follower', leader: null } })
+    expect(fixture.events).toMatchObject([
+      { type: 'steppedDown', reason: 'removed' },
+      { type: 'roleChanged', from: 'leader', to: 'follower' },
+      { type: 'leaderChanged', leader: null },
+    ])
+  })
+
+  test('appends only one no-op', () => {
+    const fixture = removedLeader()
+    startStepDownOnRemoval(fixture.raft, fixture.leader)
+    expect([fixture.leader.stepDownIndex, fixture.raft.log.lastIndex]).toEqual([5, 5])
+  })
+
+  test('with etcdCompat steps down immediately without a no-op', () => {
+    const { raft, leader, events } = removedLeader(etcdCompat)
+    expect([leader.stepDownIndex, raft.log.lastIndex, drainOutbox(raft).now]).toEqual([null, 4, []])
+    expect(raft.role).toEqual({ name: 'follower', leader: null })
+    expect(events[0]).toMatchObject({ type: 'steppedDown', reason: 'removed' })
+  })
+})
+
+test('a leader that was not removed does not step down on a commit', () => {
+  expect(staysLeader(leaderFixture(), 2)).toBe(true)
+})
+
+test('with etcdCompat a removed leader recomputes the commit index only on the next acknowledgment', () => {
+  const compat = { ...etcdCompat, coalesceAppends: false, stepDownOnRemoval: false }
+  const solo = new Solo({ voters: [1, 2], learners: [3], ...compat }).elect()
+  const ack = (from: number, match: number): Message =>
+    message('MsgAppResp', { from, to: 1, term: 1, session: null, match })
+  solo.step(ack(2, 2))
+  solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
+  solo.stabilize().node.step(ack(2, 3))
+  solo.node.propose(bytes('held by 2'))
+  const ready = solo.node.ready()
+  solo.node.step(ack(2, 4))
+  solo.handleReady(ready)
+  solo.stabilize()
+  expect(solo.node.status().commit).toBe(3)
+  solo.step(ack(3, 2))
+  expect(solo.node.status().commit).toBe(4)
 })

@@ -2,7 +2,7 @@ import type { ConfChange, ConfChangeType } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import type { ProposedEntry } from '../../../src/core/messages.ts'
 import { appendNoOp, proposeOnLeader } from '../../../src/core/raft/proposal.ts'
-import { bareLeader, sentBy, typesOf } from '../../support/bare.ts'
+import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { bytes, confState, entriesOf, entry } from '../../support/entries.ts'
 
 const command = (data: string): ProposedEntry => ({ type: 'EntryNormal', data: bytes(data) })
@@ -19,9 +19,9 @@ const empty = (transition: 'auto' | 'explicit' = 'auto') =>
 
 const joint = confState({ voters: [1, 2, 3], votersOutgoing: [1, 2] })
 
-describe('what a leader appends (§5.3)', () => {
-  test('is given the next indexes and the present term, in order', () => {
-    const { raft, leader, events } = bareLeader({ log: entriesOf([4, 4], 2) })
+describe('a leader (§5.3)', () => {
+  test('assigns consecutive indexes and the current term to proposals', () => {
+    const { raft, leader, events } = leaderFixture({ log: entriesOf([4, 4], 2) })
     const refused = proposeOnLeader(raft, leader, [command('a'), command('b')])
     const entries = raft.log.entriesFrom(5, Infinity)
 
@@ -30,120 +30,133 @@ describe('what a leader appends (§5.3)', () => {
     expect(events).toEqual([{ node: 1, term: 4, type: 'entriesAppended', entries, truncatedFrom: null }])
   })
 
-  test('is sent with the next Ready, for all that comes together until then', () => {
-    const { raft, leader } = bareLeader()
+  test('defers sending proposals until the next Ready', () => {
+    const { raft, leader } = leaderFixture()
     leader.appendsDue = false
     leader.selfAckDue = false
     proposeOnLeader(raft, leader, [command('a')])
-    expect(sentBy(raft)).toEqual({ now: [], later: [] })
+    expect(drainOutbox(raft)).toEqual({ now: [], later: [] })
     expect([leader.appendsDue, leader.selfAckDue]).toEqual([true, true])
   })
 
-  test('is sent at once without coalesceAppends, and acknowledged to itself after the write', () => {
-    const { raft, leader } = bareLeader({ coalesceAppends: false })
+  test('without coalesceAppends sends immediately, and acknowledges itself after the write', () => {
+    const { raft, leader } = leaderFixture({ coalesceAppends: false })
     for (const id of [2, 3]) leader.progress.get(id)?.maybeUpdate(2)
     proposeOnLeader(raft, leader, [command('a')])
-    const { now, later } = sentBy(raft)
+    const { now, later } = drainOutbox(raft)
     expect(now).toMatchObject([2, 3].map((to) => ({ type: 'MsgApp', to, entries: [entry(3, 1, 'a')] })))
     expect(later).toMatchObject([{ type: 'MsgAppResp', to: 1, match: 3 }])
   })
 
-  test('begins with an entry without a command, which weighs nothing (§5.4.2)', () => {
-    const { raft, leader } = bareLeader({ maxUncommittedSize: 1 })
+  test('does not count its no-op toward the uncommitted size (§5.4.2)', () => {
+    const { raft, leader } = leaderFixture({ maxUncommittedSize: 1 })
     appendNoOp(raft, leader)
     expect(raft.log.entriesFrom(3, Infinity)).toEqual([entry(3, 1, null)])
     expect(leader.uncommittedSize).toBe(0)
   })
 })
 
-describe('a proposal is dropped', () => {
+describe('a proposal', () => {
   const dropped = (
-    change: (given: ReturnType<typeof bareLeader>) => void,
+    change: (fixture: ReturnType<typeof leaderFixture>) => void,
     proposed: readonly ProposedEntry[] = [command('0123456789')],
   ) => {
-    const given = bareLeader({ maxUncommittedSize: 20 })
-    change(given)
-    const result = proposeOnLeader(given.raft, given.leader, proposed)
-    const why = typeof result === 'string' ? result : null
-    // Nothing is appended of what is dropped, and all of what is not.
-    expect(given.raft.log.lastIndex).toBe(why === null ? 2 + proposed.length : 2)
-    expect(given.events.flatMap((event) => (event.type === 'proposalDropped' ? [event.why] : []))).toEqual(
-      why === null ? [] : [why],
-    )
-    return why
+    const fixture = leaderFixture({ maxUncommittedSize: 20 })
+    change(fixture)
+    const result = proposeOnLeader(fixture.raft, fixture.leader, proposed)
+    const reason = typeof result === 'string' ? result : null
+    // A proposal is appended entirely or not at all.
+    expect(fixture.raft.log.lastIndex).toBe(reason === null ? 2 + proposed.length : 2)
+    expect(
+      fixture.events.flatMap((event) => (event.type === 'proposalDropped' ? [event.reason] : [])),
+    ).toEqual(reason === null ? [] : [reason])
+    return reason
   }
 
-  test('by a leader that is not a member any more', () => {
-    const removed = ({ leader }: ReturnType<typeof bareLeader>) =>
+  test('is dropped by a removed leader', () => {
+    const removed = ({ leader }: ReturnType<typeof leaderFixture>) =>
       leader.progress.reconfigure(confState({ voters: [2, 3] }), new Set(), 2, true)
     expect(dropped(removed)).toBe('removed')
   })
 
-  test('by one that hands leadership over', () => {
+  test('is dropped during a leadership transfer', () => {
     expect(dropped(({ leader }) => void (leader.transferee = 2))).toBe('transferring')
   })
 
   test.each([
-    ['would go beyond the limit', 11, ['0123456789'], 'overloaded'],
-    ['reaches the limit, and no more', 10, ['0123456789'], null],
-    ['goes beyond it as a whole, though its first command would fit', 10, ['01234', '012345'], 'overloaded'],
-    ['weighs nothing', 1000, [''], null],
-    ['is the only one, however large it is', 0, ['x'.repeat(1000)], null],
-  ] as const)('by its size: one that %s', (_, before, commands, why) => {
-    expect(dropped(({ leader }) => void (leader.uncommittedSize = before), commands.map(command))).toBe(why)
+    ['is dropped above the size limit', 11, ['0123456789'], 'overloaded'],
+    ['is accepted exactly at the size limit', 10, ['0123456789'], null],
+    ['is dropped if the whole batch exceeds the size limit', 10, ['01234', '012345'], 'overloaded'],
+    ['is accepted above the size limit if it is empty', 1000, [''], null],
+    ['is accepted at any size if nothing is uncommitted', 0, ['x'.repeat(1000)], null],
+  ] as const)('%s', (_, before, commands, reason) => {
+    expect(dropped(({ leader }) => void (leader.uncommittedSize = before), commands.map(command))).toBe(
+      reason,
+    )
   })
 
-  test('what is not dropped counts from then on', () => {
-    const { raft, leader } = bareLeader()
+  test('adds its payload to the uncommitted size', () => {
+    const { raft, leader } = leaderFixture()
     for (const data of ['12345', '678']) proposeOnLeader(raft, leader, [command(data)])
     expect(leader.uncommittedSize).toBe(8)
   })
 })
 
 describe('a membership change', () => {
-  /** What a proposal becomes on a leader that is changed before, and why parts of it are refused. */
+  /** Proposes on a leader with the given configuration and pendingConfIndex, and returns the effects. */
   function appended(
     proposed: readonly ProposedEntry[],
     { options = {}, config = confState(), pending = 1 } = {},
   ) {
-    const { raft, leader, events } = bareLeader(options)
+    const { raft, leader, events } = leaderFixture(options)
     raft.config = config
     leader.pendingConfIndex = pending
     const refused = proposeOnLeader(raft, leader, proposed)
     const entries = raft.log.entriesFrom(3, Infinity)
-    if (typeof refused === 'string' || typeof entries === 'string') throw new Error('it was dropped')
+    if (typeof refused === 'string' || typeof entries === 'string')
+      throw new Error('the proposal was dropped')
     return { types: entries.map(({ type }) => type), refused, entries, leader, events }
   }
 
-  test('is appended, and the next waits for it', () => {
+  test('is appended and sets pendingConfIndex', () => {
     const { types, refused, leader } = appended([v1('AddNode', 4)])
     expect([types, refused, leader.pendingConfIndex]).toEqual([['EntryConfChange'], [], 3])
   })
 
   test.each([
-    ['while one is not applied', [v1('AddNode', 4)], { pending: 2 }, 'conf-change-in-progress'],
+    ['while another is unapplied', [v1('AddNode', 4)], { pending: 2 }, 'conf-change-in-progress'],
     ['in a joint configuration', [v1('AddNode', 4)], { config: joint }, 'still-joint'],
-    ['that leaves none', [empty()], {}, 'not-joint'],
-    ['that leaves none, as a leader proposes it', [v2(null)], {}, 'not-joint'],
-    ['of nothing that would enter one', [empty('explicit')], {}, 'not-joint'],
-    ['of nothing that would enter one again', [empty('explicit')], { config: joint }, 'impossible'],
-    ['that leaves no voter', [v1('RemoveNode', 1)], { config: confState({ voters: [1] }) }, 'impossible'],
-  ] as const)('is refused %s: its place is taken by an empty entry', (_, proposed, given, why) => {
-    const { refused, entries, leader, events } = appended(proposed, given)
-    expect(refused).toEqual([{ index: 3, why }])
+    ['if it leaves a configuration that is not joint', [empty()], {}, 'not-joint'],
+    ['if it auto-leaves a configuration that is not joint', [v2(null)], {}, 'not-joint'],
+    ['if it is empty and explicit', [empty('explicit')], {}, 'not-joint'],
+    [
+      'if it is empty and explicit in a joint configuration',
+      [empty('explicit')],
+      { config: joint },
+      'invalid-conf-change',
+    ],
+    [
+      'if it removes the last voter',
+      [v1('RemoveNode', 1)],
+      { config: confState({ voters: [1] }) },
+      'invalid-conf-change',
+    ],
+  ] as const)('is replaced by a no-op %s', (_, proposed, fixture, reason) => {
+    const { refused, entries, leader, events } = appended(proposed, fixture)
+    expect(refused).toEqual([{ index: 3, reason }])
     expect(entries).toEqual([entry(3, 1, null)])
-    expect(leader.pendingConfIndex).toBe('pending' in given ? given.pending : 1)
+    expect(leader.pendingConfIndex).toBe('pending' in fixture ? fixture.pending : 1)
     expect(typesOf(events)).toEqual(['confChangeRefused', 'entriesAppended'])
   })
 
   test.each([
-    ['to leave a joint configuration', [empty()]],
-    ['to leave it, as a leader proposes it', [v2(null)]],
-  ])('is possible %s', (_, proposed) => {
+    ['with an empty change', [empty()]],
+    ['with the null change that auto-leave uses', [v2(null)]],
+  ])('can leave a joint configuration %s', (_, proposed) => {
     expect(appended(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
   })
 
-  test('is one of a proposal: a second one is refused, and commands around it are not', () => {
+  test('is limited to one per batch, without affecting the commands in it', () => {
     const { types, refused, leader } = appended([
       command('a'),
       v1('AddNode', 4),
@@ -151,35 +164,27 @@ describe('a membership change', () => {
       command('b'),
     ])
     expect(types).toEqual(['EntryNormal', 'EntryConfChange', 'EntryNormal', 'EntryNormal'])
-    expect(refused).toEqual([{ index: 5, why: 'conf-change-in-progress' }])
+    expect(refused).toEqual([{ index: 5, reason: 'conf-change-in-progress' }])
     expect(leader.pendingConfIndex).toBe(4)
   })
 
-  test('is not looked at if the application does so itself', () => {
+  test('is not validated with disableConfChangeValidation', () => {
     const options = { disableConfChangeValidation: true }
     const { types, refused, leader } = appended([v1('AddNode', 4), empty()], { options, pending: 2 })
     expect([types, refused]).toEqual([['EntryConfChange', 'EntryConfChangeV2'], []])
     expect(leader.pendingConfIndex).toBe(4)
   })
 
-  test('is as the reference has it: what turns out to be impossible is appended, and in place of a refused one stand no bytes', () => {
-    const options = { etcdCompat: true }
-    const impossible = appended([v1('RemoveNode', 1)], { options, config: confState({ voters: [1] }) })
-    expect([impossible.types, impossible.refused]).toEqual([['EntryConfChange'], []])
-    const pending = appended([v1('AddNode', 4)], { options, pending: 2 })
-    expect(pending.entries).toEqual([entry(3, 1, '')])
-  })
-
-  test('that nobody can look at fails, and leaves nothing behind', () => {
-    const { raft, leader } = bareLeader()
+  test('throws without changing state if it is malformed', () => {
+    const { raft, leader } = leaderFixture()
     const wrong = v2({ version: 2, transition: 'auto', changes: [null, null] as never, context: null })
     expect(() => proposeOnLeader(raft, leader, [command('a'), wrong])).toThrow(TypeError)
     expect([raft.log.lastIndex, leader.uncommittedSize, leader.pendingConfIndex]).toEqual([2, 0, 1])
   })
 
-  // Broken: the list of what is refused was copied for each, and half a minute went by.
-  test('of 40,000 membership changes in one message takes no longer than one by one', () => {
-    const { raft, leader } = bareLeader()
+  // Guards against quadratic copying of the rejections.
+  test('is accepted once in a batch of 40,000', () => {
+    const { raft, leader } = leaderFixture()
     const changes = Array.from({ length: 40_000 }, (_, i) => v1('AddNode', i + 4))
     const refused = proposeOnLeader(raft, leader, changes)
     expect(refused).toHaveLength(39_999)

@@ -1,4 +1,4 @@
-/** How a node comes back: what it takes from its storage, and what it refuses to start with (figure 2, thesis §3.8). */
+/** Restoring and validating persisted state at startup (figure 2, thesis §3.8). */
 
 import { type HardState, type LogReader, MemStorage, OptionsError, RawNode, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -14,7 +14,7 @@ const add = (nodeId: number, index: number) =>
     change: { version: 1, type: 'AddNode', nodeId, context: null },
   }) as const
 
-/** A snapshot at 3 of term 1, and entries 4 to 8 of term 2; 6 are committed. */
+/** Returns a storage with a snapshot at index 3 (term 1), and by default entries 4 to 8 (term 2) and commit index 6. */
 function stored(
   hardState: HardState | null = { term: 2, vote: 3, commit: 6 },
   terms: readonly number[] = [2, 2, 2, 2, 2],
@@ -25,14 +25,14 @@ function stored(
   return storage
 }
 
-test('a node whose storage cannot give its snapshot now starts where its log begins', () => {
+test('a node starts at the beginning of its log if the snapshot is temporarily unavailable', () => {
   const storage = stored()
   Object.defineProperty(storage, 'snapshot', { value: () => 'temporarily-unavailable' })
   expect(new Solo({ storage }).node.status()).toMatchObject({ applied: 3, firstIndex: 4, commit: 6 })
 })
 
-describe('a node that comes back', () => {
-  test('has its term, its vote and its log, and is a follower of nobody', () => {
+describe('a restarted node', () => {
+  test('restores its term, vote and log as a follower without a leader', () => {
     const { node } = new Solo({ storage: stored() })
     expect(node.status()).toMatchObject({
       role: 'follower',
@@ -46,17 +46,17 @@ describe('a node that comes back', () => {
     })
   })
 
-  test('hands out what is committed behind the snapshot, which the state machine is restored from', () => {
-    const solo = new Solo({ storage: stored() }).finish()
+  test('delivers the committed entries after the snapshot', () => {
+    const solo = new Solo({ storage: stored() }).stabilize()
     expect(solo.applied.map(({ index }) => index)).toEqual([4, 5, 6])
   })
 
-  test('hands out nothing that the state machine has applied', () => {
-    const solo = new Solo({ storage: stored(), applied: 5 }).finish()
+  test('does not deliver applied entries again', () => {
+    const solo = new Solo({ storage: stored(), applied: 5 }).stabilize()
     expect(solo.applied.map(({ index }) => index)).toEqual([6])
   })
 
-  test('has the membership of the snapshot, with the changes that were applied since', () => {
+  test('restores the snapshot’s configuration and replays the applied changes', () => {
     const storage = stored()
     storage.append({ hardState: null, entries: [add(4, 5), add(5, 6)], snapshot: null, mustSync: true })
     expect(new Solo({ storage }).confState).toEqual(confState())
@@ -68,14 +68,14 @@ describe('a node that comes back', () => {
     expect(new Solo({ storage: first, applied: 4 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
   })
 
-  test('leaves out a change that was impossible then, too', () => {
+  test('skips an invalid change during replay', () => {
     const storage = stored()
     const leave = { type: 'EntryConfChangeV2', term: 2, index: 5, change: null } as const
     storage.append({ hardState: null, entries: [leave, add(4, 6)], snapshot: null, mustSync: true })
     expect(new Solo({ storage, applied: 6 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
   })
 
-  test('takes the snapshot for committed, even if an older commit index is all that was kept', () => {
+  test('raises its commit index to the snapshot index', () => {
     const storage = stored()
     storage.createSnapshot(5, confState(), bytes(''))
     storage.append({
@@ -87,16 +87,16 @@ describe('a node that comes back', () => {
     expect(new Solo({ storage }).node.status()).toMatchObject({ commit: 5, applied: 5 })
   })
 
-  test('applies from behind the snapshot, though its membership may be a later one', () => {
+  test('applies from the snapshot even if the stored configuration is newer', () => {
     const storage = stored()
     const later = { confState: confState({ voters: [1, 2] }), index: 6 }
-    const solo = new Solo({ storage: Object.assign(storage, { confState: () => later }) }).finish()
+    const solo = new Solo({ storage: Object.assign(storage, { confState: () => later }) }).stabilize()
 
     expect(solo.applied.map(({ index }) => index)).toEqual([4, 5, 6])
     expect(solo.confState).toEqual(confState({ voters: [1, 2] }))
   })
 
-  test('takes what was applied for committed: a commit index may be lost that was written without a sync', () => {
+  test('raises an unsynced commit index to the applied index', () => {
     const { node } = new Solo({ storage: stored({ term: 2, vote: 3, commit: 4 }), applied: 6 })
     expect(node.status()).toMatchObject({ commit: 6, applied: 6 })
   })
@@ -104,28 +104,28 @@ describe('a node that comes back', () => {
 
 describe('a node does not start', () => {
   test.each([
-    ['with entries and no hard state', stored(null), /hardState\(\) with null, .* a vote was lost/],
+    ['with entries and no hard state', stored(null), /null from hardState\(\), .* a vote may have been lost/],
     [
       'with a commit index beyond the log',
       stored({ term: 2, vote: null, commit: 9 }),
       /ends at 8, before commit index 9: entries were lost/,
     ],
     [
-      'with an entry of a later term than its own',
+      'with entries of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 6 }),
-      /its log is of term 2, later than 1: a vote was lost/,
+      /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
     ],
     [
-      'with a single entry, of a later term than its own',
+      'with a single entry of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 3 }, [2]),
-      /its log is of term 2, later than 1: a vote was lost/,
+      /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
     ],
-  ])('%s: something was lost', (_, storage, says) => {
+  ])('%s', (_, storage, pattern) => {
     expect(() => new RawNode({ id: 1, storage })).toThrow(StorageError)
-    expect(() => new RawNode({ id: 1, storage })).toThrow(says)
+    expect(() => new RawNode({ id: 1, storage })).toThrow(pattern)
   })
 
-  test('when the log begins behind its membership', () => {
+  test('with a gap between the stored configuration and the log', () => {
     const storage = stored()
     storage.createSnapshot(6, confState(), bytes(''))
     storage.compact(6)
@@ -137,7 +137,7 @@ describe('a node does not start', () => {
 
   test.each([
     ['before the stored log begins', 2],
-    ['beyond what the log holds', 9],
+    ['past the last index', 9],
   ])('with `applied` %s', (_, applied) => {
     const act = (): unknown => new RawNode({ id: 1, storage: stored(), applied })
     expect(act).toThrow(OptionsError)
@@ -147,7 +147,7 @@ describe('a node does not start', () => {
 
 describe('with lease reads (thesis §6.4.1)', () => {
   const lease = { readOnly: 'lease-based', checkQuorum: true, electionTick: 4 } as const
-  const asksFor = {
+  const voteRequest = {
     type: 'MsgVote',
     from: 2,
     to: 1,
@@ -159,26 +159,26 @@ describe('with lease reads (thesis §6.4.1)', () => {
     committed: null,
   } as const
 
-  test('a node that comes back votes for nobody for an election timeout: it may have promised so', () => {
+  test('a restarted node does not vote for an election timeout', () => {
     const solo = new Solo({ storage: stored(), ...lease })
-    solo.step(asksFor)
+    solo.step(voteRequest)
     expect(solo.takeSent()).toEqual([])
     for (let i = 0; i < 4; i++) solo.node.tick()
-    solo.step(asksFor)
-    expect(solo.takeType('MsgVoteResp')).toMatchObject([{ reject: false }])
+    solo.step(voteRequest)
+    expect(solo.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
   })
 
-  test('a node promises nothing that it would not know of any more: its first answer waits for the write', () => {
-    const promised = new Solo({ ...lease, asyncStorageWrites: true })
-    promised.node.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: 1, commit: 1, context: 1 })
-    const { messages, storageAppend } = promised.node.ready()
+  test('a node confirms a lease only after persisting its term, and honors it after a restart', () => {
+    const solo = new Solo({ ...lease, asyncStorageWrites: true })
+    solo.node.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: 1, commit: 1, context: 1 })
+    const { messages, storageAppend } = solo.node.ready()
     expect(messages).toEqual([])
     expect(storageAppend?.responses).toMatchObject([{ type: 'MsgHeartbeatResp', context: 1 }])
-    promised.storage.append({ ...storageAppend!, mustSync: true })
+    solo.storage.append({ ...storageAppend!, mustSync: true })
 
-    const again = new Solo({ ...lease, storage: promised.storage })
-    again.step(asksFor)
-    expect(again.takeSent()).toEqual([])
+    const restarted = new Solo({ ...lease, storage: solo.storage })
+    restarted.step(voteRequest)
+    expect(restarted.takeSent()).toEqual([])
   })
 })
 
@@ -191,12 +191,12 @@ describe('election timeouts (§5.2)', () => {
     [-1, 10],
     [7, 19],
     [NaN, 10],
-  ])('a draw of %d gives %i ticks, within one and two timeouts', (drawn, ticks) => {
+  ])('a random value of %d gives %i ticks', (drawn, ticks) => {
     const { node } = new Solo({ random: () => drawn })
     expect(node.status().randomizedElectionTimeout).toBe(ticks)
   })
 
-  test('are drawn anew with each change of role', () => {
+  test('are randomized again on each role change', () => {
     let calls = 0
     const solo = new Solo({ random: () => (calls++ % 10) / 10 })
     const before = calls
@@ -205,20 +205,20 @@ describe('election timeouts (§5.2)', () => {
   })
 })
 
-describe('a snapshot of a later term than the node has heard of', () => {
-  /** Restored from a backup: the snapshot is all there is. */
+describe('the term of a snapshot', () => {
+  /** Returns a storage that has only a snapshot, as after restoring a backup. */
   function backup(): MemStorage {
     const storage = new MemStorage()
     storage.append({ hardState: null, entries: [], snapshot: snapshotAt(9, 7), mustSync: true })
     return storage
   }
 
-  test('says that there was an election: the next one is in a later term', () => {
+  test('raises a lower term at startup', () => {
     const solo = new Solo({ storage: backup() })
     expect(solo.node.status()).toMatchObject({ term: 7, vote: null, commit: 9 })
     solo.elect()
     expect(solo.node.status()).toMatchObject({ role: 'leader', term: 8 })
-    expect(solo.takeType('MsgApp')).toMatchObject([
+    expect(solo.takeSentOf('MsgApp')).toMatchObject([
       { term: 8, prevLogTerm: 7 },
       { term: 8, prevLogTerm: 7 },
     ])
@@ -226,8 +226,8 @@ describe('a snapshot of a later term than the node has heard of', () => {
 
   test.each([
     ['no hard state', null],
-    ['an older one, whose vote was for that term', { term: 3, vote: 2, commit: 9 }],
-  ] as const)('is written down before anything that follows from it: with %s', (_, hardState) => {
+    ['an older hard state', { term: 3, vote: 2, commit: 9 }],
+  ] as const)('is persisted along with the next entries, given %s', (_, hardState) => {
     const storage = backup()
     storage.append({ hardState, entries: [], snapshot: null, mustSync: true })
     const solo = new Solo({ storage })
@@ -239,11 +239,11 @@ describe('a snapshot of a later term than the node has heard of', () => {
     expect(new Solo({ storage }).node.status()).toMatchObject({ term: 7, lastIndex: 10 })
   })
 
-  test('of the first term is what a group begins with, and says nothing', () => {
+  test('is ignored for the bootstrap snapshot', () => {
     expect(new Solo().node.status()).toMatchObject({ term: 0, commit: 1 })
   })
 
-  test('raises the term when an application sends it before any election', () => {
+  test('raises the term when the application sends the snapshot before any election', () => {
     const solo = new Solo({ storage: new MemStorage() })
     solo.step(message('MsgSnap', { term: 0, session: null, snapshot: snapshotAt(9, 7) }))
     expect(solo.node.status()).toMatchObject({ term: 7, leader: null, commit: 9 })

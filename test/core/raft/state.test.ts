@@ -1,21 +1,21 @@
 import { describe, expect, test } from 'vitest'
 import { forgetLeader, leaderOf, trace } from '../../../src/core/raft/state.ts'
 import { becomeFollower, becomePreCandidate } from '../../../src/core/raft/transitions.ts'
-import { bare, bareLeader } from '../../support/bare.ts'
+import { raftFixture, leaderFixture } from '../../support/raft-fixture.ts'
 
-describe('the leader that a node knows of', () => {
-  test('is whom it follows, itself, or nobody', () => {
-    const { raft } = bare()
+describe('the known leader', () => {
+  test('depends on the role', () => {
+    const { raft } = raftFixture()
     expect(leaderOf(raft)).toBeNull()
     becomeFollower(raft, 2, 3)
     expect(leaderOf(raft)).toBe(3)
     becomePreCandidate(raft, 'timeout')
     expect(leaderOf(raft)).toBeNull()
-    expect(leaderOf(bareLeader().raft)).toBe(1)
+    expect(leaderOf(leaderFixture().raft)).toBe(1)
   })
 
-  test('is forgotten on demand, in the same term, and the trace is told once', () => {
-    const { raft, events } = bare()
+  test('is cleared by forgetLeader, which keeps the term and traces once', () => {
+    const { raft, events } = raftFixture()
     becomeFollower(raft, 2, 3)
     events.length = 0
     forgetLeader(raft)
@@ -24,20 +24,20 @@ describe('the leader that a node knows of', () => {
     expect(events).toEqual([{ node: 1, term: 2, type: 'leaderChanged', leader: null }])
   })
 
-  test('is not forgotten where leases rest on it, nor by a leader', () => {
-    const { raft } = bare({ readOnly: 'lease-based' })
+  test('is not cleared with lease reads or on a leader', () => {
+    const { raft } = raftFixture({ readOnly: 'lease-based' })
     becomeFollower(raft, 2, 3)
     forgetLeader(raft)
     expect(leaderOf(raft)).toBe(3)
 
-    const { raft: leading } = bareLeader()
-    forgetLeader(leading)
-    expect(leaderOf(leading)).toBe(1)
+    const { raft: leader } = leaderFixture()
+    forgetLeader(leader)
+    expect(leaderOf(leader)).toBe(1)
   })
 })
 
-test('the trace is told with node and term of the moment', () => {
-  const { raft, events } = bare()
+test('trace adds the node id and the current term to an event', () => {
+  const { raft, events } = raftFixture()
   raft.term = 7
   trace(raft, { type: 'leaderElected' })
   expect(events).toEqual([{ node: 1, term: 7, type: 'leaderElected' }])

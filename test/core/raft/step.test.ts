@@ -1,64 +1,72 @@
 import { LogLostError, type PeerMessage } from 'quorate'
 import { describe, expect, test } from 'vitest'
+import { etcdCompat } from '../../../src/core/deviations.ts'
 import { campaign } from '../../../src/core/raft/election.ts'
 import { step, storageAppended, storageApplied } from '../../../src/core/raft/step.ts'
 import { becomePreCandidate } from '../../../src/core/raft/transitions.ts'
-import { bare, type BareOptions, bareLeader, sentBy, typesOf } from '../../support/bare.ts'
+import {
+  raftFixture,
+  type FixtureOptions,
+  leaderFixture,
+  drainOutbox,
+  typesOf,
+} from '../../support/raft-fixture.ts'
 import { confState, entriesOf, entry, snapshotAt } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
 
-/** A follower of node 3 in term 4 with a log up to 3; it has just heard from its leader. */
-function follower(options: BareOptions = {}) {
-  const given = bare({ log: entriesOf([1, 4], 2), electionTick: 10, ...options })
-  Object.assign(given.raft, { term: 4, role: { name: 'follower', leader: 3 } })
-  return given
+/** Returns a follower in term 4 with last index 3, which has just heard from its leader, node 3. */
+function follower(options: FixtureOptions = {}) {
+  const fixture = raftFixture({ log: entriesOf([1, 4], 2), electionTick: 10, ...options })
+  Object.assign(fixture.raft, { term: 4, role: { name: 'follower', leader: 3 } })
+  return fixture
 }
 
 const none = { now: [], later: [] }
-const either = ['MsgVote', 'MsgPreVote'] as const
+const requestTypes = ['MsgVote', 'MsgPreVote'] as const
 
-describe('a request for a vote is not even heard (thesis §4.2.3)', () => {
-  const ignored = (parts: object, m: PeerMessage, options: BareOptions = {}) => {
+describe('vote requests during a leader lease (thesis §4.2.3)', () => {
+  const ignored = (overrides: object, m: PeerMessage, options: FixtureOptions = {}) => {
     const { raft, events } = follower({ checkQuorum: true, ...options })
-    Object.assign(raft, parts)
+    Object.assign(raft, overrides)
     step(raft, m)
-    const why = events.some(({ type }) => type === 'voteIgnored')
-    expect(why).toBe(events.length === 1 && raft.term === 4 && sentBy(raft).later.length === 0)
-    return why
+    const wasIgnored = events.some(({ type }) => type === 'voteIgnored')
+    expect(wasIgnored).toBe(events.length === 1 && raft.term === 4 && drainOutbox(raft).later.length === 0)
+    return wasIgnored
   }
-  const ask = (type: (typeof either)[number], parts: object = {}) => message(type, { term: 5, ...parts })
+  const request = (type: (typeof requestTypes)[number], overrides: object = {}) =>
+    message(type, { term: 5, ...overrides })
 
-  test.each(either)('%s, while the leader was heard from within the shortest election timeout', (type) => {
-    expect(ignored({ electionElapsed: 9 }, ask(type))).toBe(true)
-    expect(ignored({ electionElapsed: 10 }, ask(type))).toBe(false)
+  test.each(requestTypes)('%s is ignored within electionTick ticks of leader contact', (type) => {
+    expect(ignored({ electionElapsed: 9 }, request(type))).toBe(true)
+    expect(ignored({ electionElapsed: 10 }, request(type))).toBe(false)
   })
 
-  test.each(either)('%s, unless no leader is known', (type) => {
-    expect(ignored({ role: { name: 'follower', leader: null } }, ask(type))).toBe(false)
+  test.each(requestTypes)('%s is handled if no leader is known', (type) => {
+    expect(ignored({ role: { name: 'follower', leader: null } }, request(type))).toBe(false)
   })
 
-  test.each(either)('%s, unless it is about this term or an earlier one', (type) => {
-    for (const term of [3, 4]) expect(ignored({}, ask(type, { term }))).toBe(false)
+  test.each(requestTypes)('%s is handled if its term is not higher', (type) => {
+    for (const term of [3, 4]) expect(ignored({}, request(type, { term }))).toBe(false)
   })
 
-  test.each(either)('%s, unless the leader itself has sent the candidate (thesis §3.10)', (type) => {
-    expect(ignored({ promisedUntil: 9 }, ask(type, { transfer: true }))).toBe(false)
+  test.each(requestTypes)('%s is handled for a leadership transfer (thesis §3.10)', (type) => {
+    expect(ignored({ leaseExpiresAt: 9 }, request(type, { transfer: true }))).toBe(false)
   })
 
-  test.each(either)('%s, only with the check of the quorum', (type) => {
-    expect(ignored({}, ask(type), { checkQuorum: false, preVote: true })).toBe(false)
+  test.each(requestTypes)('%s is handled without checkQuorum', (type) => {
+    expect(ignored({}, request(type), { checkQuorum: false, preVote: true })).toBe(false)
   })
 
-  test.each(either)('%s, while this node has promised a leader so, whatever it knows else', (type) => {
-    const promised = { ticks: 8, promisedUntil: 9, role: { name: 'follower', leader: null } }
+  test.each(requestTypes)('%s is ignored in any term until a confirmed read lease expires', (type) => {
+    const leased = { ticks: 8, leaseExpiresAt: 9, role: { name: 'follower', leader: null } }
     for (const term of [3, 4, 5])
-      expect(ignored(promised, ask(type, { term }), { checkQuorum: false })).toBe(true)
-    expect(ignored({ ...promised, ticks: 9 }, ask(type))).toBe(false)
+      expect(ignored(leased, request(type, { term }), { checkQuorum: false })).toBe(true)
+    expect(ignored({ ...leased, ticks: 9 }, request(type))).toBe(false)
   })
 
-  test('and the trace is told whose it was', () => {
+  test('an ignored request is traced', () => {
     const { raft, events } = follower({ checkQuorum: true })
-    for (const type of either) step(raft, ask(type))
+    for (const type of requestTypes) step(raft, request(type))
     expect(events).toEqual(
       [false, true].map((preVote) => ({
         node: 1,
@@ -71,14 +79,14 @@ describe('a request for a vote is not even heard (thesis §4.2.3)', () => {
     )
   })
 
-  test('also by the leader itself', () => {
-    const { raft, leader } = bareLeader({ checkQuorum: true })
+  test('a leader ignores a request with a higher term', () => {
+    const { raft, leader } = leaderFixture({ checkQuorum: true })
     step(raft, message('MsgVote', { term: 9, lastLogIndex: 9, lastLogTerm: 9 }))
     expect([raft.term, raft.role]).toEqual([1, leader])
   })
 })
 
-describe('a message of a later term (§5.1)', () => {
+describe('a message with a higher term (§5.1)', () => {
   test.each([
     [message('MsgApp', { term: 6 }), 2],
     [message('MsgHeartbeat', { term: 6 }), 2],
@@ -91,15 +99,15 @@ describe('a message of a later term (§5.1)', () => {
     [message('MsgPreVoteResp', { term: 6, reject: true }), null],
     [message('MsgReadIndexResp', { term: 6 }), null],
     [message('MsgTransferLeader', { term: 6 }), null],
-  ])('takes this node into that term, and names its leader or not %#', (m, leader) => {
-    for (const { raft } of [follower({ checkQuorum: false }), bareLeader({ checkQuorum: false })]) {
+  ])('makes the node a follower in that term (%#)', (m, leader) => {
+    for (const { raft } of [follower({ checkQuorum: false }), leaderFixture({ checkQuorum: false })]) {
       step(raft, m)
       expect(raft).toMatchObject({ term: 6, role: { name: 'follower', leader } })
     }
   })
 
   test.each([message('MsgPreVote', { term: 6 }), message('MsgPreVoteResp', { term: 6 })])(
-    'does not if it only asks about that term, or says yes to who asked %#',
+    'keeps the term if it is a pre-vote request or grant (%#)',
     (m) => {
       const { raft } = follower({ checkQuorum: false })
       step(raft, m)
@@ -107,24 +115,24 @@ describe('a message of a later term (§5.1)', () => {
     },
   )
 
-  test('is handled there: a word to stand for election raises the term once more', () => {
+  test('is handled in the new term, so MsgTimeoutNow increments the term again', () => {
     const { raft } = follower()
     step(raft, message('MsgTimeoutNow', { term: 6 }))
     expect(raft).toMatchObject({ term: 7, role: { name: 'candidate' } })
   })
 })
 
-describe('a message of an earlier term (§5.1)', () => {
-  const answer = (options: BareOptions, m: PeerMessage) => {
+describe('messages with a stale term (§5.1)', () => {
+  const receive = (options: FixtureOptions, m: PeerMessage) => {
     const { raft, events } = follower({ preVote: false, checkQuorum: false, ...options })
     expect(step(raft, m)).toBeNull()
     expect(raft).toMatchObject({ term: 4, vote: null, role: { leader: 3 } })
-    return { ...sentBy(raft), events }
+    return { ...drainOutbox(raft), events }
   }
 
-  test.each(['MsgApp', 'MsgHeartbeat'] as const)('%s: its sender is told that its time is over', (type) => {
+  test.each(['MsgApp', 'MsgHeartbeat'] as const)('%s gets a response with the current term', (type) => {
     for (const options of [{}, { preVote: true }, { checkQuorum: true }]) {
-      const { now, later, events } = answer(options, message(type, { term: 3 }))
+      const { now, later, events } = receive(options, message(type, { term: 3 }))
       expect([now, events]).toEqual([[], []])
       expect(later).toMatchObject([
         { type: 'MsgAppResp', to: 2, term: 4, match: 0, session: 0, reject: false },
@@ -136,23 +144,25 @@ describe('a message of an earlier term (§5.1)', () => {
     [{}, 0],
     [{ preVote: true }, 1],
     [{ checkQuorum: true }, 1],
-  ])('in the reference only if it is needed: %j', (options, answers) => {
-    const reference = { ...options, etcdCompat: true }
-    const { later, events } = answer(reference, message('MsgApp', { term: 3 }))
-    expect([later.length, events.length]).toEqual([answers, 1 - answers])
+  ])('with etcdCompat MsgApp gets a response only with preVote or checkQuorum: %j', (options, responses) => {
+    const compat = { ...options, ...etcdCompat }
+    const { later, events } = receive(compat, message('MsgApp', { term: 3 }))
+    expect([later.length, events.length]).toEqual([responses, 1 - responses])
   })
 
   test.each([
     ['MsgVote', 'MsgVoteResp'],
     ['MsgPreVote', 'MsgPreVoteResp'],
-  ] as const)('%s: it is refused, with our term', (type, response) => {
-    const { later, events } = answer({}, message(type, { term: 3, lastLogIndex: 9, lastLogTerm: 3 }))
+  ] as const)('%s is rejected with the current term', (type, response) => {
+    const { later, events } = receive({}, message(type, { term: 3, lastLogIndex: 9, lastLogTerm: 3 }))
     expect(later).toMatchObject([{ type: response, from: 1, to: 2, term: 4, reject: true }])
-    expect(events).toMatchObject([{ type: 'voteRefused', why: 'stale-term', preVote: type === 'MsgPreVote' }])
+    expect(events).toMatchObject([
+      { type: 'voteRejected', reason: 'stale-term', preVote: type === 'MsgPreVote' },
+    ])
   })
 
-  test('the reference answers only who asks around', () => {
-    const counts = either.map((type) => answer({ etcdCompat: true }, message(type, { term: 3 })).later.length)
+  test('with etcdCompat MsgPreVote gets a response but MsgVote does not', () => {
+    const counts = requestTypes.map((type) => receive(etcdCompat, message(type, { term: 3 })).later.length)
     expect(counts).toEqual([0, 1])
   })
 
@@ -165,47 +175,44 @@ describe('a message of an earlier term (§5.1)', () => {
     'MsgVoteResp',
     'MsgPreVoteResp',
     'MsgReadIndexResp',
-  ] as const)('%s: it is passed over, and the trace is told', (type) => {
-    const { now, later, events } = answer({ checkQuorum: true, preVote: true }, message(type, { term: 3 }))
+  ] as const)('%s is ignored and traced', (type) => {
+    const { now, later, events } = receive({ checkQuorum: true, preVote: true }, message(type, { term: 3 }))
     expect([now, later]).toEqual([[], []])
     expect(events).toEqual([
-      { node: 1, term: 4, type: 'messageIgnored', from: 2, message: type, why: 'stale-term' },
+      { node: 1, term: 4, type: 'messageIgnored', from: 2, message: type, reason: 'stale-term' },
     ])
   })
 
-  test('a proposal and a read are of no term', () => {
+  test('proposals and reads have no term and are never stale', () => {
     const { raft } = follower()
     for (const type of ['MsgProp', 'MsgReadIndex'] as const) expect(step(raft, message(type))).toBeNull()
-    expect(sentBy(raft).now).toMatchObject([
+    expect(drainOutbox(raft).now).toMatchObject([
       { type: 'MsgProp', to: 3 },
       { type: 'MsgReadIndex', to: 3 },
     ])
   })
 
-  test('without a term it is of the present one to the reference, and of one before any other to us', () => {
-    const heard = [true, false].map((etcdCompat) => {
-      const { raft } = follower({ etcdCompat })
-      raft.electionElapsed = 7
-      step(raft, message('MsgHeartbeat', { from: 3, term: 0 }))
-      return raft.electionElapsed === 0
-    })
-    expect(heard).toEqual([true, false])
+  test('term 0 is stale', () => {
+    const { raft } = follower({})
+    raft.electionElapsed = 7
+    step(raft, message('MsgHeartbeat', { from: 3, term: 0 }))
+    expect(raft.electionElapsed).toBe(7)
   })
 })
 
-describe('who stands for election or asks around', () => {
-  const standing = {
+describe('during a campaign', () => {
+  const campaigning = {
     candidate: () => {
-      const given = bare()
-      campaign(given.raft, 'campaign', false)
-      sentBy(given.raft)
-      return given
+      const fixture = raftFixture()
+      campaign(fixture.raft, 'campaign', false)
+      drainOutbox(fixture.raft)
+      return fixture
     },
     'pre-candidate': () => {
-      const given = bare()
-      given.raft.term = 1
-      becomePreCandidate(given.raft, 'timeout')
-      return given
+      const fixture = raftFixture()
+      fixture.raft.term = 1
+      becomePreCandidate(fixture.raft, 'timeout')
+      return fixture
     },
   }
 
@@ -216,32 +223,32 @@ describe('who stands for election or asks around', () => {
     ['candidate', message('MsgSnap', { session: null }), null],
     ['pre-candidate', message('MsgApp'), 2],
     ['pre-candidate', message('MsgHeartbeat'), 2],
-  ] as const)('as %s follows who leads its term, and keeps its vote (§5.2) %#', (name, m, leader) => {
-    const { raft } = standing[name]()
+  ] as const)('a %s follows a leader of its term and keeps its vote (§5.2) %#', (name, m, leader) => {
+    const { raft } = campaigning[name]()
     const { vote } = raft
     step(raft, m)
     expect(raft).toMatchObject({ term: 1, vote, role: { name: 'follower', leader } })
-    const { now, later } = sentBy(raft)
+    const { now, later } = drainOutbox(raft)
     expect([...now, ...later]).toMatchObject([{ to: 2, term: 1 }])
   })
 
   test.each(['MsgTimeoutNow', 'MsgTransferLeader', 'MsgAppResp', 'MsgVote', 'MsgPreVote'] as const)(
-    'goes on whatever else is said in its term: %s',
+    '%s in the same term does not end the campaign',
     (type) => {
-      const { raft } = standing.candidate()
+      const { raft } = campaigning.candidate()
       const { role } = raft
       step(raft, message(type))
       expect(raft.role).toBe(role)
     },
   )
 
-  test('drops what is proposed', () => {
-    expect(step(standing.candidate().raft, message('MsgProp'))).toBe('no-leader')
+  test('proposals are dropped', () => {
+    expect(step(campaigning.candidate().raft, message('MsgProp'))).toBe('no-leader')
   })
 })
 
-describe('a heartbeat that tells of a commit beyond the log', () => {
-  const hears = (term: number, commit: number, make = () => follower().raft) => {
+describe('a commit index past the end of the log', () => {
+  const heartbeatError = (term: number, commit: number, make = () => follower().raft) => {
     const raft = make()
     const before = raft.term
     try {
@@ -253,21 +260,21 @@ describe('a heartbeat that tells of a commit beyond the log', () => {
     }
   }
 
-  test('is the end of this node, in its term and in a later one, and before anything changes', () => {
+  test('throws LogLostError in a heartbeat, without changing the term', () => {
     for (const term of [4, 5]) {
-      expect(hears(term, 4)).toBeInstanceOf(LogLostError)
-      expect(hears(term, 4)).toMatchObject({ commit: 4, lastIndex: 3 })
-      expect(hears(term, 3)).toBeNull()
+      expect(heartbeatError(term, 4)).toBeInstanceOf(LogLostError)
+      expect(heartbeatError(term, 4)).toMatchObject({ commit: 4, lastIndex: 3 })
+      expect(heartbeatError(term, 3)).toBeNull()
     }
   })
 
-  test('is nothing from a term that is over, nor to the leader of the term', () => {
-    expect(hears(3, 99)).toBeNull()
-    expect(hears(1, 99, () => bareLeader().raft)).toBeNull()
-    expect(hears(2, 99, () => bareLeader().raft)).toBeInstanceOf(LogLostError)
+  test('is ignored in a stale heartbeat or by the leader of that term', () => {
+    expect(heartbeatError(3, 99)).toBeNull()
+    expect(heartbeatError(1, 99, () => leaderFixture().raft)).toBeNull()
+    expect(heartbeatError(2, 99, () => leaderFixture().raft)).toBeInstanceOf(LogLostError)
   })
 
-  test('is not expected of entries, which may come in parts', () => {
+  test('is allowed in MsgApp, which may carry only part of the log', () => {
     const { raft } = follower()
     step(
       raft,
@@ -277,12 +284,12 @@ describe('a heartbeat that tells of a commit beyond the log', () => {
   })
 })
 
-describe('a write that is done', () => {
+describe('storageAppended', () => {
   test.each([
-    ['makes the entries stable', { term: 4, index: 3 }, 4, 4],
-    ['of a part of them makes these stable', { term: 1, index: 2 }, 4, 3],
-    ['that was asked for in another term says nothing of them', { term: 4, index: 3 }, 3, 2],
-    ['of an entry that is of another term now says nothing', { term: 3, index: 3 }, 4, 2],
+    ['marks all written entries stable', { term: 4, index: 3 }, 4, 4],
+    ['marks a written prefix stable', { term: 1, index: 2 }, 4, 3],
+    ['ignores a write from a previous term', { term: 4, index: 3 }, 3, 2],
+    ['ignores a write whose last entry was replaced', { term: 3, index: 3 }, 4, 2],
   ])('%s', (_, lastEntry, term, offset) => {
     const { raft } = follower()
     storageAppended(raft, term, lastEntry, null)
@@ -290,7 +297,7 @@ describe('a write that is done', () => {
   })
 
   test.each([4, 2])(
-    'of a snapshot holds in every term: it is applied, with its membership (asked for in %i)',
+    'applies a snapshot and its configuration regardless of the term of the write (%i)',
     (term) => {
       const { raft } = follower()
       const snapshot = snapshotAt(9, 1, [1, 2])
@@ -301,7 +308,7 @@ describe('a write that is done', () => {
     },
   )
 
-  test('of a snapshot that another has overtaken leaves that one pending', () => {
+  test('keeps a newer snapshot pending', () => {
     const { raft } = follower()
     raft.log.restore(snapshotAt(12, 1))
     storageAppended(raft, 4, null, snapshotAt(9, 1))
@@ -309,33 +316,33 @@ describe('a write that is done', () => {
   })
 })
 
-describe('what is applied', () => {
-  test('is noted, and makes room for proposals', () => {
-    const { raft, leader } = bareLeader({ log: [entry(2, 1, 'abc'), entry(3, 1, 'de')], commit: 3 })
+describe('storageApplied', () => {
+  test('advances the applied index and reduces the uncommitted size', () => {
+    const { raft, leader } = leaderFixture({ log: [entry(2, 1, 'abc'), entry(3, 1, 'de')], commit: 3 })
     leader.uncommittedSize = 7
     storageApplied(raft, { entries: [entry(2, 1, 'abc'), entry(3, 1, 'de')] })
     expect([raft.log.applied, leader.uncommittedSize]).toEqual([3, 2])
   })
 
-  test('may be nothing', () => {
+  test('accepts an empty batch', () => {
     const { raft, events } = follower()
     storageApplied(raft, { entries: [] })
-    expect([raft.log.applied, sentBy(raft), events]).toEqual([1, none, []])
+    expect([raft.log.applied, drainOutbox(raft), events]).toEqual([1, none, []])
   })
 })
 
-describe('what is of the present term goes to the role', () => {
-  test('a leader appends what is proposed, or says why not', () => {
-    const { raft, leader } = bareLeader()
+describe('dispatch by role', () => {
+  test('a leader appends a proposal or returns why it was dropped', () => {
+    const { raft, leader } = leaderFixture()
     expect(step(raft, message('MsgProp'))).toBeNull()
     expect(raft.log.lastIndex).toBe(3)
     leader.transferee = 2
     expect(step(raft, message('MsgProp'))).toBe('transferring')
   })
 
-  test('a follower passes over what answers a leader', () => {
+  test('a follower ignores an append response', () => {
     const { raft, events } = follower()
     step(raft, rejection(3, { term: 1, index: 2 }, 4) as PeerMessage)
-    expect([sentBy(raft), typesOf(events)]).toEqual([none, []])
+    expect([drainOutbox(raft), typesOf(events)]).toEqual([none, []])
   })
 })

@@ -1,23 +1,24 @@
 import { describe, expect, test } from 'vitest'
+import { etcdCompat } from '../../../src/core/deviations.ts'
 import { startTransfer } from '../../../src/core/raft/transfer.ts'
 import { tick } from '../../../src/core/raft/tick.ts'
-import { bareLeader, sentBy, typesOf } from '../../support/bare.ts'
+import { leaderFixture, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { message } from '../../support/messages.ts'
 import { Solo } from '../../support/solo.ts'
 
 function ticks(solo: Solo, count: number): Solo {
   for (let i = 0; i < count; i++) solo.node.tick()
-  return solo.finish()
+  return solo.stabilize()
 }
 
 describe('a follower', () => {
-  test('stands for election when its timeout is over, and not before (§5.2)', () => {
+  test('campaigns exactly when its election timeout expires (§5.2)', () => {
     const solo = new Solo({ random: () => 0.3 })
     expect(ticks(solo, 12).node.status().role).toBe('follower')
     expect(ticks(solo, 1).node.status()).toMatchObject({ role: 'candidate', term: 1 })
   })
 
-  test('waits on while it hears from its leader', () => {
+  test('does not campaign while it receives heartbeats', () => {
     const solo = new Solo({ random: () => 0 })
     for (let i = 0; i < 5; i++) {
       ticks(solo, 9)
@@ -26,47 +27,47 @@ describe('a follower', () => {
     expect(solo.node.status()).toMatchObject({ role: 'follower', term: 1, electionElapsed: 0 })
   })
 
-  test('tries again a timeout later, in the next term', () => {
+  test('campaigns again in the next term after another timeout', () => {
     const solo = new Solo({ random: () => 0 })
     expect(ticks(solo, 10).node.status()).toMatchObject({ role: 'candidate', term: 1 })
     expect(ticks(solo, 9).node.status().term).toBe(1)
     expect(ticks(solo, 1).node.status()).toMatchObject({ role: 'candidate', term: 2 })
   })
 
-  test('that is held back tries again a timeout later, and not with every tick', () => {
-    let held = 0
+  test('retries a skipped campaign once per timeout', () => {
+    let skipped = 0
     const solo = new Solo({
       random: () => 0,
-      trace: ({ type }) => void (type === 'electionHeldBack' && held++),
+      trace: ({ type }) => void (type === 'electionSkipped' && skipped++),
     })
     const change = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
     const entry = { type: 'EntryConfChange', term: 1, index: 2, change } as const
     solo.node.step(message('MsgApp', { entries: [entry], commit: 2 }))
     for (let i = 0; i < 30; i++) solo.node.tick()
-    expect(held).toBe(3)
+    expect(skipped).toBe(3)
   })
 })
 
-describe('a leader whose quorum is looked for', () => {
-  test('sends its heartbeats in the same tick', () => {
+describe('the quorum check', () => {
+  test('does not suppress the heartbeats of that tick', () => {
     const solo = new Solo({ checkQuorum: true }).elect().acknowledge()
     ticks(solo, 9).takeSent()
     expect(
       ticks(solo, 1)
-        .takeType('MsgHeartbeat')
+        .takeSentOf('MsgHeartbeat')
         .map(({ to }) => to),
     ).toEqual([2, 3])
   })
 
-  test('and not found does nothing more: it does not even end a joint configuration', () => {
-    // given a joint configuration whose end was dropped, for leadership is being handed over
+  test('does not propose auto-leave in the tick in which it fails', () => {
+    // The transfer makes the leader drop the auto-leave proposal.
     const solo = new Solo({ checkQuorum: true }).elect().acknowledge()
     const changes = [{ type: 'AddLearnerNode', nodeId: 4 }] as const
     solo.node.proposeConfChange({ version: 2, transition: 'implicit', changes, context: null })
     solo.node.transferLeadership(2)
-    solo.finish().acknowledge()
+    solo.stabilize().acknowledge()
     expect(solo.node.status()).toMatchObject({ confState: { autoLeave: true }, transferee: 2, lastIndex: 3 })
-    // when the transfer is over, and nobody has been heard from
+    // The transfer times out, and no follower responds.
     for (let i = 0; i < 20; i++) solo.node.tick()
     expect(solo.node.status()).toMatchObject({ role: 'follower', term: 1, lastIndex: 3 })
   })
@@ -76,22 +77,22 @@ describe('a leader', () => {
   test('sends heartbeats at its interval (§5.2)', () => {
     const solo = new Solo({ heartbeatTick: 3 }).elect()
     solo.takeSent()
-    expect(ticks(solo, 2).takeType('MsgHeartbeat')).toEqual([])
-    expect(ticks(solo, 1).takeType('MsgHeartbeat')).toHaveLength(2)
-    expect(ticks(solo, 6).takeType('MsgHeartbeat')).toHaveLength(4)
+    expect(ticks(solo, 2).takeSentOf('MsgHeartbeat')).toEqual([])
+    expect(ticks(solo, 1).takeSentOf('MsgHeartbeat')).toHaveLength(2)
+    expect(ticks(solo, 6).takeSentOf('MsgHeartbeat')).toHaveLength(4)
   })
 
-  test('tells nobody of a commit beyond what it holds (etcd#10166)', () => {
+  test('does not send a commit index past a follower’s match (etcd#10166)', () => {
     const solo = new Solo().elect()
     solo.acknowledge(2)
     solo.takeSent()
-    expect(ticks(solo, 1).takeType('MsgHeartbeat')).toMatchObject([
+    expect(ticks(solo, 1).takeSentOf('MsgHeartbeat')).toMatchObject([
       { to: 2, commit: 2 },
       { to: 3, commit: 0 },
     ])
   })
 
-  test('steps down when it has heard from no majority for an election timeout (thesis §6.2)', () => {
+  test('steps down after an election timeout without responses from a majority (thesis §6.2)', () => {
     const solo = new Solo({ checkQuorum: true }).elect()
     solo.acknowledge(2)
     expect(ticks(solo, 10).node.status().role).toBe('leader')
@@ -99,7 +100,7 @@ describe('a leader', () => {
     expect(ticks(solo, 1).node.status()).toMatchObject({ role: 'follower', leader: null, term: 1 })
   })
 
-  test('goes on as long as each timeout somebody answers', () => {
+  test('stays while a majority responds in each timeout', () => {
     const solo = new Solo({ checkQuorum: true }).elect()
     for (let i = 0; i < 5; i++) {
       ticks(solo, 9)
@@ -109,53 +110,53 @@ describe('a leader', () => {
     expect(solo.node.status().role).toBe('leader')
   })
 
-  test('goes on for ever without the check', () => {
+  test('stays without responses if checkQuorum is off', () => {
     expect(ticks(new Solo().elect(), 100).node.status().role).toBe('leader')
   })
 })
 
-describe('within an election timeout a leader', () => {
-  function pass(raft: Parameters<typeof tick>[0], count: number): void {
+describe('after an election timeout a leader', () => {
+  function tickTimes(raft: Parameters<typeof tick>[0], count: number): void {
     for (let i = 0; i < count; i++) tick(raft)
   }
 
-  test('that hands over is obeyed, or goes on as leader (thesis §3.10)', () => {
-    const { raft, leader, events } = bareLeader({ checkQuorum: false })
+  test('aborts an unfinished transfer (thesis §3.10)', () => {
+    const { raft, leader, events } = leaderFixture({ checkQuorum: false })
     startTransfer(raft, leader, 2)
-    pass(raft, 9)
+    tickTimes(raft, 9)
     expect(leader.transferee).toBe(2)
-    pass(raft, 1)
+    tickTimes(raft, 1)
     expect(leader.transferee).toBeNull()
-    expect(events.at(-1)).toMatchObject({ type: 'transferAborted', target: 2, why: 'timeout' })
+    expect(events.at(-1)).toMatchObject({ type: 'transferAborted', target: 2, reason: 'timeout' })
   })
 
   test.each([
     [false, 1],
     [true, 0],
-  ])('proposes once more to leave a joint configuration; the reference (%s) does not', (etcdCompat, more) => {
-    const { raft, leader } = bareLeader({ checkQuorum: false, etcdCompat })
+  ])('retries auto-leave unless etcdCompat is set (%s)', (compat, appended) => {
+    const { raft, leader } = leaderFixture({ checkQuorum: false, ...(compat && etcdCompat) })
     raft.config = { ...raft.config, votersOutgoing: [1, 2], autoLeave: true }
     leader.pendingConfIndex = 0
     const { lastIndex } = raft.log
-    pass(raft, 9)
+    tickTimes(raft, 9)
     expect(raft.log.lastIndex).toBe(lastIndex)
-    pass(raft, 1)
-    expect(raft.log.lastIndex).toBe(lastIndex + more)
+    tickTimes(raft, 1)
+    expect(raft.log.lastIndex).toBe(lastIndex + appended)
   })
 
-  test('that hears from nobody says why it goes, and sends no heartbeat any more', () => {
-    const { raft, events } = bareLeader({ checkQuorum: true })
-    pass(raft, 19)
-    sentBy(raft)
-    pass(raft, 1)
+  test('without a quorum traces its step-down and sends no more heartbeats', () => {
+    const { raft, events } = leaderFixture({ checkQuorum: true })
+    tickTimes(raft, 19)
+    drainOutbox(raft)
+    tickTimes(raft, 1)
     expect(raft.role).toEqual({ name: 'follower', leader: null })
-    expect(events).toContainEqual(expect.objectContaining({ type: 'steppedDown', why: 'no-quorum' }))
+    expect(events).toContainEqual(expect.objectContaining({ type: 'steppedDown', reason: 'no-quorum' }))
     expect(typesOf(events).filter((type) => type === 'steppedDown')).toHaveLength(1)
-    expect(sentBy(raft)).toEqual({ now: [], later: [] })
+    expect(drainOutbox(raft)).toEqual({ now: [], later: [] })
   })
 })
 
-describe('forgetting the leader', () => {
+describe('forgetLeader', () => {
   test('lets a follower vote before its timeout', () => {
     const solo = new Solo({ checkQuorum: true })
     solo.step(message('MsgHeartbeat', { from: 3 }))
@@ -163,17 +164,17 @@ describe('forgetting the leader', () => {
     expect(solo.node.status()).toMatchObject({ leader: null, term: 1 })
     solo.takeSent()
     solo.step(message('MsgVote', { term: 2 }))
-    expect(solo.takeType('MsgVoteResp')).toMatchObject([{ reject: false }])
+    expect(solo.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
   })
 
-  test('would break the promise of a lease, so then it is without effect (thesis §6.4.1)', () => {
+  test('has no effect with lease reads (thesis §6.4.1)', () => {
     const solo = new Solo({ checkQuorum: true, readOnly: 'lease-based' })
     solo.step(message('MsgHeartbeat', { from: 3 }))
     solo.node.forgetLeader()
     expect(solo.node.status().leader).toBe(3)
   })
 
-  test('means nothing to a leader or a candidate', () => {
+  test('has no effect on a leader', () => {
     const leader = new Solo().elect()
     leader.node.forgetLeader()
     expect(leader.node.status()).toMatchObject({ role: 'leader', leader: 1 })

@@ -1,68 +1,69 @@
 import { describe, expect, test } from 'vitest'
+import { etcdCompat } from '../../../src/core/deviations.ts'
 import { abortTransfer, continueTransfer, startTransfer } from '../../../src/core/raft/transfer.ts'
-import { type BareOptions, bareLeader, sentBy } from '../../support/bare.ts'
+import { type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { entriesOf } from '../../support/entries.ts'
 
-/** A leader with a log up to 4, of which 2 holds everything and 3 a part; 4 is a learner that holds everything. */
-function leading(options: BareOptions = {}) {
-  const given = bareLeader({ learners: [4], log: entriesOf([1, 1], 2), ...options })
+/** Returns a leader with last index 4. Voter 2 and learner 4 are up-to-date; voter 3 lacks one entry. */
+function setup(options: FixtureOptions = {}) {
+  const fixture = leaderFixture({ learners: [4], log: entriesOf([1, 1], 2), ...options })
   for (const [id, match] of [
     [2, 4],
     [3, 3],
     [4, 4],
   ] as const) {
-    given.leader.progress.get(id)?.maybeUpdate(match)
-    given.leader.progress.get(id)?.becomeReplicate()
+    fixture.leader.progress.get(id)?.maybeUpdate(match)
+    fixture.leader.progress.get(id)?.becomeReplicate()
   }
-  given.leader.transferElapsed = 5
-  return given
+  fixture.leader.transferElapsed = 5
+  return fixture
 }
 
 const timeoutNow = (to: number) => ({ type: 'MsgTimeoutNow', from: 1, to, term: 1 })
-const event = (type: string, parts: object) => ({ node: 1, term: 1, type, ...parts })
+const event = (type: string, overrides: object) => ({ node: 1, term: 1, type, ...overrides })
 
-describe('handing leadership over (thesis §3.10)', () => {
-  test('to a voter that holds the whole log: it is told to stand at once', () => {
-    const { raft, leader, events } = leading()
+describe('startTransfer (thesis §3.10)', () => {
+  test('sends MsgTimeoutNow immediately to an up-to-date voter', () => {
+    const { raft, leader, events } = setup()
     expect(startTransfer(raft, leader, 2)).toBeNull()
     expect([leader.transferee, leader.transferElapsed, leader.timeoutNowSent]).toEqual([2, 0, true])
-    expect(sentBy(raft)).toEqual({ now: [timeoutNow(2)], later: [] })
+    expect(drainOutbox(raft)).toEqual({ now: [timeoutNow(2)], later: [] })
     expect(events).toEqual([event('transferStarted', { target: 2 })])
   })
 
-  test('to one that does not: it is sent what it lacks, and told nothing yet', () => {
-    const { raft, leader } = leading()
+  test('first sends the missing entries to a lagging voter', () => {
+    const { raft, leader } = setup()
     expect(startTransfer(raft, leader, 3)).toBeNull()
     expect([leader.transferee, leader.timeoutNowSent]).toEqual([3, false])
-    expect(sentBy(raft).now).toMatchObject([
+    expect(drainOutbox(raft).now).toMatchObject([
       { type: 'MsgApp', to: 3, prevLogIndex: 3, entries: [{ index: 4 }] },
     ])
   })
 
-  test('to one whose last entries are on their way: it is asked whether they have come', () => {
-    const { raft, leader } = leading()
-    leader.progress.get(3)?.sent(1, 1, 0)
+  test('sends an empty append if the missing entries are already in flight', () => {
+    const { raft, leader } = setup()
+    leader.progress.get(3)?.sentEntries(1, 1, 0)
     startTransfer(raft, leader, 3)
-    expect(sentBy(raft).now).toMatchObject([{ type: 'MsgApp', to: 3, prevLogIndex: 4, entries: [] }])
+    expect(drainOutbox(raft).now).toMatchObject([{ type: 'MsgApp', to: 3, prevLogIndex: 4, entries: [] }])
   })
 
   test.each([
-    ['a stranger', 9, 'not-a-voter'],
+    ['a nonmember', 9, 'not-a-voter'],
     ['a learner', 4, 'not-a-voter'],
     ['the leader itself', 1, 'already-leader'],
-  ] as const)('is refused to %s', (_, target, why) => {
-    const { raft, leader, events } = leading()
-    expect(startTransfer(raft, leader, target)).toBe(why)
+  ] as const)('rejects %s as the target', (_, target, reason) => {
+    const { raft, leader, events } = setup()
+    expect(startTransfer(raft, leader, target)).toBe(reason)
     expect([leader.transferee, leader.transferElapsed, leader.timeoutNowSent]).toEqual([null, 5, false])
-    expect([sentBy(raft).now, events]).toEqual([[], []])
+    expect([drainOutbox(raft).now, events]).toEqual([[], []])
   })
 
-  test('leaves the clock of the quorum check alone; in the reference it is one clock', () => {
-    for (const [etcdCompat, elapsed] of [
+  test('does not reset the checkQuorum timer, except with etcdCompat', () => {
+    for (const [compat, elapsed] of [
       [false, 7],
       [true, 0],
     ] as const) {
-      const { raft, leader } = leading({ etcdCompat })
+      const { raft, leader } = setup(compat ? etcdCompat : {})
       raft.electionElapsed = 7
       startTransfer(raft, leader, 3)
       expect(raft.electionElapsed).toBe(elapsed)
@@ -70,67 +71,67 @@ describe('handing leadership over (thesis §3.10)', () => {
   })
 })
 
-describe('while leadership is being handed to 3', () => {
-  function handing() {
-    const given = leading()
-    startTransfer(given.raft, given.leader, 3)
-    sentBy(given.raft)
-    given.events.length = 0
-    given.leader.transferElapsed = 5
-    return given
+describe('during a transfer to node 3', () => {
+  function transferring() {
+    const fixture = setup()
+    startTransfer(fixture.raft, fixture.leader, 3)
+    drainOutbox(fixture.raft)
+    fixture.events.length = 0
+    fixture.leader.transferElapsed = 5
+    return fixture
   }
 
-  test('the same again is the same transfer, whose time goes on', () => {
-    const { raft, leader, events } = handing()
+  test('a repeated request does not restart the timer', () => {
+    const { raft, leader, events } = transferring()
     expect(startTransfer(raft, leader, 3)).toBe('in-progress')
-    expect([leader.transferElapsed, sentBy(raft).now, events]).toEqual([5, [], []])
+    expect([leader.transferElapsed, drainOutbox(raft).now, events]).toEqual([5, [], []])
   })
 
-  test('another target takes its place', () => {
-    const { raft, leader, events } = handing()
+  test('a new target replaces the current one', () => {
+    const { raft, leader, events } = transferring()
     expect(startTransfer(raft, leader, 2)).toBeNull()
     expect([leader.transferee, leader.transferElapsed]).toEqual([2, 0])
     expect(events).toEqual([
-      event('transferAborted', { target: 3, why: 'replaced' }),
+      event('transferAborted', { target: 3, reason: 'replaced' }),
       event('transferStarted', { target: 2 }),
     ])
   })
 
-  test('the leader itself as target calls it off', () => {
-    const { raft, leader, events } = handing()
+  test('a transfer to the leader itself cancels the transfer', () => {
+    const { raft, leader, events } = transferring()
     expect(startTransfer(raft, leader, 1)).toBe('already-leader')
     expect(leader.transferee).toBeNull()
-    expect(events).toEqual([event('transferAborted', { target: 3, why: 'replaced' })])
+    expect(events).toEqual([event('transferAborted', { target: 3, reason: 'replaced' })])
   })
 
-  test('a target that cannot be one changes nothing', () => {
-    const { raft, leader, events } = handing()
+  test('an invalid target changes nothing', () => {
+    const { raft, leader, events } = transferring()
     expect(startTransfer(raft, leader, 4)).toBe('not-a-voter')
     expect([leader.transferee, events]).toEqual([3, []])
   })
 
   test.each([
-    ['the target, when it holds everything', 3, 4, true],
-    ['the target, while it lacks something', 3, 3, false],
-    ['another one, though it holds everything', 2, 4, false],
-  ] as const)('an acknowledgement of %s', (_, from, match, told) => {
-    const { raft, leader } = handing()
+    ['the up-to-date target triggers MsgTimeoutNow', 3, 4, true],
+    ['the lagging target triggers nothing', 3, 3, false],
+    ['another voter triggers nothing', 2, 4, false],
+  ] as const)('an acknowledgment from %s', (_, from, match, triggers) => {
+    const { raft, leader } = transferring()
     const progress = leader.progress.get(from)!
     progress.maybeUpdate(match)
     continueTransfer(raft, leader, progress)
-    expect(sentBy(raft).now).toEqual(told ? [timeoutNow(3)] : [])
-    expect(leader.timeoutNowSent).toBe(told)
+    expect(drainOutbox(raft).now).toEqual(triggers ? [timeoutNow(3)] : [])
+    expect(leader.timeoutNowSent).toBe(triggers)
   })
 
-  test.each(['timeout', 'replaced', 'removed'] as const)('it is given up once: %s', (why) => {
-    const { raft, leader, events } = handing()
-    for (let i = 0; i < 2; i++) abortTransfer(raft, leader, why)
+  test.each(['timeout', 'replaced', 'removed'] as const)('abortTransfer is idempotent: %s', (reason) => {
+    const { raft, leader, events } = transferring()
+    for (let i = 0; i < 2; i++) abortTransfer(raft, leader, reason)
     expect(leader.transferee).toBeNull()
-    expect(events).toEqual([event('transferAborted', { target: 3, why })])
+    expect(events).toEqual([event('transferAborted', { target: 3, reason })])
   })
 
-  test('it does not help the lease that it was given up: somebody may still stand for election', () => {
-    const { raft, leader } = handing()
+  test('aborting does not restore the lease, because the target may still campaign', () => {
+    const { raft, leader } = transferring()
     leader.progress.get(3)?.maybeUpdate(4)
     continueTransfer(raft, leader, leader.progress.get(3)!)
     abortTransfer(raft, leader, 'timeout')

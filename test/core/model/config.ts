@@ -1,0 +1,86 @@
+/** Random cluster configurations for the model-based test. */
+
+import fc from 'fast-check'
+import { seededRandom } from 'quorate'
+import { Cluster } from '../../support/cluster.ts'
+import { SafetyChecker } from '../../support/safety.ts'
+import type { NodeOptions } from '../../support/server.ts'
+
+const maxServers = 7
+
+interface ServerConfig {
+  readonly options: NodeOptions
+  /** The state machine survives crashes, so the node restarts with the `applied` option. */
+  readonly durableMachine: boolean
+  /** The apply queue advances only on `work` commands, so this server's configuration can lag. */
+  readonly slowApply: boolean
+}
+
+export interface ModelConfig {
+  readonly voters: number
+  readonly learners: number
+  /** Servers that start empty and outside the configuration. */
+  readonly spares: number
+  readonly preVote: boolean
+  readonly checkQuorum: boolean
+  readonly stepDownOnRemoval: boolean
+  /** Leases assume equal clock rates, so this disables the `tick` and `campaign` commands. */
+  readonly leaseReads: boolean
+  readonly seed: number
+  readonly startWithElection: boolean
+  readonly servers: readonly ServerConfig[]
+}
+
+const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
+  options: fc.record({
+    asyncStorageWrites: fc.boolean(),
+    coalesceAppends: fc.boolean(),
+    maxSizePerMsg: fc.constantFrom(Infinity, 0, 40),
+    maxInflightMsgs: fc.constantFrom(256, 1, 3),
+    maxCommittedSizePerReady: fc.constantFrom(Infinity, 1, 50),
+    maxUncommittedSize: fc.constantFrom(Infinity, 1, 20),
+    maxInflightBytes: fc.constantFrom(Infinity, Infinity, 40),
+    priority: fc.constantFrom(0, 0, 0, 1, -1),
+  }),
+  durableMachine: fc.boolean(),
+  slowApply: fc.boolean(),
+})
+
+export const anyConfig: fc.Arbitrary<ModelConfig> = fc.record({
+  voters: fc.constantFrom(3, 3, 5, 1, 2, 4, 6, 7),
+  learners: fc.constantFrom(0, 0, 1),
+  spares: fc.constantFrom(0, 1),
+  preVote: fc.boolean(),
+  checkQuorum: fc.boolean(),
+  stepDownOnRemoval: fc.boolean(),
+  leaseReads: fc.constantFrom(false, false, false, true),
+  seed: fc.nat(),
+  startWithElection: fc.boolean(),
+  servers: fc.array(anyServerConfig, { minLength: maxServers, maxLength: maxServers }),
+})
+
+export function createCluster(config: ModelConfig): Cluster {
+  const { voters, learners, spares, leaseReads, servers } = config
+  const ids = Array.from({ length: Math.min(voters + learners + spares, maxServers) }, (_, i) => i + 1)
+  const nodeOptions = servers.map(({ options }, i) => ({
+    ...options,
+    // The window must fit one full message.
+    maxInflightBytes: Math.max(options.maxSizePerMsg ?? 0, options.maxInflightBytes ?? 0),
+    random: seededRandom(config.seed + i + 1),
+  }))
+  const cluster = new Cluster({
+    voters,
+    learners: ids.slice(voters, voters + learners),
+    electionTick: 4,
+    preVote: config.preVote,
+    checkQuorum: config.checkQuorum || leaseReads,
+    stepDownOnRemoval: config.stepDownOnRemoval,
+    readOnly: leaseReads ? 'lease-based' : 'safe',
+    perNode: (id) => nodeOptions[id - 1]!,
+    reportSnapshots: true,
+    observer: new SafetyChecker(),
+  })
+  for (const id of ids.slice(voters + learners)) cluster.add(id)
+  for (const id of ids) if (servers[id - 1]!.slowApply) cluster.stalled(id).add('applies')
+  return cluster
+}
