@@ -280,7 +280,7 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
   test('steps down only when the remaining voter can be elected', () => {
     const c = removed()
     c.run(100)
-    expect(c.soloLeader()?.id).toBe(2)
+    expect(c.leader()?.id).toBe(2)
     expect(c.role(1)).toBe('follower')
   })
 
@@ -290,7 +290,7 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
     c.run(30)
     c.heal()
     c.run(100)
-    expect(c.soloLeader()?.id).toBe(2)
+    expect(c.leader()?.id).toBe(2)
   })
 
   test('drops proposals while waiting to step down', () => {
