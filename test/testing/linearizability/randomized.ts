@@ -284,7 +284,8 @@ export function randomizedTests(scale: number): void {
       expect(searched).not.toBe('found')
       if (searched === 'none') foundBySearch++
     }
-    expect(injected).toBeGreaterThan(20 * scale)
+    // Not every history has a suitable operation, but about half must.
+    expect(injected).toBeGreaterThanOrEqual(Math.floor(21 * scale))
     // Without the zone algorithm, the search may occasionally exhaust its budget.
     expect(foundBySearch).toBeGreaterThan(0.8 * injected)
   })
