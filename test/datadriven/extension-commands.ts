@@ -1,15 +1,15 @@
-/** What our own scripts can do beyond the language of the recorded ones. */
+/** Commands and options for features that etcd/raft's script language does not cover. */
 
-import { limit, type NodeOption } from '../../tools/conformance/add-nodes.ts'
-import { type Args, CommandError, parseCount, parseFlag } from '../../tools/conformance/args.ts'
+import { parseLimit, type NodeOption } from '../../tools/conformance/add-nodes.ts'
+import { type Args, CommandError, parseUint, parseBool } from '../../tools/conformance/args.ts'
 import type { Cluster } from '../../tools/conformance/cluster.ts'
 import type { Command, Extensions } from '../../tools/conformance/interaction-commands.ts'
 
 /**
  * | command | meaning |
  * |---|---|
- * | `read-index i ctx` | ask i for a linearizable read; its ReadState shows in a Ready |
- * | `restart i applied=N` | start i over from what it has written; its application has kept the state as of N |
+ * | `read-index i ctx` | requests a linearizable read on node i |
+ * | `restart i applied=N` | restarts node i from storage, with its state machine at index N |
  */
 const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['read-index', readIndex],
@@ -17,13 +17,12 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
 ])
 
 const nodeOptions: ReadonlyMap<string, NodeOption> = new Map<string, NodeOption>([
-  ['max-uncommitted-size', ({ options }, value) => (options.maxUncommittedSize = limit(value))],
-  ['priority', ({ options }, value) => (options.priority = parseCount(value))],
-  ['coalesce', ({ options }, value) => (options.coalesceAppends = parseFlag(value))],
-  ['requests-after-persist', (plan, value) => (plan.requestsEarly = !parseFlag(value))],
+  ['max-uncommitted-size', ({ options }, value) => (options.maxUncommittedSize = parseLimit(value))],
+  ['priority', ({ options }, value) => (options.priority = parseUint(value))],
+  ['coalesce', ({ options }, value) => (options.coalesceAppends = parseBool(value))],
+  ['requests-after-persist', (plan, value) => (plan.requestVotesBeforePersist = !parseBool(value))],
 ])
 
-/** All of it. */
 export const extensions: Extensions = { commands, nodeOptions }
 
 function readIndex(cluster: Cluster, args: Args): void {
@@ -36,6 +35,6 @@ function restart(cluster: Cluster, args: Args): void {
   args.allow('applied')
   const id = args.id()
   const applied = args.option('applied')
-  cluster.node(id).restart(applied === undefined ? undefined : parseCount(applied))
-  cluster.forgetLocal(id)
+  cluster.node(id).restart(applied === undefined ? undefined : parseUint(applied))
+  cluster.dropLocalMessages(id)
 }

@@ -1,3 +1,5 @@
+/** Replays the handwritten scripts in this folder, with all deviations from etcd/raft enabled as in production. */
+
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -12,19 +14,19 @@ import { type Handler, replay } from '../../tools/conformance/replay.ts'
 import { extensions } from './extension-commands.ts'
 
 const folder = dirname(fileURLToPath(import.meta.url))
-// Writes what comes out as what is expected: for writing scripts. Read every line of it before believing it.
+// REWRITE=1 replaces the expected output with the actual output. Review the diff before committing it.
 const rewrites = process.env['REWRITE'] === '1'
 
 const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .map((name) => name.replaceAll('\\', '/'))
-  .filter((name) => name.endsWith('.txt'))
+  .filter((name) => name.endsWith('.txt') && !name.startsWith('etcd/'))
   .toSorted()
   .map((name) => ({ name, text: readFileSync(join(folder, name), 'utf8') }))
 
 function handlerFor(name: string): Handler {
   if (name.startsWith('confchange/')) return confChangeHandler()
   if (name.startsWith('quorum/')) return quorumHandler()
-  return interactionHandler(extensions)
+  return interactionHandler({}, extensions)
 }
 
 function rewrite(name: string, text: string): void {
@@ -35,26 +37,26 @@ function rewrite(name: string, text: string): void {
     withOutputs(
       text,
       cases,
-      cases.map((one) => handler(one)),
+      cases.map((testCase) => handler(testCase)),
     ),
   )
 }
 
-describe('our own scripts', () => {
+describe('handwritten scripts', () => {
   it.each(scripts)('$name', ({ name, text }) => {
     if (rewrites) return rewrite(name, text)
     const { failure } = replay(text, handlerFor(name))
     expect(failure === null ? '' : `${name}:${failure.line}  ${failure.command}\n${failure.detail}`).toBe('')
   })
 
-  it.each(scripts)('$name says what it is about, and where that is written', ({ text }) => {
+  it.each(scripts)('$name has a description and cites the paper or thesis', ({ text }) => {
     expect(text).toMatch(/^#.*/)
     expect(text).toMatch(/^#.*(?:§\d|figure \d)/im)
   })
 
   const cases: readonly Case[] = scripts.flatMap(({ text }) => parseScript(text))
 
-  it('use every command there is', () => {
+  it('cover every command', () => {
     const used = new Set(cases.map(({ command }) => command))
     const all = [
       ...commandNames,
@@ -65,7 +67,7 @@ describe('our own scripts', () => {
     expect(all.filter((name) => !used.has(name))).toEqual([])
   })
 
-  it('use every option a node can have', () => {
+  it('cover every add-nodes option', () => {
     const used = new Set(
       cases
         .filter(({ command }) => command === 'add-nodes')

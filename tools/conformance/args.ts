@@ -1,8 +1,9 @@
-/** What commands read from their arguments. Whatever does not fit is told as the command's output. */
+/** Parses the arguments and input of a command. */
 
+import type { ConfChangeSingle, ConfChangeType } from 'quorate'
 import type { Arg } from './datadriven.ts'
 
-/** An error whose text is what the command prints. */
+/** An error whose message becomes the command's output. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
 }
@@ -15,58 +16,81 @@ export class Args {
     this.all = all
   }
 
-  /** The arguments without `=`, in order. */
+  /** The positional arguments. */
   get words(): readonly string[] {
     return this.all.filter(({ values }) => values === null).map(({ key }) => key)
   }
 
-  /** The words as the ids of nodes. */
+  /** The positional arguments, parsed as node ids. */
   get ids(): readonly number[] {
-    return this.words.map(parseCount)
+    return this.words.map(parseUint)
   }
 
-  /** The word at `position`, which must be there. */
-  word(position: number, what: string): string {
+  /** Returns a required positional argument. */
+  word(position: number, description: string): string {
     const word = this.words[position]
-    if (word === undefined) throw new CommandError(`expected ${what}`)
+    if (word === undefined) throw new CommandError(`expected ${description}`)
     return word
   }
 
-  /** The word at `position` as the id of a node. */
+  /** Returns a required positional argument as a node id. */
   id(position = 0): number {
-    return parseCount(this.word(position, 'the number of a node'))
+    return parseUint(this.word(position, 'a node id'))
   }
 
-  /** The value of an option; undefined if it is not there. */
+  /** Returns the value of an option, if present. */
   option(key: string): string | undefined {
     return this.all.find((arg) => arg.key === key && arg.values !== null)?.values?.[0]
   }
 
-  /** The value of an option that must be there, as a number. */
+  /** Returns the value of a required integer option. */
   count(key: string): number {
     const value = this.option(key)
     if (value === undefined) throw new CommandError(`expected ${key}=`)
-    return parseCount(value)
+    return parseUint(value)
   }
 
-  /** Refuses options that the command does not have: a misspelled one would change the test without a word. */
+  /** Rejects unknown options, so that a typo cannot silently change a test. */
   allow(...keys: readonly string[]): void {
     for (const { key, values } of this.all)
       if (values !== null && !keys.includes(key)) throw new CommandError(`unknown option ${key}`)
   }
 }
 
-/** A whole number, 0 or more. */
-export function parseCount(text: string): number {
+/** Parses a non-negative integer. */
+export function parseUint(text: string): number {
   const count = Number(text)
   if (!/^\d+$/.test(text) || !Number.isSafeInteger(count))
     throw new CommandError(`expected a number, got "${text}"`)
   return count
 }
 
-/** What Go's ParseBool takes. */
-export function parseFlag(text: string): boolean {
+/** Parses a boolean like Go's strconv.ParseBool. */
+export function parseBool(text: string): boolean {
   if (['1', 't', 'T', 'true', 'TRUE', 'True'].includes(text)) return true
   if (['0', 'f', 'F', 'false', 'FALSE', 'False'].includes(text)) return false
   throw new CommandError(`strconv.ParseBool: parsing "${text}": invalid syntax`)
+}
+
+const types: ReadonlyMap<string, ConfChangeType> = new Map([
+  ['v', 'AddNode'],
+  ['l', 'AddLearnerNode'],
+  ['r', 'RemoveNode'],
+  ['u', 'UpdateNode'],
+])
+
+/** Parses configuration changes in the form `v1 l2 r3 u4`. */
+export function parseChanges(input: string): readonly ConfChangeSingle[] {
+  const text = input.trim()
+  return text === '' ? [] : text.split(' ').map(parseChange)
+}
+
+function parseChange(token: string): ConfChangeSingle {
+  if (token.length < 2) throw new CommandError(`unknown token ${token}`)
+  const type = types.get(token.slice(0, 1))
+  if (type === undefined) throw new CommandError(`unknown input: ${token}`)
+  const digits = token.slice(1)
+  if (!/^\d+$/.test(digits))
+    throw new CommandError(`strconv.ParseUint: parsing ${JSON.stringify(digits)}: invalid syntax`)
+  return { type, nodeId: Number(digits) }
 }

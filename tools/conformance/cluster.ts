@@ -1,14 +1,15 @@
-/** A cluster that does nothing by itself: each Ready, each message and each write waits until a command asks for it. */
+/** A manually driven cluster: every Ready, message and write waits for a script command. */
 
 import type { Message, NodeId, Snapshot } from 'quorate'
 
+import { isMember } from '../../src/core/conf-state.ts'
 import { CommandError } from './args.ts'
 import { describeMessage, describeReady } from './describe.ts'
-import { errorText, proposalDropped } from './error-text.ts'
+import { errorText, peerNotFound, proposalDropped } from './error-text.ts'
 import { Output } from './output.ts'
 import { type NodeOptions, ScriptNode } from './script-node.ts'
 
-/** Whose messages to handle, and whether to drop them instead. */
+/** A node whose incoming messages are delivered or dropped. */
 export interface Recipient {
   readonly id: NodeId
   readonly drop: boolean
@@ -17,15 +18,24 @@ export interface Recipient {
 /** The two storage threads of a node. */
 export type Thread = 'append' | 'apply'
 
-/** More rounds than this and a cluster will never come to rest. */
+/** `stabilize` fails after this many rounds. */
 const maxRounds = 10_000
 
-/** The nodes, what is on its way between them, and what has been printed. */
+/** The output of a `stabilize` command that reaches the round limit. */
+export const didNotStabilize = 'the cluster did not stabilize'
+
+/** The nodes, the messages in flight and the output of the current command. */
 export class Cluster {
   readonly output = new Output()
   readonly nodes: ScriptNode[] = []
-  /** Messages on their way, in the order in which they were emitted. */
+  /** In the order in which they were sent. */
   #inFlight: Message[] = []
+  readonly #baseOptions: NodeOptions
+
+  /** @param baseOptions - options for every node, in addition to those of the script */
+  constructor(baseOptions: NodeOptions) {
+    this.#baseOptions = baseOptions
+  }
 
   node(id: NodeId): ScriptNode {
     const node = this.nodes[id - 1]
@@ -33,16 +43,16 @@ export class Cluster {
     return node
   }
 
-  /** Adds a node under the next number. */
+  /** Adds a node with the next id. */
   add(options: NodeOptions, bootstrap: Snapshot | null): void {
-    this.nodes.push(new ScriptNode(this.nodes.length + 1, options, bootstrap))
+    this.nodes.push(new ScriptNode(this.nodes.length + 1, { ...this.#baseOptions, ...options }, bootstrap))
   }
 
   send(...messages: readonly Message[]): void {
     this.#inFlight.push(...messages)
   }
 
-  /** Works off one Ready. With asynchronous writes it only hands the work out. */
+  /** Processes one Ready. With asynchronous writes, only queues the work for the storage threads. */
   processReady(id: NodeId): void {
     const node = this.node(id)
     const ready = node.raw.ready()
@@ -57,7 +67,7 @@ export class Cluster {
     if (!node.isAsync) node.raw.advance(ready)
   }
 
-  /** Takes one piece of work off a thread's queue and does it. */
+  /** Processes the next message in a storage thread's queue. */
   processThread(id: NodeId, thread: Thread): void {
     const node = this.node(id)
     const work = (thread === 'append' ? node.appendWork : node.applyWork).shift()
@@ -71,17 +81,16 @@ export class Cluster {
   }
 
   /**
-   * Delivers or drops what is on its way to each recipient.
+   * Delivers or drops the messages in flight to each recipient, and returns their number.
    * @param type - only messages of this type; null for all
-   * @returns how many there were
    */
   deliver(recipients: readonly Recipient[], type: string | null): number {
     let count = 0
     for (const { id, drop } of recipients) {
-      const due = this.#inFlight.filter((m) => isDue(m, id, type, drop))
-      this.#inFlight = this.#inFlight.filter((m) => !isDue(m, id, type, drop))
-      count += due.length
-      for (const m of due) {
+      const selected = this.#inFlight.filter((m) => isSelected(m, id, type, drop))
+      this.#inFlight = this.#inFlight.filter((m) => !isSelected(m, id, type, drop))
+      count += selected.length
+      for (const m of selected) {
         this.output.write(`${drop ? 'dropped: ' : ''}${describeMessage(m)}\n`)
         if (!drop) this.#step(m)
       }
@@ -89,18 +98,18 @@ export class Cluster {
     return count
   }
 
-  /** Forgets what a node has said to itself, its storage threads included: with the process that is gone. */
-  forgetLocal(id: NodeId): void {
+  /** Drops a restarted node's messages to itself, including those from its storage threads. */
+  dropLocalMessages(id: NodeId): void {
     this.#inFlight = this.#inFlight.filter((m) => m.to !== id || !isLocal(m))
   }
 
-  /** Goes on until none of the nodes has anything left to do. */
+  /** Runs the nodes until none of them has work left. */
   stabilize(nodes: readonly ScriptNode[]): void {
     for (let round = 0; this.#round(nodes); round++)
-      if (round === maxRounds) throw new CommandError('the cluster does not come to rest')
+      if (round === maxRounds) throw new CommandError(didNotStabilize)
   }
 
-  /** Every node does everything it can, in four passes. Was there anything to do? */
+  /** Processes Readys, messages, appends and applies, in that order. Returns whether there was any work. */
   #round(nodes: readonly ScriptNode[]): boolean {
     let busy = false
     const pass = (isBusy: (node: ScriptNode) => boolean, title: string, work: (id: NodeId) => void): void => {
@@ -110,10 +119,10 @@ export class Cluster {
         this.section(node.id, title, () => work(node.id))
       }
     }
-    const isExpected = ({ id }: ScriptNode): boolean => this.#inFlight.some((m) => m.to === id)
+    const hasMessages = ({ id }: ScriptNode): boolean => this.#inFlight.some((m) => m.to === id)
     const hasWork = (node: ScriptNode, thread: Thread): boolean =>
       (thread === 'append' ? node.appendWork : node.applyWork).length > 0
-    const empty = (id: NodeId, thread: Thread): void => {
+    const drain = (id: NodeId, thread: Thread): void => {
       while (hasWork(this.node(id), thread)) this.processThread(id, thread)
     }
     pass(
@@ -121,27 +130,30 @@ export class Cluster {
       'handling Ready',
       (id) => this.processReady(id),
     )
-    pass(isExpected, 'receiving messages', (id) => this.deliver([{ id, drop: false }], null))
+    pass(hasMessages, 'receiving messages', (id) => this.deliver([{ id, drop: false }], null))
     for (const thread of ['append', 'apply'] as const) {
       pass(
         (node) => hasWork(node, thread),
         `processing ${thread} thread`,
-        (id) => empty(id, thread),
+        (id) => drain(id, thread),
       )
     }
     return busy
   }
 
-  /** A header, and under it what `body` prints, indented. */
+  /** Prints a header, followed by the indented output of `body`. */
   section(id: NodeId, title: string, body: () => void): void {
     this.output.write(`> ${id} ${title}\n`)
     this.output.indented(body)
   }
 
   #step(m: Message): void {
-    const { raw } = this.node(m.to)
+    const { raw, id, config } = this.node(m.to)
+    // A removed node still receives its own pending acknowledgments. RawNode accepts them; etcd/raft returns an error.
+    if (m.from === id && m.type.endsWith('Resp') && !isMember(config, id))
+      this.output.write(`${peerNotFound}\n`)
     try {
-      // To the reference a proposal that is dropped is an error, a read is not.
+      // etcd/raft reports a dropped proposal as an error, but not a dropped read.
       if (raw.step(m) !== null && m.type === 'MsgProp') this.output.write(`${proposalDropped}\n`)
     } catch (error) {
       this.output.write(`${errorText(error)}\n`)
@@ -149,11 +161,11 @@ export class Cluster {
   }
 }
 
-function isDue(m: Message, id: NodeId, type: string | null, drop: boolean): boolean {
+function isSelected(m: Message, id: NodeId, type: string | null, drop: boolean): boolean {
   return m.to === id && (type === null || m.type === type) && !(drop && isLocal(m))
 }
 
-/** Does it stay within one node? Such a message is never lost. */
+/** Returns whether the message stays within one node. Local messages are never dropped. */
 function isLocal(m: Message): boolean {
   return m.from === m.to || typeof m.from === 'string'
 }

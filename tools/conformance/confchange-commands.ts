@@ -1,23 +1,22 @@
-/** The commands of the confchange folder: changes made to one configuration, without a node around it. */
+/** The commands of `confchange` scripts, which change a configuration without a node. */
 
 import type { ConfChangeSingle, ConfState } from 'quorate'
 
 import { type ConfigStep, enterJoint, leaveJoint, simple } from '../../src/core/confchange/changer.ts'
 import type { Progress } from '../../src/core/tracker/progress.ts'
 import { ProgressMap } from '../../src/core/tracker/progress-map.ts'
-import { Args, CommandError, parseFlag } from './args.ts'
-import { parseChanges } from './conf-change-text.ts'
+import { Args, CommandError, parseBool, parseChanges } from './args.ts'
 import type { Case } from './datadriven.ts'
-import { describeConfig, describeProgressMap, type ProgressView } from './describe-tracker.ts'
+import { describeConfig, describeProgressMap, type ProgressView } from './describe.ts'
 import { errorText } from './error-text.ts'
 import type { Handler } from './replay.ts'
-import { nobody } from './script-storage.ts'
+import { emptyConfState } from './script-storage.ts'
 
 const limits = { maxInflightMsgs: 10, maxInflightBytes: Infinity }
 
-/** An empty configuration, and the commands to change it. */
+/** Creates a handler that starts with an empty configuration. */
 export function confChangeHandler(): Handler {
-  let config: ConfState = nobody
+  let config: ConfState = emptyConfState
   const progress = new ProgressMap(config, 1, limits, false)
   let lastIndex = 0
   return (command) => {
@@ -40,7 +39,7 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['simple', simple],
   [
     'enter-joint',
-    (config, changes, args) => enterJoint(config, changes, parseFlag(args.option('autoleave') ?? 'false')),
+    (config, changes, args) => enterJoint(config, changes, parseBool(args.option('autoleave') ?? 'false')),
   ],
   [
     'leave-joint',
@@ -51,7 +50,6 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ],
 ])
 
-/** The names of all commands of this folder. */
 export const confChangeCommandNames: readonly string[] = [...commands.keys()]
 
 function change(config: ConfState, { command, args, input }: Case): ConfigStep {

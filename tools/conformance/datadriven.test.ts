@@ -5,14 +5,14 @@ import { parseLine, parseScript, withOutputs } from './datadriven.ts'
 const script = (...lines: readonly string[]): string => lines.join('\n')
 
 describe('parseScript', () => {
-  it('reads lines that end with a carriage return too', () => {
+  it('accepts CRLF line endings', () => {
     const lines = ['do 1', 'input', '----', 'out', '', 'next', '----', '----', 'a', '', 'b', '----', '----']
-    const [plain, returned] = [parseScript(lines.join('\n')), parseScript(lines.join('\r\n'))]
-    expect(returned).toEqual(plain)
-    expect(returned).toMatchObject([{ expected: 'out' }, { expected: 'a\n\nb' }])
+    const [plain, crlf] = [parseScript(lines.join('\n')), parseScript(lines.join('\r\n'))]
+    expect(crlf).toEqual(plain)
+    expect(crlf).toMatchObject([{ expected: 'out' }, { expected: 'a\n\nb' }])
   })
 
-  it('reads a command with input and output, and the line it is in', () => {
+  it('parses the command, input, output and line number', () => {
     const text = script(
       '',
       '# a story',
@@ -43,13 +43,13 @@ describe('parseScript', () => {
     expect(rest).toEqual([])
   })
 
-  it('takes a comment line for output when it stands in one', () => {
+  it('treats a comment line within output as output', () => {
     expect(parseScript(script('do', '----', 'one', '# two', '', '# three'))).toMatchObject([
       { expected: 'one\n# two' },
     ])
   })
 
-  it('lets an output hold blank lines and single separators between doubled ones', () => {
+  it('allows blank lines and single separators between doubled separators', () => {
     const text = script(
       'do',
       '----',
@@ -74,11 +74,11 @@ describe('parseScript', () => {
 
   it.each([
     ['no separator', script('do', 'something'), 1],
-    ['an open output', script('', 'do', '----', '----', 'one', '----'), 4],
+    ['unterminated output', script('', 'do', '----', '----', 'one', '----'), 4],
     ['an open parenthesis', script('', 'do key=(1, 2', '----', 'ok'), 2],
     ['an argument without a name', script('do =1', '----', 'ok'), 1],
-    ['something behind a parenthesis', script('do key=(1)2', '----', 'ok'), 1],
-  ])('refuses a script with %s', (_what, text, line) => {
+    ['text directly after a parenthesis', script('do key=(1)2', '----', 'ok'), 1],
+  ])('rejects a script with %s', (_name, text, line) => {
     expect(() => parseScript(text)).toThrow(expect.objectContaining({ name: 'ScriptError', line }))
   })
 })
@@ -93,11 +93,11 @@ describe('parseLine', () => {
     ['cfg=(f(1, 2), 3)', ['f(1, 2)', '3']],
     ['cfg=a=b', ['a=b']],
     ['cfg=(_,_)', ['_', '_']],
-  ])('%s', (text, values) => {
+  ])('parses %s', (text, values) => {
     expect(parseLine(text)).toEqual([{ key: 'cfg', values }])
   })
 
-  it('takes any text for a word', () => {
+  it('accepts arbitrary characters in a positional argument', () => {
     expect(parseLine('propose  1   ünï"\\n')).toEqual(
       ['propose', '1', 'ünï"\\n'].map((key) => ({ key, values: null })),
     )
@@ -105,7 +105,7 @@ describe('parseLine', () => {
 })
 
 describe('withOutputs', () => {
-  it('replaces outputs and leaves everything else alone', () => {
+  it('replaces outputs and preserves commands and comments', () => {
     const text = script(
       '# story',
       'one',

@@ -1,7 +1,4 @@
-/**
- * The format of the scripts: a command with arguments, lines of input, and what the command is to print.
- * What the commands are is no concern of this file.
- */
+/** Parses the cockroachdb/datadriven script format: a command line, optional input, `----`, and the expected output. */
 
 /** An argument: a bare word (`values` is null) or `key=value`, `key=(value, value)`. */
 export interface Arg {
@@ -11,34 +8,33 @@ export interface Arg {
 
 /** One command of a script with its expected output. */
 export interface Case {
-  /** The number of the line with the command, counted from 1. */
+  /** The 1-based line number of the command. */
   readonly line: number
-  /** The line with the command, as it stands. */
+  /** The unparsed command line. */
   readonly text: string
   readonly command: string
   readonly args: readonly Arg[]
   readonly input: string
   readonly expected: string
-  /** The lines of the file from the first separator to the end of the output, counted from 0, without the last. */
+  /** The 0-based line range from the first separator to the end of the output. `to` is exclusive. */
   readonly span: { readonly from: number; readonly to: number }
 }
 
-/** The script does not follow the format. */
+/** A syntax error in a script. */
 export class ScriptError extends Error {
   override readonly name = 'ScriptError'
   readonly line: number
 
-  constructor(line: number, what: string) {
-    super(what)
+  constructor(line: number, message: string) {
+    super(message)
     this.line = line
   }
 }
 
 const separator = '----'
 
-/** All commands of a script, in order. Throws {@link ScriptError}. */
+/** Parses a script into its commands. Throws {@link ScriptError}. */
 export function parseScript(text: string): readonly Case[] {
-  // As the reference reads lines: a carriage return before the end is no part of them.
   const lines = text.split(/\r?\n/)
   const cases: Case[] = []
   for (let at = 0; at < lines.length;) {
@@ -54,7 +50,7 @@ export function parseScript(text: string): readonly Case[] {
   return cases
 }
 
-/** The same script with other outputs, one per case: for those who write scripts. */
+/** Returns the script with the expected output of each case replaced. */
 export function withOutputs(text: string, cases: readonly Case[], outputs: readonly string[]): string {
   const lines = text.split('\n')
   const parts: string[] = []
@@ -62,7 +58,7 @@ export function withOutputs(text: string, cases: readonly Case[], outputs: reado
   cases.forEach(({ span }, i) => {
     const output = (outputs[i] ?? '').trimEnd().split('\n')
     parts.push(...lines.slice(at, span.from))
-    // An output with a blank line would end there: hence the doubled separators.
+    // A blank line ends the output unless the separators are doubled.
     if (output.some((line) => line.trim() === ''))
       parts.push(separator, separator, ...output, separator, separator)
     else parts.push(separator, ...output)
@@ -99,28 +95,28 @@ interface Output {
   readonly to: number
 }
 
-/** Up to the first blank line. */
+/** Reads output up to the first blank line. */
 function plainOutput(lines: readonly string[], start: number): Output {
   let to = start
   while (to < lines.length && (lines[to] as string).trim() !== '') to++
   return { output: lines.slice(start, to), to }
 }
 
-/** Up to the next doubled separator; a single one is part of the output. */
+/** Reads output up to the next doubled separator. A single separator is part of the output. */
 function doubledOutput(lines: readonly string[], start: number): Output {
   for (let at = start; at + 1 < lines.length; at++) {
     if (lines[at] === separator && lines[at + 1] === separator)
       return { output: lines.slice(start, at), to: at + 2 }
   }
-  throw new ScriptError(start, `the output behind the doubled ${separator} is never closed by another`)
+  throw new ScriptError(start, `missing the closing doubled ${separator}`)
 }
 
-/** The words of a command line, each as an argument; the command itself is the first. */
+/** Splits a command line into arguments. The first is the command name. */
 export function parseLine(text: string, line = 1): readonly Arg[] {
   const args: Arg[] = []
   let rest = text.trim()
   while (rest !== '') {
-    // The space and nothing else: a tab is part of a word, as in the reference.
+    // As in the Go parser, only a space separates words. A tab does not.
     const key = (/^[^ =]*/.exec(rest) as RegExpExecArray)[0]
     if (key === '') throw new ScriptError(line, `expected the name of an argument at "${rest}"`)
     rest = rest.slice(key.length)
@@ -154,7 +150,7 @@ function parseValues(rest: string, line: number): { values: readonly string[]; l
     }
     if (depth === 0) return { values: isEmpty(values) ? [] : values, length: at + 1 }
   }
-  throw new ScriptError(line, `a parenthesis is never closed: "${rest}"`)
+  throw new ScriptError(line, `unclosed parenthesis in "${rest}"`)
 }
 
 function isEmpty(values: readonly string[]): boolean {

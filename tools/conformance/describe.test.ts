@@ -1,8 +1,13 @@
 import type { Message, MsgStorageAppend, Ready, Snapshot } from 'quorate'
 import { describe, expect, it } from 'vitest'
 
-import { describeEntry, describeMessage, describeReady } from './describe.ts'
-import { describeConfig, describeProgressMap } from './describe-tracker.ts'
+import {
+  describeConfig,
+  describeEntry,
+  describeMessage,
+  describeProgressMap,
+  describeReady,
+} from './describe.ts'
 import { goQuote } from './go-quote.ts'
 import { describeQuorum } from './quorum-commands.ts'
 
@@ -21,7 +26,7 @@ describe('goQuote', () => {
     ['\u0080\u00a0\u200b\ufeff\u2028', '"\\u0080\\u00a0\\u200b\\ufeff\\u2028"'],
     ['\ue000\ufffd', '"\\ue000\ufffd"'],
     ['\u{e0001}', '"\\U000e0001"'],
-  ])('%j', (text, quoted) => {
+  ])('quotes %j', (text, quoted) => {
     expect(goQuote(bytes(text))).toBe(quoted)
   })
 
@@ -32,7 +37,7 @@ describe('goQuote', () => {
     [[0xed, 0xa0, 0x80], '"\\xed\\xa0\\x80"'],
     [[0xe4, 0xb8, 0x41], '"\\xe4\\xb8A"'],
     [[0x80, 0xf0, 0x9f, 0x98, 0x80], '"\\x80😀"'],
-  ])('%j, which is not all UTF-8', (raw, quoted) => {
+  ])('escapes invalid UTF-8 in %j', (raw, quoted) => {
     expect(goQuote(Uint8Array.from(raw))).toBe(quoted)
   })
 })
@@ -66,19 +71,19 @@ describe('describeEntry', () => {
       } as const,
       '0/0 EntryConfChangeV2 l2 r3',
     ],
-  ])('%o', (entry, text) => {
+  ])('formats %o', (entry, text) => {
     expect(describeEntry(entry)).toBe(text)
   })
 })
 
 describe('describeMessage', () => {
-  const ends = { from: 10, to: 31 } as const
+  const endpoints = { from: 10, to: 31 } as const
   const entry = (index: number) => ({ type: 'EntryNormal', term: 1, index, data: bytes('d') }) as const
 
   it.each<[Message, string]>([
     [
       {
-        ...ends,
+        ...endpoints,
         type: 'MsgAppResp',
         term: 4,
         session: 1,
@@ -89,16 +94,16 @@ describe('describeMessage', () => {
       'a->1f MsgAppResp Term:4 Log:3/9 Rejected (Hint: 6)',
     ],
     [
-      { ...ends, type: 'MsgAppResp', term: 4, session: null, reject: false, match: 9 },
+      { ...endpoints, type: 'MsgAppResp', term: 4, session: null, reject: false, match: 9 },
       'a->1f MsgAppResp Term:4 Log:0/9',
     ],
     [
-      { ...ends, type: 'MsgPreVoteResp', term: 4, reject: true, committed: null },
+      { ...endpoints, type: 'MsgPreVoteResp', term: 4, reject: true, committed: null },
       'a->1f MsgPreVoteResp Term:4 Log:0/0 Rejected (Hint: 0)',
     ],
     [
       {
-        ...ends,
+        ...endpoints,
         type: 'MsgVote',
         term: 4,
         lastLogIndex: 8,
@@ -109,31 +114,34 @@ describe('describeMessage', () => {
       },
       'a->1f MsgVote Term:4 Log:3/8',
     ],
-    [{ ...ends, type: 'MsgHeartbeat', term: 4, commit: 0, context: 1 }, 'a->1f MsgHeartbeat Term:4 Log:0/0'],
     [
-      { ...ends, type: 'MsgHeartbeat', term: 4, commit: 12, context: null },
+      { ...endpoints, type: 'MsgHeartbeat', term: 4, commit: 0, context: 1 },
+      'a->1f MsgHeartbeat Term:4 Log:0/0',
+    ],
+    [
+      { ...endpoints, type: 'MsgHeartbeat', term: 4, commit: 12, context: null },
       'a->1f MsgHeartbeat Term:4 Log:0/0 Commit:12',
     ],
     [
-      { ...ends, type: 'MsgProp', entries: [{ type: 'EntryNormal', data: bytes('p') }] },
+      { ...endpoints, type: 'MsgProp', entries: [{ type: 'EntryNormal', data: bytes('p') }] },
       'a->1f MsgProp Term:0 Log:0/0 Entries:[0/0 EntryNormal "p"]',
     ],
     [
-      { ...ends, type: 'MsgReadIndexResp', term: 4, index: 8, context: bytes('r') },
+      { ...endpoints, type: 'MsgReadIndexResp', term: 4, index: 8, context: bytes('r') },
       'a->1f MsgReadIndexResp Term:4 Log:0/8 Entries:[0/0 EntryNormal "r"]',
     ],
     [
-      { ...ends, type: 'MsgSnap', term: 4, session: null, snapshot: { ...snapshot, index: 0 } },
+      { ...endpoints, type: 'MsgSnap', term: 4, session: null, snapshot: { ...snapshot, index: 0 } },
       'a->1f MsgSnap Term:4 Log:0/0',
     ],
-    [{ ...ends, type: 'MsgTimeoutNow', term: 4, from: 0 }, 'None->1f MsgTimeoutNow Term:4 Log:0/0'],
-  ])('%o', (m, text) => {
+    [{ ...endpoints, type: 'MsgTimeoutNow', term: 4, from: 0 }, 'None->1f MsgTimeoutNow Term:4 Log:0/0'],
+  ])('formats %o', (m, text) => {
     expect(describeMessage(m)).toBe(text)
   })
 
-  it('puts several entries on lines of their own', () => {
+  it('prints multiple entries on separate lines', () => {
     const m: Message = {
-      ...ends,
+      ...endpoints,
       type: 'MsgApp',
       term: 4,
       session: 1,
@@ -150,7 +158,7 @@ describe('describeMessage', () => {
     ])
   })
 
-  it('puts a snapshot and responses on lines of their own, one level further in', () => {
+  it('indents the snapshot and the responses', () => {
     const m: MsgStorageAppend = {
       type: 'MsgStorageAppend',
       from: 10,
@@ -199,11 +207,11 @@ describe('describeReady', () => {
     storageApply: null,
   }
 
-  it('names an empty one', () => {
+  it('prints a placeholder for an empty Ready', () => {
     expect(describeReady(empty)).toBe('<empty Ready>')
   })
 
-  it('lists the parts in the order of the reference', () => {
+  it('prints the fields in the same order as etcd/raft', () => {
     const entry = { type: 'EntryNormal', term: 1, index: 3, data: null } as const
     const heartbeat = { type: 'MsgHeartbeatResp', from: 1, to: 2, term: 3, context: null } as const
     const ready: Ready = {
@@ -243,14 +251,14 @@ describe('describeReady', () => {
   })
 })
 
-describe('the tracker', () => {
-  it('leaves out of a configuration what is empty, and writes ids in hexadecimal', () => {
+describe('configuration and progress', () => {
+  it('prints a configuration with hexadecimal ids and omits empty parts', () => {
     expect(describeConfig(config)).toBe('voters=(1 2)&&(b) learners=(3) learners_next=(c) autoleave')
     const plain = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
     expect(describeConfig(plain)).toBe('voters=()')
   })
 
-  it('prints a progress with all that is true of it, by ascending id, in decimal', () => {
+  it('prints progress with its flags, ordered by decimal id', () => {
     const progress = {
       id: 11,
       state: 'StateReplicate',

@@ -1,4 +1,4 @@
-/** How the scripts print a Ready, a message, an entry, a snapshot. The names are the reference's, mapped from ours here. */
+/** Formats values the way etcd/raft's Describe functions and String methods do. */
 
 import type {
   ConfState,
@@ -10,6 +10,7 @@ import type {
   MsgStorageAppend,
   MsgStorageApply,
   NodeId,
+  ProgressStatus,
   ProposedEntry,
   Ready,
   RoleName,
@@ -17,10 +18,9 @@ import type {
   StorageThread,
   Term,
 } from 'quorate'
-
 import { goQuote } from './go-quote.ts'
 
-/** Everything that is ever printed as a message: what travels, and the work of the storage threads. */
+/** Any message that appears in script output, including requests to the storage threads. */
 export type AnyMessage = Message | MsgStorageAppend | MsgStorageApply
 
 const roleNames: Readonly<Record<RoleName, string>> = {
@@ -30,12 +30,12 @@ const roleNames: Readonly<Record<RoleName, string>> = {
   leader: 'StateLeader',
 }
 
-/** `StateLeader` and its like. */
+/** Returns etcd/raft's name for a role. */
 export function describeRole(role: RoleName): string {
   return roleNames[role]
 }
 
-/** A Ready, ending with a line break; an empty one in angle brackets, without. */
+/** Formats a Ready. The result ends with a newline unless the Ready is empty. */
 export function describeReady(ready: Ready): string {
   const { softState, hardState, readStates, entries, snapshot, committedEntries, mustSync } = ready
   const lines: string[] = []
@@ -54,7 +54,7 @@ export function describeReady(ready: Ready): string {
   return `Ready MustSync=${mustSync}:\n${lines.join('\n')}\n`
 }
 
-/** The messages of a Ready in the order in which the reference lists them. */
+/** Returns the messages of a Ready in etcd/raft's order. */
 function messagesOf({ messages, persistedMessages, storageAppend, storageApply }: Ready): AnyMessage[] {
   const all: AnyMessage[] = [...messages, ...persistedMessages]
   if (storageAppend !== null) all.push(storageAppend)
@@ -66,11 +66,11 @@ function describeHardState({ term, vote, commit }: HardState): string {
   return `Term:${term}${vote === null ? '' : ` Vote:${vote}`} Commit:${commit}`
 }
 
-/** `term/index EntryNormal "data"`; a proposal has no place in the log yet and is printed with 0/0. */
+/** Formats an entry as `term/index EntryNormal "data"`. A proposed entry has position 0/0. */
 export function describeEntry(entry: Entry | ProposedEntry): string {
-  const place = 'index' in entry ? `${entry.term}/${entry.index}` : '0/0'
+  const position = 'index' in entry ? `${entry.term}/${entry.index}` : '0/0'
   const content = describeContent(entry)
-  return `${place} ${entry.type}${content === '' ? '' : ` ${content}`}`
+  return `${position} ${entry.type}${content === '' ? '' : ` ${content}`}`
 }
 
 function describeContent(entry: Entry | ProposedEntry): string {
@@ -85,12 +85,10 @@ function describeChange({ type, nodeId }: { type: keyof typeof changeLetters; no
   return `${changeLetters[type]}${nodeId}`
 }
 
-/** `Index:i Term:t ConfState:…`. */
 function describeSnapshot({ index, term, confState }: Snapshot): string {
   return `Index:${index} Term:${term} ConfState:${describeConfState(confState)}`
 }
 
-/** `Voters:[1 2] …`. */
 function describeConfState(config: ConfState): string {
   const { voters, votersOutgoing, learners, learnersNext, autoLeave } = config
   return (
@@ -99,11 +97,20 @@ function describeConfState(config: ConfState): string {
   )
 }
 
-/** A message: one line, and more for several entries, a snapshot or responses. All but the first bring their own indent. */
+/** Formats a message. Multiple entries, a snapshot and responses go on separate, indented lines. */
 export function describeMessage(m: AnyMessage, indent = ''): string {
-  const parts = partsOf(m)
-  const { term = 0, log = nowhere, hint, commit = 0, vote = 0, entries = [], snapshot, responses } = parts
-  let text = `${indent}${end(m.from)}->${end(m.to)} ${m.type} Term:${term} Log:${log.term}/${log.index}`
+  const fields = fieldsOf(m)
+  const {
+    term = 0,
+    log = zeroEntryId,
+    hint,
+    commit = 0,
+    vote = 0,
+    entries = [],
+    snapshot,
+    responses,
+  } = fields
+  let text = `${indent}${describeTarget(m.from)}->${describeTarget(m.to)} ${m.type} Term:${term} Log:${log.term}/${log.index}`
   if (hint !== undefined) text += ` Rejected (Hint: ${hint})`
   if (commit !== 0) text += ` Commit:${commit}`
   if (vote !== 0) text += ` Vote:${vote}`
@@ -117,8 +124,8 @@ export function describeMessage(m: AnyMessage, indent = ''): string {
   return text
 }
 
-/** The fields of the one message type that the reference has for everything. What is left out is zero. */
-interface Parts {
+/** The printed fields of raftpb.Message. Absent fields are zero. */
+interface MessageFields {
   readonly term?: Term
   readonly log?: EntryId
   /** Set if the message is a rejection. */
@@ -130,9 +137,9 @@ interface Parts {
   readonly responses?: readonly AnyMessage[]
 }
 
-const nowhere: EntryId = { term: 0, index: 0 }
+const zeroEntryId: EntryId = { term: 0, index: 0 }
 
-function partsOf(m: AnyMessage): Parts {
+function fieldsOf(m: AnyMessage): MessageFields {
   switch (m.type) {
     case 'MsgProp':
       return { entries: m.entries }
@@ -167,7 +174,7 @@ function partsOf(m: AnyMessage): Parts {
     case 'MsgStorageAppendResp':
     case 'MsgStorageApply':
     case 'MsgStorageApplyResp':
-      return storageParts(m)
+      return storageFields(m)
     default:
       return m satisfies never
   }
@@ -175,7 +182,7 @@ function partsOf(m: AnyMessage): Parts {
 
 type StorageMessage = Extract<AnyMessage, { type: `MsgStorage${string}` }>
 
-function storageParts(m: StorageMessage): Parts {
+function storageFields(m: StorageMessage): MessageFields {
   switch (m.type) {
     case 'MsgStorageAppend': {
       const { hardState, entries, snapshot, responses } = m
@@ -183,7 +190,7 @@ function storageParts(m: StorageMessage): Parts {
       return { ...state, vote: state.vote ?? 0, entries, snapshot, responses }
     }
     case 'MsgStorageAppendResp':
-      return { term: m.term, log: m.lastEntry ?? nowhere, snapshot: m.snapshot }
+      return { term: m.term, log: m.lastEntry ?? zeroEntryId, snapshot: m.snapshot }
     case 'MsgStorageApply':
       return { entries: m.entries, responses: m.responses }
     case 'MsgStorageApplyResp':
@@ -193,8 +200,45 @@ function storageParts(m: StorageMessage): Parts {
   }
 }
 
-/** One end of a message. 0, which no node is called, stands for nobody. */
-function end(target: NodeId | StorageThread): string {
+/** Formats a sender or recipient. */
+function describeTarget(target: NodeId | StorageThread): string {
   if (typeof target === 'string') return target
   return target === 0 ? 'None' : target.toString(16)
+}
+
+/** The printed fields of a Progress. */
+export type ProgressView = Omit<ProgressStatus, 'session' | 'inflight'> & {
+  readonly inflight: { readonly count: number; readonly full: boolean }
+}
+
+/** Formats one line per member, in ascending order of id. */
+export function describeProgressMap(all: readonly ProgressView[]): string {
+  const sorted = all.toSorted((a, b) => a.id - b.id)
+  return sorted.map((progress) => `${progress.id}: ${describeProgress(progress)}\n`).join('')
+}
+
+function describeProgress(progress: ProgressView): string {
+  const { state, match, next, isLearner, paused, pendingSnapshot, recentActive, inflight } = progress
+  let text = `${state} match=${match} next=${next}`
+  if (isLearner) text += ' learner'
+  if (paused) text += ' paused'
+  if (pendingSnapshot !== null && pendingSnapshot > 0) text += ` pendingSnap=${pendingSnapshot}`
+  if (!recentActive) text += ' inactive'
+  if (inflight.count > 0) text += ` inflight=${inflight.count}${inflight.full ? '[full]' : ''}`
+  return text
+}
+
+/** Formats a configuration as `voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave`, omitting empty parts. */
+export function describeConfig(config: ConfState): string {
+  const { voters, votersOutgoing, learners, learnersNext, autoLeave } = config
+  let text = `voters=${describeIds(voters)}`
+  if (votersOutgoing.length > 0) text += `&&${describeIds(votersOutgoing)}`
+  if (learners.length > 0) text += ` learners=${describeIds(learners)}`
+  if (learnersNext.length > 0) text += ` learners_next=${describeIds(learnersNext)}`
+  return autoLeave ? `${text} autoleave` : text
+}
+
+function describeIds(ids: readonly NodeId[]): string {
+  const sorted = ids.toSorted((a, b) => a - b)
+  return `(${sorted.map((id) => id.toString(16)).join(' ')})`
 }

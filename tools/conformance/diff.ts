@@ -1,6 +1,4 @@
-/** Two texts side by side, line by line. */
-
-/** The lines that only one of the two has: `-` for the expected, `+` for the actual ones. Common lines stand between them. */
+/** Returns a line diff. Lines only in `expected` start with `-`, and lines only in `actual` with `+`. */
 export function diff(expected: readonly string[], actual: readonly string[]): string {
   const lengths = commonLengths(expected, actual)
   const lines: string[] = []
@@ -27,7 +25,7 @@ export function diff(expected: readonly string[], actual: readonly string[]): st
   return lines.join('\n')
 }
 
-/** For each pair of positions, how many lines the two rests have in common, in order. */
+/** Computes the length of the longest common subsequence for every pair of suffixes. */
 function commonLengths(left: readonly string[], right: readonly string[]): readonly (readonly number[])[] {
   const lengths = Array.from({ length: left.length + 1 }, () => Array.from(right, () => 0).concat(0))
   for (let l = left.length - 1; l >= 0; l--) {

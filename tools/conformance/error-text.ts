@@ -1,14 +1,16 @@
-/** What the scripts expect of an error: the reference's words, by our stable codes. */
+/** Maps quorate's errors to etcd/raft's error messages. */
 
 import { ConfChangeError, type ConfChangeRule, OptionsError, RaftError, type RaftErrorCode } from 'quorate'
 
 import { CommandError } from './args.ts'
 
-/** A proposal that was dropped: an answer with us, an error with the reference. */
+/** etcd/raft returns this error where RawNode returns a drop reason. */
 export const proposalDropped = 'raft proposal dropped'
 
+export const peerNotFound = 'raft: cannot step as peer not found'
+
 const byCode: Readonly<Partial<Record<RaftErrorCode, string>>> = {
-  ERR_UNKNOWN_PEER: 'raft: cannot step as peer not found',
+  ERR_UNKNOWN_PEER: peerNotFound,
   ERR_LOCAL_MESSAGE: 'raft: cannot step raft local message',
   ERR_COMPACTED: 'requested index is unavailable due to compaction',
   ERR_UNAVAILABLE: 'requested entry at index is unavailable',
@@ -29,7 +31,7 @@ const byRule: Readonly<Record<ConfChangeRule, string>> = {
   'more-than-one-voter': 'more than one voter changed without entering joint config',
 }
 
-/** The text that a failed command, or a failed step, prints. */
+/** Returns the script output for an error. */
 export function errorText(error: unknown): string {
   if (error instanceof CommandError) return error.message
   if (error instanceof ConfChangeError) return byRule[error.rule]
@@ -40,7 +42,7 @@ export function errorText(error: unknown): string {
         ? byCode[error.code]
         : undefined
   if (known !== undefined) return known
-  // No script expects this one: it is to be seen in the diff, with all there is to say.
+  // etcd/raft has no equivalent, so print the details for the diff.
   if (error instanceof RaftError) return `${error.code}: ${error.message}`
   return error instanceof Error ? (error.stack ?? error.message) : String(error)
 }

@@ -1,6 +1,6 @@
-/** Bytes between double quotes, as Go's %q prints them. */
+/** Go's %q format. */
 
-/** What stands for itself: letters, marks, numbers, punctuation, symbols, and of all spaces only the ASCII one. */
+/** Characters that need no escape: letters, marks, numbers, punctuation, symbols and the ASCII space. */
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u
 
 const named: ReadonlyMap<string, string> = new Map([
@@ -17,7 +17,7 @@ const named: ReadonlyMap<string, string> = new Map([
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Quotes bytes. What is no UTF-8 comes out byte by byte, as `\x80`. */
+/** Quotes bytes. Invalid UTF-8 is escaped byte by byte, as in `\x80`. */
 export function goQuote(bytes: Uint8Array): string {
   let text = ''
   for (let at = 0; at < bytes.length;) {
@@ -33,12 +33,12 @@ export function goQuote(bytes: Uint8Array): string {
   return `"${text}"`
 }
 
-/** The character whose encoding starts at `at`; null if none does. */
+/** Decodes the character at an offset. Returns null if the bytes are not valid UTF-8. */
 function charAt(bytes: Uint8Array, at: number): string | null {
   const lead = bytes[at] as number
   const length = lead < 0x80 ? 1 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4
   try {
-    // The decoder knows of overlong forms and surrogates, which are not UTF-8 either.
+    // The decoder also rejects overlong encodings and surrogates.
     return decoder.decode(bytes.subarray(at, at + length))
   } catch {
     return null

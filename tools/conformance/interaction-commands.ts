@@ -1,26 +1,26 @@
-/** The commands of the interaction folder: each reads its arguments and has the cluster do it. */
+/** The commands of `interaction` scripts, which drive a cluster step by step like etcd/raft's rafttest package. */
 
 import type { ConfChange, ConfChangeSingle, ConfChangeTransition, Message, NodeId } from 'quorate'
 
+import { etcdCompat } from '../../src/core/deviations.ts'
 import { addNodes, type NodeOption } from './add-nodes.ts'
-import { Args, CommandError, parseCount, parseFlag } from './args.ts'
+import { Args, CommandError, parseBool, parseChanges, parseUint } from './args.ts'
 import { Cluster, type Recipient } from './cluster.ts'
-import { parseChanges } from './conf-change-text.ts'
-import { describeEntry, describeMessage, describeRole } from './describe.ts'
-import { describeProgressMap } from './describe-tracker.ts'
+import { describeEntry, describeMessage, describeProgressMap, describeRole } from './describe.ts'
 import { errorText, proposalDropped } from './error-text.ts'
 import type { Handler } from './replay.ts'
+import type { NodeOptions } from './script-node.ts'
 
-/** Does what a command says. What it throws is printed. */
+/** Runs a command. A thrown error becomes its output. */
 export type Command = (cluster: Cluster, args: Args, input: string) => void
 
-/** What a script may use beyond the language of the recorded ones. */
+/** Additional commands and `add-nodes` options that etcd/raft's scripts do not have. */
 export interface Extensions {
   readonly commands: ReadonlyMap<string, Command>
   readonly nodeOptions: ReadonlyMap<string, NodeOption>
 }
 
-const none: Extensions = { commands: new Map(), nodeOptions: new Map() }
+const noExtensions: Extensions = { commands: new Map(), nodeOptions: new Map() }
 
 const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['log-level', (cluster, args) => void cluster.output.setLevel(args.word(0, 'a level'))],
@@ -29,15 +29,15 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['propose-conf-change', proposeConfChange],
   ['tick-election', (cluster, args) => tick(cluster, args.id(), 'electionTick')],
   ['tick-heartbeat', (cluster, args) => tick(cluster, args.id(), 'heartbeatTick')],
-  ['set-randomized-election-timeout', setTimeout],
-  ['process-ready', (...all) => each(...all, 'handling Ready', (c, id) => c.processReady(id))],
+  ['set-randomized-election-timeout', setElectionTimeout],
+  ['process-ready', (...all) => forEachNode(...all, 'handling Ready', (c, id) => c.processReady(id))],
   [
     'process-append-thread',
-    (...all) => each(...all, 'processing append thread', (c, id) => c.processThread(id, 'append')),
+    (...all) => forEachNode(...all, 'processing append thread', (c, id) => c.processThread(id, 'append')),
   ],
   [
     'process-apply-thread',
-    (...all) => each(...all, 'processing apply thread', (c, id) => c.processThread(id, 'apply')),
+    (...all) => forEachNode(...all, 'processing apply thread', (c, id) => c.processThread(id, 'apply')),
   ],
   ['deliver-msgs', deliver],
   ['stabilize', stabilize],
@@ -49,16 +49,22 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
   ['forget-leader', (cluster, args) => cluster.node(args.id()).raw.forgetLeader()],
   ['report-unreachable', reportUnreachable],
   ['send-snapshot', sendSnapshot],
-  // No recorded script has this one: `report-snapshot from=i to=j status=finish|failure` tells i how sending its snapshot to j went.
+  // Not in etcd's scripts. Usage: `report-snapshot from=i to=j status=finish|failure`.
   ['report-snapshot', reportSnapshot],
 ])
 
-/** The names of all commands of the language, without extensions. */
+/** The command names, excluding extensions. */
 export const commandNames: readonly string[] = ['add-nodes', ...commands.keys()]
 
-/** A new cluster, and the commands to drive it with. */
-export function interactionHandler(extensions: Extensions = none): Handler {
-  const cluster = new Cluster()
+/**
+ * Creates a handler that starts with an empty cluster.
+ * @param baseOptions - options for every node; the default disables all deviations from etcd/raft
+ */
+export function interactionHandler(
+  baseOptions: NodeOptions = etcdCompat,
+  extensions: Extensions = noExtensions,
+): Handler {
+  const cluster = new Cluster(baseOptions)
   const all = new Map<string, Command>([
     ...commands,
     ['add-nodes', (to, args) => addNodes(to, args, extensions.nodeOptions)],
@@ -72,7 +78,7 @@ export function interactionHandler(extensions: Extensions = none): Handler {
       if (run === undefined) throw new CommandError('unknown command')
       run(cluster, new Args(args), input)
     } catch (error) {
-      // Whatever the level is, an error is always told.
+      // Errors are printed at every log level.
       if (output.quiet) return errorText(error)
       output.write(errorText(error))
     }
@@ -93,7 +99,7 @@ function proposeConfChange(cluster: Cluster, args: Args, input: string): void {
   const changes = change.version === 1 ? [change] : change.changes
   let dropped: unknown
   if (changes.some(({ nodeId }) => nodeId === 0)) {
-    // Our own call refuses node 0, which the reference's takes: as a message it passes.
+    // Unlike etcd/raft, proposeConfChange() rejects node id 0. A MsgProp may contain it.
     const entry =
       change.version === 1
         ? ({ type: 'EntryConfChange', change } as const)
@@ -108,7 +114,7 @@ function parseConfChange(args: Args, changes: readonly ConfChangeSingle[]): Conf
   let transition: ConfChangeTransition = 'auto'
   for (const { key, values } of args.all.slice(1)) {
     for (const value of values ?? ['']) {
-      if (key === 'v1') v1 = parseFlag(value)
+      if (key === 'v1') v1 = parseBool(value)
       else if (key === 'transition') transition = parseTransition(value)
       else throw new CommandError(`unknown command ${key}`)
     }
@@ -130,13 +136,13 @@ function tick(cluster: Cluster, id: NodeId, period: 'electionTick' | 'heartbeatT
   for (let i = 0; i < (options[period] ?? 1); i++) raw.tick()
 }
 
-function setTimeout(cluster: Cluster, args: Args): void {
+function setElectionTimeout(cluster: Cluster, args: Args): void {
   args.allow('timeout')
   cluster.node(args.id()).raw.setRandomizedElectionTimeout(args.count('timeout'))
 }
 
-/** The same for each of the named nodes; with several, each under a header. */
-function each(
+/** Runs `body` for each node in the arguments, with a header per node if there are several. */
+function forEachNode(
   cluster: Cluster,
   args: Args,
   _input: string,
@@ -151,7 +157,7 @@ function each(
   }
 }
 
-/** The reference's: some of these are never on their way, and some are calls with us. */
+/** All message types of etcd/raft, including the local ones that are method calls in quorate. */
 const messageTypes: ReadonlySet<string> = new Set([
   'MsgProp',
   'MsgApp',
@@ -185,9 +191,9 @@ function deliver(cluster: Cluster, args: Args): void {
   if (type !== null && !messageTypes.has(type)) throw new CommandError(`unknown message type ${type}`)
   const recipients: Recipient[] = []
   for (const { key, values } of args.all) {
-    if (values === null) recipients.push({ id: parseCount(key), drop: false })
+    if (values === null) recipients.push({ id: parseUint(key), drop: false })
     if (key !== 'drop') continue
-    for (const id of (values ?? []).map(parseCount)) {
+    for (const id of (values ?? []).map(parseUint)) {
       if (recipients.some((recipient) => recipient.id === id && !recipient.drop))
         throw new CommandError(`can't both deliver and drop msgs to ${id}`)
       recipients.push({ id, drop: true })
@@ -218,10 +224,10 @@ function printLog(cluster: Cluster, id: NodeId): void {
 }
 
 function printState(cluster: Cluster): void {
-  for (const { raw } of cluster.nodes) {
-    const { id, role, term, leader, confState } = raw.status()
-    const votes = confState.voters.includes(id) || confState.votersOutgoing.includes(id)
-    const line = `${id}: ${describeRole(role)} (${votes ? 'Voter' : 'Non-Voter'}) Term:${term} Lead:${leader ?? 0}`
+  for (const { raw, config } of cluster.nodes) {
+    const { id, role, term, leader } = raw.status()
+    const isVoter = config.voters.includes(id) || config.votersOutgoing.includes(id)
+    const line = `${id}: ${describeRole(role)} (${isVoter ? 'Voter' : 'Non-Voter'}) Term:${term} Lead:${leader ?? 0}`
     cluster.output.write(`${line}\n`)
   }
 }

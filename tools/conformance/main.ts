@@ -1,24 +1,22 @@
 /**
- * `npm run conformance`: replays the recorded scripts.
- * Exits with 0 if all passed, 1 if one failed, 2 if there are none, or something was asked for that it does not do.
+ * `npm run conformance`: replays etcd/raft's test scripts from CONFORMANCE_DIR.
+ * Exits with 0 if all pass, 1 if any fails, and 2 on a usage error or if no scripts are found.
  */
 
-import { recordedScripts, whyNone } from './recorded.ts'
+import { recordedScripts, noScriptsMessage } from './recorded.ts'
 
 main()
 
 function main(): void {
   const [argument] = process.argv.slice(2)
   if (argument !== undefined) {
-    console.error(
-      `Expected no arguments, got '${argument}': which scripts are replayed is up to CONFORMANCE_DIR`,
-    )
+    console.error(`Expected no arguments, got '${argument}'. Set CONFORMANCE_DIR to select the scripts.`)
     process.exitCode = 2
     return
   }
   const scripts = recordedScripts()
   if (scripts.length === 0) {
-    console.error(whyNone())
+    console.error(noScriptsMessage())
     process.exitCode = 2
     return
   }

@@ -1,11 +1,9 @@
-/** What a command has printed so far. */
-
 import { CommandError } from './args.ts'
 
 const levels = ['DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'NONE'] as const
 type Level = (typeof levels)[number]
 
-/** The output of an interaction. This library has no logger, hence of its levels only NONE matters: it silences everything. */
+/** The output buffer of a command. The core has no logger, so only level NONE matters: it suppresses all output. */
 export class Output {
   #level: Level = 'DEBUG'
   #text = ''
@@ -22,7 +20,7 @@ export class Output {
     this.#text = ''
   }
 
-  /** Sets the level by its name, in whatever case, and answers how to go back to the one before. */
+  /** Sets the level by its case-insensitive name. Returns a function that restores the previous level. */
   setLevel(name: string): () => void {
     const before = this.#level
     const level = levels.find((known) => known === name.toUpperCase())
@@ -37,7 +35,7 @@ export class Output {
     if (!this.quiet) this.#text += text
   }
 
-  /** Whatever `body` prints comes out two spaces further to the right, line by line. */
+  /** Indents the output of `body` by two spaces. */
   indented(body: () => void): void {
     const before = this.#text
     this.#text = ''

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 
-import { recordedScripts, whyNone } from './recorded.ts'
+import { recordedScripts, noScriptsMessage } from './recorded.ts'
 
 let dir: string
 beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'scripts-'))))
@@ -14,7 +14,7 @@ function write(folder: string, name: string, ...lines: readonly string[]): void 
   writeFileSync(join(dir, folder, name), lines.join('\n'))
 }
 
-it('runs the scripts of each folder in its language, each from the beginning', () => {
+it('runs each script with a fresh handler for its folder', () => {
   write('interaction', 'b.txt', 'raft-state', '----', 'ok')
   write('interaction', 'a.txt', 'add-nodes 1', '----', 'ok', '', 'raft-log 1', '----', 'ok')
   write('quorum', 'a.txt', 'vote cfg=(1) votes=(y)', '----', 'VoteWon')
@@ -31,9 +31,9 @@ it('runs the scripts of each folder in its language, each from the beginning', (
   ])
 })
 
-it('says what is missing', () => {
+it('explains that the directory is empty or missing', () => {
   expect(recordedScripts(dir)).toEqual([])
-  expect(whyNone(dir)).toMatch(/holds no scripts: set CONFORMANCE_DIR/)
+  expect(noScriptsMessage(dir)).toMatch(/holds no scripts: set CONFORMANCE_DIR/)
   expect(recordedScripts(join(dir, 'none'))).toEqual([])
-  expect(whyNone(join(dir, 'none'))).toMatch(/does not exist: set CONFORMANCE_DIR/)
+  expect(noScriptsMessage(join(dir, 'none'))).toMatch(/does not exist: set CONFORMANCE_DIR/)
 })

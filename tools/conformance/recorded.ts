@@ -1,4 +1,4 @@
-/** The recorded scripts: where they are, and how each folder is run. */
+/** Finds scripts whose expected output was recorded from etcd/raft. */
 
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, posix, resolve } from 'node:path'
@@ -7,50 +7,58 @@ import { fileURLToPath } from 'node:url'
 import { confChangeHandler } from './confchange-commands.ts'
 import { interactionHandler } from './interaction-commands.ts'
 import { quorumHandler } from './quorum-commands.ts'
-import { type Handler, type Replay, replay } from './replay.ts'
+import { type Handler, type ReplayResult, replay } from './replay.ts'
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 
-/** Each folder has a language of its own. */
-const folders: ReadonlyMap<string, () => Handler> = new Map([
-  ['confchange', confChangeHandler],
-  ['interaction', () => interactionHandler()],
-  ['quorum', quorumHandler],
-])
+/** The kind of a script determines its commands, and is the name of the folder that contains it. */
+export type Folder = 'confchange' | 'interaction' | 'quorum'
 
-/** One script that was found. */
+/** Handler factories by script kind. */
+export const handlers = {
+  confchange: confChangeHandler,
+  interaction: interactionHandler,
+  quorum: quorumHandler,
+} satisfies Record<Folder, () => Handler>
+
+const folders = Object.keys(handlers) as Folder[]
+
 export interface RecordedScript {
-  /** From the folder of all scripts, with forward slashes. */
+  /** The path relative to the script directory, with forward slashes. */
   readonly name: string
-  /** For messages: from the working directory. */
+  readonly folder: Folder
   readonly path: string
-  readonly run: () => Replay
+  readonly run: () => ReplayResult
 }
 
-/** The folder that holds them: what CONFORMANCE_DIR says, or beside the repository. */
+/** Returns the directory that contains etcd/raft's scripts. They are not part of this repository. */
 function conformanceDir(): string {
-  const chosen = process.env['CONFORMANCE_DIR'] ?? ''
-  return chosen === '' ? resolve(root, '../shared/conformance') : resolve(chosen)
+  const configured = process.env['CONFORMANCE_DIR'] ?? ''
+  return configured === '' ? resolve(root, '../shared/conformance') : resolve(configured)
 }
 
-/** All scripts of all folders; none if there is no such directory. */
+/** Lists the scripts in `dir`. Returns an empty list if it does not exist. */
 export function recordedScripts(dir: string = conformanceDir()): readonly RecordedScript[] {
-  return [...folders].flatMap(([folder, handler]) =>
+  return folders.flatMap((folder) =>
     listScripts(join(dir, folder)).map((file) => {
       const path = join(dir, folder, file)
       return {
         name: posix.join(folder, file),
         path,
-        run: () => replay(readFileSync(path, 'utf8'), handler()),
+        folder,
+        run: () => replay(readFileSync(path, 'utf8'), handlers[folder]()),
       }
     }),
   )
 }
 
-/** Why there is nothing to run, and what to do about it. */
-export function whyNone(dir: string = conformanceDir()): string {
-  const what = existsSync(dir) ? `${dir} holds no scripts` : `${dir} does not exist`
-  return `${what}: set CONFORMANCE_DIR to the directory with the folders ${[...folders.keys()].join(', ')}`
+/** Returns the error message for a directory without scripts. */
+export function noScriptsMessage(dir: string = conformanceDir()): string {
+  const problem = existsSync(dir) ? 'holds no scripts' : 'does not exist'
+  return (
+    `${dir} ${problem}: set CONFORMANCE_DIR to a directory with the folders ${folders.join(', ')} ` +
+    '(in etcd/raft: confchange/testdata, testdata, quorum/testdata)'
+  )
 }
 
 function listScripts(folder: string): readonly string[] {

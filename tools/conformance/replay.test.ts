@@ -10,7 +10,7 @@ describe('replay', () => {
     expect(result).toEqual({ passed: 3, failure: null })
   })
 
-  it('stops at the first difference, and says where and what it is', () => {
+  it('stops at the first mismatch and reports its line and diff', () => {
     const seen: string[] = []
     const result = replay(script, ({ command }) => {
       seen.push(command)
@@ -21,7 +21,7 @@ describe('replay', () => {
     expect(result).toEqual({ passed: 1, failure: { line: 5, command: 'two 2', detail } })
   })
 
-  it('fails a script that cannot be read, and one that tests nothing', () => {
+  it('fails a malformed or empty script', () => {
     expect(replay('one\n', () => 'ok').failure).toMatchObject({ line: 1, command: '' })
     expect(replay('# nothing\n', () => 'ok').failure).toMatchObject({ line: 1, command: '' })
   })
@@ -34,7 +34,7 @@ describe('normalize', () => {
     ['a\n  DEBUG x\nFATAL y\nb\n', 'a\nb'],
     ['INFOS are no log\nWARN', 'INFOS are no log\nWARN'],
     ['a  \n\nb\t \n', 'a\n\nb\t'],
-  ])('%j', (output, text) => {
+  ])('normalizes %j', (output, text) => {
     expect(normalize(output)).toBe(text)
   })
 })

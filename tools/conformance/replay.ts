@@ -1,40 +1,38 @@
-/** Replays a script against a handler and compares what comes out. */
+/** Replays a script and compares each command's output with the expected output. */
 
 import { type Case, parseScript, ScriptError } from './datadriven.ts'
 import { diff } from './diff.ts'
 
-/** Carries out one command after the other and answers what each prints. One handler is made per script. */
+/** Runs a command and returns its output. Each script gets its own handler. */
 export type Handler = (command: Case) => string
 
-/** Where and how a script went wrong. */
 interface Failure {
   readonly line: number
-  /** The command; empty if the script could not be read. */
+  /** The command line, or an empty string for a syntax error. */
   readonly command: string
-  /** Expected and actual output, or what is wrong with the script. */
+  /** A diff of the output, or the syntax error. */
   readonly detail: string
 }
 
-/** What became of a script. */
-export interface Replay {
-  /** How many commands came out right. */
+export interface ReplayResult {
+  /** The number of commands whose output matched. */
   readonly passed: number
-  /** The first command that did not; what comes after it says nothing. */
+  /** The first failure. Later commands are not run. */
   readonly failure: Failure | null
 }
 
 /** Replays a script up to the first difference. */
-export function replay(text: string, handler: Handler): Replay {
+export function replay(text: string, handler: Handler): ReplayResult {
   let passed = 0
   try {
     const cases = parseScript(text)
-    if (cases.length === 0) throw new ScriptError(1, 'the script holds no command')
-    for (const one of cases) {
-      const expected = normalize(one.expected)
-      const actual = normalize(handler(one))
+    if (cases.length === 0) throw new ScriptError(1, 'the script has no commands')
+    for (const testCase of cases) {
+      const expected = normalize(testCase.expected)
+      const actual = normalize(handler(testCase))
       if (actual !== expected) {
         const detail = diff(expected.split('\n'), actual.split('\n'))
-        return { passed, failure: { line: one.line, command: one.text, detail } }
+        return { passed, failure: { line: testCase.line, command: testCase.text, detail } }
       }
       passed++
     }
@@ -47,7 +45,7 @@ export function replay(text: string, handler: Handler): Replay {
 
 const loggerLine = /^\s*(?:DEBUG|INFO|WARN|ERROR|FATAL) /
 
-/** Without the logger's lines, which are the reference's own, and without spaces at the ends of lines. */
+/** Removes etcd/raft's log lines and trailing spaces. Empty output becomes `ok`. */
 export function normalize(output: string): string {
   const kept = output
     .split('\n')

@@ -1,6 +1,7 @@
-/** A node of a scripted cluster: the library's RawNode, its storage, and an application that appends what it is given. */
+/** A node of a scripted cluster: a RawNode, its storage, and a state machine that concatenates commands. */
 
 import {
+  type ConfState,
   type Entry,
   type HardState,
   type LogIndex,
@@ -10,16 +11,17 @@ import {
   type RaftOptions,
   RawNode,
   type Snapshot,
+  type TraceEvent,
 } from 'quorate'
 import { invariants } from 'quorate/testing'
 
 import { CommandError } from './args.ts'
-import { nobody, ScriptStorage } from './script-storage.ts'
+import { emptyConfState, ScriptStorage } from './script-storage.ts'
 
-/** What a script may choose of a node's options. */
+/** The options that a script can set. */
 export type NodeOptions = Omit<RaftOptions, 'id' | 'storage' | 'applied'>
 
-/** What the scripts take for granted: all that is optional is off, and nothing has a limit. */
+/** The defaults of etcd/raft's scripts: no optional features and no limits. */
 export const defaults: NodeOptions = {
   electionTick: 3,
   heartbeatTick: 1,
@@ -40,35 +42,44 @@ export const defaults: NodeOptions = {
   invariants,
 }
 
-const emptySnapshot: Snapshot = { index: 0, term: 0, confState: nobody, data: new Uint8Array() }
+const emptySnapshot: Snapshot = { index: 0, term: 0, confState: emptyConfState, data: new Uint8Array() }
 
-/** What is written in one go. */
+/** The part of a Ready or MsgStorageAppend that is persisted. */
 export interface Write {
   readonly hardState: HardState | null
   readonly entries: readonly Entry[]
   readonly snapshot: Snapshot | null
 }
 
-/** One node. */
 export class ScriptNode {
   readonly id: NodeId
   readonly options: NodeOptions
   readonly storage: ScriptStorage
   raw: RawNode
-  /** Work of the storage threads, in the order in which it was handed out. */
+  /** The active configuration, which etcd/raft prints. Unlike `status().confState`, it reflects a pending snapshot. */
+  config: ConfState
+  /** The queues of the storage threads. */
   appendWork: MsgStorageAppend[] = []
   applyWork: MsgStorageApply[] = []
   /** The state after each applied entry. */
   readonly #history: Snapshot[]
+  readonly #refusedIndexes = new Set<LogIndex>()
 
-  /** @param bootstrap - what the log begins with; null for an empty one */
+  /** @param bootstrap - the initial snapshot, or null for empty storage */
   constructor(id: NodeId, options: NodeOptions, bootstrap: Snapshot | null) {
     this.id = id
-    this.options = options
+    this.options = {
+      ...options,
+      trace: (event) => {
+        this.#observe(event)
+        options.trace?.(event)
+      },
+    }
     this.#history = [bootstrap ?? emptySnapshot]
     this.storage = new ScriptStorage(this.#history)
     if (bootstrap !== null) this.storage.install(bootstrap)
-    this.raw = new RawNode({ ...options, id, storage: this.storage })
+    this.raw = new RawNode({ ...this.options, id, storage: this.storage })
+    this.config = this.raw.status().confState
   }
 
   get isAsync(): boolean {
@@ -87,7 +98,7 @@ export class ScriptNode {
     this.storage.install(snapshot)
   }
 
-  /** Applies committed entries, one after the other. */
+  /** Applies committed entries and takes a snapshot after each. */
   apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const { snapshot: before } = this
@@ -101,16 +112,27 @@ export class ScriptNode {
   }
 
   /**
-   * Starts over from what is stored. What was not written is lost, and so is the application's state beyond `applied`:
-   * by default all that came after the log's beginning.
+   * Restarts from storage. Discards pending writes and rolls the state machine back to `applied`, which defaults to the
+   * last compacted index.
    */
   restart(applied: LogIndex | undefined): void {
     const { id, options, storage } = this
     const from = applied ?? storage.firstIndex() - 1
     this.raw = new RawNode({ ...options, id, storage, applied: from })
+    this.config = this.raw.status().confState
     this.appendWork = []
     this.applyWork = []
     const kept = this.#history.findLastIndex(({ index }) => index <= from)
     this.#history.length = Math.max(kept, 0) + 1
+  }
+
+  #observe(event: TraceEvent): void {
+    if (event.type === 'configChanged') this.config = event.confState
+    if (event.type === 'confChangeRefused') this.#refusedIndexes.add(event.index)
+    if (event.type !== 'entriesAppended') return
+    // etcd/raft encodes the empty entry that replaces a refused configuration change with two extra bytes. An empty
+    // payload has the same size, so size limits split batches at the same entries.
+    for (const entry of event.entries)
+      if (this.#refusedIndexes.delete(entry.index)) Object.assign(entry, { data: new Uint8Array() })
   }
 }

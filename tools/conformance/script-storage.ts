@@ -1,6 +1,6 @@
 /**
- * The storage of a scripted node. It is not MemStorage, because scripts compact the log wherever they like, and because
- * `snapshot()` answers what the application has made last, whatever the log begins with.
+ * The storage of a scripted node. Unlike MemStorage, it allows compaction at any index, and `snapshot()` returns the
+ * state machine's latest snapshot regardless of where the log starts.
  */
 
 import {
@@ -20,8 +20,7 @@ import {
   UsageError,
 } from 'quorate'
 
-/** The membership of a node that knows of none. */
-export const nobody: ConfState = {
+export const emptyConfState: ConfState = {
   voters: [],
   votersOutgoing: [],
   learners: [],
@@ -33,14 +32,14 @@ export const nobody: ConfState = {
 export class ScriptStorage implements LogReader {
   readonly #history: readonly Snapshot[]
   #hardState: HardState | null = null
-  /** The entry before the first that is held. */
+  /** The last compacted entry. */
   #base: EntryId = { term: 0, index: 0 }
   #entries: Entry[] = []
   #installed: LogIndex = 0
-  /** Every membership there was and since when, for a restart. */
-  #configs: StoredConfState[] = [{ confState: nobody, index: 0 }]
+  /** The configuration history, used on restart. */
+  #configs: StoredConfState[] = [{ confState: emptyConfState, index: 0 }]
 
-  /** @param history - the snapshots that the application has made, the newest last */
+  /** @param history - the state machine's snapshots, oldest first */
   constructor(history: readonly Snapshot[]) {
     this.#history = history
   }
@@ -52,7 +51,7 @@ export class ScriptStorage implements LogReader {
   confState(): StoredConfState {
     const { index } = this.#base
     const last = this.#configs.findLast((config) => config.index <= index)
-    return { confState: last?.confState ?? nobody, index }
+    return { confState: last?.confState ?? emptyConfState, index }
   }
 
   firstIndex(): LogIndex {
@@ -82,7 +81,7 @@ export class ScriptStorage implements LogReader {
     return this.#history.at(-1) ?? 'temporarily-unavailable'
   }
 
-  /** All entries that are held. */
+  /** Returns all stored entries. */
   all(): readonly Entry[] {
     return this.#entries
   }
@@ -91,16 +90,17 @@ export class ScriptStorage implements LogReader {
     this.#hardState = hardState
   }
 
-  /** Writes entries; what is held from the first of them on gives way, and those that are compacted already are left out. */
+  /** Writes entries, replacing the log from their first index on. Skips entries that are already compacted. */
   append(entries: readonly Entry[]): void {
     const kept = entries.filter(({ index }) => index > this.#base.index)
     const first = kept[0]?.index
     if (first === undefined) return
-    if (first > this.lastIndex() + 1) throw new Error(`a gap: ${first} behind ${this.lastIndex()}`)
+    if (first > this.lastIndex() + 1)
+      throw new Error(`cannot append index ${first} to a log that ends at ${this.lastIndex()}`)
     this.#entries = [...this.#entries.slice(0, first - this.#base.index - 1), ...kept]
   }
 
-  /** Puts a snapshot in place of the whole log. */
+  /** Replaces the log with a snapshot. */
   install({ index, term, confState }: Snapshot): void {
     if (index <= this.#installed)
       throw new UsageError('ERR_SNAPSHOT_OUT_OF_DATE', `There is a snapshot at ${this.#installed}`, '', index)
@@ -110,7 +110,7 @@ export class ScriptStorage implements LogReader {
     this.setConfig(index, confState)
   }
 
-  /** The membership from entry `index` on. */
+  /** Records the configuration that takes effect at `index`. */
   setConfig(index: LogIndex, confState: ConfState): void {
     this.#configs = [...this.#configs.filter((config) => config.index < index), { confState, index }]
   }

@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest'
 
-import type { Answer, End, Facts } from './answer.ts'
+import type { ReferenceResult, Abort, Coverage } from './reference.ts'
 import { compare } from './compare.ts'
-import { whyKnown } from './known.ts'
 import { describeDivergence } from './report.ts'
 import { command, type Script } from './script.ts'
 
@@ -11,24 +10,30 @@ const script: Script = {
   steps: [command('one'), command('two', 'in'), command('three')],
 }
 
-function answer(outputs: readonly string[], end: End | null = null, facts: Facts | null = null): Answer {
-  return { outputs, end, facts }
+function etcdResult(
+  outputs: ReferenceResult['outputs'],
+  abort: Abort | null = null,
+  coverage: Coverage | null = null,
+): ReferenceResult {
+  return { outputs, abort, coverage }
 }
 
-/** Prints the name of the command, unless told otherwise. */
-function ours(said: Readonly<Record<string, string>> = {}): (one: { readonly command: string }) => string {
-  return ({ command: name }) => said[name] ?? name
+/** Creates a handler that prints the command's name unless `outputs` overrides it. */
+function fakeHandler(
+  outputs: Readonly<Record<string, string>> = {},
+): (testCase: { readonly command: string }) => string {
+  return ({ command: name }) => outputs[name] ?? name
 }
 
-it('agrees when all outputs are the same but for the logger and spaces at the ends of lines', () => {
-  const result = compare(script, answer(['INFO x\none', 'two  ', 'three']), ours())
+it('ignores log lines and trailing spaces', () => {
+  const result = compare(script, etcdResult(['INFO x\none', 'two  ', 'three']), fakeHandler())
   expect(result.divergence).toBeNull()
   expect(result.agreed.map(({ text }) => text)).toEqual(['one', 'two', 'three'])
   expect(result.recorded).toBe('one\n----\nINFO x\none\n\ntwo\nin\n----\ntwo\n\nthree\n----\nthree\n')
 })
 
-it('stops at the first difference, and shows it', () => {
-  const result = compare(script, answer(['one', 'a\nb', 'other']), ours({ two: 'a\nc' }))
+it('reports the first divergence with a diff', () => {
+  const result = compare(script, etcdResult(['one', 'a\nb', 'other']), fakeHandler({ two: 'a\nc' }))
   expect(result.divergence).toMatchObject({ expected: 'a\nb', actual: 'a\nc' })
   expect(result.agreed).toHaveLength(1)
   expect(describeDivergence(result).join('\n').split('\n')).toEqual([
@@ -38,103 +43,115 @@ it('stops at the first difference, and shows it', () => {
     '',
     '    two',
     '    in',
-    '  ---- (-) the reference, (+) quorate',
+    '  ---- (-) etcd/raft, (+) quorate',
     '    a',
     '  - b',
     '  + c',
   ])
 })
 
-describe('where the reference ends', () => {
-  it('what comes before is compared', () => {
-    const end: End = { kind: 'refused', text: 'two' }
-    expect(compare(script, answer(['one'], end), ours())).toMatchObject({
+it('omits commands that the harness skipped', () => {
+  const result = compare(script, etcdResult(['one', null, 'three']), fakeHandler())
+  expect(result.divergence).toBeNull()
+  expect(result.recorded).toBe('one\n----\none\n\nthree\n----\nthree\n')
+})
+
+describe('when etcd/raft stops early', () => {
+  it('compares the preceding commands', () => {
+    const abort: Abort = { kind: 'invalid', text: 'two' }
+    expect(compare(script, etcdResult(['one'], abort), fakeHandler())).toMatchObject({
       divergence: null,
-      end,
+      abort,
       recorded: 'one\n----\none\n',
     })
-    expect(compare(script, answer(['eins'], end), ours()).divergence).toMatchObject({ actual: 'one' })
+    expect(compare(script, etcdResult(['other'], abort), fakeHandler()).divergence).toMatchObject({
+      actual: 'one',
+    })
   })
 
-  it('by a panic, we may do anything but break', () => {
-    const end: End = { kind: 'panic', text: 'no' }
-    expect(compare(script, answer(['one'], end), ours()).divergence).toBeNull()
-    const broken = compare(script, answer(['one'], end), ours({ two: 'ERR_INVARIANT: what cannot be' }))
+  it('accepts any output except an internal error where etcd/raft panics', () => {
+    const abort: Abort = { kind: 'panic', text: 'no' }
+    expect(compare(script, etcdResult(['one'], abort), fakeHandler()).divergence).toBeNull()
+    const broken = compare(
+      script,
+      etcdResult(['one'], abort),
+      fakeHandler({ two: 'ERR_INVARIANT: applied <= committed' }),
+    )
     expect(broken.divergence).toMatchObject({ expected: '(panics: no)' })
-    const thrown = compare(script, answer(['one'], end), ours({ two: 'TypeError: x\n    at y' }))
+    const thrown = compare(script, etcdResult(['one'], abort), fakeHandler({ two: 'TypeError: x\n    at y' }))
     expect(thrown.divergence).not.toBeNull()
   })
 
-  it('by never ending, we do not end either', () => {
-    const end: End = { kind: 'endless', text: '' }
-    expect(compare(script, answer(['one'], end), ours()).divergence).toMatchObject({
-      expected: '(never ends)',
+  it('requires a livelock where etcd/raft livelocks', () => {
+    const abort: Abort = { kind: 'livelock', text: '' }
+    expect(compare(script, etcdResult(['one'], abort), fakeHandler()).divergence).toMatchObject({
+      expected: '(livelock)',
     })
-    const same = compare(script, answer(['one'], end), ours({ two: 'a\nthe cluster does not come to rest' }))
+    const same = compare(
+      script,
+      etcdResult(['one'], abort),
+      fakeHandler({ two: 'a\nthe cluster did not stabilize' }),
+    )
     expect(same.divergence).toBeNull()
   })
 })
 
-it('runs the scripts of each folder in its language', () => {
+it('selects the handler by script kind', () => {
   const run = (folder: Script['folder'], text: string, output: string, input = ''): unknown =>
-    compare({ folder, steps: [command(text, input)] }, answer([output])).divergence
+    compare({ folder, steps: [command(text, input)] }, etcdResult([output])).divergence
   expect(run('interaction', 'add-nodes 1', 'ok')).toBeNull()
   expect(run('quorum', 'vote cfg=(1) votes=(y)', 'VoteWon\n')).toBeNull()
   expect(run('confchange', 'simple', 'voters=(1)\n1: StateProbe match=0 next=1\n', 'v1')).toBeNull()
 })
 
-describe('a known reason', () => {
-  const facts: Facts = {
+describe('invalid input', () => {
+  const coverage: Coverage = {
     leaders: 0,
     committed: 0,
     confChanges: 0,
     joint: false,
     learners: false,
     snapshots: 0,
-    rivals: -1,
-  }
-  const why = (outputs: readonly string[], more: Partial<Facts>): unknown => {
-    const given = answer(outputs, null, { ...facts, ...more })
-    return whyKnown(compare(script, given, ours()), given)
+    secondLeaderAt: -1,
   }
 
-  it('holds from the command on by which it came up, and not before', () => {
-    expect(why(['one', 'x', 'three'], { rivals: 0 })).toMatch(/two leaders/)
-    expect(why(['one', 'x', 'three'], { rivals: 2 })).toBeNull()
-    expect(why(['one', 'x', 'three'], {})).toBeNull()
+  it.each([
+    [0, 'two leaders in one term'],
+    [2, null],
+    [-1, null],
+  ])('explains a divergence only if a second leader preceded it (command %d)', (secondLeaderAt, reason) => {
+    const result = compare(
+      script,
+      etcdResult(['one', 'x', 'three'], null, { ...coverage, secondLeaderAt }),
+      fakeHandler(),
+    )
+    expect(result.invalidInput).toBe(reason)
   })
 
-  it('is a write that the storage of rafttest has lost', () => {
-    const given = answer(["can't apply snapshot and entries at the same time", 'x'], null, facts)
-    const comparison = compare(script, given, ours())
-    const saying = (expected: string) => ({ ...comparison.divergence!.command, expected })
-    const lost = { ...comparison, agreed: [saying('ok'), saying(given.outputs[0] ?? '')] }
-    expect(whyKnown(lost, given)).toMatch(/a write is lost/)
-    expect(whyKnown({ ...lost, agreed: [saying('ok')] }, given)).toBeNull()
+  it('recognizes a write that the rafttest storage lost', () => {
+    const error = "can't apply snapshot and entries at the same time"
+    expect(compare(script, etcdResult([error, 'x']), fakeHandler({ one: error })).invalidInput).toMatch(
+      /lost a write/,
+    )
+    expect(compare(script, etcdResult([error, 'x']), fakeHandler()).invalidInput).toBeNull()
   })
 
-  it('is a second group, which other voters begin', () => {
-    const nodes = (voters: string): Script => ({
-      folder: 'interaction',
-      steps: [
-        command('add-nodes 2 voters=(1,2) index=2'),
-        command(`add-nodes 1 voters=${voters} index=2`),
-        command('raft-state'),
-      ],
-    })
-    const given = answer(['ok', 'ok', 'x'], null, facts)
-    const whyOf = (one: Script): unknown => whyKnown(compare(one, given), given)
-    expect(whyOf(nodes('(3)'))).toMatch(/two groups/)
-    expect(whyOf(nodes('(2,1)'))).toBeNull()
+  it.each([
+    ['r1', 'a configuration change that cannot be applied'],
+    ['v2', null],
+  ])('recognizes whether change %s is invalid for a single voter', (change, reason) => {
+    const setup = ['log-level none', 'add-nodes 1 voters=(1) index=2', 'campaign 1', 'stabilize']
+    const steps = [...setup.map((text) => command(text)), command('propose-conf-change 1', change)]
+    const result = compare({ folder: 'interaction', steps }, etcdResult(['ok', 'ok', 'ok', 'ok', 'x']))
+    expect(result.invalidInput).toBe(reason)
   })
 
-  it('is a follower that is sent less than it holds, of a leader without a log', () => {
-    const status = (next: number): string => `2: StateSnapshot match=22 next=${next} paused pendingSnap=18`
-    expect(why(['one', status(19), 'three'], {})).toMatch(/compact beyond what is committed/)
-    expect(why(['one', status(23), 'three'], {})).toBeNull()
-  })
-
-  it('is none where there is no difference', () => {
-    expect(why(['one', 'two', 'three'], { rivals: 0 })).toBeNull()
+  it('is not reported when the outputs agree', () => {
+    const result = compare(
+      script,
+      etcdResult(['one', 'two', 'three'], null, { ...coverage, secondLeaderAt: 0 }),
+      fakeHandler(),
+    )
+    expect(result.invalidInput).toBeNull()
   })
 })

@@ -1,75 +1,93 @@
-/** Our runner against the reference, command by command, up to the first difference. */
+/** Compares quorate's output with etcd/raft's, command by command, up to the first divergence. */
 
-import { confChangeHandler } from '../conformance/confchange-commands.ts'
+import type { TraceEvent } from 'quorate'
+
+import { etcdCompat } from '../../src/core/deviations.ts'
+import { didNotStabilize } from '../conformance/cluster.ts'
 import { type Case, parseScript, withOutputs } from '../conformance/datadriven.ts'
-import { interactionHandler } from '../conformance/interaction-commands.ts'
-import { quorumHandler } from '../conformance/quorum-commands.ts'
+import { handlers } from '../conformance/recorded.ts'
 import { type Handler, normalize } from '../conformance/replay.ts'
-import type { Answer, End } from './answer.ts'
-import { type Folder, render, type Script } from './script.ts'
+import type { ReferenceResult, Abort } from './reference.ts'
+import { commandsOf, render, type Script } from './script.ts'
 
-const handlers: Readonly<Record<Folder, () => Handler>> = {
-  interaction: () => interactionHandler(),
-  quorum: quorumHandler,
-  confchange: confChangeHandler,
-}
-
-/** Where the two part. */
 interface Divergence {
   readonly command: Case
   readonly expected: string
   readonly actual: string
 }
 
-/** What came of a comparison. */
 export interface Comparison {
-  /** The script with the reference's outputs, up to where it ended: a script as they are recorded. */
+  /** The commands that etcd/raft ran, with its output, in the datadriven format. */
   readonly recorded: string
-  /** The commands on which both agree, in order. */
+  /** The commands before the divergence. */
   readonly agreed: readonly Case[]
   readonly divergence: Divergence | null
-  /** Why the reference did not carry out the whole script. */
-  readonly end: End | null
+  /**
+   * Set if the divergence follows invalid input that quorate rejects and etcd/raft accepts. Such a script is counted in
+   * the summary but does not fail the run.
+   */
+  readonly invalidInput: string | null
+  /** Set if etcd/raft stopped early. */
+  readonly abort: Abort | null
 }
 
-/** What our runner says when nodes are never done. */
-const endless = 'the cluster does not come to rest'
+/** Matches an invariant violation or the stack trace of an unexpected exception. */
+const internalError = /ERR_INVARIANT|\n +at /
 
-/** What is printed of an error of ours that nobody should ever see: an invariant that is broken, or one with its stack. */
-const broken = /ERR_INVARIANT|\n +at /
-
-/** Replays a script with the reference's outputs. */
-export function compare(script: Script, { outputs, end }: Answer, ours?: Handler): Comparison {
-  const handler = ours ?? handlers[script.folder]()
-  const text = render(script)
-  const bare = parseScript(text)
-  const done = bare.slice(0, outputs.length)
-  const recorded = withOutputs(upTo(text, bare[outputs.length]), done, outputs)
-  const agreed: Case[] = []
-  const result = { recorded, agreed, end }
-  for (const one of parseScript(recorded)) {
-    const [expected, actual] = [normalize(one.expected), normalize(handler(one))]
-    if (expected !== actual) return { ...result, divergence: { command: one, expected, actual } }
-    agreed.push(one)
+/**
+ * Runs a script on quorate and compares the output with etcd/raft's.
+ * @param fakeHandler - replaces quorate in tests
+ */
+export function compare(
+  script: Script,
+  { outputs, abort, coverage }: ReferenceResult,
+  fakeHandler?: Handler,
+): Comparison {
+  let invalidInput: string | null = null
+  const trace = (event: TraceEvent): void => {
+    // etcd/raft appends such a change and panics when it is applied.
+    if (event.type === 'confChangeRefused' && event.reason === 'invalid-conf-change')
+      invalidInput ??= 'a configuration change that cannot be applied'
   }
-  return { ...result, divergence: endsHere(bare[outputs.length], end, handler) }
+  const handler = fakeHandler ?? handlers[script.folder]({ ...etcdCompat, trace })
+
+  const executed = commandsOf(script).filter((_, i) => typeof outputs[i] === 'string')
+  const text = render({ ...script, steps: [executed] })
+  const recorded = withOutputs(
+    text,
+    parseScript(text),
+    outputs.filter((output) => output !== null),
+  )
+
+  const agreed: Case[] = []
+  for (const command of parseScript(recorded)) {
+    // A script can break election safety, for example by disabling the validation of configuration changes.
+    if (agreed.length === coverage?.secondLeaderAt) invalidInput ??= 'two leaders in one term'
+    const expected = normalize(command.expected)
+    const actual = normalize(handler(command))
+    if (expected !== actual)
+      return { recorded, agreed, abort, invalidInput, divergence: { command, expected, actual } }
+    agreed.push(command)
+    // rafttest drops this write, but later reports it as complete.
+    if (expected.includes("can't apply snapshot and entries at the same time"))
+      invalidInput ??= 'rafttest lost a write with both a snapshot and entries'
+  }
+  const divergence = compareFinalCommand(parseScript(render(script))[outputs.length], abort, handler)
+  return { recorded, agreed, abort, divergence, invalidInput: divergence === null ? null : invalidInput }
 }
 
 /**
- * What of the command at which the reference ended can be compared. Where it never ends, neither do we. Where it panics, we
- * may do anything but break: to stop the node, refuse the call or go on is each right somewhere.
+ * Checks the command at which etcd/raft stopped. After a livelock, quorate must livelock too. After a panic, it may
+ * stop the node, reject the call or continue, but it must not fail with an internal error.
  */
-function endsHere(one: Case | undefined, end: End | null, handler: Handler): Divergence | null {
-  if (one === undefined || (end?.kind !== 'endless' && end?.kind !== 'panic')) return null
-  const actual = handler(one)
-  const isAsExpected = end.kind === 'endless' ? actual.endsWith(endless) : !broken.test(actual)
-  if (isAsExpected) return null
-  const expected = end.kind === 'endless' ? '(never ends)' : `(panics: ${end.text})`
-  return { command: one, expected, actual: normalize(actual) }
-}
-
-/** The lines before a command, which are all lines if there is none. */
-function upTo(text: string, one: Case | undefined): string {
-  if (one === undefined) return text
-  return text.split('\n', one.line - 1).join('\n')
+function compareFinalCommand(
+  command: Case | undefined,
+  abort: Abort | null,
+  handler: Handler,
+): Divergence | null {
+  if (command === undefined || (abort?.kind !== 'livelock' && abort?.kind !== 'panic')) return null
+  const actual = handler(command)
+  if (abort.kind === 'livelock' ? actual.endsWith(didNotStabilize) : !internalError.test(actual)) return null
+  const expected = abort.kind === 'livelock' ? '(livelock)' : `(panics: ${abort.text})`
+  return { command, expected, actual: normalize(actual) }
 }

@@ -1,11 +1,11 @@
 /**
- * `npm run differential`: random scripts, replayed by the reference and by our runner.
- * Exits with 0 if both agree, 1 if they do not, 2 if there is nothing to compare with.
+ * `npm run differential`: runs random scripts on etcd/raft and on quorate, and compares the output.
+ * Exits with 0 if they agree, 1 if they diverge, and 2 if the comparison cannot run.
  */
 
 import { helpText, readOptions } from './options.ts'
-import { buildReference, NoReference, Reference } from './reference.ts'
-import { runMany, runOne } from './run.ts'
+import { buildReference, ReferenceBuildError, Reference } from './reference.ts'
+import { record, runMany, runOne } from './run.ts'
 
 const signals = [
   ['SIGINT', 130],
@@ -23,21 +23,25 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
     return 0
   }
   if (request.kind === 'error') return fail(request.message)
-  let leave = (): void => {}
-  // Nothing is left behind by who stops it early. A build that is under way comes to its end first.
+  let cleanUp = (): void => {}
+  // Remove the temporary build on interruption. The build is synchronous, so it finishes before the handler runs.
   for (const [signal, code] of signals)
     process.once(signal, () => {
-      leave()
+      cleanUp()
       process.exit(code)
     })
   const program = build()
-  if (program instanceof NoReference) return fail(program.message)
+  if (program instanceof ReferenceBuildError) return fail(program.message)
   const reference = Reference.of(program)
-  leave = (): void => {
+  cleanUp = (): void => {
     reference.close()
     program.remove()
   }
   try {
+    if (request.kind === 'record') {
+      await record(reference, request.dir, print)
+      return 0
+    }
     const agree =
       request.kind === 'one'
         ? await runOne(reference, request.scriptSeed, print)
@@ -46,15 +50,15 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   } catch (error) {
     return fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   } finally {
-    leave()
+    cleanUp()
   }
 }
 
-function build(): ReturnType<typeof buildReference> | NoReference {
+function build(): ReturnType<typeof buildReference> | ReferenceBuildError {
   try {
     return buildReference()
   } catch (error) {
-    if (error instanceof NoReference) return error
+    if (error instanceof ReferenceBuildError) return error
     throw error
   }
 }

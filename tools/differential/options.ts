@@ -1,20 +1,19 @@
-/** The command line: what was asked for, or one line that says what is wrong with it. */
+/** Command-line parsing. */
 
 import { parseArgs } from 'node:util'
 
 import { withNegatives } from '../../test/support/arguments.ts'
-import { maxScripts } from './generate.ts'
+import { maxScripts } from './generator/generate.ts'
 
-/** What was asked for. */
+/** A parsed command line. */
 export type Request =
   | { readonly kind: 'help' }
   | { readonly kind: 'error'; readonly message: string }
-  /** Many scripts. */
   | { readonly kind: 'run'; readonly scripts: number; readonly seed: number; readonly keep: string | null }
-  /** One script, by its own seed. */
+  | { readonly kind: 'record'; readonly dir: string }
   | { readonly kind: 'one'; readonly scriptSeed: number }
 
-const usual = { scripts: 1000, seed: 1 }
+const defaults = { scripts: 1000, seed: 1 }
 const maxSeed = Math.floor(Number.MAX_SAFE_INTEGER / maxScripts) - 1
 
 const flags = {
@@ -22,6 +21,7 @@ const flags = {
   seed: { type: 'string' },
   keep: { type: 'string' },
   'script-seed': { type: 'string' },
+  record: { type: 'string' },
   help: { type: 'boolean' },
 } as const
 
@@ -29,20 +29,21 @@ const flags = {
 export const helpText: readonly string[] = [
   'Usage: npm run differential -- [options]',
   '',
-  'Replays random scripts by the reference and by the runner of the conformance scripts, and compares what they print.',
+  'Runs random scripts on etcd/raft and on quorate, and compares the output.',
   '',
-  `  --scripts N       how many scripts, from 1 to ${maxScripts}; ${usual.scripts} if not given`,
-  `  --seed S          a whole number, ${usual.seed} if not given; same seed, same scripts`,
-  '  --keep DIR        write the scripts to DIR with the outputs of the reference, as they are recorded',
-  '  --script-seed X   only the script with this seed of its own, and print it with its outputs',
-  '  --help            this text',
+  `  --scripts N       number of scripts, 1 to ${maxScripts} (default: ${defaults.scripts})`,
+  `  --seed S          seed of the run (default: ${defaults.seed})`,
+  "  --keep DIR        save the scripts with etcd/raft's output in DIR",
+  '  --script-seed X   run and print only the script with this seed',
+  "  --record DIR      replace the expected output of the scripts in DIR with etcd/raft's output",
+  '  --help            show this help',
   '',
-  'Exit code: 0 if both agree, 1 if they do not, 2 if nothing could be compared: a wrong option, or no Go on the PATH.',
+  'Exit code: 0 if the outputs agree, 1 if they diverge, 2 on a usage error or if Go is not installed.',
 ]
 
 class InputError extends Error {}
 
-/** Reads the arguments behind the name of the program. */
+/** Parses the arguments that follow the program name. */
 export function readOptions(args: readonly string[]): Request {
   try {
     return request(args)
@@ -55,17 +56,20 @@ export function readOptions(args: readonly string[]): Request {
 function request(args: readonly string[]): Request {
   const values = parse(args)
   if (values.help === true) return { kind: 'help' }
-  const own = values['script-seed']
-  if (own !== undefined) {
-    const other = (['scripts', 'seed', 'keep'] as const).find((flag) => values[flag] !== undefined)
-    if (other !== undefined) throw new InputError(`Expected --script-seed alone, got --${other} as well`)
-    return { kind: 'one', scriptSeed: wholeNumber('--script-seed', own, 0, Number.MAX_SAFE_INTEGER) }
+  for (const flag of ['script-seed', 'record'] as const) {
+    const other = Object.keys(values).find((name) => name !== flag)
+    if (values[flag] !== undefined && other !== undefined)
+      throw new InputError(`--${flag} cannot be combined with --${other}`)
   }
+  if (values.record !== undefined) return { kind: 'record', dir: values.record }
+  const scriptSeed = values['script-seed']
+  if (scriptSeed !== undefined)
+    return { kind: 'one', scriptSeed: parseInteger('--script-seed', scriptSeed, 0, Number.MAX_SAFE_INTEGER) }
   const { scripts, seed, keep = null } = values
   return {
     kind: 'run',
-    scripts: scripts === undefined ? usual.scripts : wholeNumber('--scripts', scripts, 1, maxScripts),
-    seed: seed === undefined ? usual.seed : wholeNumber('--seed', seed, 0, maxSeed),
+    scripts: scripts === undefined ? defaults.scripts : parseInteger('--scripts', scripts, 1, maxScripts),
+    seed: seed === undefined ? defaults.seed : parseInteger('--seed', seed, 0, maxSeed),
     keep,
   }
 }
@@ -74,15 +78,17 @@ function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: 
   try {
     return parseArgs({ args: withNegatives(args), options: flags }).values
   } catch (error) {
-    // Its messages go on with advice that is meant for other programs.
-    const [what = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
+    // Keep only the first sentence. The advice that parseArgs appends does not apply here.
+    const [detail = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
     const names = Object.keys(flags).map((flag) => `--${flag}`)
-    throw new InputError(`${what.replace(/\.$/, '')}; the options are ${names.join(', ')}`, { cause: error })
+    throw new InputError(`${detail.replace(/\.$/, '')}; the options are ${names.join(', ')}`, {
+      cause: error,
+    })
   }
 }
 
-function wholeNumber(flag: string, text: string, min: number, max: number): number {
+function parseInteger(flag: string, text: string, min: number, max: number): number {
   const number = Number(text)
   if (/^\d+$/.test(text) && number >= min && number <= max) return number
-  throw new InputError(`Expected ${flag} to be a whole number from ${min} to ${max}, got '${text}'`)
+  throw new InputError(`Expected ${flag} to be an integer from ${min} to ${max}, got '${text}'`)
 }

@@ -13,13 +13,13 @@ let dir: string
 beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
 afterEach(() => rmSync(dir, { recursive: true }))
 
-/** A reference that does to each script what `body` says; `line` is the request, `say` answers. */
+/** Starts a fake harness that runs `body` per request, with `line` and `respond()` in scope. */
 function reference(body: string): Reference {
   const path = join(dir, 'reference.mjs')
   const lines = [
     `import { createInterface } from 'node:readline'`,
-    `const say = (outputs, last = false) =>`,
-    `  console.log(JSON.stringify({ outputs, end: last ? { kind: 'endless', text: '' } : null, facts: null, last }))`,
+    `const respond = (outputs, last = false) =>`,
+    `  console.log(JSON.stringify({ outputs, abort: last ? { kind: 'livelock', text: '' } : null, coverage: null, last }))`,
     `createInterface({ input: process.stdin }).on('line', (line) => { ${body} })`,
   ]
   writeFileSync(path, lines.join('\n'))
@@ -30,29 +30,35 @@ function script(text: string): Script {
   return { folder: 'interaction', steps: [command(text)] }
 }
 
-it('answers scripts in the order in which they were asked', async () => {
-  const asked = reference(`console.log('--- noise'); say([JSON.parse(line).folder, JSON.parse(line).script])`)
-  const answers = await Promise.all([asked.replay(script('a')), asked.replay(script('b'))])
-  expect(answers.map(({ outputs }) => outputs)).toEqual([
+it('resolves pipelined requests in order', async () => {
+  const client = reference(
+    `console.log('--- noise'); respond([JSON.parse(line).folder, JSON.parse(line).script])`,
+  )
+  const results = await Promise.all([client.replay(script('a')), client.replay(script('b'))])
+  expect(results.map(({ outputs }) => outputs)).toEqual([
     ['interaction', 'a\n----\n'],
     ['interaction', 'b\n----\n'],
   ])
-  asked.close()
+  client.close()
 })
 
-it('starts again behind a script that takes the process with it', async () => {
-  const asked = reference(`const ends = /endless/.test(line); say(['x'], ends); if (ends) process.exit(0)`)
-  const answers = await Promise.all(['a', 'endless', 'b', 'c'].map((text) => asked.replay(script(text))))
-  expect(answers.map(({ end }) => end?.kind)).toEqual([undefined, 'endless', undefined, undefined])
-  asked.close()
+it('restarts the process after the watchdog ends it', async () => {
+  const client = reference(
+    `const ends = /livelock/.test(line); respond(['x'], ends); if (ends) process.exit(0)`,
+  )
+  const results = await Promise.all(['a', 'livelock', 'b', 'c'].map((text) => client.replay(script(text))))
+  expect(results.map(({ abort }) => abort?.kind)).toEqual([undefined, 'livelock', undefined, undefined])
+  client.close()
 })
 
-it('says so when the process ends for no reason', async () => {
-  const asked = reference(`console.error('out of something'); process.exit(3)`)
-  await expect(asked.replay(script('a'))).rejects.toThrow(/ended in the middle of a script\nout of something/)
+it('rejects with the stderr output when the process exits unexpectedly', async () => {
+  const client = reference(`console.error('out of something'); process.exit(3)`)
+  await expect(client.replay(script('a'))).rejects.toThrow(
+    /ended in the middle of a script\nout of something/,
+  )
 })
 
-it('is not there without Go, which is said in plain words', () => {
+it('exits with 2 when Go is not installed', () => {
   const args = ['--import', 'tsx', 'tools/differential/main.ts', '--scripts', '1']
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: root,
@@ -61,7 +67,7 @@ it('is not there without Go, which is said in plain words', () => {
   })
   expect(stdout).toBe('')
   expect(stderr).toBe(
-    'error: There is no Go here; the differential run needs Go 1.26 or newer on the PATH: https://go.dev\n',
+    'error: Go was not found; the differential run needs Go 1.26 or newer on the PATH: https://go.dev\n',
   )
   expect(status).toBe(2)
 })

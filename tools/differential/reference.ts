@@ -1,4 +1,4 @@
-/** The reference: builds it, and asks it what it makes of a script. */
+/** Builds and runs the reference: etcd/raft behind the Go harness in reference/. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -6,29 +6,76 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-
-import { type Answer, parseLine } from './answer.ts'
 import { render, type Script } from './script.ts'
 
-/** There is no reference to be had. */
-export class NoReference extends Error {
-  override readonly name = 'NoReference'
+/** The states that a cluster reached during a script. */
+export interface Coverage {
+  /** Elections that were won. */
+  readonly leaders: number
+  /** Entries that were committed. */
+  readonly committed: number
+  /** Configuration changes that were applied. */
+  readonly confChanges: number
+  readonly joint: boolean
+  readonly learners: boolean
+  /** Snapshots that were installed. */
+  readonly snapshots: number
+  /** The index of the first executed command after which two nodes had led the same term, or -1. */
+  readonly secondLeaderAt: number
 }
 
-/** The program that replays scripts, in a directory of its own. */
+/** The reason why the reference stopped at the command after its last output. */
+export interface Abort {
+  /**
+   * - `panic`: etcd/raft panicked.
+   * - `livelock`: the command does not terminate.
+   * - `regressed`: a node's term decreased.
+   * - `invalid`: the command is malformed, or it made storage violate its contract.
+   */
+  readonly kind: 'panic' | 'livelock' | 'regressed' | 'invalid'
+  readonly text: string
+}
+
+/** The reference's outputs for a script. */
+export interface ReferenceResult {
+  /** One output per command. Null if the harness skipped the command as invalid in the cluster's state. */
+  readonly outputs: readonly (string | null)[]
+  /** Null if the script ran to completion. */
+  readonly abort: Abort | null
+  /** Null for scripts without a cluster. */
+  readonly coverage: Coverage | null
+}
+
+/** A response of the Go harness. `last` is set if the process exits after it. */
+interface HarnessResponse extends ReferenceResult {
+  readonly last: boolean
+}
+
+/** Parses a line of the harness's stdout. Returns null for output of Go's testing package. */
+function parseLine(text: string): HarnessResponse | null {
+  return text.startsWith('{') ? (JSON.parse(text) as HarnessResponse) : null
+}
+
+/** Go is not installed, or the harness failed to build. */
+export class ReferenceBuildError extends Error {
+  override readonly name = 'ReferenceBuildError'
+}
+
+/** The compiled harness, in a temporary directory. */
 export interface Program {
   readonly path: string
   remove(): void
 }
 
 const source = join(dirname(fileURLToPath(import.meta.url)), 'reference')
-const needed = 'the differential run needs Go 1.26 or newer on the PATH: https://go.dev'
+const goRequirement = 'the differential run needs Go 1.26 or newer on the PATH: https://go.dev'
 
-/** Builds the reference into a temporary directory. Throws {@link NoReference}. */
+/** Builds the reference into a temporary directory. Throws {@link ReferenceBuildError}. */
 export function buildReference(): Program {
   const version = spawnSync('go', ['version'], { cwd: source, encoding: 'utf8' })
-  if (version.error !== undefined) throw new NoReference(`There is no Go here; ${needed}`)
-  if (version.status !== 0) throw new NoReference(`go version failed; ${needed}\n${version.stderr}`)
+  if (version.error !== undefined) throw new ReferenceBuildError(`Go was not found; ${goRequirement}`)
+  if (version.status !== 0)
+    throw new ReferenceBuildError(`go version failed; ${goRequirement}\n${version.stderr}`)
   const dir = mkdtempSync(join(tmpdir(), 'quorate-reference-'))
   const path = join(dir, process.platform === 'win32' ? 'reference.exe' : 'reference')
   const remove = (): void => rmSync(dir, { recursive: true, force: true })
@@ -38,24 +85,23 @@ export function buildReference(): Program {
   })
   if (built.status === 0) return { path, remove }
   remove()
-  const said = `${built.stdout}${built.stderr}`.trim()
-  throw new NoReference(
-    `The reference cannot be built: is the module go.etcd.io/raft/v3 to be had? (${version.stdout.trim()})\n${said}`,
+  const output = `${built.stdout}${built.stderr}`.trim()
+  throw new ReferenceBuildError(
+    `Failed to build the etcd/raft harness (${version.stdout.trim()}):\n${output}`,
   )
 }
 
-/** A script that waits for its answer. */
-interface Question {
+interface PendingRequest {
   readonly script: Script
-  readonly resolve: (answer: Answer) => void
+  readonly resolve: (result: ReferenceResult) => void
   readonly reject: (error: Error) => void
 }
 
-/** A process that answers one script after the other. */
+/** A client of the harness process, which it starts on demand. */
 export class Reference {
   readonly #command: readonly [string, ...string[]]
   #child: ChildProcess | null = null
-  readonly #questions: Question[] = []
+  readonly #pending: PendingRequest[] = []
   #stderr = ''
   #closing = false
 
@@ -64,18 +110,18 @@ export class Reference {
     this.#command = command
   }
 
-  /** The reference's program, as {@link buildReference} has made it. */
+  /** Creates a client for the result of {@link buildReference}. */
   static of({ path }: Program): Reference {
     return new Reference([path, '-test.run=^TestServe$', '-test.timeout=0'])
   }
 
-  /** What the reference makes of a script. Several may be asked at once; they are answered in order. */
-  replay(script: Script): Promise<Answer> {
+  /** Runs a script on etcd/raft. Concurrent calls are pipelined and complete in order. */
+  replay(script: Script): Promise<ReferenceResult> {
     return new Promise((resolve, reject) => {
-      const question: Question = { script, resolve, reject }
-      this.#questions.push(question)
+      const request: PendingRequest = { script, resolve, reject }
+      this.#pending.push(request)
       if (this.#child === null) this.#start()
-      else this.#ask(question)
+      else this.#send(request)
     })
   }
 
@@ -94,40 +140,40 @@ export class Reference {
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.#stderr = (this.#stderr + text).slice(-4000)
     })
-    // A process that has ended takes nothing more; that it has is told by its end.
+    // Writes fail once the process has exited. The close handler below reports that.
     child.stdin.on('error', () => {})
-    child.on('error', (error) => this.#fail(child, `cannot be started: ${error.message}`))
-    let goodbye = false
+    child.on('error', (error) => this.#fail(child, `failed to start: ${error.message}`))
+    let exitExpected = false
     createInterface({ input: child.stdout })
       .on('line', (text) => {
         const line = parseLine(text)
         if (line === null) return
-        goodbye = line.last
-        this.#questions.shift()?.resolve(line)
+        exitExpected = line.last
+        this.#pending.shift()?.resolve(line)
       })
       .on('close', () => {
-        if (goodbye) this.#restart(child)
+        if (exitExpected) this.#restart(child)
         else this.#fail(child, 'ended in the middle of a script')
       })
-    for (const question of this.#questions) this.#ask(question)
+    for (const request of this.#pending) this.#send(request)
   }
 
-  #ask({ script }: Question): void {
+  #send({ script }: PendingRequest): void {
     this.#child?.stdin?.write(`${JSON.stringify({ id: 0, folder: script.folder, script: render(script) })}\n`)
   }
 
-  /** A script that would not end has taken the process with it. Those behind it have not been looked at. */
+  /** Resends the pending scripts to a new process after the watchdog has ended the previous one. */
   #restart(child: ChildProcess): void {
     if (this.#child !== child) return
     this.#child = null
-    if (this.#questions.length > 0) this.#start()
+    if (this.#pending.length > 0) this.#start()
   }
 
-  #fail(child: ChildProcess, what: string): void {
+  #fail(child: ChildProcess, detail: string): void {
     if (this.#child !== child) return
     this.#child = null
     if (this.#closing) return
-    const error = new Error(`The reference's process ${what}\n${this.#stderr}`)
-    for (const { reject } of this.#questions.splice(0)) reject(error)
+    const error = new Error(`The etcd/raft harness ${detail}\n${this.#stderr}`)
+    for (const { reject } of this.#pending.splice(0)) reject(error)
   }
 }

@@ -1,4 +1,4 @@
-/** What is printed: a table at the end, and each divergence as a script that one can read. */
+/** Collects coverage statistics and formats the results of a run. */
 
 import { nodeOptionNames } from '../conformance/add-nodes.ts'
 import { confChangeCommandNames } from '../conformance/confchange-commands.ts'
@@ -6,39 +6,129 @@ import type { Case } from '../conformance/datadriven.ts'
 import { diff } from '../conformance/diff.ts'
 import { commandNames } from '../conformance/interaction-commands.ts'
 import { quorumCommandNames } from '../conformance/quorum-commands.ts'
+import type { Folder } from '../conformance/recorded.ts'
 import { normalize } from '../conformance/replay.ts'
 import type { Comparison } from './compare.ts'
-import type { Tally } from './tally.ts'
+import type { ReferenceResult } from './reference.ts'
 
-/** All commands there are, by the name under which they are counted. */
+/** A number of scripts, and the seed of the first. */
+interface Occurrences {
+  count: number
+  readonly scriptSeed: number
+}
+
+/** The states for which the summary reports the share of scripts that reached them. */
+const coveragePoints = {
+  'elected a leader': ({ leaders }) => leaders > 0,
+  'elected several leaders': ({ leaders }) => leaders > 1,
+  'committed an entry': ({ committed }) => committed > 0,
+  'committed 10 entries or more': ({ committed }) => committed >= 10,
+  'changed the configuration': ({ confChanges }) => confChanges > 0,
+  'had a joint configuration': ({ joint }) => joint,
+  'added a learner': ({ learners }) => learners,
+  'installed a snapshot': ({ snapshots }) => snapshots > 0,
+} as const satisfies Record<string, (coverage: NonNullable<ReferenceResult['coverage']>) => boolean>
+
+/** The statistics of a run. */
+export class RunStats {
+  readonly folders = new Map<Folder, number>()
+  /** Commands on which both agree, by name. */
+  readonly commands = new Map<string, number>()
+  /** Options of nodes, by name. */
+  readonly options = new Map<string, number>()
+  /** Messages that were printed, by type. */
+  readonly messages = new Map<string, number>()
+  readonly reached = new Map<string, number>(Object.keys(coveragePoints).map((name) => [name, 0]))
+  /** The number of scripts compared to the end. */
+  complete = 0
+  /** Partially compared scripts, by reason. */
+  readonly partial = new Map<string, Occurrences>()
+  readonly divergent: number[] = []
+
+  get scripts(): number {
+    return [...this.folders.values()].reduce((sum, count) => sum + count, 0)
+  }
+
+  /** Adds the result of one script. */
+  add(scriptSeed: number, folder: Folder, result: ReferenceResult, comparison: Comparison): void {
+    increment(this.folders, folder)
+    for (const testCase of comparison.agreed) this.#addCommand(folder, testCase)
+    for (const [name, isReached] of Object.entries(coveragePoints))
+      if (result.coverage !== null && isReached(result.coverage)) increment(this.reached, name)
+    const reason = partialReason(comparison)
+    if (reason !== null) this.addPartial(scriptSeed, reason)
+    else if (comparison.divergence === null) this.complete++
+    else this.divergent.push(scriptSeed)
+  }
+
+  /** Counts a partially compared script. */
+  addPartial(scriptSeed: number, reason: string): void {
+    const seen = this.partial.get(reason)
+    if (seen === undefined) this.partial.set(reason, { count: 1, scriptSeed })
+    else seen.count++
+  }
+
+  #addCommand(folder: Folder, { command, args, expected }: Case): void {
+    increment(this.commands, folder === 'interaction' ? command : `${folder}: ${command}`)
+    if (command === 'add-nodes')
+      for (const { key, values } of args) if (values !== null) increment(this.options, key)
+    for (const [, type = ''] of expected.matchAll(/->\w+ (Msg\w+)/g)) increment(this.messages, type)
+  }
+}
+
+function partialReason({ divergence, abort, invalidInput }: Comparison): string | null {
+  if (divergence !== null) return invalidInput === null ? null : `invalid input: ${invalidInput}`
+  if (abort === null) return null
+  // Mask numbers, so that messages with the same cause are grouped.
+  const [text = ''] = abort.text.split('\n', 1)
+  const detail = text.replace(/-?\d+/g, 'N').slice(0, 90)
+  switch (abort.kind) {
+    case 'panic':
+      return `etcd/raft panics: ${detail}`
+    case 'regressed':
+      return `etcd/raft reverts to an earlier term: ${detail}`
+    case 'livelock':
+      return `both livelock: ${detail}`
+    case 'invalid':
+      return `invalid input: ${detail}`
+    default:
+      return abort.kind satisfies never
+  }
+}
+
+function increment<K>(counts: Map<K, number>, key: K): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1)
+}
+
+/** Every command, under the name that the statistics use. */
 export const allCommands: readonly string[] = [
   ...commandNames,
   ...quorumCommandNames.map((name) => `quorum: ${name}`),
   ...confChangeCommandNames.map((name) => `confchange: ${name}`),
 ]
 
-/** The table. */
-export function summary(tally: Tally, seed: number, seconds: number): readonly string[] {
-  const { scripts, folders, whole, cut, divergent, commands, options, messages, reached } = tally
+/** Formats the statistics of a run. */
+export function summary(stats: RunStats, seed: number, seconds: number): readonly string[] {
+  const { scripts, folders, complete, partial, divergent, commands, options, messages, reached } = stats
   const clusters = folders.get('interaction') ?? 0
   const total = [...commands.values()].reduce((sum, count) => sum + count, 0)
   const parts = [...folders].map(([folder, count]) => `${count} ${folder}`).join(', ')
   return [
     `Commands on which both agree: ${total}`,
     ...columns(withZeros(commands, allCommands)),
-    'Options of add-nodes in them',
+    'Options of add-nodes',
     ...columns(withZeros(options, nodeOptionNames)),
-    'Messages in their outputs',
+    'Messages in the output',
     ...columns(messages),
-    `Of ${clusters} scripts about clusters`,
+    `Coverage of ${clusters} interaction scripts`,
     ...[...reached].map(([name, count]) => `  ${percent(count, clusters).padStart(6)}  ${name}`),
     'Scripts',
-    `  ${padded(whole)}  compared to the end`,
-    ...[...cut]
+    `  ${padded(complete)}  compared to the end`,
+    ...[...partial]
       .sort(([, a], [, b]) => b.count - a.count)
       .map(
-        ([why, { count, scriptSeed }]) =>
-          `  ${padded(count)}  up to where ${why} (script seed ${scriptSeed})`,
+        ([reason, { count, scriptSeed }]) =>
+          `  ${padded(count)}  compared until ${reason} (script seed ${scriptSeed})`,
       ),
     `  ${padded(divergent.length)}  divergences${divergent.length > 0 ? `: script seeds ${divergent.join(', ')}` : ''}`,
     `differential: ${scripts} scripts (${parts}) of seed ${seed}, ${divergent.length} divergences, ` +
@@ -46,15 +136,20 @@ export function summary(tally: Tally, seed: number, seconds: number): readonly s
   ]
 }
 
-/** The script up to where the two part, and what they say there. The logger's lines are the reference's own. */
+/** Formats a script up to its divergence, followed by a diff of the two outputs. */
 export function describeDivergence({ agreed, divergence }: Comparison): readonly string[] {
   if (divergence === null) return []
   const { command, expected, actual } = divergence
-  const before = agreed.flatMap((one) => [...linesOf(one), '----', normalize(one.expected), ''])
+  const before = agreed.flatMap((testCase) => [
+    ...linesOf(testCase),
+    '----',
+    normalize(testCase.expected),
+    '',
+  ])
   return [
     ...before.flatMap((text) => text.split('\n')).map((text) => `    ${text}`.trimEnd()),
     ...linesOf(command).map((text) => `    ${text}`),
-    '  ---- (-) the reference, (+) quorate',
+    '  ---- (-) etcd/raft, (+) quorate',
     diff(expected.split('\n'), actual.split('\n')),
   ]
 }
@@ -70,7 +165,7 @@ function withZeros(
   return new Map([...names.map((name): [string, number] => [name, 0]), ...counts])
 }
 
-/** Names and counts, three to a line. */
+/** Formats counts in three columns. */
 function columns(counts: ReadonlyMap<string, number>): readonly string[] {
   const width = Math.max(...[...counts.keys()].map((name) => name.length))
   const cells = [...counts].map(([name, count]) => `${padded(count)}  ${name.padEnd(width)}`)

@@ -3,53 +3,48 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 
-import type { Answer } from './answer.ts'
+import type { ReferenceResult } from './reference.ts'
 import { parseScript } from '../conformance/datadriven.ts'
-import { confChangeHandler } from '../conformance/confchange-commands.ts'
-import { interactionHandler } from '../conformance/interaction-commands.ts'
-import { quorumHandler } from '../conformance/quorum-commands.ts'
-import { runMany, runOne } from './run.ts'
+import { handlers, recordedScripts } from '../conformance/recorded.ts'
+import { record, runMany, runOne } from './run.ts'
 import { render, type Script } from './script.ts'
 
 let dir: string
 beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
 afterEach(() => rmSync(dir, { recursive: true }))
 
-/** Ourselves as the reference, and `alter` says what it makes of a command. */
+/** Creates an oracle that returns quorate's own output, modified by `alter`. */
 function oracle(alter: (command: string, output: string) => string = (_, output) => output): {
-  replay(script: Script): Promise<Answer>
+  replay(script: Script): Promise<ReferenceResult>
 } {
-  const handlers = {
-    interaction: () => interactionHandler(),
-    quorum: quorumHandler,
-    confchange: confChangeHandler,
-  }
   return {
     replay(script) {
       const handler = handlers[script.folder]()
-      const outputs = parseScript(render(script)).map((one) => alter(one.command, handler(one)))
-      return Promise.resolve({ outputs, end: null, facts: null })
+      const outputs = parseScript(render(script)).map((testCase) =>
+        alter(testCase.command, handler(testCase)),
+      )
+      return Promise.resolve({ outputs, abort: null, coverage: null })
     },
   }
 }
 
 async function run(
-  by: ReturnType<typeof oracle>,
+  source: ReturnType<typeof oracle>,
   keep: string | null = null,
 ): Promise<{ agree: boolean; printed: readonly string[] }> {
   const printed: string[] = []
-  const agree = await runMany(by, { scripts: 20, seed: 3, keep }, (line) => printed.push(line))
+  const agree = await runMany(source, { scripts: 20, seed: 3, keep }, (line) => printed.push(line))
   return { agree, printed }
 }
 
-it('agrees with itself, and says what was covered', async () => {
+it('prints a summary when all scripts agree', async () => {
   const { agree, printed } = await run(oracle())
   expect(agree).toBe(true)
   expect(printed).toContainEqual(expect.stringMatching(/^ +20 {2}compared to the end$/))
   expect(printed.at(-1)).toMatch(/^differential: 20 scripts .* of seed 3, 0 divergences/)
 })
 
-it('shows the first divergences in few words, and counts them all', async () => {
+it('shrinks the first five divergences and lists the rest', async () => {
   const wrong = oracle((command, output) => (command === 'raft-state' ? `${output}!` : output))
   const { agree, printed } = await run(wrong)
   expect(agree).toBe(false)
@@ -62,14 +57,14 @@ it('shows the first divergences in few words, and counts them all', async () => 
   expect(printed).toContain('    raft-state')
 })
 
-it('counts a reference that cannot make up its mind', async () => {
+it('does not count nondeterministic oracle output as a divergence', async () => {
   let calls = 0
   const { agree, printed } = await run(oracle((_, output) => `${output}${calls++}`))
   expect(agree).toBe(true)
-  expect(printed.join('\n')).toMatch(/20 {2}up to where the reference prints something else each time/)
+  expect(printed.join('\n')).toMatch(/20 {2}compared until etcd\/raft is nondeterministic/)
 })
 
-it('keeps the scripts as they are recorded', async () => {
+it('saves scripts in the datadriven format with --keep', async () => {
   await run(oracle(), dir)
   const files = readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.txt'),
@@ -80,7 +75,19 @@ it('keeps the scripts as they are recorded', async () => {
   expect(parseScript(text).length).toBeGreaterThan(0)
 })
 
-it('shows one script with its outputs', async () => {
+it("records the oracle's output and keeps comments", async () => {
+  await run(oracle(), dir)
+  await record(
+    oracle(() => 'INFO dropped\nnew'),
+    dir,
+    () => {},
+  )
+  const text = readFileSync(recordedScripts(dir)[0]!.path, 'utf8')
+  expect(text).toMatch(/^# Script seed/)
+  expect(new Set(parseScript(text).map(({ expected }) => expected))).toEqual(new Set(['new']))
+})
+
+it('prints a single script with its output', async () => {
   const printed: string[] = []
   expect(await runOne(oracle(), 3_000_004, (line) => printed.push(line))).toBe(true)
   expect(printed[0]).toMatch(/^# \w+, script seed 3000004/)

@@ -1,141 +1,156 @@
-/** Runs scripts past both, many or one. */
+/** The modes of the differential tool: many scripts, one script, and recording. */
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-import type { Answer } from './answer.ts'
+import { parseScript, withOutputs } from '../conformance/datadriven.ts'
+import { recordedScripts } from '../conformance/recorded.ts'
+import { normalize } from '../conformance/replay.ts'
+import type { ReferenceResult } from './reference.ts'
 import { compare, type Comparison } from './compare.ts'
-import { generate, scriptSeed } from './generate.ts'
-import { whyKnown } from './known.ts'
-import { describeDivergence, summary } from './report.ts'
+import { generate, scriptSeed } from './generator/generate.ts'
+import { describeDivergence, RunStats, summary } from './report.ts'
 import { commandsOf, type Script } from './script.ts'
 import { shrink } from './shrink.ts'
-import { Tally } from './tally.ts'
 
-/** Whoever can say what the reference makes of a script. */
+/** The source of expected output: etcd/raft, or a fake in tests. */
 export interface Oracle {
-  replay(script: Script): Promise<Answer>
+  replay(script: Script): Promise<ReferenceResult>
 }
 
 /** Prints a line. */
 export type Print = (line: string) => void
 
-/** So many scripts are with the reference while we look at one. */
-const ahead = 8
-/** More divergences than this are counted and not shrunk: they are hardly all different. */
+/** The number of scripts in flight to the oracle. */
+const pipelineDepth = 8
+/** Further divergences are reported without shrinking, because they are probably duplicates. */
 const maxShrunk = 5
-/** So many scripts may be tried to make one shorter. */
+/** The maximum number of candidates tried when shrinking one script. */
 const shrinkBudget = 3000
 const progressEvery = 500
 
-/** Many scripts. Answers whether both agree on all of them. */
+/** Compares `scripts` random scripts and prints a summary. Returns whether none diverged. */
 export async function runMany(
   oracle: Oracle,
   { scripts, seed, keep }: { readonly scripts: number; readonly seed: number; readonly keep: string | null },
   print: Print,
 ): Promise<boolean> {
-  const tally = new Tally()
+  const stats = new RunStats()
   const start = performance.now()
   const seconds = (): number => (performance.now() - start) / 1000
-  const waiting: { own: number; script: Script; answer: Promise<Answer> }[] = []
-  for (let asked = 0, done = 0; done < scripts; done++) {
-    for (; asked < scripts && waiting.length < ahead; asked++) {
-      const own = scriptSeed(seed, asked)
-      const script = generate(own)
-      const answer = oracle.replay(script)
-      // Its failure is told where it is waited for.
-      answer.catch(() => {})
-      waiting.push({ own, script, answer })
+  const waiting: { seedOfScript: number; script: Script; result: Promise<ReferenceResult> }[] = []
+  for (let submitted = 0, done = 0; done < scripts; done++) {
+    for (; submitted < scripts && waiting.length < pipelineDepth; submitted++) {
+      const seedOfScript = scriptSeed(seed, submitted)
+      const script = generate(seedOfScript)
+      const result = oracle.replay(script)
+      // Avoid an unhandled rejection. The error surfaces when the promise is awaited.
+      result.catch(() => {})
+      waiting.push({ seedOfScript, script, result })
     }
     const next = waiting.shift()
     if (next === undefined) break
-    await judge(oracle, next.own, next.script, await next.answer, { tally, keep, print })
+    await checkScript(oracle, next.seedOfScript, next.script, await next.result, { stats, keep, print })
     if ((done + 1) % progressEvery === 0 && done + 1 < scripts)
       print(
-        `${done + 1} of ${scripts}, ${((done + 1) / seconds()).toFixed(0)} per second, script seed ${next.own}`,
+        `${done + 1} of ${scripts}, ${((done + 1) / seconds()).toFixed(0)} per second, script seed ${next.seedOfScript}`,
       )
   }
-  for (const line of summary(tally, seed, seconds())) print(line)
-  return tally.divergent.length === 0
+  for (const line of summary(stats, seed, seconds())) print(line)
+  return stats.divergent.length === 0
 }
 
-async function judge(
+async function checkScript(
   oracle: Oracle,
-  own: number,
+  seedOfScript: number,
   script: Script,
-  answer: Answer,
-  { tally, keep, print }: { readonly tally: Tally; readonly keep: string | null; readonly print: Print },
+  result: ReferenceResult,
+  { stats, keep, print }: { readonly stats: RunStats; readonly keep: string | null; readonly print: Print },
 ): Promise<void> {
-  const comparison = compare(script, answer)
-  const why = whyKnown(comparison, answer)
-  if (keep !== null) write(keep, own, script, comparison, why)
-  const isNew = comparison.divergence !== null && why === null
-  if (isNew && !sameOutputs(answer, await oracle.replay(script))) {
-    tally.cutShort(own, 'the reference prints something else each time')
+  const comparison = compare(script, result)
+  if (keep !== null) write(keep, seedOfScript, script, comparison)
+  const diverged = comparison.divergence !== null && comparison.invalidInput === null
+  if (diverged && !sameOutputs(result, await oracle.replay(script))) {
+    stats.addPartial(seedOfScript, 'etcd/raft is nondeterministic')
     return
   }
-  tally.add(own, script.folder, answer, comparison)
-  if (!isNew) return
-  if (tally.divergent.length > maxShrunk) return print(`divergence in the script with seed ${own}`)
-  for (const line of await explain(oracle, own, script)) print(line)
+  stats.add(seedOfScript, script.folder, result, comparison)
+  if (!diverged) return
+  if (stats.divergent.length > maxShrunk) return print(`divergence in the script with seed ${seedOfScript}`)
+  for (const line of await explain(oracle, seedOfScript, script)) print(line)
 }
 
-/** One script, printed with its outputs. Answers whether both agree. */
-export async function runOne(oracle: Oracle, own: number, print: Print): Promise<boolean> {
-  const script = generate(own)
-  const answer = await oracle.replay(script)
-  const comparison = compare(script, answer)
-  print(`# ${script.folder}, script seed ${own}\n`)
+/** Compares one script and prints it with its output. Returns false if it diverged. */
+export async function runOne(oracle: Oracle, seedOfScript: number, print: Print): Promise<boolean> {
+  const script = generate(seedOfScript)
+  const result = await oracle.replay(script)
+  const comparison = compare(script, result)
+  print(`# ${script.folder}, script seed ${seedOfScript}\n`)
   print(comparison.recorded)
-  const { end, divergence, agreed } = comparison
-  const { length } = answer.outputs
-  if (end !== null)
-    print(`The reference ends at \`${commandsOf(script)[length]?.text}\`: ${end.kind}, ${end.text}`)
+  const { abort, divergence, agreed, invalidInput } = comparison
+  const { length } = result.outputs
+  if (abort !== null)
+    print(`etcd/raft stopped at \`${commandsOf(script)[length]?.text}\`: ${abort.kind}, ${abort.text}`)
   print(`Both agree on ${agreed.length} of ${commandsOf(script).length} commands.`)
   if (divergence === null) return true
-  const why = whyKnown(comparison, answer)
-  if (why !== null) print(`They differ for a known reason: ${why}.`)
-  for (const line of why === null ? await explain(oracle, own, script) : describeDivergence(comparison))
-    print(line)
-  return why !== null
+  if (invalidInput !== null) print(`The outputs differ after invalid input: ${invalidInput}.`)
+  const report =
+    invalidInput === null ? await explain(oracle, seedOfScript, script) : describeDivergence(comparison)
+  for (const line of report) print(line)
+  return invalidInput !== null
 }
 
-/** The divergence of a script in as few words as possible. */
-async function explain(oracle: Oracle, own: number, script: Script): Promise<readonly string[]> {
-  const diverges = async (candidate: Script): Promise<Comparison | null> => {
-    const answer = await oracle.replay(candidate)
-    const comparison = compare(candidate, answer)
-    return comparison.divergence !== null && whyKnown(comparison, answer) === null ? comparison : null
+/** Replaces the expected output of every script in `dir` with the oracle's output. Keeps commands and comments. */
+export async function record(oracle: Oracle, dir: string, print: Print): Promise<void> {
+  const scripts = recordedScripts(dir)
+  if (scripts.length === 0) throw new Error(`No scripts to record in ${dir}`)
+  for (const { name, path, folder } of scripts) {
+    const text = readFileSync(path, 'utf8')
+    const cases = parseScript(text)
+    const { outputs, abort } = await oracle.replay({ folder, steps: [cases] })
+    const expected = cases.map(({ line }, i) => {
+      const output = outputs[i]
+      if (typeof output === 'string') return normalize(output)
+      throw new Error(`Cannot record ${path}:${line}: ${output === null ? 'invalid command' : abort?.text}`)
+    })
+    writeFileSync(path, withOutputs(text, cases, expected))
+    print(`recorded ${name}`)
   }
-  const short = await shrink(script, async (candidate) => (await diverges(candidate)) !== null, shrinkBudget)
-  const comparison = await diverges(short)
-  const [from, to] = [script, short].map((one) => commandsOf(one).length)
+}
+
+/** Shrinks a divergent script and returns the lines of its report. */
+async function explain(oracle: Oracle, seedOfScript: number, script: Script): Promise<readonly string[]> {
+  const diverges = async (candidate: Script): Promise<Comparison | null> => {
+    const result = await oracle.replay(candidate)
+    const comparison = compare(candidate, result)
+    return comparison.divergence !== null && comparison.invalidInput === null ? comparison : null
+  }
+  const shrunk = await shrink(script, async (candidate) => (await diverges(candidate)) !== null, shrinkBudget)
+  const comparison = await diverges(shrunk)
+  const [from, to] = [commandsOf(script).length, commandsOf(shrunk).length]
   return [
-    `divergence in the script with seed ${own}, shrunk from ${from} commands to ${to}:`,
-    ...(comparison === null ? ['(it does not show again)'] : describeDivergence(comparison)),
+    `divergence in the script with seed ${seedOfScript}, shrunk from ${from} commands to ${to}:`,
+    ...(comparison === null ? ['(not reproducible)'] : describeDivergence(comparison)),
   ]
 }
 
-function sameOutputs(one: Answer, other: Answer): boolean {
-  return JSON.stringify(one.outputs) === JSON.stringify(other.outputs)
+function sameOutputs(a: ReferenceResult, b: ReferenceResult): boolean {
+  return JSON.stringify(a.outputs) === JSON.stringify(b.outputs)
 }
 
-/** As the recorded scripts are kept, so that the directory can be given to `npm run conformance`. */
+/** Saves a script in the directory layout that `npm run conformance` reads. */
 function write(
   dir: string,
-  own: number,
+  seedOfScript: number,
   { folder }: Script,
-  { recorded, agreed, end, divergence }: Comparison,
-  why: string | null,
+  { recorded, agreed, abort, divergence, invalidInput }: Comparison,
 ): void {
-  // A script of no commands is none.
   if (agreed.length === 0) return
   mkdirSync(join(dir, folder), { recursive: true })
-  const notes = [`# Script seed ${own}.`]
-  if (end !== null) notes.push(`# The reference goes no further: ${end.kind}.`)
-  if (why !== null) notes.push(`# Cut short, since the rest differs for a known reason: ${why}.`)
-  // What differs for a known reason is no expectation.
-  const isCut = why !== null && divergence !== null
-  const text = isCut ? recorded.split('\n', divergence.command.line - 1).join('\n') : recorded
-  writeFileSync(join(dir, folder, `${own}.txt`), `${notes.join('\n')}\n\n${text}\n`)
+  const notes = [`# Script seed ${seedOfScript}.`]
+  if (abort !== null) notes.push(`# Truncated where etcd/raft stopped: ${abort.kind}.`)
+  const isTruncated = invalidInput !== null && divergence !== null
+  if (isTruncated) notes.push(`# Truncated after invalid input: ${invalidInput}.`)
+  const text = isTruncated ? recorded.split('\n', divergence.command.line - 1).join('\n') : recorded
+  writeFileSync(join(dir, folder, `${seedOfScript}.txt`), `${notes.join('\n')}\n\n${text}\n`)
 }

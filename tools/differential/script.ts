@@ -1,53 +1,48 @@
-/** A script before anybody has replayed it: commands without outputs. */
+/** A generated script: commands without expected output. */
 
 import { type Arg, parseLine } from '../conformance/datadriven.ts'
+import type { Folder } from '../conformance/recorded.ts'
 
-/** The folders of the recorded scripts; each has a language of its own. */
-export type Folder = 'interaction' | 'quorum' | 'confchange'
-
-/** One command and the lines below it. */
+/** A command line and its input. */
 export interface Command {
   readonly text: string
   readonly input: string
 }
 
-/** Commands that only make sense together, and are kept or left out together. Mostly it is one. */
+/** Commands that the shrinker keeps or removes together. Most steps have one command. */
 export type Step = readonly Command[]
 
-/** A whole script. */
 export interface Script {
   readonly folder: Folder
   readonly steps: readonly Step[]
 }
 
-/** A step of one command. */
+/** Creates a step with one command. */
 export function command(text: string, input = ''): Step {
   return [{ text, input }]
 }
 
-/** All commands in order. */
 export function commandsOf({ steps }: Script): readonly Command[] {
   return steps.flat()
 }
 
-/** As the recorded scripts are written, with nothing as the output of each command. */
+/** Formats a script in the datadriven format, with empty outputs. */
 export function render(script: Script): string {
   return commandsOf(script)
     .map(({ text, input }) => `${text}\n${input === '' ? '' : `${input}\n`}----\n`)
     .join('\n')
 }
 
-/** The name of a command. */
 export function nameOf({ text }: Command): string {
   return parseLine(text)[0]?.key ?? ''
 }
 
-/** The arguments of a command, without its name. */
+/** Returns the arguments of a command, without its name. */
 export function argsOf({ text }: Command): readonly Arg[] {
   return parseLine(text).slice(1)
 }
 
-/** The line of a command, from its parts. */
+/** Formats a command line. */
 export function lineOf(name: string, args: readonly Arg[]): string {
   return [name, ...args.map(renderArg)].join(' ')
 }

@@ -1,8 +1,7 @@
 import { expect, it } from 'vitest'
 
 import { command, commandsOf, nameOf, type Script } from './script.ts'
-import { shrink, sizeOf } from './shrink.ts'
-import { withoutNode } from './without-node.ts'
+import { shrink, sizeOf, withoutNode } from './shrink.ts'
 
 function script(...lines: readonly string[]): Script {
   return {
@@ -11,15 +10,15 @@ function script(...lines: readonly string[]): Script {
   }
 }
 
-function linesOf(one: Script): readonly string[] {
-  return commandsOf(one).map(({ text, input }) => (input === '' ? text : `${text}\n${input}`))
+function linesOf(candidate: Script): readonly string[] {
+  return commandsOf(candidate).map(({ text, input }) => (input === '' ? text : `${text}\n${input}`))
 }
 
-/** Shows it if the commands are there, in this order. */
-function has(...names: readonly string[]): (one: Script) => Promise<boolean> {
-  return (one) => {
+/** Creates a predicate that requires these commands in this order. */
+function has(...names: readonly string[]): (candidate: Script) => Promise<boolean> {
+  return (candidate) => {
     const left = [...names]
-    for (const each of commandsOf(one)) if (nameOf(each) === left[0]) left.shift()
+    for (const each of commandsOf(candidate)) if (nameOf(each) === left[0]) left.shift()
     return Promise.resolve(left.length === 0)
   }
 }
@@ -35,33 +34,33 @@ const long = script(
   'status 3',
 )
 
-it('keeps what is needed, and nothing else', async () => {
-  const short = await shrink(long, has('campaign', 'deliver-msgs'), 1000)
-  // No node is needed to show this, hence none is left.
-  expect(linesOf(short)).toEqual(['campaign', 'deliver-msgs'])
+it('removes every step that the failure does not need', async () => {
+  const shrunk = await shrink(long, has('campaign', 'deliver-msgs'), 1000)
+  // The predicate ignores arguments, so they are removed too.
+  expect(linesOf(shrunk)).toEqual(['campaign', 'deliver-msgs'])
 })
 
-it('takes out nodes, options, elements of lists and changes', async () => {
-  const shows = (one: Script): Promise<boolean> => {
-    const text = linesOf(one).join('\n')
+it('removes nodes, options, list elements and configuration changes', async () => {
+  const reproduces = (candidate: Script): Promise<boolean> => {
+    const text = linesOf(candidate).join('\n')
     return Promise.resolve(
       /add-nodes \d.*prevote=true/.test(text) && /\bl?r\d/.test(text) && /drop/.test(text),
     )
   }
-  expect(linesOf(await shrink(long, shows, 1000))).toEqual([
+  expect(linesOf(await shrink(long, reproduces, 1000))).toEqual([
     'add-nodes 1 prevote=true',
     'propose-conf-change\nr1',
     'deliver-msgs drop=1',
   ])
 })
 
-it('leaves a script as it is if all of it is needed', async () => {
+it('returns a minimal script unchanged', async () => {
   const size = sizeOf(long)
-  const short = await shrink(long, (one) => Promise.resolve(sizeOf(one) >= size), 1000)
-  expect(short).toEqual(long)
+  const shrunk = await shrink(long, (candidate) => Promise.resolve(sizeOf(candidate) >= size), 1000)
+  expect(shrunk).toEqual(long)
 })
 
-it('tries no more than it may', async () => {
+it('stops when the budget is spent', async () => {
   let tried = 0
   const counting = (): Promise<boolean> => {
     tried++
@@ -71,17 +70,17 @@ it('tries no more than it may', async () => {
   expect(tried).toBe(7)
 })
 
-it('keeps together what belongs together', async () => {
+it('keeps the commands of a step together', async () => {
   const [timeout, tick] = ['set-randomized-election-timeout 1 timeout=3', 'tick-election 1'].map((text) => ({
     text,
     input: '',
   }))
   const tied: Script = { folder: 'interaction', steps: [[timeout!, tick!], ...script('raft-state').steps] }
-  const short = await shrink(tied, has('tick-election'), 1000)
-  expect(commandsOf(short).map(nameOf)).toEqual(['set-randomized-election-timeout', 'tick-election'])
+  const shrunk = await shrink(tied, has('tick-election'), 1000)
+  expect(commandsOf(shrunk).map(nameOf)).toEqual(['set-randomized-election-timeout', 'tick-election'])
 })
 
-it('takes a node out wherever it is mentioned, and moves those behind it up', () => {
+it('removes all references to a node and renumbers the others', () => {
   const before = script(
     'add-nodes 4 voters=(1,2,4) learners=(3) index=2',
     'campaign 2',

@@ -1,60 +1,58 @@
-/** Makes a script that shows something shorter, as long as it still shows it. */
+/** Minimizes a failing script. */
 
 import type { Arg } from '../conformance/datadriven.ts'
 import { argsOf, type Command, commandsOf, lineOf, nameOf, type Script, type Step } from './script.ts'
-import { withoutNode } from './without-node.ts'
 
-/** Does a script still show what it is shrunk for? */
-export type Shows = (script: Script) => Promise<boolean>
+/** Resolves to whether a script still reproduces the failure. */
+export type Predicate = (script: Script) => Promise<boolean>
 
 /**
- * The shortest script that is found: without the steps that are not needed, then with fewer nodes, then with less to each
- * command; again, until nothing more can go.
- * @param budget - how many scripts may be tried
+ * Removes steps, nodes and arguments until no smaller script reproduces the failure.
+ * @param budget - the maximum number of candidates to try
  */
-export async function shrink(script: Script, shows: Shows, budget: number): Promise<Script> {
+export async function shrink(script: Script, reproduces: Predicate, budget: number): Promise<Script> {
   let left = budget
-  // Once it is used up nothing gets smaller any more, and that is the end as well.
-  const tried: Shows = (candidate) => (left-- > 0 ? shows(candidate) : Promise.resolve(false))
+  // Once the budget is spent, every candidate is rejected, which ends the loop.
+  const tryCandidate: Predicate = (candidate) => (left-- > 0 ? reproduces(candidate) : Promise.resolve(false))
   let best = script
   for (let before = Infinity; sizeOf(best) < before;) {
     before = sizeOf(best)
-    best = await withoutSteps(best, tried)
-    best = await firstThatShows(best, withoutOneNode, tried)
-    best = await firstThatShows(best, withLessToOneCommand, tried)
+    best = await withoutSteps(best, tryCandidate)
+    best = await shrinkGreedily(best, withoutOneNode, tryCandidate)
+    best = await shrinkGreedily(best, withSimplerCommand, tryCandidate)
   }
   return best
 }
 
-/** How much there is to read. */
+/** Returns the length of a script in characters. */
 export function sizeOf(script: Script): number {
   return commandsOf(script).reduce((sum, { text, input }) => sum + text.length + input.length + 1, 0)
 }
 
-/** Takes away steps in ever smaller pieces, from the end on: what comes after the last command that matters goes first. */
-async function withoutSteps(script: Script, shows: Shows): Promise<Script> {
+/** Removes chunks of steps, starting at the end and halving the chunk size after each pass. */
+async function withoutSteps(script: Script, reproduces: Predicate): Promise<Script> {
   let best = script
   for (let size = Math.ceil(best.steps.length / 2); size > 0; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let end = best.steps.length; end > 0; end -= size) {
       const steps = best.steps.toSpliced(Math.max(end - size, 0), Math.min(size, end))
       const candidate = { ...best, steps }
-      if (steps.length > 0 && (await shows(candidate))) best = candidate
+      if (steps.length > 0 && (await reproduces(candidate))) best = candidate
     }
   }
   return best
 }
 
-/** Goes on with the first smaller script that still shows it, until there is none. */
-async function firstThatShows(
+/** Repeatedly replaces the script with the first smaller candidate that reproduces the failure. */
+async function shrinkGreedily(
   script: Script,
   smaller: (from: Script) => Iterable<Script>,
-  shows: Shows,
+  reproduces: Predicate,
 ): Promise<Script> {
   let best = script
   for (let found = true; found;) {
     found = false
     for (const candidate of smaller(best)) {
-      if (!(await shows(candidate))) continue
+      if (!(await reproduces(candidate))) continue
       best = candidate
       found = true
       break
@@ -71,28 +69,115 @@ function* withoutOneNode(script: Script): Iterable<Script> {
   }
 }
 
-function* withLessToOneCommand(script: Script): Iterable<Script> {
+function* withSimplerCommand(script: Script): Iterable<Script> {
   for (const [at, step] of script.steps.entries()) {
     for (const candidate of smallerSteps(step)) yield { ...script, steps: script.steps.with(at, candidate) }
   }
 }
 
 function* smallerSteps(step: Step): Iterable<Step> {
-  for (const [at, one] of step.entries())
-    for (const candidate of smallerCommands(one)) yield step.with(at, candidate)
+  for (const [at, command] of step.entries())
+    for (const candidate of smallerCommands(command)) yield step.with(at, candidate)
 }
 
-/** Without a word, an option, an element of a list, or a change. What is no command any more shows nothing. */
-function* smallerCommands(one: Command): Iterable<Command> {
-  const name = nameOf(one)
-  const args = argsOf(one)
-  const withArgs = (next: readonly Arg[]): Command => ({ ...one, text: lineOf(name, next) })
+/** Yields the command with one argument, list element or configuration change removed. */
+function* smallerCommands(command: Command): Iterable<Command> {
+  const name = nameOf(command)
+  const args = argsOf(command)
+  const withArgs = (next: readonly Arg[]): Command => ({ ...command, text: lineOf(name, next) })
   for (const [at, { key, values }] of args.entries()) {
     yield withArgs(args.toSpliced(at, 1))
     if (values === null || values.length < 2) continue
     for (const i of values.keys()) yield withArgs(args.with(at, { key, values: values.toSpliced(i, 1) }))
   }
-  const changes = one.input.split(' ')
+  const changes = command.input.split(' ')
   if (changes.length < 2) return
-  for (const i of changes.keys()) yield { ...one, input: changes.toSpliced(i, 1).join(' ') }
+  for (const i of changes.keys()) yield { ...command, input: changes.toSpliced(i, 1).join(' ') }
+}
+
+/** Commands whose positional arguments are all node ids. Most other commands take one id, as the first argument. */
+const multiNodeCommands: ReadonlySet<string> = new Set([
+  'process-ready',
+  'process-append-thread',
+  'process-apply-thread',
+  'deliver-msgs',
+  'stabilize',
+])
+const twoNodeCommands: ReadonlySet<string> = new Set(['report-unreachable', 'send-snapshot'])
+const nodelessCommands: ReadonlySet<string> = new Set(['log-level', 'raft-state', 'transfer-leadership'])
+/** Options whose values are node ids. */
+const nodeOptions: ReadonlySet<string> = new Set(['voters', 'learners', 'drop', 'from', 'to'])
+
+/** Removes node `id` from the script and decrements higher ids. Returns null if there is no such node. */
+export function withoutNode(script: Script, id: number): Script | null {
+  const owner = ownerOf(script, id)
+  if (owner === null) return null
+  const steps = script.steps
+    .map((step) => {
+      const kept = step.flatMap((command) => {
+        const next = command === owner ? decrementNodeCount(command) : command
+        const left = next === null ? null : commandWithoutNode(next, id)
+        return left === null ? [] : [left]
+      })
+      // A step is removed as a whole.
+      return kept.length === step.length ? kept : []
+    })
+    .filter((step) => step.length > 0)
+  return { ...script, steps }
+}
+
+/** Returns the `add-nodes` command that creates the node. */
+function ownerOf(script: Script, id: number): Command | null {
+  let count = 0
+  for (const command of commandsOf(script)) {
+    if (nameOf(command) !== 'add-nodes') continue
+    count += Number(argsOf(command)[0]?.key)
+    if (count >= id) return command
+  }
+  return null
+}
+
+function decrementNodeCount(command: Command): Command | null {
+  const [first, ...rest] = argsOf(command)
+  const count = Number(first?.key) - 1
+  if (count === 0) return null
+  return { ...command, text: lineOf('add-nodes', [{ key: String(count), values: null }, ...rest]) }
+}
+
+/** Removes the node from a command. Returns null if the command depends on it. */
+function commandWithoutNode(command: Command, id: number): Command | null {
+  const name = nameOf(command)
+  const before = argsOf(command)
+  const args = before.flatMap((arg, at) => argWithoutNode(name, arg, at, id))
+  const isAboutNode = !nodelessCommands.has(name) && name !== 'add-nodes' && !multiNodeCommands.has(name)
+  if (isAboutNode && before[0]?.key === String(id)) return null
+  if ((name === 'transfer-leadership' || twoNodeCommands.has(name)) && args.length < before.length)
+    return null
+  // An empty list of nodes would mean all nodes.
+  if (multiNodeCommands.has(name) && before.length > 0 && args.every(({ key }) => key === 'type')) return null
+  const changes = command.input.split(' ').filter((change) => change.slice(1) !== String(id))
+  if (command.input !== '' && changes.length === 0) return null
+  const input = changes.map((change) => change.slice(0, 1) + renumber(change.slice(1), id)).join(' ')
+  return { text: lineOf(name, args), input }
+}
+
+function argWithoutNode(name: string, arg: Arg, at: number, id: number): readonly Arg[] {
+  const { key, values } = arg
+  if (values === null) {
+    const isNode =
+      multiNodeCommands.has(name) || twoNodeCommands.has(name) || (at === 0 && startsWithNodeId(name))
+    if (!isNode) return [arg]
+    return key === String(id) ? [] : [{ key: renumber(key, id), values }]
+  }
+  if (!nodeOptions.has(key)) return [arg]
+  const kept = values.filter((value) => value !== String(id)).map((value) => renumber(value, id))
+  return kept.length === 0 ? [] : [{ key, values: kept }]
+}
+
+function startsWithNodeId(name: string): boolean {
+  return name !== 'add-nodes' && !nodelessCommands.has(name)
+}
+
+function renumber(text: string, id: number): string {
+  return /^\d+$/.test(text) && Number(text) > id ? String(Number(text) - 1) : text
 }

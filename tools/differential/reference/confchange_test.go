@@ -10,17 +10,17 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// maxInflight is what the format says of the tracker.
+// maxInflight matches etcd/raft's own confchange tests.
 const maxInflight = 10
 
-// configuration is changed by one command after the other, without a node around it.
+// configuration handles confchange scripts, which change a configuration without a node.
 type configuration struct{ changer confchange.Changer }
 
 func newConfiguration() *configuration {
 	return &configuration{confchange.Changer{Tracker: tracker.MakeProgressTracker(maxInflight, 0)}}
 }
 
-func (c *configuration) facts() *facts { return nil }
+func (c *configuration) coverage() *coverage { return nil }
 
 func (c *configuration) handle(t *testing.T, d *datadriven.TestData) string {
 	defer func() { c.changer.LastIndex++ }()

@@ -1,4 +1,4 @@
-// The reference that scripts are replayed by. A module of its own: nothing of it is part of the library.
+// The etcd/raft harness of the differential tool. It is not part of the library.
 module quorate/tools/differential/reference
 
 go 1.26

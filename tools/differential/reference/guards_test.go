@@ -8,31 +8,31 @@ import (
 	"go.etcd.io/raft/v3/rafttest"
 )
 
-// How often all nodes together may look into their logs, and write to them, during one command. What takes more never ends.
-// With synchronous writes there is a write for each Ready, be it of nothing.
+// A command that exceeds these numbers of storage calls, summed over all nodes, is considered livelocked. With
+// synchronous writes, every Ready counts as a write.
 const (
 	maxReads  = 300_000
 	maxWrites = 20_000
 )
 
-// meter counts what one command costs, in a measure that is the same on every machine.
+// meter counts the storage calls of one command. Unlike a timeout, the count is deterministic.
 type meter struct{ reads, writes int }
 
 func (m *meter) reset() { *m = meter{} }
 
 func (m *meter) read() {
 	if m.reads++; m.reads > maxReads {
-		panic(stop{"endless", fmt.Sprintf("more than %d reads of the logs in one command", maxReads)})
+		panic(stop{"livelock", fmt.Sprintf("more than %d reads of the logs in one command", maxReads)})
 	}
 }
 
 func (m *meter) write() {
 	if m.writes++; m.writes > maxWrites {
-		panic(stop{"endless", fmt.Sprintf("more than %d writes to the logs in one command", maxWrites)})
+		panic(stop{"livelock", fmt.Sprintf("more than %d writes to the logs in one command", maxWrites)})
 	}
 }
 
-// meteredStorage is a storage whose reads are counted.
+// meteredStorage counts reads and validates snapshots.
 type meteredStorage struct {
 	raft.Storage
 	meter *meter
@@ -53,7 +53,18 @@ func (s meteredStorage) Term(index uint64) (uint64, error) {
 	return s.Storage.Term(index)
 }
 
-// countingStorage is a storage whose writes are counted, and whose installed snapshots.
+// Snapshot stops the script where quorate would report a storage error. rafttest does not add an installed snapshot to
+// a node's History, so the snapshots that such a node creates can be outdated or lack a configuration.
+func (s meteredStorage) Snapshot() (*raftpb.Snapshot, error) {
+	snapshot, err := s.Storage.Snapshot()
+	first, _ := s.Storage.FirstIndex()
+	if meta := snapshot.GetMetadata(); meta.GetIndex()+1 < first || len(meta.GetConfState().GetVoters()) == 0 {
+		panic(stop{"invalid", "rafttest returned a snapshot that is outdated or has no voters"})
+	}
+	return snapshot, err
+}
+
+// countingStorage counts writes and installed snapshots.
 type countingStorage struct {
 	rafttest.Storage
 	meter     *meter
@@ -70,18 +81,18 @@ func (s countingStorage) ApplySnapshot(snapshot *raftpb.Snapshot) error {
 	return s.Storage.ApplySnapshot(snapshot)
 }
 
-// ear is a logger that tells in which term a node is whenever it says something, and in which it was before.
-type ear struct {
+// statusLogger reports a node's status and previous term whenever the node logs a message.
+type statusLogger struct {
 	raft.Logger
-	node  *raft.RawNode
-	heard func(status raft.BasicStatus, before uint64)
-	term  uint64
+	node     *raft.RawNode
+	onStatus func(status raft.BasicStatus, before uint64)
+	term     uint64
 }
 
-func (e *ear) Infof(format string, args ...any) {
+func (e *statusLogger) Infof(format string, args ...any) {
 	status := e.node.BasicStatus()
 	before := e.term
 	e.term = status.GetTerm()
-	e.heard(status, before)
+	e.onStatus(status, before)
 	e.Logger.Infof(format, args...)
 }

@@ -9,17 +9,17 @@ import (
 	"go.etcd.io/raft/v3/quorum"
 )
 
-// quorumHandler answers what one majority, or two, have agreed on. Each command brings its voters.
+// quorumHandler handles quorum scripts. It is stateless, because every command lists its voters.
 type quorumHandler struct{}
 
-func (quorumHandler) facts() *facts { return nil }
+func (quorumHandler) coverage() *coverage { return nil }
 
 func (quorumHandler) handle(t *testing.T, d *datadriven.TestData) string {
 	incoming, order := members(t, d, "cfg", nil)
 	outgoing, order := members(t, d, "cfgj", order)
 	joint := quorum.JointConfig{incoming, outgoing}
 	if len(values(d, "idx"))+len(values(d, "votes")) != len(order) {
-		panic(stop{"refused", "a question that does not say one thing of each voter"})
+		panic(stop{"invalid", "expected one index or vote per voter"})
 	}
 	switch d.Cmd {
 	case "committed":
@@ -48,7 +48,7 @@ func (quorumHandler) handle(t *testing.T, d *datadriven.TestData) string {
 	return "unknown command"
 }
 
-// ackedIndexes is what each voter has acknowledged.
+// ackedIndexes maps each voter to its match index.
 type ackedIndexes map[uint64]quorum.Index
 
 func (a ackedIndexes) AckedIndex(id uint64) (quorum.Index, bool) {
@@ -56,7 +56,7 @@ func (a ackedIndexes) AckedIndex(id uint64) (quorum.Index, bool) {
 	return index, ok
 }
 
-// members reads one half of a configuration, and appends those of its members that are new to the order of appearance.
+// members parses one voter set and appends the ids not seen before to order.
 func members(t *testing.T, d *datadriven.TestData, key string, order []uint64) (quorum.MajorityConfig, []uint64) {
 	half := quorum.MajorityConfig{}
 	known := quorum.MajorityConfig{}

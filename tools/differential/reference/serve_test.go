@@ -1,7 +1,7 @@
-// Package reference replays scripts by the reference implementation and tells what each command printed.
+// Package reference runs scripts on etcd/raft and returns the output of each command.
 //
-// It is built with `go test -c`, since rafttest wants a *testing.T, and serves until its standard input ends: a request per
-// line in, an answer per line out, both in JSON. Whatever else `testing` prints does not begin with a brace.
+// It is built with `go test -c` because rafttest requires a *testing.T. It reads one JSON request per line from stdin
+// and writes one JSON response per line to stdout. Lines printed by the testing package never start with a brace.
 package reference
 
 import (
@@ -16,9 +16,11 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// patience is how long a script may take before it counts as endless. The meter of a cluster is quicker than that, and
-// counts the same on every machine; this is for loops that it does not see.
-const patience = 10 * time.Second
+// skipped is returned by a handler for a command that it did not run.
+const skipped = "<skipped>"
+
+// scriptTimeout catches infinite loops that make no storage calls, which the meter cannot detect.
+const scriptTimeout = 10 * time.Second
 
 // request is one script, without outputs.
 type request struct {
@@ -27,30 +29,29 @@ type request struct {
 	Script string `json:"script"`
 }
 
-// answer is what became of it.
-type answer struct {
+// response is the result of a script.
+type response struct {
 	ID int `json:"id"`
-	// Outputs has one element per command, up to the end.
-	Outputs []string `json:"outputs"`
-	// End says why not all commands were carried out.
-	End *end `json:"end"`
-	// Facts says how far a cluster got.
-	Facts *facts `json:"facts"`
-	// Last is set if the process ends with this answer, since the script cannot be stopped otherwise.
+	// Outputs has one element per command, which is nil if the command was skipped.
+	Outputs []*string `json:"outputs"`
+	// Abort is set if the script stopped early.
+	Abort *abort `json:"abort"`
+	// Coverage is set for interaction scripts.
+	Coverage *coverage `json:"coverage"`
+	// Last is set if the process exits after this response, which is the only way to stop an infinite loop.
 	Last bool `json:"last"`
 }
 
-// end is why the command after the last output was the last one: it panicked, it was refused by the test harness, it did
-// not end, or it fell back in term.
-type end struct {
+// abort is the reason why the script stopped at the command after the last output. See reference.ts for the kinds.
+type abort struct {
 	Kind string `json:"kind"`
 	Text string `json:"text"`
 }
 
-// handler carries out one command after the other, for one script.
+// handler runs the commands of one script.
 type handler interface {
 	handle(t *testing.T, d *datadriven.TestData) string
-	facts() *facts
+	coverage() *coverage
 }
 
 func newHandler(folder string) handler {
@@ -73,68 +74,71 @@ func TestServe(t *testing.T) {
 		if err != nil {
 			return
 		}
-		var one request
-		if err := json.Unmarshal(line, &one); err != nil {
+		var req request
+		if err := json.Unmarshal(line, &req); err != nil {
 			panic(err)
 		}
-		if err := out.Encode(serve(t, out, one)); err != nil {
+		if err := out.Encode(serve(t, out, req)); err != nil {
 			panic(err)
 		}
 	}
 }
 
-// serve replays one script. It does not come back if the script never ends.
-func serve(t *testing.T, out *json.Encoder, one request) answer {
+// serve runs one script. On a timeout, it writes the response itself and exits the process.
+func serve(t *testing.T, out *json.Encoder, req request) response {
 	var lock sync.Mutex
-	result := answer{ID: one.ID, Outputs: []string{}}
-	watchdog := time.AfterFunc(patience, func() {
+	result := response{ID: req.ID, Outputs: []*string{}}
+	watchdog := time.AfterFunc(scriptTimeout, func() {
 		lock.Lock()
-		result.End = &end{Kind: "endless", Text: fmt.Sprintf("not done after %v", patience)}
+		result.Abort = &abort{Kind: "livelock", Text: fmt.Sprintf("not done after %v", scriptTimeout)}
 		result.Last = true
 		_ = out.Encode(result)
 		os.Exit(0)
 	})
 	defer watchdog.Stop()
-	by := newHandler(one.Folder)
-	t.Run(fmt.Sprint(one.ID), func(t *testing.T) {
-		datadriven.RunTestFromString(t, one.Script, func(t *testing.T, d *datadriven.TestData) string {
-			if result.End != nil {
+	h := newHandler(req.Folder)
+	t.Run(fmt.Sprint(req.ID), func(t *testing.T) {
+		datadriven.RunTestFromString(t, req.Script, func(t *testing.T, d *datadriven.TestData) string {
+			if result.Abort != nil {
 				return d.Expected
 			}
-			output, ended := carryOut(t, by, d, &result)
+			output, aborted := runCommand(t, h, d, &result)
 			lock.Lock()
 			defer lock.Unlock()
-			if result.End = ended; ended == nil {
-				result.Outputs = append(result.Outputs, output)
+			result.Abort = aborted
+			if output == skipped {
+				result.Outputs = append(result.Outputs, nil)
+			} else if aborted == nil {
+				result.Outputs = append(result.Outputs, &output)
 			}
-			// Nothing is expected here: the comparison is made elsewhere.
+			// The caller compares the outputs, so always satisfy datadriven.
 			return d.Expected
 		})
 	})
-	result.Facts = by.facts()
+	result.Coverage = h.coverage()
 	return result
 }
 
-// carryOut does one command, and catches what it throws. A t.Fatal in it ends the goroutine, hence result is told as well.
-func carryOut(t *testing.T, by handler, d *datadriven.TestData, result *answer) (output string, ended *end) {
+// runCommand runs one command and recovers from panics. t.Fatal exits the goroutine, so that case is stored in result.
+func runCommand(t *testing.T, h handler, d *datadriven.TestData, result *response) (output string, aborted *abort) {
 	returned := false
 	defer func() {
-		thrown := recover()
-		switch thrown := thrown.(type) {
+		recovered := recover()
+		switch recovered := recovered.(type) {
 		case nil:
 			if !returned {
-				result.End = &end{Kind: "refused", Text: d.Cmd}
+				result.Abort = &abort{Kind: "invalid", Text: d.Cmd}
 			}
 		case stop:
-			ended = &end{Kind: thrown.kind, Text: thrown.text}
+			aborted = &abort{Kind: recovered.kind, Text: recovered.text}
 		default:
-			ended = &end{Kind: "panic", Text: fmt.Sprint(thrown)}
+			aborted = &abort{Kind: "panic", Text: fmt.Sprint(recovered)}
 		}
 	}()
-	output = by.handle(t, d)
+	output = h.handle(t, d)
 	returned = true
 	return output, nil
 }
 
-// stop is thrown by what watches over a cluster.
+// stop is the panic value with which the harness aborts a script.
 type stop struct{ kind, text string }

@@ -1,0 +1,35 @@
+/**
+ * Replays the scripts in etcd/, whose expected output was recorded from etcd/raft. Replaying needs neither Go nor etcd's
+ * own scripts. After adding or editing a script, run `npm run differential:record`, which needs Go.
+ */
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { expect, it } from 'vitest'
+
+import { allDeviations, onlyDeviations } from '../../src/core/deviations.ts'
+import { parseScript } from '../../tools/conformance/datadriven.ts'
+import { commandNames, interactionHandler } from '../../tools/conformance/interaction-commands.ts'
+import { recordedScripts } from '../../tools/conformance/recorded.ts'
+import { replay } from '../../tools/conformance/replay.ts'
+
+const dir = fileURLToPath(new URL('etcd', import.meta.url))
+const scripts = recordedScripts(dir)
+
+it.each(scripts)('matches etcd/raft on $name', ({ path, run }) => {
+  const { failure } = run()
+  expect(failure === null ? '' : `${path}:${failure.line}  ${failure.command}\n${failure.detail}`).toBe('')
+})
+
+it('has recorded output for every interaction command', () => {
+  const cases = scripts.flatMap(({ path }) => parseScript(readFileSync(path, 'utf8')))
+  const used = new Set(cases.map(({ command }) => command))
+  expect(commandNames.filter((name) => !used.has(name))).toEqual([])
+})
+
+it.each(Object.keys(allDeviations))('differs from etcd/raft with only %s enabled', (name) => {
+  const file = `${name.replace(/[A-Z]/g, '-$&').toLowerCase()}.txt`
+  const script = readFileSync(join(dir, 'interaction/deviations', file), 'utf8')
+  expect(replay(script, interactionHandler(onlyDeviations([name]))).failure).not.toBeNull()
+})
