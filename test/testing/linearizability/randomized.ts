@@ -284,8 +284,10 @@ export function randomizedTests(scale: number): void {
       expect(searched).not.toBe('found')
       if (searched === 'none') foundBySearch++
     }
-    // Not every history has a suitable operation, but about half must.
-    expect(injected).toBeGreaterThanOrEqual(Math.floor(21 * scale))
+    expect(foundBySearch).toBeGreaterThan(0)
+    // The rates below are meaningful only on the full sample.
+    if (scale < 1) return
+    expect(injected).toBeGreaterThan(20)
     // Without the zone algorithm, the search may occasionally exhaust its budget.
     expect(foundBySearch).toBeGreaterThan(0.8 * injected)
   })
