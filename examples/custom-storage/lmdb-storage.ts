@@ -1,8 +1,3 @@
-/**
- * A storage of your own, over LMDB: the engine makes each batch durable as one transaction, and what the core reads all the time is kept in
- * memory, by MemStorage. That also knows the rules of what may be written, so that they need not be written down here again.
- */
-
 import { createRequire } from 'node:module'
 import {
   type ByteCount,
@@ -28,7 +23,7 @@ import {
 
 type Key = readonly (string | number)[]
 
-/** As much of LMDB as is used here. Its own declarations do not compile with `skipLibCheck` off. */
+/** The part of LMDB's API used here. Its own declarations do not compile without `skipLibCheck`. */
 interface Database {
   get(key: Key): Uint8Array | undefined
   getKeys(range: { readonly start: Key; readonly end: Key }): Iterable<Key>
@@ -41,19 +36,17 @@ interface Database {
 
 const { open } = createRequire(import.meta.url)('lmdb') as { open: (options: object) => Database }
 
-// Entries are `['entry', index]`, and so in order. The rest is one value each.
+// Metadata keys. Log entries use `['entry', index]`, which sorts by index.
 const keys = {
   hardState: ['hardState'],
   snapshot: ['snapshot'],
-  /** The entry before the first one: its index and term. */
+  /** Index and term of the last compacted entry. */
   compacted: ['compacted'],
-  /** A membership that was saved by itself, in the form of a snapshot without data. */
+  /** The configuration from `saveConfState`, encoded as a snapshot without data. */
   confState: ['confState'],
 } as const
 
-const nothing = new Uint8Array()
-
-/** The log of one node, in a folder of its own. For RawNode and for RaftNode alike. */
+/** Stores a node's log in LMDB, one transaction per write. A MemStorage mirror validates writes and serves reads. */
 export class LmdbStorage implements Storage {
   readonly #db: Database
   readonly #memory: MemStorage
@@ -65,73 +58,72 @@ export class LmdbStorage implements Storage {
   }
 
   /**
-   * Opens the log in `directory`, which is made if it is not there.
-   * @param noSync - for tests, which cannot cut the power: nothing that is written need survive that
+   * Opens the log, creating `directory` if needed.
+   * @param noSync - skips fsync; for tests only
    */
   static open(directory: string, noSync = false): LmdbStorage {
     const options = {
       path: directory,
-      // Else a folder with a dot in its name is taken for a file.
+      // Otherwise LMDB treats a path with a dot as a file name.
       noSubdir: false,
       encoding: 'binary',
-      // Syncs are not to overlap with what comes next: what is answered is on the disk.
+      // A commit must not complete before its sync does.
       overlappingSync: false,
       noSync,
     }
     return new LmdbStorage(open(options))
   }
 
-  /** Lets the folder go. */
   async close(): Promise<void> {
     await this.#db.close()
   }
 
   hardState(): HardState | null {
-    return this.#read().hardState()
+    return this.#mirror().hardState()
   }
 
   confState(): StoredConfState {
-    return this.#read().confState()
+    return this.#mirror().confState()
   }
 
   firstIndex(): LogIndex {
-    return this.#read().firstIndex()
+    return this.#mirror().firstIndex()
   }
 
   lastIndex(): LogIndex {
-    return this.#read().lastIndex()
+    return this.#mirror().lastIndex()
   }
 
   term(index: LogIndex): Term | 'compacted' | 'unavailable' {
-    return this.#read().term(index)
+    return this.#mirror().term(index)
   }
 
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | 'compacted' | 'unavailable' {
-    return this.#read().entries(lo, hi, maxSize)
+    return this.#mirror().entries(lo, hi, maxSize)
   }
 
   snapshot(): Snapshot | 'temporarily-unavailable' {
-    return this.#read().snapshot()
+    return this.#mirror().snapshot()
   }
 
   append(batch: WriteBatch): void {
-    const memory = this.#read()
-    const before = memory.lastIndex()
-    // If it does not fit, this throws, and nothing has changed.
+    const memory = this.#mirror()
+    const previousLastIndex = memory.lastIndex()
+    // Throws on an invalid batch, before anything has changed.
     memory.append(batch)
     this.#write(() => {
       const { hardState, entries, snapshot } = batch
-      if (snapshot !== null) this.#putSnapshot(snapshot, before)
-      // What has been compacted meanwhile is not stored again.
+      if (snapshot !== null) this.#putSnapshot(snapshot, previousLastIndex)
+      // Skip entries that are already compacted.
       const kept = entries.filter(({ index }) => index >= memory.firstIndex())
       for (const entry of kept) this.#db.putSync(['entry', entry.index], encodeEntry(entry))
-      if (kept.length > 0) this.#removeEntries(memory.lastIndex() + 1, before)
+      if (kept.length > 0) this.#removeEntries(memory.lastIndex() + 1, previousLastIndex)
       if (hardState !== null) this.#db.putSync(keys.hardState, encodeHardState(hardState))
     })
   }
 
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    const snapshot = this.#read().createSnapshot(index, confState, data)
+    const snapshot = this.#mirror().createSnapshot(index, confState, data)
     this.#write(() => {
       this.#db.putSync(keys.snapshot, encodeSnapshot(snapshot))
     })
@@ -139,14 +131,14 @@ export class LmdbStorage implements Storage {
   }
 
   saveConfState(confState: ConfState, index: LogIndex): void {
-    this.#read().saveConfState(confState, index)
+    this.#mirror().saveConfState(confState, index)
     this.#write(() => {
-      this.#db.putSync(keys.confState, encodeSnapshot({ index, term: 0, confState, data: nothing }))
+      this.#db.putSync(keys.confState, encodeSnapshot({ index, term: 0, confState, data: new Uint8Array() }))
     })
   }
 
   compact(index: LogIndex): void {
-    const memory = this.#read()
+    const memory = this.#mirror()
     const first = memory.firstIndex()
     memory.compact(index)
     this.#write(() => {
@@ -155,18 +147,18 @@ export class LmdbStorage implements Storage {
     })
   }
 
-  #read(): MemStorage {
+  #mirror(): MemStorage {
     if (this.#failure !== null) throw this.#failure
     return this.#memory
   }
 
-  /** One transaction: all of it, durable, or nothing. */
-  #write(put: () => void): void {
+  /** Runs `action` as one durable transaction. */
+  #write(action: () => void): void {
     try {
-      this.#db.transactionSync(put)
+      this.#db.transactionSync(action)
     } catch (error) {
-      // What the disk has now nobody knows, and memory is ahead of it. That is the end: the node stops, and starts anew from what is there.
-      this.#failure = new Error('LMDB has failed to write', { cause: error })
+      // The mirror is now ahead of the disk, so every later call must fail.
+      this.#failure = new Error('LMDB write failed', { cause: error })
       throw this.#failure
     }
   }
@@ -182,43 +174,43 @@ export class LmdbStorage implements Storage {
     this.#db.putSync(keys.compacted, encodeEntry({ type: 'EntryNormal', index, term, data: null }))
   }
 
-  /** Those from `first` to `last`. */
+  /** Removes the entries from `first` to `last`, inclusive. */
   #removeEntries(first: LogIndex, last: LogIndex): void {
-    // A list, since what is walked through must not change under the feet.
-    const gone = [...this.#db.getKeys({ start: ['entry', first], end: ['entry', last + 1] })]
-    for (const key of gone) this.#db.removeSync(key)
+    // Collect the keys first, to avoid deleting under an open cursor.
+    const entryKeys = [...this.#db.getKeys({ start: ['entry', first], end: ['entry', last + 1] })]
+    for (const key of entryKeys) this.#db.removeSync(key)
   }
 }
 
-/** What a folder holds, by the calls that make it in memory. */
+/** Rebuilds the mirror from the database. */
 function load(db: Database): MemStorage {
   const memory = new MemStorage()
-  const snapshot = stored(db, keys.snapshot, decodeSnapshot)
-  const compacted = stored(db, keys.compacted, decodeEntry)
-  // A snapshot may be of an entry that is still in the log; what was compacted is then told apart from it.
+  const snapshot = readValue(db, keys.snapshot, decodeSnapshot)
+  const compacted = readValue(db, keys.compacted, decodeEntry)
+  // The log can start before the snapshot index. Restore the compaction point first, and the snapshot last.
   if (snapshot !== null && compacted !== null)
-    memory.append(batchOf({ snapshot: { ...snapshot, index: compacted.index, term: compacted.term } }))
+    memory.append(writeBatch({ snapshot: { ...snapshot, index: compacted.index, term: compacted.term } }))
   memory.append(
-    batchOf({ entries: storedEntries(db), hardState: stored(db, keys.hardState, decodeHardState) }),
+    writeBatch({ entries: readEntries(db), hardState: readValue(db, keys.hardState, decodeHardState) }),
   )
   if (snapshot !== null && snapshot.index > (compacted?.index ?? 0))
     memory.createSnapshot(snapshot.index, snapshot.confState, snapshot.data)
-  const saved = stored(db, keys.confState, decodeSnapshot)
+  const saved = readValue(db, keys.confState, decodeSnapshot)
   if (saved !== null) memory.saveConfState(saved.confState, saved.index)
   return memory
 }
 
-function storedEntries(db: Database): readonly Entry[] {
+function readEntries(db: Database): readonly Entry[] {
   const range = db.getRange({ start: ['entry', 0], end: ['entry', Infinity] })
-  // A copy: the bytes of LMDB are not ours to keep, and payloads are views of what is decoded.
+  // Copy the bytes: LMDB may reuse its buffers, and decoded payloads are views into their input.
   return [...range].map(({ value }) => decodeEntry(new Uint8Array(value)))
 }
 
-function stored<T>(db: Database, key: Key, decode: (bytes: Uint8Array) => T): T | null {
+function readValue<T>(db: Database, key: Key, decode: (bytes: Uint8Array) => T): T | null {
   const bytes = db.get(key)
   return bytes === undefined ? null : decode(new Uint8Array(bytes))
 }
 
-function batchOf(parts: Partial<WriteBatch>): WriteBatch {
+function writeBatch(parts: Partial<WriteBatch>): WriteBatch {
   return { hardState: null, entries: [], snapshot: null, mustSync: true, ...parts }
 }

@@ -1,4 +1,4 @@
-/** Three nodes over LMDB agree on writes, are all stopped, and go on from what is on disk: `npx tsx examples/custom-storage/main.ts`. */
+/** Replicates a sum across three nodes on LMDB, restarts them, and reads the recovered value. */
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,7 +7,6 @@ import { RaftNode, type StateMachine } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { LmdbStorage } from './lmdb-storage.ts'
 
-/** The sum of all numbers that were proposed. */
 class Sum implements StateMachine<number, number, null, number> {
   #sum = 0
   apply(number: number): number {
@@ -24,27 +23,27 @@ class Sum implements StateMachine<number, number, null, number> {
   }
 }
 
-interface Running {
+interface Replica {
   readonly node: RaftNode<number, number, null, number>
   readonly storage: LmdbStorage
 }
 
-const folder = mkdtempSync(join(tmpdir(), 'quorate-lmdb-'))
+const directory = mkdtempSync(join(tmpdir(), 'quorate-lmdb-'))
 const voters = [1, 2, 3]
 
-async function start(network: MemNetwork): Promise<readonly Running[]> {
+async function start(network: MemNetwork): Promise<readonly Replica[]> {
   return Promise.all(
     voters.map(async (id) => {
-      const storage = LmdbStorage.open(join(folder, `node-${id}`))
+      const storage = LmdbStorage.open(join(directory, `node-${id}`))
       const transport = new MemTransport(network)
-      const parts = { id, storage, transport, stateMachine: new Sum(), bootstrap: { voters } }
-      return { node: await RaftNode.start(parts), storage }
+      const options = { id, storage, transport, stateMachine: new Sum(), bootstrap: { voters } }
+      return { node: await RaftNode.start(options), storage }
     }),
   )
 }
 
-async function stop(running: readonly Running[]): Promise<void> {
-  for (const { node, storage } of running) {
+async function stop(replicas: readonly Replica[]): Promise<void> {
+  for (const { node, storage } of replicas) {
     await node.stop()
     await storage.close()
   }
@@ -59,4 +58,4 @@ await stop(first)
 const second = await start(new MemNetwork())
 for (const { node } of second) console.log(`node ${node.id} reads ${await node.read(null)}`)
 await stop(second)
-rmSync(folder, { recursive: true })
+rmSync(directory, { recursive: true })

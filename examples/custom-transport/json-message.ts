@@ -1,24 +1,26 @@
-/** Messages as JSON: bytes become { "$bytes": base64 }. What comes back is checked by the node, when it is stepped. */
+/** Encodes messages as JSON, with byte arrays as `{ "$bytes": base64 }`. */
 
 import type { PeerMessage } from 'quorate'
 
-/** As text. */
 export function toJson(messages: readonly PeerMessage[]): string {
-  return JSON.stringify(messages, (_, value: unknown) =>
-    value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value,
-  )
+  return JSON.stringify(messages, function (this: Record<string, unknown>, key, value: unknown) {
+    // For a Buffer, `value` is already the result of its toJSON method.
+    const original = this[key]
+    return original instanceof Uint8Array ? { $bytes: Buffer.from(original).toString('base64') } : value
+  })
 }
 
-/** Back from text. Throws if it is no list of objects with a type and a receiver. */
+/** Parses a batch. Checks only `type` and `to`, because `RawNode.step` validates the other fields. */
 export function fromJson(text: string): PeerMessage[] {
   const list: unknown = JSON.parse(text, (_, value: unknown) => {
     const { $bytes } = (value ?? {}) as { readonly $bytes?: unknown }
     return typeof $bytes === 'string' ? new Uint8Array(Buffer.from($bytes, 'base64')) : value
   })
   if (!Array.isArray(list)) throw new TypeError('Expected a list of messages')
-  for (const one of list as readonly unknown[]) {
-    const { type, to } = (one ?? {}) as { readonly type?: unknown; readonly to?: unknown }
-    if (typeof type !== 'string' || typeof to !== 'number') throw new TypeError('Expected messages')
+  for (const message of list as readonly unknown[]) {
+    const { type, to } = (message ?? {}) as { readonly type?: unknown; readonly to?: unknown }
+    if (typeof type !== 'string' || typeof to !== 'number')
+      throw new TypeError('Expected a message with `type` and `to`')
   }
   return list as PeerMessage[]
 }

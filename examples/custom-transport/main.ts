@@ -1,4 +1,4 @@
-/** Three nodes on loopback, over HTTP, agree on one write: `npx tsx examples/custom-transport/main.ts`. */
+/** Replicates one write across three nodes over HTTP. */
 
 import { createServer } from 'node:net'
 import { MemStorage, type NodeId, RawNode } from 'quorate'
@@ -6,7 +6,6 @@ import { HttpTransport } from './http-transport.ts'
 
 const ids: readonly NodeId[] = [1, 2, 3]
 
-/** A port that nobody listens on. */
 function freePort(): Promise<number> {
   return new Promise((resolve) => {
     const server = createServer().listen(0, '127.0.0.1', () => {
@@ -24,15 +23,18 @@ const members = ids.map((id) => {
   return { id, storage, node: new RawNode({ id, storage }), transport: new HttpTransport(ports), value: '' }
 })
 
-/** Everything that a node wants done, in the order of the contract. */
-function work({ node, storage, transport }: (typeof members)[number], learn: (value: string) => void): void {
+/** Sends, persists and applies each Ready, in the order that the contract requires. */
+function processReady(
+  { node, storage, transport }: (typeof members)[number],
+  apply: (value: string) => void,
+): void {
   while (node.hasReady()) {
     const ready = node.ready()
     transport.send(ready.messages)
     storage.append(ready)
     transport.send(ready.persistedMessages)
     for (const entry of ready.committedEntries)
-      if (entry.type === 'EntryNormal' && entry.data !== null) learn(new TextDecoder().decode(entry.data))
+      if (entry.type === 'EntryNormal' && entry.data !== null) apply(new TextDecoder().decode(entry.data))
     node.advance(ready)
     if (ready.softState?.role === 'leader') node.propose(new TextEncoder().encode('hello'))
   }
@@ -41,19 +43,19 @@ function work({ node, storage, transport }: (typeof members)[number], learn: (va
 await new Promise<void>((resolve) => {
   for (const member of members) {
     const { id, node, transport } = member
-    const go = (call: () => void): void => {
-      call()
-      work(member, (value) => {
+    const drive = (action: () => void): void => {
+      action()
+      processReady(member, (value) => {
         member.value = value
-        if (members.every((one) => one.value !== '')) resolve()
+        if (members.every((other) => other.value !== '')) resolve()
       })
     }
     void transport.start(id, {
-      receive: (message) => go(() => node.step(message)),
-      unreachable: (peer) => go(() => node.reportUnreachable(peer)),
-      snapshotSent: (peer, outcome) => go(() => node.reportSnapshot(peer, outcome)),
+      receive: (message) => drive(() => node.step(message)),
+      unreachable: (peer) => drive(() => node.reportUnreachable(peer)),
+      snapshotSent: (peer, outcome) => drive(() => node.reportSnapshot(peer, outcome)),
     })
-    setInterval(() => go(() => node.tick()), 10).unref()
+    setInterval(() => drive(() => node.tick()), 10).unref()
   }
 })
 for (const { id, value } of members) console.log(`node ${id} reads "${value}"`)

@@ -1,14 +1,11 @@
-/** Raft's three calls, and what goes where. Answers are messages too: they travel as requests of their own. */
-
 import type { PeerMessage } from 'quorate'
 
-/** The paths, by the names that the paper gives to the calls. */
+/** One path for each RPC in the Raft paper. */
 export const routes = ['/raft/RequestVote', '/raft/AppendEntries', '/raft/InstallSnapshot'] as const
 
-/** One of them. */
 export type Route = (typeof routes)[number]
 
-/** Where a message is posted to. */
+/** Returns the path for a message. A response uses the same path as its request. */
 export function routeOf({ type }: PeerMessage): Route {
   switch (type) {
     case 'MsgVote':

@@ -36,7 +36,7 @@ export function formatDashboard(
     `quorate kv  ${formatHealth(nodes)}`,
     formatSummary(nodes),
     '',
-    ...formatStatusTable(nodes).map((line) => truncateAtCell(line, columns)),
+    ...fitTable(formatStatusTable(nodes), columns),
     '',
     row(`last ${visible.length} s`, '', 'now'),
     ...charts.map(([label, field, format]) => {
@@ -88,9 +88,13 @@ export function sparkline(values: readonly (number | null)[]): string {
   return heights.map((height) => ' ▁▂▃▄▅▆▇█'[height]).join('')
 }
 
-/** Drops cells that do not fit. A truncated PID would identify a different process. */
-function truncateAtCell(line: string, columns: number): string {
-  return line.length <= columns ? line : line.slice(0, Math.max(line.lastIndexOf('  ', columns), 0)).trimEnd()
+/** Drops whole table columns that do not fit. A truncated PID would identify a different process. */
+function fitTable(lines: string[], width: number): string[] {
+  if (lines.every((line) => line.length <= width)) return lines
+  const [header = ''] = lines
+  const columnStarts = [...header.matchAll(/\S+/g)].map(({ index }) => index)
+  const end = columnStarts.findLast((start) => start <= width)
+  return lines.map((line) => line.slice(0, end).trimEnd())
 }
 
 function formatOptional(value: number | null | undefined, format: (value: number) => string): string {

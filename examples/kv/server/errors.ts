@@ -53,7 +53,7 @@ export function toHttpError(error: unknown): HttpError {
 /** Moves the library's advice from the message to a `fix` field, and rewords it for the HTTP API. */
 function fromRaftError(status: number, { code, message, fix }: RaftError, details = {}): HttpError {
   return new HttpError(status, code, message.replace(`. ${fix}`, ''), {
-    fix: fix.replace('timeoutMs', 'timeout').replace('status().confState', 'GET /members'),
+    fix: fix.replace('status().confState', 'GET /members'),
     ...details,
   })
 }

@@ -91,7 +91,13 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       storage,
       transport,
       isMember: () => isMember,
-      stop: () => node.stop().finally(closeFiles),
+      async stop() {
+        try {
+          await node.stop()
+        } finally {
+          await closeFiles()
+        }
+      },
     }
   } catch (error) {
     await closeFiles()

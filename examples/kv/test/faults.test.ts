@@ -175,7 +175,7 @@ test('serves only local reads without a quorum', async () => {
   expect([later.status, later.headers['retry-after'], later.json['code']]).toEqual([503, '1', 'ERR_REFUSED'])
   const read = await cluster.request(1, 'GET', '/kv/a?timeout=200')
   expect([read.status, read.json['reason']]).toEqual([503, 'timeout'])
-  expect(read.json['fix']).toMatch(/\btimeout\b/)
+  expect(read.json['fix']).toBe('The request is safe to retry')
   expect((await cluster.request(1, 'DELETE', '/members/2?timeout=200')).status).toBe(503)
   expect((await cluster.request(1, 'GET', '/kv/a?consistency=local')).text).toBe('1')
 })

@@ -24,7 +24,7 @@ renameSync(await buildBundle(staging), bundle)
 rmSync(staging, { recursive: true })
 
 /** Timing that avoids spurious elections on a loaded machine. */
-export const relaxedTiming = ['--heartbeat-ms=100', '--election-ms=500']
+const relaxedTiming = ['--heartbeat-ms=100', '--election-ms=500']
 
 /** A Node.js child process with stdout and stderr captured. */
 export class TestProcess {

@@ -30,7 +30,7 @@ export class RawConnection {
   }
 
   /** Waits for `count` responses or for the connection to close, and returns all status codes received. */
-  async statuses(count: number = Infinity): Promise<number[]> {
+  async statuses(count = Infinity): Promise<number[]> {
     const parse = (): number[] =>
       [...this.received.matchAll(/HTTP\/1\.1 (\d{3})/g)].map(([, code]) => Number(code))
     await eventually(
