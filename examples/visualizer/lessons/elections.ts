@@ -102,7 +102,7 @@ export const partition: Lesson = {
     ),
     step(
       'The network heals',
-      'Messages cross again, so the minority will learn about the newer log.',
+      'Failed elections have raised the minority’s term, which now forces a new election. Only a node with all committed entries can win it.',
       actionTaken('heal'),
       30,
     ),

@@ -122,7 +122,7 @@ export const figure8: Lesson = {
     ),
     step(
       '(d) n5 leads again',
-      'n1 crashes and n5 restarts. The last entry of n5 has term 2, which makes its log more up to date than the others, so it wins.',
+      'n1 crashes and n5 restarts. The log of n5 ended with a term 2 entry, which made it more up to date than the logs of n3 and n4, so they elected n5.',
       traced('leaderElected', 5),
       20,
     ),

@@ -112,7 +112,7 @@ export function describeRecord(record: TraceRecord): Description | null {
 }
 
 function formatResponse({ request, key, response }: Extract<TraceRecord, { type: 'responded' }>): string {
-  const name = decodeKey(key)
+  const name = `key “${decodeKey(key)}”`
   if (response.status === 'lost')
     return `The ${request === 'read' ? 'read' : 'write'} of ${name} failed and can be retried`
   if (response.status === 'unknown') return `The outcome of the request for ${name} is unknown`

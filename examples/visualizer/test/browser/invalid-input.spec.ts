@@ -63,9 +63,7 @@ describe('invalid input', () => {
     await page.keyboard.press('c')
     await page.keyboard.press('2')
     await page.keyboard.press('e')
-    await expect
-      .poll(() => page.locator('#caption').innerText())
-      .toMatch(/Action rejected: node 2 does not answer/)
+    await expect.poll(() => page.locator('#caption').innerText()).toMatch(/Action rejected: node 2 is down/)
     await page.context().close()
   })
 
@@ -94,7 +92,7 @@ test('shows unknown, malformed and newer-version feed lines as raw text', async 
   const { port } = server.address() as AddressInfo
   const page = await site.open(`#live=127.0.0.1:${port}`)
   await expect.poll(() => page.locator('#notice').innerText()).toMatch(/uses feed version 2/)
-  await page.getByRole('button', { name: 'Events' }).click()
+  await page.getByRole('button', { name: 'Events', exact: true }).click()
   for (const line of lines.slice(1))
     await expect.poll(() => page.locator('.event-list').innerText()).toContain(line)
   await page.context().close()
@@ -130,7 +128,7 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   const page = await site.open(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
   expect(await leader(page)).toBe('n1')
   expect((await readHeader(page)).term).toBe(3)
-  await page.getByRole('button', { name: 'Events' }).click()
+  await page.getByRole('button', { name: 'Events', exact: true }).click()
   for (const line of malformed)
     await expect.poll(() => page.locator('.event-list').innerText()).toContain(line.slice(0, 390))
   await page.context().close()

@@ -1,7 +1,7 @@
 /** Live mode against real examples/kv processes. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { Processes } from '../../../kv/test/processes.ts'
+import { TestCluster } from '../../../kv/test/support/cluster.ts'
 import { readHeader, leader, logs, Site } from './site.ts'
 
 let site: Site
@@ -13,15 +13,15 @@ afterAll(async () => {
 })
 
 test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
-  const cluster = await Processes.start(3)
-  const page = await site.open(`#live=${cluster.at}`)
+  const cluster = await TestCluster.start(3)
+  const page = await site.open(`#live=${cluster.endpoints}`)
   const first = await leader(page)
   expect(first).toBe(`n${await cluster.leader(1)}`)
   await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
   // Live mode checks no invariants.
   expect(await page.locator('.indicator[data-color="off"]').count()).toBe(6)
   // A write appears in every log.
-  const put = await cluster.ask(1, 'PUT', '/kv/color', 'blue')
+  const put = await cluster.request(1, 'PUT', '/kv/color', 'blue')
   expect(put.status).toBeLessThan(300)
   await expect
     .poll(() => logs(page), { timeout: 10_000 })

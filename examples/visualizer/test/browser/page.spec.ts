@@ -307,7 +307,7 @@ describe('accessibility', () => {
         await page.getByRole('tab', { name: tab }).click()
         expect(await violations(page)).toEqual([])
       }
-      await page.getByRole('button', { name: 'Events' }).click()
+      await page.getByRole('button', { name: 'Events', exact: true }).click()
       expect(await violations(page)).toEqual([])
       await page.context().close()
     },
