@@ -1,31 +1,32 @@
-/** How much is allocated: what the heap grows by while nothing is collected. Run with `--expose-gc` and a large young generation. */
+/** Measures allocation as heap growth between garbage collections. Requires `--expose-gc` and a large young generation. */
 
 import { getHeapSpaceStatistics } from 'node:v8'
 import { median } from './statistics.ts'
 
 const samples = 7
-/** Small enough for the young generation at any load that is measured; large enough for the noise to vanish. */
-const usualSampleSize = 3_000
 
-/** Bytes that `work` allocates for each of the things that it is asked to do, `sampleSize` of them at a time. */
-export function bytesPer(work: (count: number) => void, sampleSize = usualSampleSize): number {
+/**
+ * Returns the bytes that `work` allocates per operation.
+ * @param sampleSize - operations per sample; their allocations must fit in the young generation
+ */
+export function measureAllocation(work: (count: number) => void, sampleSize = 3_000): number {
   const measured: number[] = []
   for (let attempt = 0; measured.length < samples; attempt++) {
-    // Code that is compiled meanwhile stays, too; that ends after a while.
+    // JIT compilation also grows the old generation, so early samples may need a retry.
     if (attempt === 3 * samples)
-      throw new Error('The heap was collected within each sample: the young generation is too small for it')
+      throw new Error('Cannot measure allocation: garbage collection interrupted too many samples')
     globalThis.gc?.()
-    const before = heap()
+    const before = heapUsage()
     work(sampleSize)
-    const after = heap()
-    // What survives a collection moves out of the young generation, and what does not counts as never allocated.
+    const after = heapUsage()
+    // Discard the sample if the old generation grew: a collection has probably hidden some allocations.
     if (after.old - before.old > (after.young - before.young) / 10) continue
     measured.push((after.young + after.old - before.young - before.old) / sampleSize)
   }
   return median(measured)
 }
 
-function heap(): { readonly young: number; readonly old: number } {
+function heapUsage(): { readonly young: number; readonly old: number } {
   let [young, old] = [0, 0]
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
     if (name.startsWith('new_')) young += used

@@ -1,22 +1,20 @@
-/** A group of RawNodes in one thread, messages by reference: what is measured is the core, and nothing around it. */
+/** A cluster of RawNodes in one thread. Messages are passed by reference, so only the core is measured. */
 
 import { type Entry, MemStorage, RawNode, type PeerMessage } from 'quorate'
 
-/** How the group is set up, and what it is given to do. */
-export interface Load {
+export interface ClusterOptions {
   readonly nodes: number
-  /** Proposals that are under way at once: after each round as many are proposed as were committed. */
-  readonly outstanding: number
+  /** Uncommitted proposals to maintain. Each round replaces the proposals that committed. */
+  readonly inFlight: number
   readonly payloadBytes: number
   readonly coalesceAppends: boolean
-  /** Entries after which each node drops its log, as a service would behind a snapshot. */
+  /** Number of applied entries between log compactions. */
   readonly compactEvery: number
-  /** What is proposed, and what is done with what is applied; without, payloads are a few that are used again, and nothing. */
-  readonly work?: Work
+  /** Creates and applies commands. By default, payloads are reused and committed entries are discarded. */
+  readonly application?: Application
 }
 
-/** A state machine's side of it. */
-interface Work {
+interface Application {
   payload(sequence: number): Uint8Array
   apply(node: number, data: Uint8Array): void
 }
@@ -30,71 +28,71 @@ interface Member {
 
 const noSnapshotData = new Uint8Array()
 
-/** A group that is led by node 1. */
+/** A cluster led by node 1. */
 export class Cluster {
-  readonly #load: Load
+  readonly #options: ClusterOptions
   readonly #members: readonly Member[]
   readonly #leader: Member
-  // Some distinct payloads: a new one for each entry would measure the allocator.
+  // Payloads and the message queue are reused to keep the harness out of the allocation measurement.
   readonly #payloads: readonly Uint8Array[]
-  /** What is on its way, and how much of it. One array for all rounds: what it costs to grow new ones is not the core's. */
-  readonly #mail: PeerMessage[] = []
-  #mailed = 0
+  readonly #queue: PeerMessage[] = []
+  #queueLength = 0
   #proposed = 0
   #committed = 0
 
-  constructor(load: Load) {
-    this.#load = load
-    const voters = Array.from({ length: load.nodes }, (_, i) => i + 1)
+  constructor(options: ClusterOptions) {
+    this.#options = options
+    const voters = Array.from({ length: options.nodes }, (_, i) => i + 1)
     this.#members = voters.map((id) => {
       const storage = MemStorage.bootstrap({ voters })
-      const raw = new RawNode({ id, storage, coalesceAppends: load.coalesceAppends })
+      const raw = new RawNode({ id, storage, coalesceAppends: options.coalesceAppends })
       return { id, raw, storage, applied: 0 }
     })
-    this.#payloads = Array.from({ length: 256 }, (_, i) => new Uint8Array(load.payloadBytes).fill(i))
+    this.#payloads = Array.from({ length: 256 }, (_, i) => new Uint8Array(options.payloadBytes).fill(i))
     const [first] = this.#members
-    if (first === undefined) throw new Error('a group has at least one member')
+    if (first === undefined) throw new Error('A cluster requires at least one node')
     this.#leader = first
     this.#leader.raw.campaign()
     this.drain()
     if (this.#leader.raw.status().role !== 'leader') throw new Error('node 1 was not elected')
   }
 
-  /** Committed so far. */
+  /** Number of committed proposals. */
   get committed(): number {
     return this.#committed
   }
 
-  /** Keeps `outstanding` proposals under way until `entries` more are committed. */
+  /** Proposes until at least `entries` more entries are committed. */
   run(entries: number): void {
     const goal = this.#committed + entries
     while (this.#committed < goal) {
-      while (this.#proposed - this.#committed < this.#load.outstanding) this.#propose()
+      while (this.#proposed - this.#committed < this.#options.inFlight) this.#propose()
       this.#round()
     }
   }
 
-  /** Goes on until nothing is under way. */
+  /** Runs until no node has a pending Ready. */
   drain(): void {
     while (this.#members.some(({ raw }) => raw.hasReady())) this.#round()
   }
 
   #propose(): void {
     const result = this.#leader.raw.propose(
-      this.#load.work?.payload(this.#proposed) ?? (this.#payloads[this.#proposed & 255] as Uint8Array),
+      this.#options.application?.payload(this.#proposed) ??
+        (this.#payloads[this.#proposed & 255] as Uint8Array),
     )
-    if (result.index === undefined) throw new Error(`not appended: ${JSON.stringify(result)}`)
+    if (result.index === undefined) throw new Error(`Proposal rejected: ${JSON.stringify(result)}`)
     this.#proposed++
   }
 
-  /** One Ready per node, plus delivery. */
+  /** Handles one Ready per node, then delivers the messages. */
   #round(): void {
     for (const member of this.#members) if (member.raw.hasReady()) this.#handleReady(member)
-    const mail = this.#mail
-    const count = this.#mailed
-    this.#mailed = 0
+    const queue = this.#queue
+    const count = this.#queueLength
+    this.#queueLength = 0
     for (let i = 0; i < count; i++) {
-      const message = mail[i] as PeerMessage
+      const message = queue[i] as PeerMessage
       ;(this.#members[message.to - 1] as Member).raw.step(message)
     }
   }
@@ -113,24 +111,26 @@ export class Cluster {
           if (entry.type === 'EntryNormal' && entry.data !== null) this.#committed++
         }
       }
-      if (this.#load.work !== undefined) apply(member.id, committedEntries, this.#load.work)
+      if (this.#options.application !== undefined)
+        apply(member.id, committedEntries, this.#options.application)
     }
     member.raw.advance(ready)
     this.#compact(member)
   }
 
   #send(messages: readonly PeerMessage[]): void {
-    for (let i = 0; i < messages.length; i++) this.#mail[this.#mailed++] = messages[i] as PeerMessage
+    // An indexed loop keeps iterator objects out of the allocation measurement.
+    for (let i = 0; i < messages.length; i++) this.#queue[this.#queueLength++] = messages[i] as PeerMessage
   }
 
   #compact({ raw, storage, applied }: Member): void {
-    if (applied - storage.firstIndex() < this.#load.compactEvery) return
+    if (applied - storage.firstIndex() < this.#options.compactEvery) return
     storage.createSnapshot(applied, raw.status().confState, noSnapshotData)
     storage.compact(applied)
   }
 }
 
-function apply(node: number, entries: readonly Entry[], work: Work): void {
+function apply(node: number, entries: readonly Entry[], application: Application): void {
   for (const entry of entries)
-    if (entry.type === 'EntryNormal' && entry.data !== null) work.apply(node, entry.data)
+    if (entry.type === 'EntryNormal' && entry.data !== null) application.apply(node, entry.data)
 }

@@ -1,104 +1,109 @@
-/** The codec beside others: one append of 64 entries of 100 bytes, and small ones, encoded and decoded. */
+/** Compares the CPU time to encode and decode a MsgApp with that of general-purpose protobuf libraries. */
 
-import { type Contender, contenders } from './codec-peers/contenders.ts'
-import { median, spread } from './statistics.ts'
+import { type CodecCase, codecCases } from './codec-peers/codecs.ts'
+import { atLeast, type Benchmark } from './report.ts'
+import { interquartileSpread, median, medianRatio, roundTo } from './statistics.ts'
 
-/** One line of the result. */
-export interface CodecResult {
+interface CodecResult {
   readonly bench: 'codec'
   readonly codec: string
-  readonly operation: 'encode' | 'decode'
+  readonly operation: 'encode' | 'decode' | 'encode + decode'
   readonly entries: number
   readonly payloadBytes: number
-  /** Of the message on the wire. */
-  readonly bytes: number
-  /** CPU time, collection of garbage included; the median over the rounds. */
+  /** Median CPU time, including garbage collection. */
   readonly nsPerMessage: number
-  /** Half the range of the middle half of the rounds, in percent of the median: collections of garbage fall where they fall. */
+  /** Half the interquartile range, as a percentage of the median. */
   readonly spreadPercent: number
-  /** How many times the time of `quorate` it takes: the median over the rounds, in each of which everybody had a turn. */
-  readonly timesQuorate: number
+  /** Speedup of quorate over this codec: the median of the per-turn ratios. */
+  readonly ratio: number
 }
 
-/** Where results go, so that they are made. */
+/** Nanoseconds per message in each turn, by codec name. */
+type Timings = Map<string, number[]>
+
+const payloadBytes = 100
+const turns = 15
+const microsPerTurn = 40_000
+
+/** Keeps results reachable so that the compiler cannot eliminate the measured calls. */
 const sink: { last: unknown } = { last: null }
 
-const rounds = 15
-const secondsPerTurn = 0.04
+export const codecBenchmark: Benchmark<CodecResult> = {
+  run,
+  rows: ({ entries, operation, codec, nsPerMessage, spreadPercent, ratio }) => [
+    { entries, operation, codec, 'ns/message': nsPerMessage, '± %': spreadPercent, 'quorate speedup': ratio },
+  ],
+  targets: ({ codec, operation, entries, ratio }) =>
+    codec.startsWith('protobufjs') && operation === 'encode + decode' && entries === 64
+      ? [atLeast(`speedup over ${codec}, ${operation}, ${entries} entries`, ratio, 3)]
+      : [],
+}
 
-/** Measures each size and operation in turn and hands the results on one by one. */
-export function benchCodec(report: (result: CodecResult) => void): void {
-  for (const [entries, payloadBytes] of [
-    [64, 100],
-    [1, 100],
-    [0, 0],
-  ] as const) {
-    const all = contenders(entries, payloadBytes)
-    for (const one of all) checkAgrees(one, all[0] as Contender)
-    for (const operation of ['encode', 'decode'] as const) {
-      const able = all.filter((one) => one[operation] !== null)
-      for (const result of measure(able, operation)) report({ ...result, entries, payloadBytes })
-    }
+function run(report: (result: CodecResult) => void): void {
+  for (const entries of [64, 1, 0]) {
+    const cases = codecCases(entries, payloadBytes)
+    assertSameEncoding(cases)
+    const encode = measure(cases, 'encode')
+    const decode = measure(cases, 'decode')
+    const total: Timings = new Map()
+    for (const [codec, times] of decode)
+      total.set(
+        codec,
+        times.map((time, turn) => time + (encode.get(codec)?.[turn] ?? Number.NaN)),
+      )
+
+    for (const [operation, timings] of [
+      ['encode', encode],
+      ['decode', decode],
+      ['encode + decode', total],
+    ] as const)
+      for (const [codec, times] of timings)
+        report({
+          bench: 'codec',
+          codec,
+          operation,
+          entries,
+          payloadBytes,
+          nsPerMessage: Math.round(median(times)),
+          spreadPercent: Math.round(interquartileSpread(times) * 100),
+          ratio: roundTo(medianRatio(times, timings.get('quorate') ?? []), 2),
+        })
   }
 }
 
-type Measured = Omit<CodecResult, 'entries' | 'payloadBytes'>
-
-/**
- * Everybody has a turn in each round, so that what else the machine does meets all alike; and each time somebody else begins, for
- * whoever comes behind one that leaves much garbage has to clear it away.
- */
-function measure(all: readonly Contender[], operation: 'encode' | 'decode'): Measured[] {
-  const times = all.map((): number[] => [])
-  for (const one of all) turn(one, operation, 5 * secondsPerTurn)
-  for (let round = 0; round < rounds; round++)
-    for (let place = 0; place < all.length; place++) {
-      const i = (round + place) % all.length
-      times[i]?.push(turn(all[i] as Contender, operation, secondsPerTurn))
+/** Times the codecs in alternating turns, rotating which one goes first. */
+function measure(cases: readonly CodecCase[], operation: 'encode' | 'decode'): Timings {
+  const supported = cases.flatMap(({ codec, [operation]: action }) => (action ? [{ codec, action }] : []))
+  const timings: Timings = new Map(supported.map(({ codec }) => [codec, []]))
+  // Warm up.
+  for (const { action } of supported) nsPerCall(action, 5 * microsPerTurn)
+  for (let turn = 0; turn < turns; turn++)
+    for (const offset of supported.keys()) {
+      const { codec, action } = supported[(turn + offset) % supported.length] as (typeof supported)[number]
+      timings.get(codec)?.push(nsPerCall(action, microsPerTurn))
     }
-  const [own = []] = times
-  return all.map((one, i): Measured => {
-    const mine = times[i] ?? []
-    return {
-      bench: 'codec',
-      codec: one.codec,
-      operation,
-      bytes: one.encode().length,
-      nsPerMessage: Math.round(median(mine)),
-      spreadPercent: Math.round(spread(middleHalf(mine)) * 100),
-      timesQuorate: Math.round(100 * median(mine.map((time, round) => time / (own[round] ?? time)))) / 100,
-    }
-  })
+  return timings
 }
 
-function middleHalf(times: readonly number[]): readonly number[] {
-  const quarter = Math.floor(times.length / 4)
-  return times.toSorted((a, b) => a - b).slice(quarter, times.length - quarter)
-}
-
-/** Nanoseconds of CPU time per message: what else the machine does takes the clock's time, and less of this. */
-function turn(one: Contender, operation: 'encode' | 'decode', seconds: number): number {
+function nsPerCall(action: () => unknown, cpuMicros: number): number {
   const chunk = 200
-  // Its code and its data are not in the caches yet: the last one's are.
-  for (let i = 0; i < chunk; i++) sink.last = one[operation]?.()
-  const start = cpuSeconds()
-  let count = 0
+  // Refill the CPU caches after the previous codec's turn.
+  for (let i = 0; i < chunk; i++) sink.last = action()
+  const start = process.cpuUsage()
+  let calls = 0
   let elapsed = 0
-  while (elapsed < seconds) {
-    if (operation === 'encode') for (let i = 0; i < chunk; i++) sink.last = one.encode()
-    else for (let i = 0; i < chunk; i++) sink.last = one.decode?.()
-    count += chunk
-    elapsed = cpuSeconds() - start
+  while (elapsed < cpuMicros) {
+    for (let i = 0; i < chunk; i++) sink.last = action()
+    calls += chunk
+    const { user, system } = process.cpuUsage(start)
+    elapsed = user + system
   }
-  return (elapsed * 1e9) / count
+  return (elapsed * 1000) / calls
 }
 
-function cpuSeconds(): number {
-  const { user, system } = process.cpuUsage()
-  return (user + system) / 1e6
-}
-
-/** They must all speak of the same message, or nothing is compared. */
-function checkAgrees(one: Contender, first: Contender): void {
-  if (!Buffer.from(one.encode()).equals(first.encode())) throw new Error(`${one.codec} writes other bytes`)
+function assertSameEncoding(cases: readonly CodecCase[]): void {
+  const expected = Buffer.from((cases[0] as CodecCase).encode())
+  for (const codecCase of cases)
+    if (!expected.equals(codecCase.encode()))
+      throw new Error(`${codecCase.codec} and quorate encode the message differently`)
 }

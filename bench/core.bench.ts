@@ -1,68 +1,88 @@
-/** The core alone: committed entries per second and bytes allocated per entry, at several numbers of proposals under way. */
+/** Measures the core's throughput and allocation per committed entry. */
 
 import { performance } from 'node:perf_hooks'
-import { bytesPer } from './allocation.ts'
-import { Cluster, type Load } from './cluster.ts'
+import { measureAllocation } from './allocation.ts'
+import { Cluster, type ClusterOptions } from './cluster.ts'
+import { atMost, type Benchmark, type Target } from './report.ts'
 import { median, spread } from './statistics.ts'
 
-/** One line of the result. */
 export interface CoreResult {
   readonly bench: 'core'
   readonly nodes: number
-  readonly outstanding: number
+  readonly inFlight: number
   readonly payloadBytes: number
   readonly coalesceAppends: boolean
   /** Median over the runs. */
   readonly entriesPerSecond: number
-  /** Half the range of the runs, in percent of the median. */
   readonly spreadPercent: number
-  /** Allocated over all nodes, payload aside. */
+  /** Bytes allocated by all nodes, excluding the payload. */
   readonly bytesPerEntry: number
 }
 
-/** A third of a million: V8 compiles the last of it after more than a second at one outstanding. */
+/** Enough for JIT compilation to finish with one proposal in flight. */
 const warmUpEntries = 300_000
 const secondsPerRun = 0.4
 const runs = 5
 
-/** Measures each load in turn and hands the results on one by one. */
-export function benchCore(report: (result: CoreResult) => void): void {
+export const coreBenchmark: Benchmark<CoreResult> = {
+  run,
+  rows: (result) => [
+    {
+      'in flight': result.inFlight,
+      coalesced: result.coalesceAppends ? 'yes' : 'no',
+      'entries/s': result.entriesPerSecond,
+      '± %': result.spreadPercent,
+      'bytes/entry': result.bytesPerEntry,
+    },
+  ],
+  targets: (result) =>
+    result.coalesceAppends ? allocationTargets(result.inFlight, result.bytesPerEntry) : [],
+}
+
+/** Returns the allocation target for a three-node cluster, if this concurrency level has one. */
+export function allocationTargets(inFlight: number, bytesPerEntry: number): Target[] {
+  if (inFlight > 1 && inFlight < 64) return []
+  return [
+    atMost(`bytes allocated per entry, ${inFlight} in flight`, bytesPerEntry, inFlight === 1 ? 2500 : 300),
+  ]
+}
+
+function run(report: (result: CoreResult) => void): void {
   for (const coalesceAppends of [true, false]) {
-    for (const outstanding of [1, 16, 64, 256, 1024])
-      report(measure({ nodes: 3, outstanding, payloadBytes: 100, coalesceAppends, compactEvery: 10_000 }))
+    for (const inFlight of [1, 16, 64, 256, 1024])
+      report(measure({ nodes: 3, inFlight, payloadBytes: 100, coalesceAppends, compactEvery: 10_000 }))
   }
 }
 
-function measure(load: Load): CoreResult {
-  const cluster = new Cluster(load)
+function measure(options: ClusterOptions): CoreResult {
+  const cluster = new Cluster(options)
   cluster.run(warmUpEntries)
   const rates: number[] = []
-  for (let i = 0; i < runs; i++) rates.push(rateOf(cluster))
+  for (let i = 0; i < runs; i++) rates.push(measureRate(cluster))
   return {
     bench: 'core',
-    nodes: load.nodes,
-    outstanding: load.outstanding,
-    payloadBytes: load.payloadBytes,
-    coalesceAppends: load.coalesceAppends,
+    nodes: options.nodes,
+    inFlight: options.inFlight,
+    payloadBytes: options.payloadBytes,
+    coalesceAppends: options.coalesceAppends,
     entriesPerSecond: Math.round(median(rates)),
     spreadPercent: Math.round(spread(rates) * 100),
     bytesPerEntry: Math.round(
-      bytesPer((entries) => {
+      measureAllocation((entries) => {
         cluster.run(entries)
       }),
     ),
   }
 }
 
-function rateOf(cluster: Cluster): number {
+function measureRate(cluster: Cluster): number {
   const chunk = 5_000
   const start = performance.now()
-  let entries = 0
+  const committedBefore = cluster.committed
   let seconds = 0
   while (seconds < secondsPerRun) {
     cluster.run(chunk)
-    entries += chunk
     seconds = (performance.now() - start) / 1000
   }
-  return entries / seconds
+  return (cluster.committed - committedBefore) / seconds
 }

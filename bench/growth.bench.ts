@@ -1,86 +1,100 @@
-/** What an entry costs in a group that is old or large, against one that is young or small: by turns, in time of the processor. */
+/** Measures how the CPU time per entry grows with the cluster size and the log index. */
 
-import { Cluster, type Load } from './cluster.ts'
-import { median, spread } from './statistics.ts'
+import { Cluster, type ClusterOptions } from './cluster.ts'
+import { atMost, type Benchmark } from './report.ts'
+import { median, roundTo, spread } from './statistics.ts'
 
-/** One line of the result. */
-export interface GrowthResult {
+interface GrowthResult {
   readonly bench: 'growth'
-  readonly what: string
+  readonly comparison: string
   readonly nodes: number
-  readonly outstanding: number
+  readonly inFlight: number
   readonly payloadBytes: number
   /** Medians of the turns. */
   readonly nsPerEntry: number
-  readonly nsPerEntryBefore: number
-  /** Median of the ratios of each turn, and half its range in percent of it. */
+  readonly baselineNsPerEntry: number
+  /** Median of the per-turn ratios to the baseline. */
   readonly ratio: number
   readonly spreadPercent: number
-  /** What the ratio is to stay below. */
-  readonly aim: number
+  readonly maxRatio: number
 }
 
 const turns = 5
-const young = 10_000
-const old = 10_000_000
+const shortLogEntries = 10_000
+const longLogEntries = 10_000_000
 
-/** Measures, and hands the results on one by one. */
-export function benchGrowth(report: (result: GrowthResult) => void): void {
-  for (const outstanding of [1, 16, 64, 256, 1024]) report(moreNodes(outstanding))
-  report(moreEntries())
+export const growthBenchmark: Benchmark<GrowthResult> = {
+  run,
+  rows: (result) => [
+    {
+      comparison: result.comparison,
+      'in flight': result.inFlight,
+      'ns/entry': result.nsPerEntry,
+      baseline: result.baselineNsPerEntry,
+      ratio: result.ratio,
+      '± %': result.spreadPercent,
+    },
+  ],
+  targets: ({ comparison, inFlight, ratio, maxRatio }) => [
+    atMost(`cost of ${comparison}, ${inFlight} in flight`, ratio, maxRatio),
+  ],
 }
 
-function loadOf(nodes: number, outstanding: number): Load {
-  return { nodes, outstanding, payloadBytes: 100, coalesceAppends: true, compactEvery: 10_000 }
+function run(report: (result: GrowthResult) => void): void {
+  for (const inFlight of [1, 16, 64, 256, 1024]) report(compareClusterSizes(inFlight))
+  report(compareLogIndexes())
 }
 
-/** Five nodes have five thirds of the work of three. */
-function moreNodes(outstanding: number): GrowthResult {
-  const [three, five] = [new Cluster(loadOf(3, outstanding)), new Cluster(loadOf(5, outstanding))]
-  const entries = outstanding === 1 ? 20_000 : 100_000
+function clusterOptions(nodes: number, inFlight: number): ClusterOptions {
+  return { nodes, inFlight, payloadBytes: 100, coalesceAppends: true, compactEvery: 10_000 }
+}
+
+/** Compares five nodes with three. The cost should grow at most linearly. */
+function compareClusterSizes(inFlight: number): GrowthResult {
+  const [three, five] = [new Cluster(clusterOptions(3, inFlight)), new Cluster(clusterOptions(5, inFlight))]
+  const entries = inFlight === 1 ? 20_000 : 100_000
   for (const cluster of [three, five, three, five]) cluster.run(entries)
-  return compare('5 nodes against 3', loadOf(5, outstanding), 5 / 3, () => [
+  return compare('5 nodes vs. 3', clusterOptions(5, inFlight), 5 / 3, () => [
     nsPerEntry(three, entries),
     nsPerEntry(five, entries),
   ])
 }
 
-/** The young one is a new one each time, when all code is warm. */
-function moreEntries(): GrowthResult {
-  const load = loadOf(3, 64)
-  const aged = new Cluster(load)
-  aged.run(old)
-  return compare(`after ${old.toLocaleString('en-US')} entries against ${young}`, load, 1.15, () => {
-    const fresh = new Cluster(load)
-    fresh.run(young)
-    return [nsPerEntry(fresh, 10 * young), nsPerEntry(aged, 10 * young)]
+/** Compares a long-running cluster with a new one. */
+function compareLogIndexes(): GrowthResult {
+  const options = clusterOptions(3, 64)
+  const longRunning = new Cluster(options)
+  longRunning.run(longLogEntries)
+  return compare('log index 10 M vs. 10 k', options, 1.15, () => {
+    const fresh = new Cluster(options)
+    fresh.run(shortLogEntries)
+    return [nsPerEntry(fresh, 100_000), nsPerEntry(longRunning, 100_000)]
   })
 }
 
-/** @param turn - nanoseconds for an entry, before and after */
+/** @param turn - returns the nanoseconds per entry of the baseline and of the scaled cluster */
 function compare(
-  what: string,
-  { nodes, outstanding, payloadBytes }: Load,
-  aim: number,
+  comparison: string,
+  { nodes, inFlight, payloadBytes }: ClusterOptions,
+  maxRatio: number,
   turn: () => readonly [number, number],
 ): GrowthResult {
-  const all = Array.from({ length: turns }, turn)
-  const ratios = all.map(([before, after]) => after / before)
+  const samples = Array.from({ length: turns }, turn)
+  const ratios = samples.map(([baseline, scaled]) => scaled / baseline)
   return {
     bench: 'growth',
-    what,
+    comparison,
     nodes,
-    outstanding,
+    inFlight,
     payloadBytes,
-    nsPerEntry: Math.round(median(all.map(([, after]) => after))),
-    nsPerEntryBefore: Math.round(median(all.map(([before]) => before))),
-    ratio: Math.round(median(ratios) * 100) / 100,
+    nsPerEntry: Math.round(median(samples.map(([, scaled]) => scaled))),
+    baselineNsPerEntry: Math.round(median(samples.map(([baseline]) => baseline))),
+    ratio: roundTo(median(ratios), 2),
     spreadPercent: Math.round(spread(ratios) * 100),
-    aim: Math.round(aim * 100) / 100,
+    maxRatio: roundTo(maxRatio, 2),
   }
 }
 
-/** Of the processor's time: what else the machine does takes the clock's, and less of this. */
 function nsPerEntry(cluster: Cluster, entries: number): number {
   const [start, before] = [process.cpuUsage(), cluster.committed]
   cluster.run(entries)

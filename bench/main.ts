@@ -1,106 +1,88 @@
-/** `npm run bench -- [NAME] [--json]`: measures, and prints a table or one JSON object per line; then what holds. */
+/** The command line of `npm run bench`. See docs/performance.md. */
 
-import { parseArgs } from 'node:util'
+import { Command } from 'commander'
+import { codecBenchmark } from './codec.bench.ts'
+import { coreBenchmark } from './core.bench.ts'
+import { growthBenchmark } from './growth.bench.ts'
+import { benchKv, type KvMeasurement, type KvResult } from './kv.bench.ts'
 import {
-  type Aims,
-  codecAims,
-  coreAims,
-  growthAims,
-  kvAims,
-  retainedAims,
-  sizeAims,
-  stepAims,
-  walAims,
-} from './aims.ts'
-import { benchCodec } from './codec.bench.ts'
-import { runProcess } from '../examples/kv/process.ts'
-import { benchCore } from './core.bench.ts'
-import { benchGrowth } from './growth.bench.ts'
-import { benchKv } from './kv.bench.ts'
-import { runLoadProcess } from './kv/load-process.ts'
-import { lineOf, machine } from './machine.ts'
-import { benchRetained } from './retained.bench.ts'
-import { benchSize } from './size.bench.ts'
-import { growthTable, retainedTable, sizeTable, stepTable } from './small-tables.ts'
-import { benchStep } from './step.bench.ts'
-import { codecTable, coreTable, kvTable, type Table, tcpTable, walTable } from './tables.ts'
-import { benchTcp, receiveTcp } from './tcp.bench.ts'
-import { judge } from './verdict.ts'
-import { benchWal } from './wal.bench.ts'
+  atMost,
+  type Benchmark,
+  describeMachine,
+  formatJson,
+  formatTables,
+  reportTargets,
+  type Row,
+} from './report.ts'
+import { retainedBenchmark } from './retained.bench.ts'
+import { sizeBenchmark } from './size.bench.ts'
+import { stepBenchmark } from './step.bench.ts'
+import { runTcpReceiver, tcpBenchmark } from './tcp.bench.ts'
+import { walBenchmark } from './wal.bench.ts'
 
-/** Measures, and hands each result to `tell`. */
-type Bench<Result> = (tell: (result: Result) => void) => void | Promise<void>
-
-const benches: Readonly<Record<string, (json: boolean) => void | Promise<void>>> = {
-  core: (json) => measure(benchCore, coreTable, coreAims, json),
-  codec: (json) => measure(benchCodec, codecTable, codecAims, json),
-  tcp: (json) => measure(benchTcp, tcpTable, () => [], json),
-  wal: (json) => measure(benchWal, walTable, walAims, json),
-  kv: (json) => measure(benchKv, kvTable, kvAims, json),
-  growth: (json) => measure(benchGrowth, growthTable, growthAims, json),
-  retained: (json) => measure(benchRetained, retainedTable, retainedAims, json),
-  step: (json) => measure(benchStep, stepTable, stepAims, json),
-  size: (json) => measure(benchSize, sizeTable, sizeAims, json),
+const kvBenchmark: Benchmark<KvResult> = {
+  run: benchKv,
+  rows: ({ connections, quorate, etcd, etcdVersion }) => [
+    kvRow(connections, 'quorate', quorate),
+    etcd
+      ? kvRow(connections, `etcd ${etcdVersion}`, etcd)
+      : { connections, 'not run': 'etcd is not installed' },
+  ],
+  targets: ({ connections, quorate }) => [atMost(`failed puts, ${connections} in flight`, quorate.failed, 0)],
 }
 
-const usage = `Usage: npm run bench -- [${Object.keys(benches).join('|')}] [--json]`
-
-/** What the command line asks for. Throws if it is wrong. */
-function chosen(): () => void | Promise<void> {
-  // The nodes of the bench `kv`: the command line is theirs.
-  if (process.argv[2] === 'kv-cli') return () => runProcess(process.argv.slice(3))
-  const options = {
-    json: { type: 'boolean', default: false },
-    help: { type: 'boolean', short: 'h', default: false },
-  } as const
-  const { values, positionals } = parseArgs({ options, allowPositionals: true })
-  if (values.help) return () => console.log(usage)
-  const [name = 'core', ...rest] = positionals
-  // The other process of the bench `tcp`, which that starts itself.
-  if (name === 'tcp-receiver') return () => receiveTcp(Number(rest[0]))
-  if (name === 'kv-load') return runLoadProcess
-  const bench = Object.hasOwn(benches, name) && rest.length === 0 ? benches[name] : undefined
-  if (bench === undefined) throw new Error(`There is no bench "${positionals.join(' ')}"`)
-  // What is allocated is what the heap grows by without a collection in between.
-  if ((name === 'core' || name === 'retained') && globalThis.gc === undefined)
-    throw new Error('Run it through "npm run bench", which passes --expose-gc')
-  return () => bench(values.json)
-}
-
-async function measure<Result>(
-  bench: Bench<Result>,
-  { header, row }: Table<Result>,
-  aimsOf: Aims<Result>,
-  json: boolean,
-): Promise<void> {
-  if (!json) console.log(`${machine()}\n\n${header}`)
-  const all: Result[] = []
-  await bench((result) => {
-    all.push(result)
-    console.log(json ? lineOf(result as object) : row(result))
-  })
-  if (!json) console.log()
-  const aims = all.flatMap((result) => aimsOf(result, all))
-  process.exitCode = judge(aims, json ? console.error : console.log)
-}
-
-async function main(): Promise<void> {
-  let run: () => void | Promise<void>
-  try {
-    run = chosen()
-  } catch (error) {
-    // Of what Node says of a wrong option only the first sentence is for people here.
-    console.error((error as Error).message.split('. ', 1)[0])
-    console.error(usage)
-    process.exitCode = 2
-    return
+function kvRow(connections: number, service: string, measurement: KvMeasurement): Row {
+  const { putsPerSecond, spreadPercent, p50, p99, max } = measurement
+  return {
+    connections,
+    service,
+    'puts/s': putsPerSecond,
+    '± %': spreadPercent,
+    'p50 ms': p50,
+    'p99 ms': p99,
+    'max ms': max,
   }
-  await run()
 }
 
-try {
-  await main()
-} catch (error) {
-  console.error(`The bench has failed: ${error instanceof Error ? error.message : String(error)}`)
-  process.exitCode = 1
+const program = new Command('npm run bench --')
+  .option('--json', 'print one JSON object per result')
+  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+
+function register<Result extends object>(
+  name: string,
+  description: string,
+  benchmark: Benchmark<Result>,
+): void {
+  program
+    .command(name)
+    .description(description)
+    .action(async () => {
+      if ((name === 'core' || name === 'retained') && globalThis.gc === undefined)
+        program.error(`error: ${name} requires --expose-gc; run it with "npm run bench"`)
+      const { json } = program.opts<{ json?: true }>()
+      if (!json) console.log(describeMachine())
+      const results: Result[] = []
+      await benchmark.run((result) => {
+        results.push(result)
+        if (json) console.log(formatJson(result))
+      })
+      if (!json) console.log(formatTables(results.flatMap(benchmark.rows)))
+      const targets = results.flatMap((result) => benchmark.targets?.(result) ?? [])
+      if (reportTargets(targets, json ? console.error : console.log) !== 0) process.exitCode = 1
+    })
 }
+
+register('core', 'throughput and allocation of RawNode', coreBenchmark)
+register('growth', 'cost per entry by cluster size and log index', growthBenchmark)
+register('retained', 'heap retained per log entry', retainedBenchmark)
+register('step', 'time per heartbeat and tick', stepBenchmark)
+register('codec', 'the codec compared with protobuf libraries', codecBenchmark)
+register('wal', 'WalStorage compared with other stores', walBenchmark)
+register('tcp', 'TcpTransport throughput on loopback', tcpBenchmark)
+register('kv', 'the KV example compared with etcd', kvBenchmark)
+register('size', 'browser bundle sizes', sizeBenchmark)
+program
+  .command('tcp-receiver <port>', { hidden: true })
+  .action((port: string) => runTcpReceiver(Number(port)))
+
+await program.parseAsync()

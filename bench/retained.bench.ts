@@ -1,58 +1,70 @@
-/** What an entry takes in memory for as long as it is in the log, beyond its payload: in one node, and in others that share it. */
+/** Measures the heap retained per log entry. Nodes in one process share entry objects. */
 
 import { Cluster } from './cluster.ts'
+import { atMost, type Benchmark } from './report.ts'
+import { roundTo } from './statistics.ts'
 
-/** One line of the result. */
-export interface RetainedResult {
+interface RetainedResult {
   readonly bench: 'retained'
   readonly nodes: number
-  readonly outstanding: number
+  readonly inFlight: number
   readonly payloadBytes: number
   readonly entries: number
-  /** Of the heap, over all nodes of the process; the payload's Uint8Array is not in it. */
+  /** Total for all nodes, excluding the payload. */
   readonly bytesPerEntry: number
-  /** Of it, for each node but the first. `null` with one node. */
-  readonly bytesPerFurtherNode: number | null
+  /** Bytes per entry added by each node after the first; `null` for a single node. */
+  readonly bytesPerExtraNode: number | null
 }
 
 const entries = 1_000_000
 
-/** Measures, and hands the results on one by one. */
-export function benchRetained(report: (result: RetainedResult) => void): void {
-  const one = bytesPerEntry(1)
-  const three = bytesPerEntry(3)
-  const line = { bench: 'retained', outstanding: 64, payloadBytes: 100, entries } as const
-  report({ ...line, nodes: 1, bytesPerEntry: rounded(one), bytesPerFurtherNode: null })
+export const retainedBenchmark: Benchmark<RetainedResult> = {
+  run,
+  rows: (result) => [
+    {
+      nodes: result.nodes,
+      entries: result.entries,
+      'bytes/entry': result.bytesPerEntry,
+      'per extra node': result.bytesPerExtraNode ?? '',
+    },
+  ],
+  targets: (result) => [
+    result.bytesPerExtraNode === null
+      ? atMost('bytes retained per entry', result.bytesPerEntry, 80)
+      : atMost('bytes retained per entry and extra node', result.bytesPerExtraNode, 16),
+  ],
+}
+
+function run(report: (result: RetainedResult) => void): void {
+  const oneNode = bytesPerEntry(1)
+  const threeNodes = bytesPerEntry(3)
+  const common = { bench: 'retained', inFlight: 64, payloadBytes: 100, entries } as const
+  report({ ...common, nodes: 1, bytesPerEntry: roundTo(oneNode, 1), bytesPerExtraNode: null })
   report({
-    ...line,
+    ...common,
     nodes: 3,
-    bytesPerEntry: rounded(three),
-    bytesPerFurtherNode: rounded((three - one) / 2),
+    bytesPerEntry: roundTo(threeNodes, 1),
+    bytesPerExtraNode: roundTo((threeNodes - oneNode) / 2, 1),
   })
 }
 
 function bytesPerEntry(nodes: number): number {
-  // Its payloads are there before, and used again and again.
   const cluster = new Cluster({
     nodes,
-    outstanding: 64,
+    inFlight: 64,
     payloadBytes: 100,
     coalesceAppends: true,
     compactEvery: Number.POSITIVE_INFINITY,
   })
   cluster.run(1_000)
-  const [before, first] = [heap(), cluster.committed]
+  const [heapBefore, committedBefore] = [heapUsage(), cluster.committed]
   cluster.run(entries)
   cluster.drain()
-  return (heap() - before) / (cluster.committed - first)
+  return (heapUsage() - heapBefore) / (cluster.committed - committedBefore)
 }
 
-function heap(): number {
+function heapUsage(): number {
   globalThis.gc?.()
   globalThis.gc?.()
   return process.memoryUsage().heapUsed
-}
-
-function rounded(value: number): number {
-  return Math.round(value * 10) / 10
 }

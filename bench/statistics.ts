@@ -1,6 +1,5 @@
-/** What is said of several runs. */
+/** Statistics over repeated measurements. */
 
-/** The value in the middle. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b)
   const middle = Math.floor(sorted.length / 2)
@@ -8,7 +7,22 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? upper) + upper) / 2
 }
 
-/** Half the range, as a part of the median: 0.05 means that all runs lie within 5 % or so of it. */
+/** Returns half the range as a fraction of the median. */
 export function spread(values: readonly number[]): number {
   return (Math.max(...values) - Math.min(...values)) / 2 / median(values)
+}
+
+/** Returns half the interquartile range as a fraction of the median. */
+export function interquartileSpread(values: readonly number[]): number {
+  const quarter = Math.floor(values.length / 4)
+  return spread(values.toSorted((a, b) => a - b).slice(quarter, values.length - quarter))
+}
+
+/** Returns the median of the per-turn ratios. Pairing the turns cancels drift in the machine's speed. */
+export function medianRatio(numerators: readonly number[], denominators: readonly number[]): number {
+  return median(numerators.map((value, turn) => value / (denominators[turn] ?? Number.NaN)))
+}
+
+export function roundTo(value: number, decimals: number): number {
+  return Number(value.toFixed(decimals))
 }

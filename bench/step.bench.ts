@@ -1,39 +1,41 @@
-/** What there is to do while nothing happens: a heartbeat, the response to it, and a tick. */
+/** Measures the work of an idle cluster: a heartbeat, its response and a tick. */
 
 import { performance } from 'node:perf_hooks'
 import { MemStorage, type PeerMessage, RawNode } from 'quorate'
-import { median, spread } from './statistics.ts'
+import type { Benchmark } from './report.ts'
+import { interquartileSpread, median } from './statistics.ts'
 
-/** One line of the result. */
-export interface StepResult {
+interface StepResult {
   readonly bench: 'step'
-  readonly what: 'MsgHeartbeat' | 'MsgHeartbeatResp' | 'tick'
+  readonly operation: 'MsgHeartbeat' | 'MsgHeartbeatResp' | 'tick'
   readonly nodes: number
-  /** By the clock; the median of many short pieces, so that it is of those that nothing came between. */
+  /** Wall time per call. The median of many short samples excludes interruptions. */
   readonly nanoseconds: number
-  /** Half the range of the middle half, in percent of the median. */
+  /** Half the interquartile range, as a percentage of the median. */
   readonly spreadPercent: number
-  /** What it is to stay below. */
-  readonly aim: number
 }
 
 const voters = [1, 2, 3]
-const pieces = 2_000
-const warmUpPieces = 500
-const perPiece = 200
+const samples = 2_000
+const warmUpSamples = 500
+const callsPerSample = 200
 
-/** Measures, and hands the results on one by one. */
-export function benchStep(report: (result: StepResult) => void): void {
-  const [leader, follower] = electedGroup()
+export const stepBenchmark: Benchmark<StepResult> = {
+  run,
+  rows: ({ operation, nanoseconds, spreadPercent }) => [{ operation, ns: nanoseconds, '± %': spreadPercent }],
+}
+
+function run(report: (result: StepResult) => void): void {
+  const [leader, follower] = electLeader()
   leader.raw.tick()
   const heartbeat = leader.handleReady().find(({ to, type }) => to === 2 && type === 'MsgHeartbeat')
-  if (heartbeat === undefined) throw new Error('a leader sends heartbeats')
+  if (heartbeat === undefined) throw new Error('The leader sent no heartbeat')
   follower.raw.step(heartbeat)
   const response = follower.handleReady().find(({ type }) => type === 'MsgHeartbeatResp')
-  if (response === undefined) throw new Error('a follower answers')
-  report(measure('MsgHeartbeat', follower, 1000, () => follower.raw.step(heartbeat)))
-  report(measure('MsgHeartbeatResp', leader, 1000, () => leader.raw.step(response)))
-  report(measure('tick', follower, 200, () => follower.raw.tick()))
+  if (response === undefined) throw new Error('The follower sent no heartbeat response')
+  report(measure('MsgHeartbeat', follower, () => follower.raw.step(heartbeat)))
+  report(measure('MsgHeartbeatResp', leader, () => leader.raw.step(response)))
+  report(measure('tick', follower, () => follower.raw.tick()))
 }
 
 class Member {
@@ -41,11 +43,11 @@ class Member {
   readonly #storage = MemStorage.bootstrap({ voters })
 
   constructor(id: number) {
-    // It never waits long enough to stand for election: it is not told of a leader here.
+    // The long election timeout keeps the follower from campaigning while ticks are measured.
     this.raw = new RawNode({ id, storage: this.#storage, electionTick: 2 ** 30 })
   }
 
-  /** Handles what there is to do; answers what is to be sent. */
+  /** Handles every pending Ready and returns the outgoing messages. */
   handleReady(): readonly PeerMessage[] {
     const sent: PeerMessage[] = []
     while (this.raw.hasReady()) {
@@ -58,37 +60,34 @@ class Member {
   }
 }
 
-function electedGroup(): readonly [Member, Member] {
+function electLeader(): readonly [Member, Member] {
   const [leader, second, third] = [new Member(1), new Member(2), new Member(3)]
-  const all = [leader, second, third]
+  const members = [leader, second, third]
   leader.raw.campaign()
   let sent = leader.handleReady()
   while (sent.length > 0) {
-    for (const message of sent) all[message.to - 1]?.raw.step(message)
-    sent = all.flatMap((member) => member.handleReady())
+    for (const message of sent) members[message.to - 1]?.raw.step(message)
+    sent = members.flatMap((member) => member.handleReady())
   }
   if (leader.raw.status().role !== 'leader') throw new Error('node 1 was not elected')
   return [leader, second]
 }
 
-function measure(what: StepResult['what'], member: Member, aim: number, action: () => void): StepResult {
+function measure(operation: StepResult['operation'], member: Member, action: () => void): StepResult {
   const times: number[] = []
-  for (let piece = -warmUpPieces; piece < pieces; piece++) {
+  for (let sample = -warmUpSamples; sample < samples; sample++) {
     const start = performance.now()
-    for (let i = 0; i < perPiece; i++) action()
+    for (let i = 0; i < callsPerSample; i++) action()
     const time = performance.now() - start
-    // What has gathered is sent, which is not measured here.
+    // Discard the queued messages outside the timed section.
     member.handleReady()
-    if (piece >= 0) times.push((time * 1e6) / perPiece)
+    if (sample >= 0) times.push((time * 1e6) / callsPerSample)
   }
-  const quarter = Math.floor(times.length / 4)
-  const middle = times.toSorted((a, b) => a - b).slice(quarter, times.length - quarter)
   return {
     bench: 'step',
-    what,
+    operation,
     nodes: voters.length,
     nanoseconds: Math.round(median(times)),
-    spreadPercent: Math.round(spread(middle) * 100),
-    aim,
+    spreadPercent: Math.round(interquartileSpread(times) * 100),
   }
 }

@@ -1,7 +1,6 @@
 /**
- * The log on disk: durable batches of 100 entries of 100 bytes, next to a bare file that was filled with zeros before and is written and
- * synced with the same calls, and next to lmdb, classic-level and better-sqlite3, where they are to be had. They take turns of a few
- * batches in a row, since a disk has its moods; the ratios are those of the medians of a hundred.
+ * Compares durable appends to WalStorage with a preallocated raw file, lmdb, classic-level and better-sqlite3.
+ * The stores alternate every few batches because disk latency drifts. Also measures the time to open a log.
  */
 
 import fs from 'node:fs'
@@ -9,53 +8,53 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { WalStorage } from 'quorate/wal'
-import { installed } from './installed.ts'
-import { median, spread } from './statistics.ts'
+import { installPackages } from './install.ts'
+import { atLeast, type Benchmark } from './report.ts'
+import { median, roundTo, spread } from './statistics.ts'
 import {
-  batchAt,
-  type Calls,
+  createBatch,
+  type WriteMode,
   entriesPerBatch,
   entryBytes,
-  openBareFile,
+  openRawFile,
   openLevel,
   openLmdb,
   openSqlite,
   openWal,
   type Store,
-} from './wal/stores.ts'
+} from './wal-stores.ts'
 
-/** One line of the result. */
-export type WalResult = AppendResult | NotRunResult | OpenResult
+type WalResult = AppendResult | NotRunResult | OpenResult
 
-/** Batches, durable one after the other. */
+/** Sequential durable appends to one store. */
 interface AppendResult {
   readonly bench: 'wal'
-  readonly what: 'append'
+  readonly kind: 'append'
   readonly store: string
-  readonly calls: Calls
+  readonly mode: WriteMode
   readonly entriesPerBatch: number
   readonly entryBytes: number
   /** Median over the turns. */
   readonly batchesPerSecond: number
-  /** How many times as fast this log is: the median of the ratios of each turn. */
+  /** Speedup of WalStorage over this store: the median of the per-turn ratios. */
   readonly ratio: number
-  /** Half the range of the ratio, in percent of it; of this log itself, that of its rate. */
+  /** Spread of the ratio or, for WalStorage itself, of the rate. */
   readonly spreadPercent: number
 }
 
-/** A store that is not to be had. */
+/** A store that could not be installed or opened. */
 interface NotRunResult {
   readonly bench: 'wal'
-  readonly what: 'not run'
+  readonly kind: 'not run'
   readonly store: string
-  readonly calls: Calls
+  readonly mode: WriteMode
   readonly reason: string
 }
 
-/** Opening a log, until it can be read and written. */
+/** Time to open an existing log. */
 interface OpenResult {
   readonly bench: 'wal'
-  readonly what: 'open'
+  readonly kind: 'open'
   readonly entries: number
   readonly megabytes: number
   readonly milliseconds: number
@@ -63,79 +62,109 @@ interface OpenResult {
 }
 
 const turns = 9
-/** A service has written thousands of batches within its first minute: only then has V8 compiled all that takes part. */
+/** JIT compilation of the write path takes a few thousand batches. */
 const warmUpTurns = 30
 const batchesPerTurn = 100
-/** As a log is written; what others leave in the caches of the processor is not measured. */
-const batchesInARow = 20
+/** Consecutive writes to one store keep its code and data in the CPU caches. */
+const consecutiveBatches = 20
 
-/** Measures, and hands the results on one by one. */
-export async function benchWal(report: (result: WalResult) => void): Promise<void> {
+const minSpeedups: Readonly<Record<string, number>> = { 'raw file': 0.7, lmdb: 2 }
+
+export const walBenchmark: Benchmark<WalResult> = {
+  run,
+  rows(result) {
+    if (result.kind === 'open') {
+      const { entries, megabytes, milliseconds, spreadPercent } = result
+      return [{ entries, MB: megabytes, 'ms to open': milliseconds, '± %': spreadPercent }]
+    }
+    const { mode, store } = result
+    if (result.kind === 'not run') return [{ mode, store, 'not run': result.reason }]
+    return [
+      {
+        mode,
+        store,
+        'batches/s': result.batchesPerSecond,
+        'quorate speedup': result.ratio,
+        '± %': result.spreadPercent,
+      },
+    ]
+  },
+  targets(result) {
+    if (result.kind !== 'append') return []
+    const min = minSpeedups[result.store]
+    return min === undefined
+      ? []
+      : [atLeast(`${result.mode} speedup over ${result.store}`, result.ratio, min)]
+  },
+}
+
+async function run(report: (result: WalResult) => void): Promise<void> {
   const folder = fs.mkdtempSync(join(process.env['QUORATE_BENCH_DIR'] ?? tmpdir(), 'quorate-wal-'))
   try {
-    for (const calls of ['synchronous', 'asynchronous'] as const)
-      await benchAppend(join(folder, calls), calls, report)
+    for (const mode of ['synchronous', 'asynchronous'] as const)
+      await benchAppend(join(folder, mode), mode, report)
     report(await benchOpen(join(folder, 'open')))
   } finally {
     fs.rmSync(folder, { recursive: true })
   }
 }
 
-async function benchAppend(folder: string, calls: Calls, report: (result: WalResult) => void): Promise<void> {
+async function benchAppend(
+  folder: string,
+  mode: WriteMode,
+  report: (result: WalResult) => void,
+): Promise<void> {
   fs.mkdirSync(folder)
-  const stores: Store[] = [openWal(join(folder, 'wal'), calls), openBareFile(join(folder, 'bare'), calls)]
-  for (const other of others(folder, calls)) {
+  const stores: Store[] = [openWal(join(folder, 'wal'), mode), openRawFile(join(folder, 'raw'), mode)]
+  for (const factory of thirdPartyStores(folder, mode)) {
     try {
-      stores.push(await other.open())
+      stores.push(await factory.open())
     } catch (error) {
       const [reason = ''] = (error instanceof Error ? error.message : String(error)).split('\n')
-      report({ bench: 'wal', what: 'not run', store: other.name, calls, reason })
+      report({ bench: 'wal', kind: 'not run', store: factory.name, mode, reason })
     }
   }
   const writers = stores.map((store) => new Writer(store))
   for (let turn = -warmUpTurns; turn < turns; turn++) {
-    const rates = await ratesOf(writers)
-    if (turn >= 0) for (const [at, rate] of rates.entries()) writers[at]?.rates.push(rate)
+    const rates = await runTurn(writers)
+    if (turn >= 0) for (const [index, rate] of rates.entries()) writers[index]?.rates.push(rate)
   }
   for (const store of stores) await store.close()
-  const [own] = writers
+  const [baseline] = writers
   for (const { name, rates } of writers) {
-    const ratios = rates.map((rate, turn) => (own?.rates[turn] ?? Number.NaN) / rate)
+    const ratios = rates.map((rate, turn) => (baseline?.rates[turn] ?? Number.NaN) / rate)
     report({
       bench: 'wal',
-      what: 'append',
+      kind: 'append',
       store: name,
-      calls,
+      mode,
       entriesPerBatch,
       entryBytes,
       batchesPerSecond: Math.round(median(rates)),
-      ratio: Math.round(median(ratios) * 100) / 100,
-      spreadPercent: Math.round(spread(name === own?.name ? rates : ratios) * 100),
+      ratio: roundTo(median(ratios), 2),
+      spreadPercent: Math.round(spread(name === baseline?.name ? rates : ratios) * 100),
     })
   }
 }
 
-interface Opener {
+interface StoreFactory {
   readonly name: string
   open(): Store | Promise<Store>
 }
 
-/** Those that can write so. */
-function others(folder: string, calls: Calls): readonly Opener[] {
+/** Returns the third-party stores that support the write mode. */
+function thirdPartyStores(folder: string, mode: WriteMode): readonly StoreFactory[] {
   const path = (name: string): string => join(folder, name)
   const packages = (): Promise<string> =>
-    installed('wal', 'bench/wal-peers', (line) => {
+    installPackages('wal', 'bench/wal-peers', (line) => {
       console.error(`  ${line}`)
     })
   const sqlite = { name: 'better-sqlite3', open: async () => openSqlite(await packages(), path('sqlite')) }
   const level = { name: 'classic-level', open: async () => openLevel(await packages(), path('level')) }
-  return [
-    { name: 'lmdb', open: () => openLmdb(path('lmdb'), calls) },
-    calls === 'synchronous' ? sqlite : level,
-  ]
+  return [{ name: 'lmdb', open: () => openLmdb(path('lmdb'), mode) }, mode === 'synchronous' ? sqlite : level]
 }
 
-/** A store, and how far it is. */
+/** Appends consecutive batches to a store. */
 class Writer {
   readonly name: string
   readonly rates: number[] = []
@@ -147,7 +176,7 @@ class Writer {
     this.#store = store
   }
 
-  /** Milliseconds for a batch. */
+  /** Writes one batch and returns the elapsed milliseconds. */
   async write(): Promise<number> {
     const write = this.#store.batch(this.#next)
     const start = performance.now()
@@ -159,12 +188,12 @@ class Writer {
   }
 }
 
-/** Batches per second, by the median of the times of one batch: each writes a few in turn, so that all meet the same disk. */
-async function ratesOf(writers: readonly Writer[]): Promise<number[]> {
+/** Runs one turn and returns each writer's batches per second, derived from its median batch latency. */
+async function runTurn(writers: readonly Writer[]): Promise<number[]> {
   const times = writers.map((): number[] => [])
-  for (let written = 0; written < batchesPerTurn; written += batchesInARow)
-    for (const [at, writer] of writers.entries())
-      for (let i = 0; i < batchesInARow; i++) times[at]?.push(await writer.write())
+  for (let written = 0; written < batchesPerTurn; written += consecutiveBatches)
+    for (const [index, writer] of writers.entries())
+      for (let i = 0; i < consecutiveBatches; i++) times[index]?.push(await writer.write())
   return times.map((list) => 1000 / median(list))
 }
 
@@ -172,9 +201,9 @@ async function benchOpen(directory: string): Promise<OpenResult> {
   const entries = 1_000_000
   const options = { directory, cluster: 'bench', node: 1 }
   const storage = WalStorage.openSync(options)
-  // Not one sync for each batch: that is not what is measured here.
+  // Sync rarely to speed up the setup.
   for (let first = 1; first <= entries; first += entriesPerBatch)
-    storage.append({ ...batchAt(first), mustSync: first % 10_000 === 1 })
+    storage.append({ ...createBatch(first), mustSync: first % 10_000 === 1 })
   await storage.close()
   const times: number[] = []
   for (let i = 0; i < 5; i++) {
@@ -187,14 +216,14 @@ async function benchOpen(directory: string): Promise<OpenResult> {
   }
   return {
     bench: 'wal',
-    what: 'open',
+    kind: 'open',
     entries,
-    megabytes: Math.round(sizeOf(directory) / 1e6),
+    megabytes: Math.round(directorySize(directory) / 1e6),
     milliseconds: Math.round(median(times)),
     spreadPercent: Math.round(spread(times) * 100),
   }
 }
 
-function sizeOf(directory: string): number {
+function directorySize(directory: string): number {
   return fs.readdirSync(directory).reduce((sum, name) => sum + fs.statSync(join(directory, name)).size, 0)
 }

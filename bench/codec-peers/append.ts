@@ -1,4 +1,4 @@
-/** An append as the other codecs take it: append.proto. */
+/** The messages of append.proto as plain objects. */
 
 /** A `bench.Entry`. */
 interface AppendEntry {

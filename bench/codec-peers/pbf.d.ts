@@ -1,4 +1,4 @@
-/** What is used of the generated code. */
+/** Types for the generated code that the benchmark calls. */
 
 import type { PbfReader, PbfWriter } from 'pbf'
 import type { Append } from './append.ts'

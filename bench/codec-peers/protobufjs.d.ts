@@ -1,14 +1,14 @@
-/** What is used of the generated code. */
+/** Types for the generated code that the benchmark calls. */
 
 import type { Append } from './append.ts'
 
-interface Finished {
+interface Writer {
   finish(): Uint8Array
 }
 
 export declare const bench: {
   readonly Message: {
-    encode(message: Append): Finished
+    encode(message: Append): Writer
     decode(bytes: Uint8Array): Append
   }
 }

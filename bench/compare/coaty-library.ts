@@ -1,9 +1,9 @@
-/** As much of @coaty/consensus.raft as is used here. Its RawNode is not exported, but the file can be reached. */
+/** Types and a loader for the internal RawNode of @coaty/consensus.raft. */
 
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
-/** The others have bytes; here a payload may be anything, and its size is that of its JSON. */
+/** coaty accepts any value as a payload and measures its size as JSON. */
 export type Payload = string | Uint8Array
 
 interface CoatyEntry {
@@ -11,7 +11,6 @@ interface CoatyEntry {
   readonly data: Payload | null
 }
 
-/** A message; nothing of it is looked at here but where it goes. */
 interface CoatyMessage {
   readonly to: string
 }
@@ -23,7 +22,7 @@ export interface CoatyReady {
   readonly messages: readonly CoatyMessage[]
 }
 
-/** Null if all went well. */
+/** A Go-style error result: `null` on success. */
 type Failure = Error | null
 
 export interface CoatyStorage {
@@ -51,11 +50,11 @@ export interface CoatyLibrary {
   newRawNode(config: object): CoatyRawNode
 }
 
-/** @param folder - where it is installed */
+/** Loads the package installed in `folder`. */
 export function loadCoaty(folder: string): CoatyLibrary {
   const require = createRequire(join(folder, 'package.json'))
   const name = '@coaty/consensus.raft'
-  // It loads its database, too, which is not used here, and would have to be compiled first.
+  // Stub sqlite3: coaty imports it, but RawNode does not use it and it requires a native build.
   const database = require.resolve('sqlite3')
   require.cache[database] = { id: database, filename: database, loaded: true, exports: {} } as NodeJS.Module
   const { RawNode } = require(`${name}/ported/rawnode.js`) as {
@@ -77,13 +76,13 @@ export function loadCoaty(folder: string): CoatyLibrary {
       const storage = MemoryStorage.NewMemoryStorage()
       const confState = new ConfState({ voters: [...voters] })
       const metadata = new SnapshotMetadata({ confState, index: 1, term: 1 })
-      succeed(storage.ApplySnapshot(new Snapshot({ metadata })))
+      throwIfError(storage.ApplySnapshot(new Snapshot({ metadata })))
       return storage
     },
     newRawNode: (config) => RawNode.NewRawNode(new RaftConfig({ ...config, logger: discardLogger })),
   }
 }
 
-export function succeed(failure: Failure): void {
+export function throwIfError(failure: Failure): void {
   if (failure !== null) throw failure
 }

@@ -1,4 +1,4 @@
-/** The RawNode of @coaty/consensus.raft, as a peer among the others: `coaty-process FOLDER [--strings]`. */
+/** The benchmark worker for @coaty/consensus.raft: `coaty-process INSTALL_FOLDER [--strings]`. */
 
 import {
   type CoatyRawNode,
@@ -6,35 +6,36 @@ import {
   type CoatyStorage,
   loadCoaty,
   type Payload,
-  succeed,
+  throwIfError,
 } from './coaty-library.ts'
-import { Machine, newPayload } from './machine.ts'
-import { type Group, type GroupLoad, serve } from './serve.ts'
+import { StateMachine, newPayload } from './state-machine.ts'
+import type { Workload } from './protocol.ts'
+import { type WorkerCluster, serve } from './serve.ts'
 
 interface Member {
   readonly raw: CoatyRawNode
   readonly storage: CoatyStorage
-  readonly machine: Machine
+  readonly machine: StateMachine
   inbox: CoatyReady['messages'][number][]
   index: number
 }
 
 const [folder = '', ...flags] = process.argv.slice(2)
-const hasStrings = flags.includes('--strings')
+const useStrings = flags.includes('--strings')
 const coaty = loadCoaty(folder)
 
-class CoatyGroup implements Group {
-  readonly #load: GroupLoad
+class CoatyCluster implements WorkerCluster {
+  readonly #load: Workload
   readonly #members: readonly Member[]
   readonly #leader: Member
   #proposed = 0
 
-  constructor(load: GroupLoad) {
+  constructor(load: Workload) {
     this.#load = load
     const voters = Array.from({ length: load.nodes }, (_, i) => String(i + 1))
-    this.#members = voters.map((id) => memberOf(id, voters))
+    this.#members = voters.map((id) => createMember(id, voters))
     this.#leader = this.#members[0] as Member
-    succeed(this.#leader.raw.campaign())
+    throwIfError(this.#leader.raw.campaign())
     this.drain()
     if (this.#leader.raw.raft.lead !== '1') throw new Error('node 1 was not elected')
   }
@@ -43,15 +44,15 @@ class CoatyGroup implements Group {
     return this.#leader.machine.applied
   }
 
-  get machines(): readonly Machine[] {
+  get machines(): readonly StateMachine[] {
     return this.#members.map(({ machine }) => machine)
   }
 
   run(entries: number): void {
     const goal = this.committed + entries
     while (this.committed < goal) {
-      while (this.#proposed - this.committed < this.#load.outstanding) {
-        succeed(this.#leader.raw.propose(payloadOf(this.#load.payloadBytes, this.#proposed)))
+      while (this.#proposed - this.committed < this.#load.inFlight) {
+        throwIfError(this.#leader.raw.propose(createPayload(this.#load.payloadBytes, this.#proposed)))
         this.#proposed++
       }
       this.#round()
@@ -62,27 +63,27 @@ class CoatyGroup implements Group {
     while (this.#members.some(({ raw }) => raw.hasReady())) this.#round()
   }
 
-  /** One Ready for each node, and delivery. */
+  /** Handles one Ready per node, then delivers the messages. */
   #round(): void {
     for (const member of this.#members) if (member.raw.hasReady()) this.#handle(member, member.raw.ready())
     for (const member of this.#members) {
       const { inbox } = member
       if (inbox.length === 0) continue
       member.inbox = []
-      for (const message of inbox) succeed(member.raw.step(message))
+      for (const message of inbox) throwIfError(member.raw.step(message))
     }
   }
 
   #handle(member: Member, ready: CoatyReady): void {
     const { raw, storage, machine } = member
-    if (!ready.hardState.isEmptyHardState()) succeed(storage.SetHardState(ready.hardState))
-    succeed(storage.Append(ready.entries))
+    if (!ready.hardState.isEmptyHardState()) throwIfError(storage.SetHardState(ready.hardState))
+    throwIfError(storage.Append(ready.entries))
     for (const message of ready.messages) this.#members[Number(message.to) - 1]?.inbox.push(message)
     for (const { index, data } of ready.committedEntries) {
       member.index = index
-      // An entry without data is the one that a leader begins its term with.
+      // Skip the leader's no-op entry.
       if (data === null) continue
-      if (typeof data === 'string') machine.take(Number.parseInt(data, 10), data.length)
+      if (typeof data === 'string') machine.record(Number.parseInt(data, 10), data.length)
       else machine.apply(data)
     }
     raw.advance(ready)
@@ -91,14 +92,14 @@ class CoatyGroup implements Group {
 
   #compact({ storage, index }: Member): void {
     const [first, failure] = storage.FirstIndex()
-    succeed(failure)
+    throwIfError(failure)
     if (index < first + this.#load.compactEvery) return
-    succeed(storage.CreateSnapshot(index, null, null)[1])
-    succeed(storage.Compact(index))
+    throwIfError(storage.CreateSnapshot(index, null, null)[1])
+    throwIfError(storage.Compact(index))
   }
 }
 
-function memberOf(id: string, voters: readonly string[]): Member {
+function createMember(id: string, voters: readonly string[]): Member {
   const storage = coaty.newStorage(voters)
   const raw = coaty.newRawNode({
     id,
@@ -111,16 +112,15 @@ function memberOf(id: string, voters: readonly string[]): Member {
     checkQuorum: true,
     preVote: true,
   })
-  return { raw, storage, machine: new Machine(), inbox: [], index: 1 }
+  return { raw, storage, machine: new StateMachine(), inbox: [], index: 1 }
 }
 
-function payloadOf(size: number, sequence: number): Payload {
-  return hasStrings ? String(sequence).padEnd(size) : newPayload(size, sequence)
+function createPayload(size: number, sequence: number): Payload {
+  return useStrings ? String(sequence).padEnd(size) : newPayload(size, sequence)
 }
 
 await serve({
-  peer: 'coaty',
   version: coaty.version,
-  group: (load) => new CoatyGroup(load),
-  newPayload: payloadOf,
+  createCluster: (load) => new CoatyCluster(load),
+  newPayload: createPayload,
 })

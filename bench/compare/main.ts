@@ -1,111 +1,98 @@
-/** `npm run bench:peers`: quorate beside other implementations of Raft. See options.ts. */
+/** The command line of `npm run bench:peers`. See docs/performance.md. */
 
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { NotRun } from '../../test/support/compile.ts'
-import { lineOf, machine } from '../machine.ts'
-import { judge } from '../verdict.ts'
-import { aimsOf } from './aims.ts'
-import { PeerError } from './answers.ts'
-import { chartOf, readResults } from './chart.ts'
-import { type Contender, type Implementation, implementations } from './contenders.ts'
-import { helpText, readOptions, type Run } from './options.ts'
-import { type PeerResult, resultsOf } from './result.ts'
-import { peerRow, peersHeader } from './tables.ts'
-import { effort, type PeerLoad, quickEffort, takeTurns, type Turns } from './turns.ts'
+import { Command } from 'commander'
+import { UnavailableError } from '../../test/support/compile.ts'
+import { describeMachine, formatJson, formatTables, reportTargets, type Row, type Target } from '../report.ts'
+import { parseResults, renderChart } from './chart.ts'
+import { updateResultsSection } from './docs.ts'
+import { implementations } from './implementations.ts'
+import { type ComparisonResult, evaluateTargets, summarize } from './results.ts'
+import { measureVariants, type Schedule, type Variant } from './runner.ts'
 
-/** Groups of three and of five take their turns together, since they are compared with each other too. */
-const rounds: readonly (readonly PeerLoad[])[] = [1, 16, 64, 256, 1024].map((outstanding) =>
-  [3, 5].map((nodes) => ({ nodes, outstanding, payloadBytes: 100 })),
-)
+const fullSchedule: Schedule = { turns: 11, turnMs: 150, warmUpMs: 1000, initialWarmUpMs: 2000 }
+const quickSchedule: Schedule = { turns: 5, turnMs: 80, warmUpMs: 500, initialWarmUpMs: 1000 }
+const inFlightLevels = [1, 16, 64, 256, 1024]
 
-process.exitCode = await main(process.argv.slice(2))
+const program = new Command('npm run bench:peers --')
+  .description(
+    'Compares the core with etcd-io/raft, raft-rs and @coaty/consensus.raft, then runs the wal, codec and kv benchmarks.',
+  )
+  .option('--cores', 'compare only the Raft cores (about 7 minutes)')
+  .option('--quick', 'like --cores, with fewer and shorter turns (about 3 minutes)')
+  .option('--json', 'print one JSON object per result')
+  .option('--update-docs', 'regenerate the table and chart from docs/images/peers.jsonl')
+  .addHelpText('after', '\nExits with 1 if a worker fails or a target is missed, and 2 if it cannot run.')
+  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+const options = program.parse().opts<{ cores?: true; quick?: true; json?: true; updateDocs?: true }>()
 
-async function main(args: readonly string[]): Promise<0 | 1 | 2> {
-  const request = readOptions(args)
-  if (request.kind === 'help') {
-    for (const line of helpText) console.log(line)
-    return 0
+try {
+  if (options.updateDocs) updateDocs()
+  else {
+    process.exitCode = await compareCores()
+    if (!options.cores && !options.quick) for (const name of ['wal', 'codec', 'kv']) runBenchmark(name)
   }
-  if (request.kind === 'error') return fail(request.message, 2)
-  if (request.kind === 'chart') return draw(request.file)
-  const cores = await compareCores(request)
-  const others = request.isCoresOnly
-    ? []
-    : ['wal', 'codec', 'kv'].map((name) => compare(name, request.isJson))
-  return others.includes(1) ? 1 : cores
+} catch (error) {
+  console.error(`error: ${error instanceof Error ? error.message : String(error)}`)
+  process.exitCode = 1
 }
 
-/** The log, the codec and the service are benchmarks by themselves, with peers of their own. */
-function compare(name: string, isJson: boolean): 0 | 1 {
-  console.error(`\nnpm run bench -- ${name}`)
-  const args = ['tools/bench.mjs', name, ...(isJson ? ['--json'] : [])]
-  return spawnSync(process.execPath, args, { stdio: 'inherit' }).status === 0 ? 0 : 1
+async function compareCores(): Promise<0 | 1 | 2> {
+  const variants = await buildVariants()
+  if (variants.every(({ name }) => name.startsWith('quorate'))) {
+    console.error('error: no other Raft library could be built')
+    return 2
+  }
+  if (!options.json) console.log(describeMachine())
+  const schedule = options.quick ? quickSchedule : fullSchedule
+  const targets: Target[] = []
+  for await (const measurements of measureVariants(variants, inFlightLevels, schedule)) {
+    const results = summarize(measurements)
+    console.log(options.json ? results.map(formatJson).join('\n') : formatTables(results.map(toRow)))
+    targets.push(...evaluateTargets(measurements))
+  }
+  return reportTargets(targets, options.json ? console.error : console.log)
 }
 
-async function compareCores(request: Run): Promise<0 | 1 | 2> {
-  const contenders: Contender[] = []
-  let others = 0
-  for (const one of implementations(dirname(fileURLToPath(import.meta.url)))) {
-    const prepared = await prepare(one)
-    contenders.push(...prepared)
-    if (one.name !== 'quorate') others += prepared.length
-  }
-  if (others === 0) return fail('nothing to compare with: see above what each needs', 2)
-  try {
-    return await measure(contenders, request)
-  } catch (error) {
-    if (error instanceof PeerError) return fail(error.message, 1)
-    throw error
-  }
-}
-
-function draw(file: string): 0 | 2 {
-  try {
-    process.stdout.write(chartOf(readResults(readFileSync(file, 'utf8'))))
-    return 0
-  } catch (error) {
-    return fail(error instanceof Error ? error.message : String(error), 2)
-  }
-}
-
-/** What is said meanwhile goes to the other stream, so that the results are alone in theirs. */
-async function prepare(one: Implementation): Promise<readonly Contender[]> {
-  try {
-    return await one.prepare((line) => {
-      console.error(`  ${line.trim()}`)
-    })
-  } catch (error) {
-    if (!(error instanceof NotRun)) throw error
-    console.error(`not run  ${one.name}: ${error.message}`)
-    return []
-  }
-}
-
-async function measure(contenders: readonly Contender[], { isQuick, isJson }: Run): Promise<0 | 1> {
-  const all: PeerResult[] = []
-  let ofThree: readonly Turns[] = []
-  await takeTurns(contenders, rounds, isQuick ? quickEffort : effort, (load, turns) => {
-    const isFirst = all.length === 0
-    const results = resultsOf(load, turns, ofThree)
-    ofThree = load.nodes === 3 ? turns : []
-    all.push(...results)
-    if (isJson) for (const result of results) console.log(lineOf(result))
-    else {
-      if (isFirst) {
-        console.log(`${machine()}, ${new Date().toISOString().slice(0, 10)}`)
-        for (const { name, version, runtime } of turns) console.log(`  ${name} ${version} (${runtime})`)
-        console.log(`\n${peersHeader}`)
-      }
-      console.log(`${results.map(peerRow).join('\n')}\n`)
+/** Builds the available libraries. Progress goes to stderr, so that stdout contains only results. */
+async function buildVariants(): Promise<Variant[]> {
+  const variants: Variant[] = []
+  for (const implementation of implementations(dirname(fileURLToPath(import.meta.url)))) {
+    try {
+      variants.push(...(await implementation.prepare((line) => console.error(`  ${line.trim()}`))))
+    } catch (error) {
+      if (!(error instanceof UnavailableError)) throw error
+      console.error(`not run  ${implementation.name}: ${error.message}`)
     }
-  })
-  return judge(aimsOf(all), isJson ? console.error : console.log)
+  }
+  return variants
 }
 
-function fail<Code extends 1 | 2>(message: string, code: Code): Code {
-  console.error(`error: ${message}`)
-  return code
+function toRow(result: ComparisonResult): Row {
+  return {
+    nodes: result.nodes,
+    'in flight': result.inFlight,
+    implementation: result.implementation,
+    version: result.version,
+    'entries/CPU s': result.entriesPerCpuSecond,
+    '± %': result.spreadPercent,
+    'quorate speedup': result.ratio,
+    'bytes/entry': result.bytesPerEntry,
+  }
+}
+
+function runBenchmark(name: string): void {
+  console.error(`\nnpm run bench -- ${name}`)
+  const args = ['tools/bench.mjs', name, ...(options.json ? ['--json'] : [])]
+  if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status !== 0) process.exitCode = 1
+}
+
+function updateDocs(): void {
+  const results = parseResults(readFileSync('docs/images/peers.jsonl', 'utf8'))
+  const page = 'docs/performance.md'
+  writeFileSync('docs/images/peers.svg', renderChart(results))
+  writeFileSync(page, updateResultsSection(readFileSync(page, 'utf8'), results))
 }

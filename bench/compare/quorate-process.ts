@@ -1,22 +1,23 @@
-/** quorate, as a peer among the others. */
+/** The benchmark worker for quorate: `quorate-process [--no-coalescing]`. */
 
 import { readFileSync } from 'node:fs'
 import { Cluster } from '../cluster.ts'
-import { Machine, newPayload } from './machine.ts'
-import { type Group, type GroupLoad, serve } from './serve.ts'
+import { StateMachine, newPayload } from './state-machine.ts'
+import type { Workload } from './protocol.ts'
+import { type WorkerCluster, serve } from './serve.ts'
 
 const coalesceAppends = !process.argv.includes('--no-coalescing')
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
 
-function group(load: GroupLoad): Group {
-  const machines = Array.from({ length: load.nodes }, () => new Machine())
-  const work = {
+function createCluster(load: Workload): WorkerCluster {
+  const machines = Array.from({ length: load.nodes }, () => new StateMachine())
+  const application = {
     payload: (sequence: number) => newPayload(load.payloadBytes, sequence),
     apply: (node: number, data: Uint8Array) => {
       machines[node - 1]?.apply(data)
     },
   }
-  const cluster = new Cluster({ ...load, coalesceAppends, work })
+  const cluster = new Cluster({ ...load, coalesceAppends, application })
   return {
     machines,
     get committed() {
@@ -31,4 +32,4 @@ function group(load: GroupLoad): Group {
   }
 }
 
-await serve({ peer: 'quorate', version, group, newPayload })
+await serve({ version, createCluster, newPayload })

@@ -1,103 +1,97 @@
-/** A peer in JavaScript: does what it is told on its standard input, and answers on its standard output (answers.ts). */
+/** The worker side of protocol.ts, shared by the JavaScript implementations. */
 
 import { performance } from 'node:perf_hooks'
 import { createInterface } from 'node:readline'
-import { bytesPer } from '../allocation.ts'
-import type { Machine } from './machine.ts'
+import { measureAllocation } from '../allocation.ts'
+import type { StateMachine } from './state-machine.ts'
+import type { Workload } from './protocol.ts'
 
-/** What a group is asked to do. */
-export interface GroupLoad {
-  readonly nodes: number
-  readonly outstanding: number
-  readonly payloadBytes: number
-  readonly compactEvery: number
-}
-
-/** A group in one thread, led by its first node; messages go by reference. */
-export interface Group {
+/** A single-threaded cluster led by node 1. */
+export interface WorkerCluster {
   readonly committed: number
-  readonly machines: readonly Machine[]
-  /** Keeps the proposals under way until so many more are committed. */
+  readonly machines: readonly StateMachine[]
+  /** Proposes until at least `entries` more entries are committed. */
   run(entries: number): void
-  /** Goes on until nothing is under way. */
+  /** Runs until no node has a pending Ready. */
   drain(): void
 }
 
-/** An implementation to be measured. */
-export interface Peer {
-  readonly peer: string
+interface Adapter {
   readonly version: string
-  group(load: GroupLoad): Group
+  createCluster(load: Workload): WorkerCluster
   newPayload(size: number, sequence: number): unknown
 }
 
-/** Entries between two looks at the clock. */
+/** Entries to commit between clock reads. */
 const chunk = 500
 
-/** Answers until the input ends. */
-export async function serve(peer: Peer): Promise<void> {
-  say({ peer: peer.peer, version: peer.version, runtime: `Node ${process.version}` })
-  let group: Group | null = null
+/** Serves requests until stdin closes. */
+export async function serve(adapter: Adapter): Promise<void> {
+  respond({ version: adapter.version, runtime: `Node ${process.version}` })
+  let cluster: WorkerCluster | null = null
   let size = 0
   for await (const line of createInterface({ input: process.stdin })) {
-    const [word, ...numbers] = line.split(' ')
-    const [first = 0, outstanding = 0, payloadBytes = 0, compactEvery = 0] = numbers.map(Number)
-    if (word === 'load') {
-      group = peer.group({ nodes: first, outstanding, payloadBytes, compactEvery })
+    const [command, ...args] = line.split(' ')
+    const [first = 0, inFlight = 0, payloadBytes = 0, compactEvery = 0] = args.map(Number)
+    if (command === 'load') {
+      cluster = adapter.createCluster({ nodes: first, inFlight, payloadBytes, compactEvery })
       size = payloadBytes
-      say({ nodes: first })
-    } else if (group === null) throw new Error(`a load comes first, not "${line}"`)
-    else if (word === 'run') say(runFor(group, first * 1000))
-    else if (word === 'allocation')
-      say(allocation(group, first, (sequence) => peer.newPayload(size, sequence)))
-    else throw new Error(`there is no such word: "${line}"`)
+      respond({ nodes: first })
+    } else if (cluster === null) throw new Error(`Expected a load request, got "${line}"`)
+    else if (command === 'run') respond(runFor(cluster, first * 1000))
+    else if (command === 'allocation')
+      respond(allocation(cluster, first, (sequence) => adapter.newPayload(size, sequence)))
+    else throw new Error(`Unknown request "${line}"`)
   }
 }
 
-/** Goes on for some time of the processor. */
-function runFor(group: Group, micros: number): object {
-  const before = group.committed
+/** Runs the cluster for `micros` microseconds of CPU time. */
+function runFor(cluster: WorkerCluster, micros: number): object {
+  const before = cluster.committed
   const [cpu, wall] = [cpuMicros(), performance.now()]
-  while (cpuMicros() - cpu < micros) group.run(chunk)
-  group.drain()
+  while (cpuMicros() - cpu < micros) cluster.run(chunk)
+  cluster.drain()
   const wallMicros = Math.round((performance.now() - wall) * 1000)
   return {
-    entries: group.committed - before,
+    entries: cluster.committed - before,
     wallMicros,
     cpuMicros: cpuMicros() - cpu,
-    ...stateOf(group),
+    ...appliedCounts(cluster),
   }
 }
 
-/** What is allocated for an entry over all nodes, its payload aside. */
-function allocation(group: Group, entries: number, payload: (sequence: number) => unknown): object {
-  const kept: unknown[] = Array.from({ length: entries }, () => null)
-  const make = (count: number): void => {
-    for (let i = 0; i < count; i++) kept[i] = payload(i)
+/** Measures the bytes allocated per entry by all nodes, excluding the payload. */
+function allocation(cluster: WorkerCluster, entries: number, payload: (sequence: number) => unknown): object {
+  const payloads: unknown[] = Array.from({ length: entries }, () => null)
+  const allocatePayloads = (count: number): void => {
+    for (let i = 0; i < count; i++) payloads[i] = payload(i)
   }
-  // What is compiled meanwhile would count.
-  for (let i = 0; i < 50; i++) make(entries)
-  const ofPayload = bytesPer(make, entries)
-  const all = bytesPer((count) => {
-    group.run(count)
+  // Warm up, so that JIT compilation is not counted as allocation.
+  for (let i = 0; i < 50; i++) allocatePayloads(entries)
+  const payloadBytes = measureAllocation(allocatePayloads, entries)
+  const totalBytes = measureAllocation((count) => {
+    cluster.run(count)
   }, entries)
-  group.drain()
-  return { bytesPerEntry: all - ofPayload, ...stateOf(group) }
+  cluster.drain()
+  return { bytesPerEntry: totalBytes - payloadBytes, ...appliedCounts(cluster) }
 }
 
-function stateOf({ machines }: Group): { readonly applied: number[]; readonly payloadBytes: number[] } {
+function appliedCounts({ machines }: WorkerCluster): {
+  readonly applied: number[]
+  readonly payloadBytes: number[]
+} {
   return {
-    applied: machines.map((one) => one.applied),
-    payloadBytes: machines.map((one) => one.payloadBytes),
+    applied: machines.map((machine) => machine.applied),
+    payloadBytes: machines.map((machine) => machine.payloadBytes),
   }
 }
 
-/** Of all threads: compilation and collection of garbage are in it. */
+/** Returns the CPU time of all threads, including JIT compilation and garbage collection. */
 function cpuMicros(): number {
   const { user, system } = process.cpuUsage()
   return user + system
 }
 
-function say(answer: object): void {
-  process.stdout.write(`${JSON.stringify(answer)}\n`)
+function respond(response: object): void {
+  process.stdout.write(`${JSON.stringify(response)}\n`)
 }

@@ -12,23 +12,23 @@ import (
 
 type load struct {
 	nodes        int
-	outstanding  uint64
+	inFlight     uint64
 	payloadBytes int
 	compactEvery uint64
-	// Hand over all proposals of a round as one MsgProp.
-	together bool
+	// Submit all proposals of a round in one MsgProp.
+	batched bool
 }
 
 type member struct {
 	raw     *raft.RawNode
 	storage *raft.MemoryStorage
 	inbox   []*pb.Message
-	// The index up to which it has applied, and its state machine: how many commands, and their bytes.
+	// The applied index, and the number and total size of applied commands.
 	index, commands, bytes uint64
 	confState              *pb.ConfState
 }
 
-// cluster is a group in one thread, led by node 1; messages go by reference.
+// cluster runs in one goroutine and is led by node 1. Messages are passed by reference.
 type cluster struct {
 	load                load
 	members             []*member
@@ -70,7 +70,7 @@ func newCluster(l load) *cluster {
 	return c
 }
 
-// run keeps the proposals under way until so many more are committed.
+// run proposes until the specified number of additional entries is committed.
 func (c *cluster) run(entries uint64) {
 	for goal := c.committed + entries; c.committed < goal; {
 		c.propose()
@@ -81,9 +81,9 @@ func (c *cluster) run(entries uint64) {
 func (c *cluster) propose() {
 	leader := c.members[0].raw
 	var entries []*pb.Entry
-	for ; c.proposed-c.committed < c.load.outstanding; c.proposed++ {
+	for ; c.proposed-c.committed < c.load.inFlight; c.proposed++ {
 		data := newPayload(c.load.payloadBytes, c.proposed)
-		if c.load.together {
+		if c.load.batched {
 			entries = append(entries, &pb.Entry{Data: data})
 		} else {
 			must(leader.Propose(data))
@@ -94,7 +94,7 @@ func (c *cluster) propose() {
 	}
 }
 
-// drain goes on until nothing is under way.
+// drain runs until no node has a pending Ready.
 func (c *cluster) drain() {
 	for c.busy() {
 		c.round()
@@ -110,7 +110,7 @@ func (c *cluster) busy() bool {
 	return false
 }
 
-// round is one Ready for each node, and delivery.
+// round handles one Ready per node, then delivers the messages.
 func (c *cluster) round() {
 	for _, m := range c.members {
 		if m.raw.HasReady() {
@@ -147,12 +147,12 @@ func (c *cluster) handle(m *member, ready raft.Ready) {
 func (m *member) apply(entry *pb.Entry) {
 	m.index = entry.GetIndex()
 	data := entry.GetData()
-	// An entry without data is the one that a leader begins its term with.
+	// Skip the leader's no-op entry.
 	if len(data) == 0 {
 		return
 	}
 	if sequence := binary.LittleEndian.Uint32(data); sequence != uint32(m.commands) {
-		panic(fmt.Sprintf("applied command %d in the place of %d", sequence, m.commands))
+		panic(fmt.Sprintf("expected command %d, got %d", m.commands, sequence))
 	}
 	m.commands++
 	m.bytes += uint64(len(data))
@@ -178,7 +178,7 @@ func (c *cluster) state() state {
 	return s
 }
 
-// newPayload is a new one for each entry, as a service would make it; it says which one it is.
+// newPayload allocates a command that starts with its sequence number.
 func newPayload(size int, sequence uint64) []byte {
 	data := make([]byte, size)
 	binary.LittleEndian.PutUint32(data, uint32(sequence))

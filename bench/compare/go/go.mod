@@ -1,4 +1,4 @@
-// A group on etcd-io/raft, for `npm run bench:peers`. A module of its own: nothing of it is part of the library.
+// The etcd-io/raft worker for `npm run bench:peers`.
 module quorate/bench/compare/go
 
 go 1.26

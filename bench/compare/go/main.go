@@ -1,5 +1,4 @@
-// Command peer drives a group on etcd-io/raft for `npm run bench:peers`: a word and numbers a line on its standard input, and
-// a line of JSON each on its standard output (../answers.ts).
+// The benchmark worker for etcd-io/raft. See ../protocol.ts for the requests and responses.
 package main
 
 import (
@@ -15,7 +14,7 @@ import (
 	"time"
 )
 
-// Entries between two looks at the clock.
+// Entries to commit between clock reads.
 const chunk = 500
 
 type state struct {
@@ -23,76 +22,76 @@ type state struct {
 	PayloadBytes []uint64 `json:"payloadBytes"`
 }
 
-type ran struct {
+type runResponse struct {
 	Entries    uint64 `json:"entries"`
 	WallMicros int64  `json:"wallMicros"`
 	CPUMicros  int64  `json:"cpuMicros"`
 	state
 }
 
-type allocated struct {
+type allocationResponse struct {
 	BytesPerEntry float64 `json:"bytesPerEntry"`
 	state
 }
 
 func main() {
-	say(map[string]string{"peer": "etcd-io/raft", "version": raftVersion(), "runtime": runtime.Version()})
-	var group *cluster
+	respond(map[string]string{"version": raftVersion(), "runtime": runtime.Version()})
+	var c *cluster
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		word, rest, _ := strings.Cut(lines.Text(), " ")
-		switch word {
+		command, rest, _ := strings.Cut(lines.Text(), " ")
+		switch command {
 		case "load":
 			var l load
-			_, err := fmt.Sscan(rest, &l.nodes, &l.outstanding, &l.payloadBytes, &l.compactEvery)
+			_, err := fmt.Sscan(rest, &l.nodes, &l.inFlight, &l.payloadBytes, &l.compactEvery)
 			must(err)
-			l.together = slices.Contains(os.Args, "--together")
-			group = newCluster(l)
-			// What the last group has left is not this one's to clear away.
+			l.batched = slices.Contains(os.Args, "--batched")
+			c = newCluster(l)
+			// Collect the previous cluster before measuring this one.
 			runtime.GC()
-			say(map[string]int{"nodes": l.nodes})
+			respond(map[string]int{"nodes": l.nodes})
 		case "run":
 			var milliseconds int64
 			_, err := fmt.Sscan(rest, &milliseconds)
 			must(err)
-			say(runFor(group, milliseconds*1000))
+			respond(runFor(c, milliseconds*1000))
 		case "allocation":
 			var entries uint64
 			_, err := fmt.Sscan(rest, &entries)
 			must(err)
-			say(allocation(group, entries))
+			respond(allocation(c, entries))
 		default:
-			panic("no such word: " + word)
+			panic("unknown request: " + command)
 		}
 	}
 }
 
-// runFor goes on for some time of the processor.
-func runFor(group *cluster, micros int64) ran {
-	before := group.committed
+// runFor runs the cluster for micros microseconds of CPU time.
+func runFor(c *cluster, micros int64) runResponse {
+	before := c.committed
 	cpu, wall := cpuMicros(), time.Now()
 	for cpuMicros()-cpu < micros {
-		group.run(chunk)
+		c.run(chunk)
 	}
-	group.drain()
-	return ran{group.committed - before, time.Since(wall).Microseconds(), cpuMicros() - cpu, group.state()}
+	c.drain()
+	return runResponse{c.committed - before, time.Since(wall).Microseconds(), cpuMicros() - cpu, c.state()}
 }
 
-// allocation measures what is allocated for an entry over all nodes, its payload aside.
-func allocation(group *cluster, entries uint64) allocated {
+// allocation measures the allocation per entry across all nodes, excluding the payload.
+func allocation(c *cluster, entries uint64) allocationResponse {
 	payloads := make([][]byte, 0, entries)
 	before := totalAlloc()
 	for i := range entries {
-		payloads = append(payloads, newPayload(group.load.payloadBytes, i))
+		payloads = append(payloads, newPayload(c.load.payloadBytes, i))
 	}
-	between := totalAlloc()
+	afterPayloads := totalAlloc()
 	runtime.KeepAlive(payloads)
-	group.drain()
-	start, committed := totalAlloc(), group.committed
-	group.run(entries)
-	group.drain()
-	all := float64(totalAlloc()-start) / float64(group.committed-committed)
-	return allocated{all - float64(between-before)/float64(entries), group.state()}
+	c.drain()
+	start, committed := totalAlloc(), c.committed
+	c.run(entries)
+	c.drain()
+	total := float64(totalAlloc()-start) / float64(c.committed-committed)
+	return allocationResponse{total - float64(afterPayloads-before)/float64(entries), c.state()}
 }
 
 func totalAlloc() uint64 {
@@ -101,7 +100,7 @@ func totalAlloc() uint64 {
 	return stats.TotalAlloc
 }
 
-// cpuMicros is of all threads: collection of garbage is in it.
+// cpuMicros returns the CPU time of all threads, including garbage collection.
 func cpuMicros() int64 {
 	var usage syscall.Rusage
 	must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
@@ -120,8 +119,8 @@ func raftVersion() string {
 	panic("built without modules")
 }
 
-func say(answer any) {
-	must(json.NewEncoder(os.Stdout).Encode(answer))
+func respond(response any) {
+	must(json.NewEncoder(os.Stdout).Encode(response))
 }
 
 func must(err error) {

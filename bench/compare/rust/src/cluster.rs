@@ -1,4 +1,4 @@
-//! A group in one thread, led by node 1; messages are handed over.
+//! A single-threaded cluster led by node 1. Messages are moved, not serialized.
 
 use raft::eraftpb::{Entry, Message};
 use raft::storage::MemStorage;
@@ -6,7 +6,7 @@ use raft::{Config, RawNode, Ready, StateRole, Storage};
 
 pub struct Load {
     pub nodes: u64,
-    pub outstanding: u64,
+    pub in_flight: u64,
     pub payload_bytes: usize,
     pub compact_every: u64,
     pub batch_append: bool,
@@ -16,12 +16,12 @@ pub struct Load {
 struct Member {
     raw: RawNode<MemStorage>,
     inbox: Vec<Message>,
-    machine: Machine,
+    machine: StateMachine,
 }
 
-/// What is applied: up to which index, how many commands, and their bytes.
+/// The applied index, and the number and total size of applied commands.
 #[derive(Default)]
-struct Machine {
+struct StateMachine {
     index: u64,
     commands: u64,
     bytes: u64,
@@ -38,7 +38,7 @@ impl Cluster {
         let voters: Vec<u64> = (1..=load.nodes).collect();
         let members = voters.iter().map(|id| member(*id, &voters, &load)).collect();
         let mut cluster = Cluster { load, members, proposed: 0 };
-        cluster.members[0].raw.campaign().expect("a node that may stand");
+        cluster.members[0].raw.campaign().expect("campaign failed");
         cluster.drain();
         assert!(cluster.members[0].raw.raft.state == StateRole::Leader, "node 1 was not elected");
         cluster
@@ -48,24 +48,24 @@ impl Cluster {
         self.members[0].machine.commands
     }
 
-    /// Keeps the proposals under way until so many more are committed.
+    /// Proposes until at least `entries` more entries are committed.
     pub fn run(&mut self, entries: u64) {
         let goal = self.committed() + entries;
         while self.committed() < goal {
-            while self.proposed - self.committed() < self.load.outstanding {
+            while self.proposed - self.committed() < self.load.in_flight {
                 let payload = self.payload(self.proposed);
-                self.members[0].raw.propose(Vec::new(), payload).expect("a leader that takes it");
+                self.members[0].raw.propose(Vec::new(), payload).expect("proposal rejected");
                 self.proposed += 1;
             }
             self.round();
         }
     }
 
-    /// Goes on until nothing is under way.
+    /// Runs until every node has applied all proposals.
     pub fn drain(&mut self) {
         self.settle();
         if self.load.skip_bcast_commit {
-            // The last commit travels with a heartbeat.
+            // Followers learn the final commit index from a heartbeat.
             self.members[0].raw.tick();
             self.settle();
         }
@@ -77,7 +77,7 @@ impl Cluster {
         }
     }
 
-    /// A new one for each entry, as a service would make it; it says which one it is.
+    /// Allocates a command that starts with its sequence number.
     pub fn payload(&self, sequence: u64) -> Vec<u8> {
         let mut data = vec![0; self.load.payload_bytes];
         data[..4].copy_from_slice(&(sequence as u32).to_le_bytes());
@@ -92,29 +92,29 @@ impl Cluster {
         self.members.iter().map(|member| member.machine.bytes).collect()
     }
 
-    /// One Ready for each node, and delivery.
+    /// Handles one Ready per node, then delivers the messages.
     fn round(&mut self) {
-        for at in 0..self.members.len() {
-            if self.members[at].raw.has_ready() {
-                self.handle(at);
+        for i in 0..self.members.len() {
+            if self.members[i].raw.has_ready() {
+                self.handle(i);
             }
         }
         for member in &mut self.members {
             for message in member.inbox.drain(..) {
-                member.raw.step(message).expect("a message that fits");
+                member.raw.step(message).expect("step failed");
             }
         }
     }
 
-    fn handle(&mut self, at: usize) {
-        let mut ready = self.members[at].raw.ready();
-        // A leader writes at the same time as its followers (thesis §10.2.1).
+    fn handle(&mut self, i: usize) {
+        let mut ready = self.members[i].raw.ready();
+        // The leader persists in parallel with its followers (thesis §10.2.1).
         self.send(ready.take_messages());
-        let member = &mut self.members[at];
+        let member = &mut self.members[i];
         member.persist(&ready);
         member.machine.apply(&ready.take_committed_entries());
         self.send(ready.take_persisted_messages());
-        let member = &mut self.members[at];
+        let member = &mut self.members[i];
         let mut light = member.raw.advance(ready);
         if let Some(commit) = light.commit_index() {
             member.raw.mut_store().wl().mut_hard_state().set_commit(commit);
@@ -148,37 +148,37 @@ fn member(id: u64, voters: &[u64], load: &Load) -> Member {
         ..Config::default()
     };
     let logger = slog::Logger::root(slog::Discard, slog::o!());
-    let raw = RawNode::new(&config, storage, &logger).expect("a node");
-    Member { raw, inbox: Vec::new(), machine: Machine::default() }
+    let raw = RawNode::new(&config, storage, &logger).expect("cannot create the node");
+    Member { raw, inbox: Vec::new(), machine: StateMachine::default() }
 }
 
 impl Member {
     fn persist(&mut self, ready: &Ready) {
         let mut storage = self.raw.mut_store().wl();
-        storage.append(ready.entries()).expect("entries that follow the log");
+        storage.append(ready.entries()).expect("append failed");
         if let Some(state) = ready.hs() {
             storage.set_hardstate(state.clone());
         }
     }
 
     fn compact(&mut self, every: u64) {
-        let first = self.raw.store().first_index().expect("a first index");
+        let first = self.raw.store().first_index().expect("cannot read the first index");
         if self.machine.index >= first + every {
-            self.raw.mut_store().wl().compact(self.machine.index).expect("a log that reaches so far");
+            self.raw.mut_store().wl().compact(self.machine.index).expect("compaction failed");
         }
     }
 }
 
-impl Machine {
+impl StateMachine {
     fn apply(&mut self, entries: &[Entry]) {
         for entry in entries {
             self.index = entry.index;
-            // An entry without data is the one that a leader begins its term with.
+            // Skip the leader's no-op entry.
             if entry.data.is_empty() {
                 continue;
             }
-            let sequence = u32::from_le_bytes(entry.data[..4].try_into().expect("four bytes"));
-            assert!(sequence == self.commands as u32, "applied command {sequence} in the place of {}", self.commands);
+            let sequence = u32::from_le_bytes(entry.data[..4].try_into().expect("payload too short"));
+            assert!(sequence == self.commands as u32, "expected command {}, got {sequence}", self.commands);
             self.commands += 1;
             self.bytes += entry.data.len() as u64;
         }

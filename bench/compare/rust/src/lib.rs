@@ -1,5 +1,4 @@
-//! Drives a group on the crate raft for `npm run bench:peers`: a word and numbers a line on its standard input, and a line of
-//! JSON each on its standard output (../../answers.ts).
+//! The benchmark worker for raft-rs. See ../../protocol.ts for the requests and responses.
 
 mod cluster;
 
@@ -9,88 +8,88 @@ use serde_json::{json, Value};
 use std::io::{stdin, BufRead, Write};
 use std::time::{Duration, Instant};
 
-/// Entries between two looks at the clock.
+/// Entries to commit between clock reads.
 const CHUNK: u64 = 500;
 
-/// Bytes that were allocated so far, where they are counted.
+/// Returns the total bytes allocated so far.
 pub type Allocated = fn() -> u64;
 
 pub fn serve(allocated: Option<Allocated>) {
-    say(&json!({ "peer": "raft-rs", "version": version_of("raft"), "runtime": "Rust, release" }));
-    let has = |flag: &str| std::env::args().any(|word| word == flag);
-    let mut group: Option<Cluster> = None;
+    respond(&json!({ "version": version_of("raft"), "runtime": "Rust, release" }));
+    let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
+    let mut cluster: Option<Cluster> = None;
     for line in stdin().lock().lines() {
-        let line = line.expect("a line");
+        let line = line.expect("cannot read stdin");
         let mut words = line.split(' ');
-        let word = words.next().unwrap_or_default();
-        let numbers: Vec<u64> = words.map(|number| number.parse().expect("a number")).collect();
-        if word == "load" {
+        let command = words.next().unwrap_or_default();
+        let numbers: Vec<u64> = words.map(|number| number.parse().expect("argument is not a number")).collect();
+        if command == "load" {
             let load = Load {
                 nodes: numbers[0],
-                outstanding: numbers[1],
+                in_flight: numbers[1],
                 payload_bytes: numbers[2] as usize,
                 compact_every: numbers[3],
-                batch_append: has("--batch-append"),
-                skip_bcast_commit: has("--skip-bcast-commit"),
+                batch_append: has_flag("--batch-append"),
+                skip_bcast_commit: has_flag("--skip-bcast-commit"),
             };
-            group = Some(Cluster::new(load));
-            say(&json!({ "nodes": numbers[0] }));
+            cluster = Some(Cluster::new(load));
+            respond(&json!({ "nodes": numbers[0] }));
             continue;
         }
-        let group = group.as_mut().expect("a load before anything else");
-        match word {
-            "run" => say(&run_for(group, Duration::from_millis(numbers[0]))),
-            "allocation" => say(&allocation(group, numbers[0], allocated.expect("the program that counts"))),
-            _ => panic!("no such word: {word}"),
+        let cluster = cluster.as_mut().expect("the first request must be load");
+        match command {
+            "run" => respond(&run_for(cluster, Duration::from_millis(numbers[0]))),
+            "allocation" => respond(&allocation(cluster, numbers[0], allocated.expect("requires the allocation binary"))),
+            _ => panic!("unknown request: {command}"),
         }
     }
 }
 
-/// Goes on for some time of the processor.
-fn run_for(group: &mut Cluster, time: Duration) -> Value {
-    let before = group.committed();
+/// Runs the cluster for the specified CPU time.
+fn run_for(cluster: &mut Cluster, time: Duration) -> Value {
+    let before = cluster.committed();
     let (cpu, wall) = (ProcessTime::now(), Instant::now());
     while cpu.elapsed() < time {
-        group.run(CHUNK);
+        cluster.run(CHUNK);
     }
-    group.drain();
+    cluster.drain();
     let (cpu, wall) = (cpu.elapsed(), wall.elapsed());
     json!({
-        "entries": group.committed() - before,
+        "entries": cluster.committed() - before,
         "wallMicros": wall.as_micros() as u64,
         "cpuMicros": cpu.as_micros() as u64,
-        "applied": group.applied(),
-        "payloadBytes": group.bytes(),
+        "applied": cluster.applied(),
+        "payloadBytes": cluster.bytes(),
     })
 }
 
-/// What is allocated for an entry over all nodes, its payload aside.
-fn allocation(group: &mut Cluster, entries: u64, allocated: Allocated) -> Value {
+/// Measures the bytes allocated per entry by all nodes, excluding the payload.
+fn allocation(cluster: &mut Cluster, entries: u64, allocated: Allocated) -> Value {
     let mut payloads = Vec::with_capacity(entries as usize);
     let before = allocated();
     for sequence in 0..entries {
-        payloads.push(group.payload(sequence));
+        payloads.push(cluster.payload(sequence));
     }
     let payload = (allocated() - before) as f64 / entries as f64;
     drop(std::hint::black_box(payloads));
-    group.drain();
-    let (start, committed) = (allocated(), group.committed());
-    group.run(entries);
-    group.drain();
-    let all = (allocated() - start) as f64 / (group.committed() - committed) as f64;
-    json!({ "bytesPerEntry": all - payload, "applied": group.applied(), "payloadBytes": group.bytes() })
+    cluster.drain();
+    let (start, committed) = (allocated(), cluster.committed());
+    cluster.run(entries);
+    cluster.drain();
+    let total = (allocated() - start) as f64 / (cluster.committed() - committed) as f64;
+    json!({ "bytesPerEntry": total - payload, "applied": cluster.applied(), "payloadBytes": cluster.bytes() })
 }
 
-/// As the lock file has it.
+/// Returns the version of `package` from Cargo.lock.
 fn version_of(package: &str) -> &'static str {
     let lock = include_str!("../Cargo.lock");
     let name = format!("name = \"{package}\"\nversion = \"");
-    let at = lock.find(&name).expect("a package that is locked") + name.len();
-    lock[at..].split('"').next().expect("a version")
+    let start = lock.find(&name).expect("package not in Cargo.lock") + name.len();
+    lock[start..].split('"').next().expect("version not in Cargo.lock")
 }
 
-fn say(answer: &Value) {
+fn respond(response: &Value) {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{answer}").expect("somebody who listens");
-    out.flush().expect("somebody who listens");
+    writeln!(out, "{response}").expect("cannot write to stdout");
+    out.flush().expect("cannot write to stdout");
 }

@@ -1,4 +1,4 @@
-//! Measures speed, with the allocator as it is.
+//! The worker that measures throughput, using the system allocator.
 
 fn main() {
     bench_peer::serve(None);

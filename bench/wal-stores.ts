@@ -1,4 +1,4 @@
-/** Who writes batches in `npm run bench -- wal`: this log, a bare file, and what else keeps things on a disk in Node. */
+/** Adapters for the stores in the WAL benchmark. */
 
 import fs from 'node:fs'
 import { createRequire } from 'node:module'
@@ -6,13 +6,12 @@ import { join } from 'node:path'
 import type { EntryNormal, WriteBatch } from 'quorate'
 import { nodeFileSystem, WalStorage } from 'quorate/wal'
 
-/** A batch is on the disk when a call returns, or when its promise resolves. */
-export type Calls = 'synchronous' | 'asynchronous'
+/** Whether a batch is durable when the call returns or when its promise resolves. */
+export type WriteMode = 'synchronous' | 'asynchronous'
 
-/** Writes batches, durably. */
 export interface Store {
   readonly name: string
-  /** Makes a batch, which begins at index `first`, and answers what writes it: entries are there before they are written. */
+  /** Builds a batch starting at index `first` and returns a function that persists it. Only that function is timed. */
   readonly batch: (first: number) => () => void | Promise<void>
   close(): void | Promise<void>
 }
@@ -20,66 +19,67 @@ export interface Store {
 export const entriesPerBatch = 100
 export const entryBytes = 100
 
-const payload = Uint8Array.from({ length: entryBytes }, (_, at) => at + 1)
+const payload = Uint8Array.from({ length: entryBytes }, (_, offset) => offset + 1)
 
-export function batchAt(first: number): WriteBatch {
+export function createBatch(first: number): WriteBatch {
   const entries: EntryNormal[] = []
   for (let index = first; index < first + entriesPerBatch; index++)
     entries.push({ type: 'EntryNormal', term: 1, index, data: payload })
   return { hardState: { term: 1, vote: 1, commit: first - 1 }, entries, snapshot: null, mustSync: true }
 }
 
-export function openWal(directory: string, calls: Calls): Store {
+export function openWal(directory: string, mode: WriteMode): Store {
   const storage = WalStorage.openSync({ directory, cluster: 'bench', node: 1 })
   return {
     name: 'quorate',
     batch: (first) => {
-      const batch = batchAt(first)
-      return calls === 'synchronous' ? () => storage.append(batch) : () => storage.write(batch)
+      const batch = createBatch(first)
+      return mode === 'synchronous' ? () => storage.append(batch) : () => storage.write(batch)
     },
     close: () => storage.close(),
   }
 }
 
-/** What the disk can do: the same bytes in a file that was filled with zeros before, and nothing else. */
-export function openBareFile(path: string, calls: Calls): Store {
+/** Opens the baseline: synced writes of one batch's size to a zero-filled file. */
+export function openRawFile(path: string, mode: WriteMode): Store {
   const size = 64 * 2 ** 20
   const file = fs.openSync(path, 'w+')
   const zeros = new Uint8Array(2 ** 20)
-  for (let at = 0; at < size; at += zeros.length) fs.writeSync(file, zeros, 0, zeros.length, at)
+  for (let offset = 0; offset < size; offset += zeros.length)
+    fs.writeSync(file, zeros, 0, zeros.length, offset)
   fs.fsyncSync(file)
   fs.closeSync(file)
-  const through = nodeFileSystem.run({ op: 'open', path, how: 'through' }) as number
+  const syncedFile = nodeFileSystem.callSync({ op: 'open', path, mode: 'dsync' }) as number
   const bytes = new Uint8Array(10_368).fill(1)
-  let at = 0
-  const next = (): number => {
-    at = at + bytes.length > size - bytes.length ? 0 : at + bytes.length
-    return at
+  let offset = 0
+  const nextPosition = (): number => {
+    offset = offset + bytes.length > size - bytes.length ? 0 : offset + bytes.length
+    return offset
   }
   return {
-    name: 'bare file',
+    name: 'raw file',
     batch: () => {
-      const position = next()
-      return calls === 'synchronous'
-        ? () => void nodeFileSystem.run({ op: 'writeThrough', file: through, bytes, position })
-        : () => writeLater(through, bytes, position)
+      const position = nextPosition()
+      return mode === 'synchronous'
+        ? () => void nodeFileSystem.callSync({ op: 'writeThrough', file: syncedFile, bytes, position })
+        : () => writeAsync(syncedFile, bytes, position)
     },
     close: () => {
-      fs.closeSync(through)
+      fs.closeSync(syncedFile)
     },
   }
 }
 
-function writeLater(file: number, bytes: Uint8Array, position: number): Promise<void> {
+function writeAsync(file: number, bytes: Uint8Array, position: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    nodeFileSystem.start({ op: 'writeThrough', file, bytes, position }, (failed) => {
-      if (failed === null) resolve()
-      else reject(new Error('the bare file cannot be written', { cause: failed }))
+    nodeFileSystem.call({ op: 'writeThrough', file, bytes, position }, (error) => {
+      if (error === null) resolve()
+      else reject(new Error('Cannot write to the raw file', { cause: error }))
     })
   })
 }
 
-/** As much of lmdb as is used here. */
+/** The subset of the lmdb API used here. */
 interface Lmdb {
   put(key: number, value: Uint8Array): unknown
   transactionSync(action: () => void): void
@@ -87,8 +87,8 @@ interface Lmdb {
   close(): Promise<void>
 }
 
-/** With commits that are on the disk when they are done. */
-export function openLmdb(path: string, calls: Calls): Store {
+/** Opens lmdb without overlapping sync, so that a completed commit is durable. */
+export function openLmdb(path: string, mode: WriteMode): Store {
   const require = createRequire(join(process.cwd(), 'package.json'))
   const { open } = require('lmdb') as { open: (options: object) => Lmdb }
   const db = open({ path, encoding: 'binary', keyEncoding: 'uint32', overlappingSync: false })
@@ -99,13 +99,13 @@ export function openLmdb(path: string, calls: Calls): Store {
     name: 'lmdb',
     batch: (first) => {
       const put = puts(first)
-      return calls === 'synchronous' ? () => db.transactionSync(put) : () => db.transaction(put)
+      return mode === 'synchronous' ? () => db.transactionSync(put) : () => db.transaction(put)
     },
     close: () => db.close(),
   }
 }
 
-/** As much of classic-level, which is LevelDB, as is used here. */
+/** The subset of the classic-level (LevelDB) API used here. */
 interface Level {
   open(): Promise<void>
   batch(
@@ -115,7 +115,7 @@ interface Level {
   close(): Promise<void>
 }
 
-/** @param folder - where it is installed */
+/** Opens LevelDB using the package installed in `folder`. */
 export async function openLevel(folder: string, path: string): Promise<Store> {
   const { ClassicLevel } = load(folder, 'classic-level') as {
     ClassicLevel: new (path: string, options: object) => Level
@@ -126,7 +126,7 @@ export async function openLevel(folder: string, path: string): Promise<Store> {
     name: 'classic-level',
     batch: (first) => {
       const operations = Array.from({ length: entriesPerBatch }, (_, i) => {
-        // The highest byte first: they are kept in the order of their bytes.
+        // Big-endian keys sort in index order.
         const key = new Uint8Array(8)
         new DataView(key.buffer).setUint32(4, first + i)
         return { type: 'put', key, value: payload } as const
@@ -137,7 +137,7 @@ export async function openLevel(folder: string, path: string): Promise<Store> {
   }
 }
 
-/** As much of better-sqlite3 as is used here. */
+/** The subset of the better-sqlite3 API used here. */
 interface Sqlite {
   pragma(text: string): unknown
   exec(text: string): unknown
@@ -146,16 +146,13 @@ interface Sqlite {
   close(): void
 }
 
-/**
- * With a log of its own, which is synced at each commit.
- * @param folder - where it is installed
- */
+/** Opens SQLite in WAL mode with a sync per commit, using the package installed in `folder`. */
 export function openSqlite(folder: string, path: string): Store {
   const Database = load(folder, 'better-sqlite3') as new (path: string) => Sqlite
   const db = new Database(path)
   db.pragma('journal_mode = WAL')
   db.pragma('synchronous = FULL')
-  db.exec('CREATE TABLE log (place INTEGER PRIMARY KEY, data BLOB NOT NULL)')
+  db.exec('CREATE TABLE log (log_index INTEGER PRIMARY KEY, data BLOB NOT NULL)')
   const insert = db.prepare('INSERT INTO log VALUES (?, ?)')
   const write = db.transaction((first) => {
     for (let index = first; index < first + entriesPerBatch; index++) insert.run(index, payload)

@@ -1,4 +1,4 @@
-/** The codecs that are measured, each with the same append in the form that it takes. */
+/** Adapters for the codecs in the codec benchmark. */
 
 import { create, createFileRegistry, type DescMessage, fromBinary, toBinary } from '@bufbuild/protobuf'
 import {
@@ -14,17 +14,17 @@ import type { Append } from './append.ts'
 import { readMessage, writeMessage as writePbf } from './pbf.js'
 import { bench } from './protobufjs.js'
 
-/** One codec and what it does with one message; each answers something, so that nothing of it can be left out. */
-export interface Contender {
+/** A codec bound to one message. */
+export interface CodecCase {
   readonly codec: string
-  encode(): Uint8Array
-  /** `null` if another contender decodes in the same way. */
+  readonly encode: () => Uint8Array
+  /** `null` if this case differs from another only in encoding. */
   readonly decode: (() => unknown) | null
 }
 
-/** Everybody, with an append of `entries` entries of `payloadBytes` bytes. */
-export function contenders(entries: number, payloadBytes: number): readonly Contender[] {
-  const message = appendOf(entries, payloadBytes)
+/** Returns one case per codec, quorate first, for a MsgApp of the specified size. */
+export function codecCases(entries: number, payloadBytes: number): readonly CodecCase[] {
+  const message = createAppend(entries, payloadBytes)
   const plain: Append = {
     type: 3,
     to: message.to,
@@ -40,36 +40,36 @@ export function contenders(entries: number, payloadBytes: number): readonly Cont
     commit: message.commit,
   }
   const bytes = encodeMessage(message)
-  return [...own(message, bytes), protobufjs(plain, bytes), pbf(plain, bytes), bufbuild(plain, bytes)]
+  return [...quorate(message, bytes), protobufjs(plain, bytes), pbf(plain, bytes), bufbuild(plain, bytes)]
 }
 
-function appendOf(entries: number, payloadBytes: number): MsgApp {
-  const [term, before] = [7, 1_000_000]
+function createAppend(entries: number, payloadBytes: number): MsgApp {
+  const [term, prevIndex] = [7, 1_000_000]
   return {
     type: 'MsgApp',
     from: 1,
     to: 2,
     term,
     session: null,
-    prevLogIndex: before,
+    prevLogIndex: prevIndex,
     prevLogTerm: term,
     entries: Array.from({ length: entries }, (_, i) => ({
       type: 'EntryNormal',
       term,
-      index: before + 1 + i,
+      index: prevIndex + 1 + i,
       data: new Uint8Array(payloadBytes).fill(i),
     })),
-    commit: before - 10,
+    commit: prevIndex - 10,
   }
 }
 
-function own(message: MsgApp, bytes: Uint8Array): readonly Contender[] {
+function quorate(message: MsgApp, bytes: Uint8Array): readonly CodecCase[] {
   const writer = new ByteWriter(2 * bytes.length)
   return [
     {
       codec: 'quorate',
       decode: () => decodeMessage(bytes),
-      // As a transport does it: into one buffer, which is used again.
+      // Reuse one buffer, as the transport does.
       encode: () => {
         writer.clear()
         writeMessage(writer, message)
@@ -80,8 +80,8 @@ function own(message: MsgApp, bytes: Uint8Array): readonly Contender[] {
   ]
 }
 
-function protobufjs(plain: Append, bytes: Uint8Array): Contender {
-  // A Buffer makes it slower.
+function protobufjs(plain: Append, bytes: Uint8Array): CodecCase {
+  // protobufjs decodes a plain Uint8Array faster than a Buffer.
   return {
     codec: 'protobufjs static',
     encode: () => bench.Message.encode(plain).finish(),
@@ -89,7 +89,7 @@ function protobufjs(plain: Append, bytes: Uint8Array): Contender {
   }
 }
 
-function pbf(plain: Append, bytes: Uint8Array): Contender {
+function pbf(plain: Append, bytes: Uint8Array): CodecCase {
   return {
     codec: 'pbf',
     encode: () => {
@@ -101,7 +101,7 @@ function pbf(plain: Append, bytes: Uint8Array): Contender {
   }
 }
 
-function bufbuild(plain: Append, bytes: Uint8Array): Contender {
+function bufbuild(plain: Append, bytes: Uint8Array): CodecCase {
   const schema = bufbuildSchema()
   const message = create(schema, {
     ...plain,
@@ -124,11 +124,16 @@ function bufbuild(plain: Append, bytes: Uint8Array): Contender {
   }
 }
 
-/** It works by reflection: the descriptor is all that would be generated. */
+/** Builds the message descriptor. @bufbuild/protobuf uses reflection and needs no other generated code. */
 function bufbuildSchema(): DescMessage {
-  const one = (name: string, number: number, type: Type) => ({ name, number, type, label: Label.OPTIONAL })
-  const numbers = (names: Readonly<Record<string, number>>) =>
-    Object.entries(names).map(([name, number]) => one(name, number, Type.UINT64))
+  const optionalField = (name: string, number: number, type: Type) => ({
+    name,
+    number,
+    type,
+    label: Label.OPTIONAL,
+  })
+  const uint64Fields = (names: Readonly<Record<string, number>>) =>
+    Object.entries(names).map(([name, number]) => optionalField(name, number, Type.UINT64))
   const file = create(FileDescriptorProtoSchema, {
     name: 'append.proto',
     package: 'bench',
@@ -136,21 +141,25 @@ function bufbuildSchema(): DescMessage {
     messageType: [
       {
         name: 'Entry',
-        field: [one('type', 1, Type.UINT32), ...numbers({ term: 2, index: 3 }), one('data', 4, Type.BYTES)],
+        field: [
+          optionalField('type', 1, Type.UINT32),
+          ...uint64Fields({ term: 2, index: 3 }),
+          optionalField('data', 4, Type.BYTES),
+        ],
       },
       {
         name: 'Message',
         field: [
-          one('type', 1, Type.UINT32),
-          ...numbers({ to: 2, from: 3, term: 4, logTerm: 5, index: 6, commit: 8 }),
+          optionalField('type', 1, Type.UINT32),
+          ...uint64Fields({ to: 2, from: 3, term: 4, logTerm: 5, index: 6, commit: 8 }),
           { name: 'entries', number: 7, type: Type.MESSAGE, label: Label.REPEATED, typeName: '.bench.Entry' },
         ],
       },
     ],
   })
-  const found = createFileRegistry(create(FileDescriptorSetSchema, { file: [file] })).getMessage(
+  const descriptor = createFileRegistry(create(FileDescriptorSetSchema, { file: [file] })).getMessage(
     'bench.Message',
   )
-  if (found === undefined) throw new Error('the descriptor is not what it should be')
-  return found
+  if (descriptor === undefined) throw new Error('The descriptor does not define bench.Message')
+  return descriptor
 }

@@ -1,0 +1,73 @@
+/** Prints benchmark results and checks them against targets. */
+
+import { cpus, totalmem } from 'node:os'
+import Table from 'cli-table3'
+
+/** Table cells by column heading. */
+export type Row = Readonly<Record<string, string | number>>
+
+export interface Benchmark<Result> {
+  readonly run: (report: (result: Result) => void) => void | Promise<void>
+  readonly rows: (result: Result) => readonly Row[]
+  readonly targets?: (result: Result) => readonly Target[]
+}
+
+/** A bound on a count, or on a ratio measured within one run. Absolute rates depend on the machine and have none. */
+export interface Target {
+  readonly name: string
+  readonly value: number
+  readonly bound: string
+  readonly met: boolean
+}
+
+export function atLeast(name: string, value: number, min: number): Target {
+  return { name, value, bound: `>= ${formatNumber(min)}`, met: value >= min }
+}
+
+export function atMost(name: string, value: number, max: number): Target {
+  return { name, value, bound: `<= ${formatNumber(max)}`, met: value <= max }
+}
+
+/** Prints the targets and returns the exit code: 1 if any is missed. */
+export function reportTargets(targets: readonly Target[], print: (text: string) => void): 0 | 1 {
+  const rows = targets.map(({ name, value, bound, met }) => ({
+    metric: name,
+    value,
+    target: bound,
+    status: met ? 'met' : 'MISSED',
+  }))
+  if (rows.length > 0) print(formatTables(rows))
+  return targets.every(({ met }) => met) ? 0 : 1
+}
+
+/** Formats the rows as one table per distinct set of columns. */
+export function formatTables(rows: readonly Row[]): string {
+  const tables = new Map<string, Table.Table>()
+  for (const row of rows) {
+    const head = Object.keys(row)
+    const key = head.join(',')
+    const table = tables.get(key) ?? new Table({ head, style: { head: [], border: [], compact: true } })
+    table.push(Object.values(row).map(formatCell))
+    tables.set(key, table)
+  }
+  return [...tables.values()].map((table) => table.toString()).join('\n')
+}
+
+/** Formats a result as one line of JSON, adding the machine and the date. */
+export function formatJson(result: object): string {
+  return JSON.stringify({ ...result, machine: describeMachine(), date: new Date().toISOString() })
+}
+
+export function describeMachine(): string {
+  const cores = cpus()
+  const memory = Math.round(totalmem() / 1024 ** 3)
+  return `Node ${process.version}, ${cores.length} x ${cores[0]?.model ?? 'unknown CPU'}, ${memory} GiB`
+}
+
+function formatCell(value: string | number): Table.Cell {
+  return typeof value === 'number' ? { content: formatNumber(value), hAlign: 'right' } : value
+}
+
+function formatNumber(value: number): string {
+  return value.toLocaleString('en-US', { maximumFractionDigits: 2 })
+}
