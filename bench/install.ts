@@ -9,7 +9,7 @@ export const buildCache: string = join(process.cwd(), '.peers')
 
 /**
  * Installs the dependencies of the package in `source`, unless they are cached, and returns their folder.
- * @throws NotRun if npm is missing or the download fails
+ * @throws UnavailableError if npm is missing or the download fails
  */
 export async function installPackages(
   name: string,
