@@ -1,71 +1,74 @@
-/** Programs in other languages, which tests and benchmarks bring with them: built where the tools are there. */
+/** Builds the Go and Rust programs used by the interop tests and the benchmarks. */
 
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
+import { createInterface } from 'node:readline'
 
 type Command = readonly [string, ...string[]]
 
-/** There is no such thing here, and why. */
-export class NotRun extends Error {
-  override readonly name = 'NotRun'
+/** A toolchain or a package that the build requires is not available. */
+export class UnavailableError extends Error {
+  override readonly name = 'UnavailableError'
 }
 
-/** The tools and the packages are there, and our source does not compile. */
+/** The program's own source does not compile. */
 export class BuildError extends Error {
   override readonly name = 'BuildError'
 }
 
-/** What has to be built, and with what. */
-export interface Recipe {
-  /** Where its source is. */
+export interface BuildSpec {
+  /** Source directory, in which all commands run. */
   readonly source: string
-  /** Where it goes; made if it is not there. */
+  /** Output directory. Created if missing. */
   readonly folder: string
-  /** How to see whether the tool is there. */
+  /** Succeeds if the toolchain is installed. */
   readonly probe: Command
-  /** What has to be installed, for people. */
+  /** Describes the required toolchain in error messages. */
   readonly needs: string
-  /** Gets the packages that it names, and compiles nothing of ours. */
+  /** Downloads dependencies. Separate from `command` so that a network failure is not reported as a build failure. */
   readonly fetch: Command
-  /** Builds into the folder; `null` if the packages are all that is wanted. */
+  /** Compiles the program into `folder`. `null` to install the dependencies only. */
   readonly command: Command | null
 }
 
 /**
- * Builds a program; what the tools say goes to `progress`, line by line.
- * @throws NotRun if the tools are not there, or the packages are not to be had
- * @throws BuildError if they are, and it cannot be built
+ * Builds a program and passes each line of toolchain output to `log`.
+ * @throws UnavailableError if the toolchain is missing or the dependencies cannot be downloaded
+ * @throws BuildError if compilation fails
  */
-export async function compile(recipe: Recipe, progress: (line: string) => void): Promise<void> {
-  const { source, folder, probe, needs, fetch, command } = recipe
+export async function compile(spec: BuildSpec, log: (line: string) => void): Promise<void> {
+  const { source, folder, probe, needs, fetch, command } = spec
   const [tool, ...args] = probe
   const probed = spawnSync(tool, args, { cwd: source, encoding: 'utf8' })
-  if (probed.error !== undefined) throw new NotRun(`there is no ${tool} here: it needs ${needs}`)
-  if (probed.status !== 0) throw new NotRun(`${probe.join(' ')} failed: it needs ${needs}\n${probed.stderr}`)
+  if (probed.error !== undefined) throw new UnavailableError(`${tool} not found: the build needs ${needs}`)
+  if (probed.status !== 0)
+    throw new UnavailableError(`${probe.join(' ')} failed: the build needs ${needs}\n${probed.stderr}`)
   mkdirSync(folder, { recursive: true })
-  const failureOf = async (step: Command): Promise<string | null> => {
-    const said: string[] = []
-    const code = await run(step, source, (line) => {
-      said.push(line)
-      progress(line)
-    })
-    return code === 0 ? null : said.slice(-20).join('\n')
-  }
-  const unfetched = await failureOf(fetch)
-  if (unfetched !== null)
-    throw new NotRun(`${fetch.join(' ')} failed: it needs ${needs}, and the packages it names\n${unfetched}`)
-  const unbuilt = command === null ? null : await failureOf(command)
-  if (unbuilt !== null) throw new BuildError(`${source} does not compile\n${unbuilt}`)
+  const fetched = await run(fetch, source, log)
+  if (!fetched.ok)
+    throw new UnavailableError(
+      `${fetch.join(' ')} failed: could not download the dependencies\n${fetched.outputTail}`,
+    )
+  if (command === null) return
+  const built = await run(command, source, log)
+  if (!built.ok) throw new BuildError(`${source} does not compile\n${built.outputTail}`)
 }
 
-function run([tool, ...args]: Command, cwd: string, hear: (line: string) => void): Promise<number | null> {
+function run(
+  [tool, ...args]: Command,
+  cwd: string,
+  log: (line: string) => void,
+): Promise<{ ok: boolean; outputTail: string }> {
   return new Promise((resolve, reject) => {
     const child = spawn(tool, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] })
-    for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding('utf8').on('data', (text: string) => {
-        for (const line of text.split('\n')) if (line.trim() !== '') hear(line)
+    const lines: string[] = []
+    for (const input of [child.stdout, child.stderr])
+      createInterface({ input }).on('line', (line) => {
+        if (line.trim() === '') return
+        lines.push(line)
+        log(line)
       })
     child.on('error', reject)
-    child.on('close', resolve)
+    child.on('close', (code) => resolve({ ok: code === 0, outputTail: lines.slice(-20).join('\n') }))
   })
 }

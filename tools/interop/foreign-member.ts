@@ -1,36 +1,35 @@
-/** A node that another program runs, in a process of its own: what it is to do is written to it line by line. */
+/** A member that runs etcd-io/raft or raft-rs in a child process, controlled by JSON lines on stdin and stdout. */
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { ConfState, LogIndex, NodeId } from 'quorate'
 import type { AddressBook } from './framed-transport.ts'
-import { type Command, encodeCommand, type Image } from './machine.ts'
+import { type Command, encodeCommand, type Dump } from './machine.ts'
 import type { Change, Member, MemberStatus } from './member.ts'
 import { timing } from './timing.ts'
 
-/** How to run one. */
-export interface ForeignSettings {
-  /** What it runs on, for people. */
-  readonly kind: string
+export interface ForeignMemberOptions {
+  /** Display name of the implementation. */
+  readonly implementation: string
   readonly program: string
-  /** Arguments that only this one has. */
+  /** Additional command-line arguments. */
   readonly args: readonly string[]
   readonly directory: string
-  readonly book: AddressBook
+  readonly addresses: AddressBook
   readonly voters: readonly NodeId[]
   readonly log: (line: string) => void
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (result: unknown) => void
   readonly reject: (error: Error) => void
 }
 
-/** A line that it writes: where it listens, or an answer. */
-interface Line {
+/** A line of the child's stdout. The first line reports the listening port and has no id; it is handled as response 0. */
+interface ControlResponse {
   readonly listening?: number
-  readonly number?: number
+  readonly id?: number
   readonly result?: unknown
   readonly error?: string
 }
@@ -38,20 +37,20 @@ interface Line {
 export class ForeignMember implements Member {
   readonly isForeign = true
   readonly id: NodeId
-  readonly #settings: ForeignSettings
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #options: ForeignMemberOptions
+  readonly #pending = new Map<number, PendingRequest>()
   #child: ChildProcess | null = null
-  #count = 0
+  #lastRequestId = 0
   #stderr = ''
-  diedOf: string | null = null
+  crashReason: string | null = null
 
-  constructor(id: NodeId, settings: ForeignSettings) {
+  constructor(id: NodeId, options: ForeignMemberOptions) {
     this.id = id
-    this.#settings = settings
+    this.#options = options
   }
 
-  get kind(): string {
-    return this.#settings.kind
+  get implementation(): string {
+    return this.#options.implementation
   }
 
   get isRunning(): boolean {
@@ -59,8 +58,8 @@ export class ForeignMember implements Member {
   }
 
   async start(): Promise<void> {
-    const { program, args, directory, voters, book, log } = this.#settings
-    const isFirst = voters.includes(this.id)
+    const { program, args, directory, voters, addresses, log } = this.#options
+    const isInitialVoter = voters.includes(this.id)
     const child = spawn(
       program,
       [
@@ -69,123 +68,125 @@ export class ForeignMember implements Member {
         `--tick-ms=${timing.tickMs}`,
         `--heartbeat=${timing.heartbeatTicks}`,
         `--election=${timing.electionTicks}`,
-        `--voters=${isFirst ? voters.join() : ''}`,
+        `--voters=${isInitialVoter ? voters.join() : ''}`,
         ...args,
       ],
       { stdio: ['pipe', 'pipe', 'pipe'] },
     )
     this.#child = child
-    this.diedOf = null
+    this.crashReason = null
     this.#stderr = ''
     child.stdin.on('error', () => {})
-    child.on('error', (error) => this.#ended(child, error.message))
-    child.on('exit', (code, signal) => this.#ended(child, `exit code ${code}, signal ${signal}`))
+    child.on('error', (error) => this.#onExit(child, error.message))
+    child.on('exit', (code, signal) => this.#onExit(child, `exit code ${code}, signal ${signal}`))
     createInterface({ input: child.stderr }).on('line', (line) => {
       this.#stderr = `${this.#stderr}${line}\n`.slice(-4000)
       log(line)
     })
     const port = await new Promise<number>((resolve, reject) => {
-      this.#waiting.set(0, { resolve: resolve as (result: unknown) => void, reject })
-      createInterface({ input: child.stdout }).on('line', (line) => this.#take(JSON.parse(line) as Line))
+      this.#pending.set(0, { resolve: resolve as (result: unknown) => void, reject })
+      createInterface({ input: child.stdout }).on('line', (line) =>
+        this.#onResponse(JSON.parse(line) as ControlResponse),
+      )
     })
-    book.set(this.id, `127.0.0.1:${port}`)
+    addresses.set(this.id, `127.0.0.1:${port}`)
   }
 
-  /** Says where the others are: to be called whenever a node has started. */
-  async tellAddresses(): Promise<void> {
-    await this.#ask('peers', { addresses: Object.fromEntries(this.#settings.book) })
+  /** Sends the address book to the child. Call it after any node starts, because each start binds a new port. */
+  async sendAddresses(): Promise<void> {
+    await this.#request('peers', { addresses: Object.fromEntries(this.#options.addresses) })
   }
 
-  async end(): Promise<void> {
+  async kill(): Promise<void> {
     const child = this.#child
     if (child === null) return
     this.#child = null
     const exited = once(child, 'exit')
     child.kill('SIGKILL')
     await exited
-    this.#fail('it was killed')
+    this.#rejectPending('process was killed')
   }
 
   async status(): Promise<MemberStatus> {
-    const { leader, confState, ...status } = (await this.#ask('status', {})) as MemberStatus
-    return { ...status, leader: leader === 0 ? null : leader, confState: sorted(confState) }
+    const { leader, confState, ...status } = (await this.#request('status', {})) as MemberStatus
+    return { ...status, leader: leader === 0 ? null : leader, confState: sortConfState(confState) }
   }
 
-  async image(): Promise<Image> {
-    return (await this.#ask('image', {})) as Image
+  async dump(): Promise<Dump> {
+    return (await this.#request('dump', {})) as Dump
   }
 
   async write(command: Command): Promise<void> {
-    await this.#ask('propose', { command: new TextDecoder().decode(encodeCommand(command)) })
+    await this.#request('propose', { command: new TextDecoder().decode(encodeCommand(command)) })
   }
 
   async read(key: string): Promise<string> {
-    return (await this.#ask('read', { key })) as string
+    return (await this.#request('read', { key })) as string
   }
 
-  async transfer(to: NodeId): Promise<void> {
-    await this.#ask('transfer', { to })
+  async transferLeadership(to: NodeId): Promise<void> {
+    await this.#request('transfer', { to })
   }
 
-  async change(changes: readonly Change[]): Promise<void> {
-    await this.#ask('change', { changes })
+  async changeConfig(changes: readonly Change[]): Promise<void> {
+    await this.#request('change', { changes })
   }
 
   async compact(): Promise<LogIndex> {
-    return (await this.#ask('snapshot', {})) as number
+    return (await this.#request('snapshot', {})) as number
   }
 
-  #ask(what: string, order: object): Promise<unknown> {
+  #request(op: string, params: object): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const child = this.#child
       if (child === null) {
         reject(new Error(`Node ${this.id} is not running`))
         return
       }
-      const number = ++this.#count
+      const id = ++this.#lastRequestId
       const timer = setTimeout(() => {
-        this.#waiting.delete(number)
-        reject(new Error(`Node ${this.id} does not answer: ${what}`))
-      }, 2 * timing.patienceMs)
-      const settle = <T>(act: (value: T) => void): ((value: T) => void) => {
+        this.#pending.delete(id)
+        reject(new Error(`Node ${this.id}: ${op} request timed out`))
+      }, 2 * timing.requestTimeoutMs)
+      const settle = <T>(callback: (value: T) => void): ((value: T) => void) => {
         return (value) => {
           clearTimeout(timer)
-          act(value)
+          callback(value)
         }
       }
-      this.#waiting.set(number, { resolve: settle(resolve), reject: settle(reject) })
-      child.stdin?.write(`${JSON.stringify({ number, do: what, ...order })}\n`)
+      this.#pending.set(id, { resolve: settle(resolve), reject: settle(reject) })
+      child.stdin?.write(`${JSON.stringify({ id, op, ...params })}\n`)
     })
   }
 
-  #take({ listening, number = 0, result, error }: Line): void {
-    const one = this.#waiting.get(number)
-    this.#waiting.delete(number)
-    if (error === undefined) one?.resolve(listening ?? result)
-    else one?.reject(new Error(`Node ${this.id}: ${error}`))
+  #onResponse({ listening, id = 0, result, error }: ControlResponse): void {
+    const pending = this.#pending.get(id)
+    this.#pending.delete(id)
+    if (error === undefined) pending?.resolve(listening ?? result)
+    else pending?.reject(new Error(`Node ${this.id}: ${error}`))
   }
 
-  #ended(child: ChildProcess, how: string): void {
+  #onExit(child: ChildProcess, cause: string): void {
     if (this.#child !== child) return
     this.#child = null
-    this.diedOf = `its process ended by itself, ${how}:\n${this.#stderr.trim()}`
-    this.#fail(this.diedOf)
+    this.crashReason = `process exited unexpectedly (${cause}):\n${this.#stderr.trim()}`
+    this.#rejectPending(this.crashReason)
   }
 
-  #fail(why: string): void {
-    for (const { reject } of this.#waiting.values()) reject(new Error(`Node ${this.id}: ${why}`))
-    this.#waiting.clear()
+  #rejectPending(reason: string): void {
+    for (const { reject } of this.#pending.values()) reject(new Error(`Node ${this.id}: ${reason}`))
+    this.#pending.clear()
   }
 }
 
-/** The lists in the order that quorate keeps them in. */
-function sorted({ voters, votersOutgoing, learners, learnersNext, autoLeave }: ConfState): ConfState {
-  const inOrder = (ids: readonly NodeId[]): NodeId[] => ids.toSorted((a, b) => a - b)
+/** Sorts the id lists as quorate does, so that configurations can be compared. */
+function sortConfState({ voters, votersOutgoing, learners, learnersNext, autoLeave }: ConfState): ConfState {
+  const sort = (ids: readonly NodeId[]): NodeId[] => ids.toSorted((a, b) => a - b)
   return {
-    voters: inOrder(voters),
-    votersOutgoing: inOrder(votersOutgoing),
-    learners: inOrder(learners),
-    learnersNext: inOrder(learnersNext),
+    voters: sort(voters),
+    votersOutgoing: sort(votersOutgoing),
+    learners: sort(learners),
+    learnersNext: sort(learnersNext),
     autoLeave,
   }
 }

@@ -1,5 +1,3 @@
-/** The transport that the mixed cluster uses keeps the contract, and closes the door on what is no frame. */
-
 import { connect } from 'node:net'
 import { once } from 'node:events'
 import { setTimeout } from 'node:timers/promises'
@@ -10,50 +8,56 @@ import { Recorder } from '../../test/support/recorder.ts'
 import { type AddressBook, FramedTransport } from './framed-transport.ts'
 import { encodeFrame, frameKinds } from './framing.ts'
 
-/** A started transport, and who listens to it. */
-async function started(
-  book: AddressBook,
+async function startTransport(
+  addresses: AddressBook,
   id: NodeId,
 ): Promise<{ transport: FramedTransport; recorder: Recorder }> {
-  const transport = new FramedTransport(book, 'etcd')
+  const transport = new FramedTransport(addresses, 'etcd')
   const recorder = new Recorder()
   await transport.start(id, recorder)
   onTestFinished(() => transport.stop())
   return { transport, recorder }
 }
 
-describe('over the framed socket', () => {
+describe('FramedTransport', () => {
   transportSuite({
     test,
     create: () => {
-      const book: AddressBook = new Map()
-      return { open: () => new FramedTransport(book, 'etcd') }
+      const addresses: AddressBook = new Map()
+      return { open: () => new FramedTransport(addresses, 'etcd') }
     },
     wait: setTimeout,
-    patience: 5000,
-    quiet: 30,
-    overload: 2 ** 25,
+    timeoutMs: 5000,
+    quietMs: 30,
+    overloadBytes: 2 ** 25,
   })
 
-  test('a question is answered, and one that nobody answers is not waited for', async () => {
-    const book: AddressBook = new Map()
-    const [one, two] = [await started(book, 1), await started(book, 2)]
-    two.recorder.handleRequest = (peer, question) =>
-      question[0] === 0 ? Promise.reject(new Error('no')) : Promise.resolve(Uint8Array.of(peer, ...question))
-    expect([...(await one.transport.request(2, Uint8Array.of(5, 6)))]).toEqual([1, 5, 6])
-    await expect(one.transport.request(2, Uint8Array.of(0))).rejects.toMatchObject({ mayHaveArrived: true })
-    await expect(one.transport.request(3, Uint8Array.of(5))).rejects.toMatchObject({ mayHaveArrived: false })
+  test('resolves a request with its response, and rejects it if the handler fails or the peer is unknown', async () => {
+    const addresses: AddressBook = new Map()
+    const [client, server] = [await startTransport(addresses, 1), await startTransport(addresses, 2)]
+    server.recorder.handleRequest = (peer, request) =>
+      request[0] === 0 ? Promise.reject(new Error('no')) : Promise.resolve(Uint8Array.of(peer, ...request))
+    expect([...(await client.transport.request(2, Uint8Array.of(5, 6)))]).toEqual([1, 5, 6])
+    await expect(client.transport.request(2, Uint8Array.of(0))).rejects.toMatchObject({
+      mayHaveArrived: true,
+    })
+    await expect(client.transport.request(3, Uint8Array.of(5))).rejects.toMatchObject({
+      mayHaveArrived: false,
+    })
   })
 
   test.each([
-    ['no hello', encodeFrame(frameKinds.message, new Uint8Array(8))],
-    ['a frame of no known kind', Buffer.concat([hello(2), encodeFrame(77)])],
-    ['what is no message', Buffer.concat([hello(2), encodeFrame(frameKinds.message, Uint8Array.of(255))])],
-    ['a frame that is too long', Buffer.concat([hello(2), Uint8Array.of(255, 255, 255, 255, 2)])],
-  ])('%s ends the connection, and nothing else', async (_, bytes) => {
-    const book: AddressBook = new Map()
-    const [{ transport, recorder }, other] = [await started(book, 1), await started(book, 2)]
-    const socket = connect(Number(book.get(1)?.split(':')[1]), '127.0.0.1')
+    ['a missing hello frame', encodeFrame(frameKinds.message, new Uint8Array(8))],
+    ['an unknown frame kind', Buffer.concat([hello(2), encodeFrame(77)])],
+    ['a malformed message', Buffer.concat([hello(2), encodeFrame(frameKinds.message, Uint8Array.of(255))])],
+    ['an oversized frame', Buffer.concat([hello(2), Uint8Array.of(255, 255, 255, 255, 2)])],
+  ])('closes only the offending connection on %s', async (_, bytes) => {
+    const addresses: AddressBook = new Map()
+    const [{ transport, recorder }, other] = [
+      await startTransport(addresses, 1),
+      await startTransport(addresses, 2),
+    ]
+    const socket = connect(Number(addresses.get(1)?.split(':')[1]), '127.0.0.1')
     socket.on('error', () => {})
     socket.resume()
     socket.write(bytes)

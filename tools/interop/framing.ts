@@ -1,53 +1,50 @@
 /**
- * The framed socket that nodes of all implementations share: the length of what follows in four bytes (the most significant first),
- * a kind in one, and what it holds. go/link.go and rust/src/link.rs are the same.
+ * The frame format of mixed clusters: a big-endian uint32 length, a kind byte and the body. The length covers the kind and the
+ * body. go/transport.go and rust/src/transport.rs implement the same format.
  */
 
-/** What a frame may be. */
 export const frameKinds = {
-  /** The first on each connection: who has connected, in eight bytes. */
+  /** The first frame on a connection: the sender's node id as a uint64. */
   hello: 1,
   /** A raftpb.Message. */
   message: 2,
-  /** A number in four bytes, and what a quorate node asks another on behalf of its callers. */
-  question: 3,
-  /** The number of the question, and the answer. */
-  answer: 4,
-  /** The number of a question that gets no answer. */
-  noAnswer: 5,
+  /** A uint32 request id and the payload of `Transport.request`. */
+  request: 3,
+  /** The request id and the response payload. */
+  response: 4,
+  /** The id of a request whose handler failed. */
+  requestFailed: 5,
 } as const
 
-/** A frame as it came. */
 export interface Frame {
   readonly kind: number
   readonly body: Uint8Array
 }
 
-/** The longest body that is read: memory is taken for what is claimed only up to here. */
-export const longestFrame = 64 * 2 ** 20
+export const maxBodyBytes = 64 * 2 ** 20
 
-const headLength = 5
+const headerLength = 5
 
-/** A frame as bytes. */
+/** Encodes a frame whose body is the concatenation of `parts`. */
 export function encodeFrame(kind: number, ...parts: readonly Uint8Array[]): Uint8Array {
   const length = parts.reduce((sum, part) => sum + part.length, 0)
-  const bytes = new Uint8Array(headLength + length)
+  const bytes = new Uint8Array(headerLength + length)
   new DataView(bytes.buffer).setUint32(0, 1 + length)
   bytes[4] = kind
-  let at = headLength
+  let offset = headerLength
   for (const part of parts) {
-    bytes.set(part, at)
-    at += part.length
+    bytes.set(part, offset)
+    offset += part.length
   }
   return bytes
 }
 
-/** Puts frames together again, wherever the socket has cut them. */
+/** Reassembles frames from a byte stream. */
 export class FrameReader {
   #chunks: Uint8Array[] = []
   #length = 0
 
-  /** The frames that are whole with this chunk. Throws RangeError if one cannot be a frame. */
+  /** Returns the frames that `chunk` completes. Throws RangeError on an invalid frame length. */
   push(chunk: Uint8Array): Frame[] {
     this.#chunks.push(chunk)
     this.#length += chunk.length
@@ -57,21 +54,20 @@ export class FrameReader {
   }
 
   #next(): Frame | null {
-    if (this.#length < headLength) return null
-    const head = this.#peek(headLength)
-    const length = new DataView(head.buffer, head.byteOffset).getUint32(0)
-    if (length < 1 || length > longestFrame + 1)
-      throw new RangeError(`a frame says that it is ${length} bytes long`)
+    if (this.#length < headerLength) return null
+    const header = this.#peek(headerLength)
+    const length = new DataView(header.buffer, header.byteOffset).getUint32(0)
+    if (length < 1 || length > maxBodyBytes + 1) throw new RangeError(`Invalid frame length ${length}`)
     if (this.#length < 4 + length) return null
-    const whole = this.#peek(4 + length)
+    const frame = this.#peek(4 + length)
     this.#length -= 4 + length
     const rest = (this.#chunks[0] as Uint8Array).subarray(4 + length)
     this.#chunks = rest.length === 0 ? this.#chunks.slice(1) : [rest, ...this.#chunks.slice(1)]
-    // A copy: messages keep views of what they were read from. (`slice` of a Buffer would be a view.)
-    return { kind: whole[4] as number, body: new Uint8Array(whole.subarray(headLength)) }
+    // Copy the body, because decoded messages keep views into it. `Buffer#slice` would not copy.
+    return { kind: frame[4] as number, body: new Uint8Array(frame.subarray(headerLength)) }
   }
 
-  /** The first bytes in one piece, which is the first chunk from now on. */
+  /** Returns the first `count` buffered bytes, merging the chunks if the first one is too short. */
   #peek(count: number): Uint8Array {
     let [first = new Uint8Array(0), ...rest] = this.#chunks
     if (first.length < count) {

@@ -1,51 +1,48 @@
 /**
- * The replicated state, the same in all three languages: values by key, how many commands were applied, and a checksum of all of
- * them in their order. Two machines are equal only if they have applied the same commands, in the same order, once each.
+ * The key-value state machine, implemented identically in TypeScript, Go and Rust. It keeps a count and a running checksum of
+ * the applied commands, so that a lost, duplicated or reordered command is detected.
  */
 
-import { bytesCodec, type Codec, type StateMachine } from 'quorate'
+import type { StateMachine } from 'quorate'
 
-/** Sets a value. The id tells whose command it is, to who waits for it. */
+/** Sets a key. The Go and Rust nodes use `id` to match an applied entry to its pending proposal. */
 export interface Command {
   readonly id: string
-  readonly set: string
-  readonly to: string
+  readonly key: string
+  readonly value: string
 }
 
-/** How far a machine is: those that have this in common are equal. */
-export interface Progress {
+/** Identifies the sequence of applied commands. */
+export interface Fingerprint {
   readonly count: number
-  readonly digest: number
+  readonly checksum: number
 }
 
-/** The machine as it stands in a snapshot. */
-export interface Image extends Progress {
-  /** By key, in order. */
+/** The full state, as stored in a snapshot. */
+export interface Dump extends Fingerprint {
+  /** Sorted by key. */
   readonly values: readonly (readonly [string, string])[]
 }
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
-/** A command as the bytes that are replicated. */
-export function encodeCommand({ id, set, to }: Command): Uint8Array {
-  return encoder.encode(JSON.stringify({ id, set, to }))
+export function encodeCommand({ id, key, value }: Command): Uint8Array {
+  return encoder.encode(JSON.stringify({ id, key, value }))
 }
 
-/** Commands are applied as bytes, since the checksum is one of bytes. */
-export const commandCodec: Codec<Uint8Array> = bytesCodec
-
+/** Takes commands as raw bytes, because the checksum covers their exact encoding. */
 export class InteropMachine implements StateMachine<Uint8Array, number, string, string> {
   readonly #values = new Map<string, string>()
   #count = 0
-  #digest = 0x811c9dc5
+  #checksum = 0x811c9dc5
 
   apply(command: Uint8Array): number {
-    const { set, to } = JSON.parse(decoder.decode(command)) as Command
-    this.#values.set(set, to)
+    const { key, value } = JSON.parse(decoder.decode(command)) as Command
+    this.#values.set(key, value)
     this.#count++
-    // FNV-1a, since it takes one line in each language.
-    for (const byte of command) this.#digest = Math.imul(this.#digest ^ byte, 0x01000193) >>> 0
+    // 32-bit FNV-1a.
+    for (const byte of command) this.#checksum = Math.imul(this.#checksum ^ byte, 0x01000193) >>> 0
     return this.#count
   }
 
@@ -53,24 +50,24 @@ export class InteropMachine implements StateMachine<Uint8Array, number, string, 
     return this.#values.get(key) ?? ''
   }
 
-  progress(): Progress {
-    return { count: this.#count, digest: this.#digest }
+  fingerprint(): Fingerprint {
+    return { count: this.#count, checksum: this.#checksum }
   }
 
-  image(): Image {
+  dump(): Dump {
     const values = [...this.#values].toSorted(([a], [b]) => (a < b ? -1 : 1))
-    return { ...this.progress(), values }
+    return { ...this.fingerprint(), values }
   }
 
   snapshot(): Uint8Array {
-    return encoder.encode(JSON.stringify(this.image()))
+    return encoder.encode(JSON.stringify(this.dump()))
   }
 
   restore(snapshot: Uint8Array): void {
-    const { count, digest, values } = JSON.parse(decoder.decode(snapshot)) as Image
+    const { count, checksum, values } = JSON.parse(decoder.decode(snapshot)) as Dump
     this.#values.clear()
     for (const [key, value] of values) this.#values.set(key, value)
     this.#count = count
-    this.#digest = digest
+    this.#checksum = checksum
   }
 }

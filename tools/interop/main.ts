@@ -1,52 +1,50 @@
-/**
- * `npm run interop`: nodes on quorate in one cluster with nodes on other implementations of Raft.
- * Exits with 0 if all went well, 1 if a build or a step failed, 2 if nothing could be run.
- */
+/** `npm run interop`: runs quorate nodes in one cluster with etcd-io/raft or raft-rs nodes. */
 
-import { helpText, readOptions, type Request } from './options.ts'
-import { BuildError, NotRun } from '../../test/support/compile.ts'
-import { build, type Implementation, type Language, nameOf } from './toolchains.ts'
+import { helpText, parseOptions, type ParsedOptions } from './options.ts'
+import { BuildError, UnavailableError } from '../../test/support/compile.ts'
+import { build, type Implementation, type Language, implementationName } from './toolchains.ts'
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
 process.exitCode = await main(process.argv.slice(2))
 
 async function main(args: readonly string[]): Promise<0 | 1 | 2> {
-  const request = readOptions(args)
-  if (request.kind === 'help') {
+  const options = parseOptions(args)
+  if (options.kind === 'help') {
     for (const line of helpText) print(line)
     return 0
   }
-  if (request.kind === 'error') return fail(request.message)
+  if (options.kind === 'error') return fail(options.message)
   const outcomes: ('passed' | 'failed' | 'not run')[] = []
-  for (const language of request.languages) outcomes.push(await half(language, request))
+  for (const language of options.languages) outcomes.push(await buildAndRun(language, options))
   if (outcomes.includes('failed')) return 1
   if (outcomes.includes('passed')) return 0
-  const names = request.languages.map(nameOf)
-  return fail(`nothing was run: see above what ${names.join(' and ')} need${names.length === 1 ? 's' : ''}`)
+  const names = options.languages.map(implementationName)
+  return fail(`no tests ran: could not build ${names.join(' or ')}`)
 }
 
-/** All that is done together with one implementation. */
-async function half(
+async function buildAndRun(
   language: Language,
-  request: Extract<Request, { kind: 'run' }>,
+  options: Extract<ParsedOptions, { kind: 'run' }>,
 ): Promise<'passed' | 'failed' | 'not run'> {
   let implementation: Implementation
   try {
-    print(`building the node on ${nameOf(language)}; the first time its packages are fetched and compiled`)
+    print(
+      `building the ${implementationName(language)} node (the first build downloads and compiles its dependencies)`,
+    )
     implementation = await build(language, (line) => print(`  ${line.trim()}`))
   } catch (error) {
     if (error instanceof BuildError) {
-      print(`FAILED  with ${nameOf(language)}: ${error.message}\n`)
+      print(`FAILED  with ${implementationName(language)}: ${error.message}\n`)
       return 'failed'
     }
-    if (!(error instanceof NotRun)) throw error
-    print(`not run  with ${nameOf(language)}: ${error.message}\n`)
+    if (!(error instanceof UnavailableError)) throw error
+    print(`not run  with ${implementationName(language)}: ${error.message}\n`)
     return 'not run'
   }
-  // The library is loaded when there is something to do with it.
-  const { perform } = await import('./perform.ts')
-  return (await perform(implementation, request, print)) ? 'passed' : 'failed'
+  // Imported lazily so that `--help` and error paths do not load the library.
+  const { runScenario } = await import('./runner.ts')
+  return (await runScenario(implementation, options, print)) ? 'passed' : 'failed'
 }
 
 function fail(message: string): 2 {

@@ -1,15 +1,12 @@
-/** A node of a mixed cluster, whatever it runs on. */
-
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from 'quorate'
-import type { Command, Image, Progress } from './machine.ts'
+import type { Command, Dump, Fingerprint } from './machine.ts'
 
-/** A step of a change of the membership. */
+/** One element of a configuration change. */
 export interface Change {
   readonly type: 'AddNode' | 'RemoveNode' | 'AddLearnerNode'
   readonly node: NodeId
 }
 
-/** A member at a glance. */
 export interface MemberStatus {
   readonly role: RoleName
   readonly term: Term
@@ -19,37 +16,37 @@ export interface MemberStatus {
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
   readonly confState: ConfState
-  /** How many joint memberships it has seen since it was started. */
-  readonly joints: number
-  /** How many snapshots of a leader it has installed since it was started. */
-  readonly installed: number
-  readonly machine: Progress
+  /** Joint configurations applied since the node started. */
+  readonly jointConfigs: number
+  /** Snapshots received from a leader since the node started. */
+  readonly snapshotsInstalled: number
+  readonly machine: Fingerprint
 }
 
-/** What can be asked of one. All of it rejects where it cannot be done, also because another node leads; nothing is tried twice. */
+/** A node of a mixed cluster, on any implementation. Methods reject on failure; the caller retries. */
 export interface Member {
   readonly id: NodeId
-  /** What it runs on, for people. */
-  readonly kind: string
+  /** Display name of the implementation. */
+  readonly implementation: string
+  /** True for etcd-io/raft and raft-rs nodes. */
   readonly isForeign: boolean
   readonly isRunning: boolean
-  /** Why it has ended by itself; null if it has not. */
-  readonly diedOf: string | null
-  /** Starts it, on what its disk holds. */
+  /** Why the node stopped unexpectedly, or null. */
+  readonly crashReason: string | null
+  /** Starts or restarts the node from its data directory. */
   start(): Promise<void>
-  /** Ends it without a word to the others: a process is killed, a node on quorate stops and hands nothing over. */
-  end(): Promise<void>
+  /** Stops the node abruptly, without transferring leadership. */
+  kill(): Promise<void>
   status(): Promise<MemberStatus>
-  /** The whole state. */
-  image(): Promise<Image>
-  /** Resolves when the command is applied where it was asked for, whoever leads. */
+  dump(): Promise<Dump>
+  /** Proposes a command and resolves when it is applied. A follower forwards it to the leader. */
   write(command: Command): Promise<void>
-  /** A linearizable read. */
+  /** Performs a linearizable read. */
   read(key: string): Promise<string>
-  /** Begins to hand leadership to a node; a foreign follower passes that on to the leader. */
-  transfer(to: NodeId): Promise<void>
-  /** On the leader: proposes a change, all steps in one entry. */
-  change(changes: readonly Change[]): Promise<void>
-  /** Makes a snapshot, and gives up the log before it. */
+  /** Starts a leadership transfer. A follower forwards the request to the leader. */
+  transferLeadership(to: NodeId): Promise<void>
+  /** Proposes all `changes` in one entry. Call it on the leader. */
+  changeConfig(changes: readonly Change[]): Promise<void>
+  /** Takes a snapshot, compacts the log and returns the snapshot index. */
   compact(): Promise<LogIndex>
 }

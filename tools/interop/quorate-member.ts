@@ -1,19 +1,18 @@
-/** A node on quorate: the driver, a log on disk, and the transport over the framed socket. */
+/** A member that runs quorate in this process: RaftNode with WalStorage and FramedTransport. */
 
 import { join } from 'node:path'
-import { type LogIndex, type NodeId, RaftNode } from 'quorate'
+import { bytesCodec, type LogIndex, type NodeId, RaftNode } from 'quorate'
 import { invariants } from 'quorate/testing'
 import type { Dialect } from 'quorate/codec'
 import { WalStorage } from 'quorate/wal'
 import { type AddressBook, FramedTransport, type Tap } from './framed-transport.ts'
-import { type Command, commandCodec, encodeCommand, type Image, InteropMachine } from './machine.ts'
+import { type Command, encodeCommand, type Dump, InteropMachine } from './machine.ts'
 import type { Change, Member, MemberStatus } from './member.ts'
 import { timing } from './timing.ts'
 
-/** What all nodes on quorate of a cluster have in common. */
-export interface QuorateSettings {
+export interface QuorateMemberOptions {
   readonly directory: string
-  readonly book: AddressBook
+  readonly addresses: AddressBook
   readonly dialect: Dialect
   readonly voters: readonly NodeId[]
   readonly tap: Tap
@@ -23,23 +22,23 @@ export interface QuorateSettings {
 type Node = RaftNode<Uint8Array, number, string, string>
 
 export class QuorateMember implements Member {
-  readonly kind = 'quorate'
+  readonly implementation = 'quorate'
   readonly isForeign = false
-  diedOf: string | null = null
+  crashReason: string | null = null
   readonly id: NodeId
-  readonly #settings: QuorateSettings
+  readonly #options: QuorateMemberOptions
   readonly #random: () => number
-  #luck: number | null = null
+  #timeoutFraction: number | null = null
   #node: Node | null = null
   #storage: WalStorage | null = null
   #machine = new InteropMachine()
-  #joints = 0
-  #installed = 0
+  #jointConfigs = 0
+  #snapshotsInstalled = 0
 
-  /** @param random - draws its election timeouts, unless they are {@link QuorateMember.load}ed */
-  constructor(id: NodeId, settings: QuorateSettings, random: () => number) {
+  /** @param random - randomizes election timeouts */
+  constructor(id: NodeId, options: QuorateMemberOptions, random: () => number) {
     this.id = id
-    this.#settings = settings
+    this.#options = options
     this.#random = random
   }
 
@@ -47,13 +46,13 @@ export class QuorateMember implements Member {
     return this.#node !== null
   }
 
-  /** Loads the dice that it draws its election timeouts with: 0 for the shortest, almost 1 for the longest, null for fair ones. */
-  load(luck: number | null): void {
-    this.#luck = luck
+  /** Fixes future election timeouts at a point in their range, from 0 (shortest) to just below 1. Null restores randomization. */
+  biasElectionTimeout(fraction: number | null): void {
+    this.#timeoutFraction = fraction
   }
 
   async start(): Promise<void> {
-    const { directory, book, dialect, voters, tap, log } = this.#settings
+    const { directory, addresses, dialect, voters, tap, log } = this.#options
     const path = join(directory, `node-${this.id}`)
     const machine = new InteropMachine()
     this.#storage = await WalStorage.open({
@@ -66,30 +65,30 @@ export class QuorateMember implements Member {
       id: this.id,
       stateMachine: machine,
       storage: this.#storage,
-      transport: new FramedTransport(book, dialect, tap),
+      transport: new FramedTransport(addresses, dialect, tap),
       bootstrap: voters.includes(this.id) ? { voters } : undefined,
-      codecs: { command: commandCodec },
+      codecs: { command: bytesCodec },
       heartbeatIntervalMs: timing.heartbeatIntervalMs,
       electionTimeoutMs: timing.electionTimeoutMs,
-      // Snapshots are made when the story wants one.
+      // The scenario takes snapshots explicitly.
       snapshots: false,
-      timeoutMs: timing.patienceMs,
-      log: ({ level, message }) => log(`node ${this.id}: ${level}: ${message}`),
-      raft: { random: () => this.#luck ?? this.#random(), invariants },
+      timeoutMs: timing.requestTimeoutMs,
+      logger: ({ level, message }) => log(`node ${this.id}: ${level}: ${message}`),
+      raft: { random: () => this.#timeoutFraction ?? this.#random(), invariants },
     })
-    this.#joints = 0
-    this.#installed = 0
+    this.#jointConfigs = 0
+    this.#snapshotsInstalled = 0
     node.on('membershipChanged', ({ confState }) => {
-      if (confState.votersOutgoing.length > 0) this.#joints++
+      if (confState.votersOutgoing.length > 0) this.#jointConfigs++
     })
-    this.diedOf = null
-    node.on('fatal', ({ error }) => (this.diedOf = error.message))
-    node.on('snapshotInstalled', () => this.#installed++)
+    this.crashReason = null
+    node.on('fatal', ({ error }) => (this.crashReason = error.message))
+    node.on('snapshotInstalled', () => this.#snapshotsInstalled++)
     this.#machine = machine
     this.#node = node
   }
 
-  async end(): Promise<void> {
+  async kill(): Promise<void> {
     const [node, storage] = [this.#node, this.#storage]
     this.#node = null
     await node?.stop({ transfer: false, timeoutMs: 1 })
@@ -97,7 +96,8 @@ export class QuorateMember implements Member {
   }
 
   status(): Promise<MemberStatus> {
-    const { role, term, leader, commit, applied, firstIndex, lastIndex, confState } = this.#running().status()
+    const { role, term, leader, commit, applied, firstIndex, lastIndex, confState } =
+      this.#runningNode().status()
     return Promise.resolve({
       role,
       term,
@@ -107,30 +107,30 @@ export class QuorateMember implements Member {
       firstIndex,
       lastIndex,
       confState,
-      joints: this.#joints,
-      installed: this.#installed,
-      machine: this.#machine.progress(),
+      jointConfigs: this.#jointConfigs,
+      snapshotsInstalled: this.#snapshotsInstalled,
+      machine: this.#machine.fingerprint(),
     })
   }
 
-  image(): Promise<Image> {
-    return Promise.resolve(this.#machine.image())
+  dump(): Promise<Dump> {
+    return Promise.resolve(this.#machine.dump())
   }
 
   async write(command: Command): Promise<void> {
-    await this.#running().propose(encodeCommand(command))
+    await this.#runningNode().propose(encodeCommand(command))
   }
 
   read(key: string): Promise<string> {
-    return this.#running().read(key)
+    return this.#runningNode().read(key)
   }
 
-  async transfer(to: NodeId): Promise<void> {
-    await this.#running().transferLeadership(to)
+  async transferLeadership(to: NodeId): Promise<void> {
+    await this.#runningNode().transferLeadership(to)
   }
 
-  async change(changes: readonly Change[]): Promise<void> {
-    const { voters, learners } = this.#running().status().confState
+  async changeConfig(changes: readonly Change[]): Promise<void> {
+    const { voters, learners } = this.#runningNode().status().confState
     const sets = { voters: new Set(voters), learners: new Set(learners) }
     for (const { type, node } of changes) {
       sets.voters.delete(node)
@@ -138,17 +138,17 @@ export class QuorateMember implements Member {
       if (type === 'AddNode') sets.voters.add(node)
       if (type === 'AddLearnerNode') sets.learners.add(node)
     }
-    await this.#running().changeMembership({
+    await this.#runningNode().changeMembership({
       replace: { voters: [...sets.voters], learners: [...sets.learners] },
     })
   }
 
   async compact(): Promise<LogIndex> {
-    const snapshot = await this.#running().snapshot()
+    const snapshot = await this.#runningNode().snapshot()
     return snapshot?.index ?? 0
   }
 
-  #running(): Node {
+  #runningNode(): Node {
     if (this.#node === null) throw new Error(`Node ${this.id} is not running`)
     return this.#node
   }

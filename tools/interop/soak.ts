@@ -1,185 +1,197 @@
 /**
- * After the story, everything at once and at random: nodes that are killed and come back, leadership that is handed about, voters
- * that are replaced by new ones on either implementation, snapshots, and writes and reads at every node all the while. At the end
- * all have to be equal, and nothing that was acknowledged may be missing.
+ * The soak test: random kills, restarts, leadership transfers, voter replacements and snapshots under continuous writes and
+ * reads. At the end, all state machines must be equal and contain every acknowledged write.
  */
 
-import { setTimeout as pause } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeId } from 'quorate'
 import type { Change, Member, MemberStatus } from './member.ts'
-import type { Stage } from './stage.ts'
-import { StepError, until } from './wait.ts'
+import type { Harness } from './harness.ts'
+import { StepError, waitFor } from './wait.ts'
 
-/** What was done. */
-interface Tally {
+interface Stats {
   writes: number
-  refused: number
+  failures: number
   reads: number
-  ends: number
+  kills: number
   transfers: number
-  replaced: number
+  replacements: number
   compactions: number
 }
 
-/** Plays for so many milliseconds. Answers how it went, in a sentence. */
-export async function soak(stage: Stage, milliseconds: number): Promise<string> {
-  const tally = { writes: 0, refused: 0, reads: 0, ends: 0, transfers: 0, replaced: 0, compactions: 0 }
-  const end = { isNear: false }
-  const before = await stage.group.agree()
-  // Five voters, so that one may be away while another is replaced.
-  for (const isForeign of [true, false]) await replace(stage, null, isForeign)
-  const writers = Array.from({ length: 6 }, (_, number) => writeOnAndOn(stage, number, tally, end))
-  const stop = performance.now() + milliseconds
-  try {
-    while (performance.now() < stop) await disturb(stage, tally)
-  } finally {
-    end.isNear = true
-    await Promise.all(writers)
+/** Runs the soak test and returns a one-line summary. */
+export async function soak(harness: Harness, durationMs: number): Promise<string> {
+  const stats: Stats = {
+    writes: 0,
+    failures: 0,
+    reads: 0,
+    kills: 0,
+    transfers: 0,
+    replacements: 0,
+    compactions: 0,
   }
-  const { confState } = await leading(stage)
-  for (const id of confState.voters) if (!stage.group.member(id).isRunning) await stage.group.start(id)
-  const after = await stage.group.check()
+  const controller = new AbortController()
+  const before = await harness.cluster.converge()
+  // Grow to five voters, so that the cluster tolerates two failures.
+  for (const isForeign of [true, false]) await addVoter(harness, null, isForeign)
+  const clients = Array.from({ length: 6 }, (_, clientId) =>
+    runClient(harness, clientId, stats, controller.signal),
+  )
+  const deadline = performance.now() + durationMs
+  try {
+    while (performance.now() < deadline) await runRandomAction(harness, stats)
+  } finally {
+    controller.abort()
+    await Promise.all(clients)
+  }
+  const { confState } = await leaderStatus(harness)
+  for (const id of confState.voters)
+    if (!harness.cluster.member(id).isRunning) await harness.cluster.start(id)
+  const after = await harness.cluster.verify()
   return (
-    `${tally.writes} writes acknowledged and ${tally.refused} not, ${tally.reads} reads, ${tally.ends} nodes killed or stopped, ` +
-    `${tally.transfers} transfers, ${tally.replaced} voters replaced, ${tally.compactions} snapshots, ` +
-    `${after.term - before.term} terms; at the end all are equal: log to ${after.index}, ` +
-    `${after.machine.count} commands, checksum ${after.machine.digest.toString(16)}`
+    `${stats.writes} writes, ${stats.reads} reads, ${stats.failures} failed requests, ${stats.kills} nodes killed, ` +
+    `${stats.transfers} transfers, ${stats.replacements} voters replaced, ${stats.compactions} snapshots, ` +
+    `${after.term - before.term} terms; converged at index ${after.index}, ` +
+    `${after.machine.count} commands, checksum ${after.machine.checksum.toString(16)}`
   )
 }
 
-/** Writes to a node that runs, each time another, and reads what it has written from yet another. */
-async function writeOnAndOn(
-  stage: Stage,
-  number: number,
-  tally: Tally,
-  end: { readonly isNear: boolean },
+/** Repeatedly writes through a random node and reads the value back through a random node. */
+async function runClient(
+  harness: Harness,
+  clientId: number,
+  stats: Stats,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { group } = stage
-  for (let count = 0; !end.isNear; count++) {
-    const [key, value] = [`soak ${number} ${count}`, `${count}`]
+  const { cluster } = harness
+  for (let count = 0; !signal.aborted; count++) {
+    const [key, value] = [`soak ${clientId} ${count}`, `${count}`]
     try {
-      const via = stage.pick(group.running)
-      await via.write({ id: `${via.id}-soak-${number}-${count}`, set: key, to: value })
-      group.acknowledged.set(key, value)
-      tally.writes++
-      const read = await stage.pick(group.running).read(key)
-      if (read !== value) throw new StepError(`"${key}" was acknowledged as ${value} and read as "${read}"`)
-      tally.reads++
+      const via = harness.pick(cluster.running)
+      await via.write({ id: `${via.id}-soak-${clientId}-${count}`, key, value })
+      cluster.acknowledged.set(key, value)
+      stats.writes++
+      const read = await harness.pick(cluster.running).read(key)
+      if (read !== value) throw new StepError(`Stale read of "${key}": expected "${value}", got "${read}"`)
+      stats.reads++
     } catch (error) {
       if (error instanceof StepError) throw error
-      // Whoever was asked is away, or nobody leads, or knows what became of it: that may be.
-      tally.refused++
+      // Requests are expected to fail while a node is down or there is no leader.
+      stats.failures++
     }
-    await pause(20)
+    await sleep(20)
   }
 }
 
-async function disturb(stage: Stage, tally: Tally): Promise<void> {
-  const { group } = stage
-  const [leader] = await leadingPair(stage)
-  const { voters } = (await leading(stage)).confState
-  const away = voters.filter((id) => !group.member(id).isRunning)
-  const here = voters.filter((id) => group.member(id).isRunning)
-  switch (stage.number(0, 6)) {
+async function runRandomAction(harness: Harness, stats: Stats): Promise<void> {
+  const { cluster } = harness
+  const [leader] = await findLeader(harness)
+  const { voters } = (await leaderStatus(harness)).confState
+  const stopped = voters.filter((id) => !cluster.member(id).isRunning)
+  const running = voters.filter((id) => cluster.member(id).isRunning)
+  switch (harness.randomInt(0, 6)) {
     case 0:
     case 1:
-      // Two of five may be away, not more.
-      if (away.length < 2) {
-        await group.member(stage.pick(here)).end()
-        tally.ends++
+      // Keep a quorum running.
+      if (stopped.length < 2) {
+        await cluster.member(harness.pick(running)).kill()
+        stats.kills++
       }
       break
     case 2:
-      if (away.length > 0) await group.start(stage.pick(away))
+      if (stopped.length > 0) await cluster.start(harness.pick(stopped))
       break
     case 3:
-      await attempt(() => leader.transfer(stage.pick(here)))
-      tally.transfers++
+      await attempt(() => leader.transferLeadership(harness.pick(running)))
+      stats.transfers++
       break
     case 4:
-      if (await attempt(() => group.member(stage.pick(here)).compact())) tally.compactions++
+      if (await attempt(() => cluster.member(harness.pick(running)).compact())) stats.compactions++
       break
     default:
-      for (const id of away) await group.start(id)
-      await replace(stage, chooseToLeave(stage, voters), stage.random() < 0.5)
-      tally.replaced++
+      for (const id of stopped) await cluster.start(id)
+      await addVoter(harness, pickVoterToRemove(harness, voters), harness.random() < 0.5)
+      stats.replacements++
   }
-  await pause(stage.number(0, 800))
+  await sleep(harness.randomInt(0, 800))
 }
 
-/** Of each implementation there is to be one at least. */
-function chooseToLeave(stage: Stage, voters: readonly NodeId[]): NodeId {
-  const kinds = [true, false].map((isForeign) =>
-    voters.filter((id) => stage.group.member(id).isForeign === isForeign),
+/** Picks a voter whose removal leaves at least one voter of each implementation. */
+function pickVoterToRemove(harness: Harness, voters: readonly NodeId[]): NodeId {
+  const byImplementation = [true, false].map((isForeign) =>
+    voters.filter((id) => harness.cluster.member(id).isForeign === isForeign),
   )
-  return stage.pick(kinds.filter((ids) => ids.length > 1).flat())
+  return harness.pick(byImplementation.filter((ids) => ids.length > 1).flat())
 }
 
-/** A new node becomes a voter, in place of another if one is named: as a learner first, then through a joint membership. */
-async function replace(stage: Stage, leaving: NodeId | null, isForeign: boolean): Promise<void> {
-  const { group } = stage
-  const joiner = stage.recruit(isForeign)
-  await group.start(joiner)
-  await change(stage, [{ type: 'AddLearnerNode', node: joiner }], ({ confState }) =>
+/** Adds a new node as a learner, then promotes it. If `leaving` is set, a joint change removes that voter at the same time. */
+async function addVoter(harness: Harness, leaving: NodeId | null, isForeign: boolean): Promise<void> {
+  const { cluster } = harness
+  const joiner = harness.createMember(isForeign)
+  await cluster.start(joiner)
+  await changeConfig(harness, [{ type: 'AddLearnerNode', node: joiner }], ({ confState }) =>
     confState.learners.includes(joiner),
   )
-  await until(`Node ${joiner} catches up`, async () => {
-    const [{ commit }, { applied }] = [await leading(stage), await group.statusOf(group.member(joiner))]
+  await waitFor(`node ${joiner} to catch up`, async () => {
+    const [{ commit }, { applied }] = [
+      await leaderStatus(harness),
+      await cluster.statusOf(cluster.member(joiner)),
+    ]
     return applied + 100 >= commit ? true : null
   })
   const changes: Change[] = [{ type: 'AddNode', node: joiner }]
   if (leaving !== null) {
     changes.push({ type: 'RemoveNode', node: leaving })
-    group.departing.add(leaving)
+    cluster.departing.add(leaving)
   }
-  await change(
-    stage,
+  await changeConfig(
+    harness,
     changes,
     ({ confState: { voters, votersOutgoing } }) =>
       voters.includes(joiner) &&
       votersOutgoing.length === 0 &&
       (leaving === null || !voters.includes(leaving)),
   )
-  if (leaving !== null) await group.member(leaving).end()
+  if (leaving !== null) await cluster.member(leaving).kill()
 }
 
-/** Asks whoever leads, until the change is there. */
-async function change(
-  stage: Stage,
+/** Proposes `changes` on the current leader until `isApplied` returns true. */
+async function changeConfig(
+  harness: Harness,
   changes: readonly Change[],
-  isThere: (status: MemberStatus) => boolean,
+  isApplied: (status: MemberStatus) => boolean,
 ): Promise<void> {
-  const { group } = stage
-  await until(`The change ${JSON.stringify(changes)}`, async () => {
-    const [leader, status] = await leadingPair(stage)
-    if (isThere(status)) return true
+  const { cluster } = harness
+  await waitFor(`the configuration change ${JSON.stringify(changes)}`, async () => {
+    const [leader, status] = await findLeader(harness)
+    if (isApplied(status)) return true
     if (status.confState.votersOutgoing.length > 0) return null
-    // A leader on raft-rs that applies its own removal panics as soon as it commits something: it has to hand over first.
-    const successor = status.confState.voters.find((id) => id !== leader.id && group.member(id).isRunning)
-    if (leader.isForeign && group.departing.has(leader.id) && successor !== undefined)
-      await attempt(() => leader.transfer(successor))
-    else await attempt(() => leader.change(changes))
+    // A raft-rs leader panics on the first commit after it applies its own removal, so transfer leadership first.
+    const successor = status.confState.voters.find((id) => id !== leader.id && cluster.member(id).isRunning)
+    if (leader.isForeign && cluster.departing.has(leader.id) && successor !== undefined)
+      await attempt(() => leader.transferLeadership(successor))
+    else await attempt(() => leader.changeConfig(changes))
     return null
   })
 }
 
-async function leading(stage: Stage): Promise<MemberStatus> {
-  return (await leadingPair(stage))[1]
+async function leaderStatus(harness: Harness): Promise<MemberStatus> {
+  return (await findLeader(harness))[1]
 }
 
-/** Who leads the latest term. */
-function leadingPair({ group }: Stage): Promise<readonly [Member, MemberStatus]> {
-  return until('Somebody leads', async () => {
-    const seen = await group.look()
+/** Waits for a leader in the highest term. */
+function findLeader({ cluster }: Harness): Promise<readonly [Member, MemberStatus]> {
+  return waitFor('a leader', async () => {
+    const seen = await cluster.statuses()
     const term = Math.max(...seen.map(([, status]) => status.term))
     return seen.find(([, status]) => status.role === 'leader' && status.term === term) ?? null
   })
 }
 
-/** What may fail: whoever is asked may not lead any more. */
-async function attempt(act: () => Promise<unknown>): Promise<boolean> {
+/** Returns whether an operation succeeded. Failures are expected, because the leader can change at any time. */
+async function attempt(operation: () => Promise<unknown>): Promise<boolean> {
   try {
-    await act()
+    await operation()
     return true
   } catch {
     return false

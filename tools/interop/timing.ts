@@ -1,8 +1,8 @@
-/** The times of all nodes, which are the same on each: what one takes for a silent leader, another must not take for a living one. */
+/** Timing parameters. All implementations use the same values, so that they agree on when a leader has failed. */
 
 const tickMs = 20
 const heartbeatTicks = 5
-// A second: on a machine that does much else a write to disk may take hundreds of milliseconds.
+// One second, because a disk write can take hundreds of milliseconds under load.
 const electionTicks = 50
 
 export const timing = {
@@ -11,6 +11,5 @@ export const timing = {
   electionTicks,
   heartbeatIntervalMs: tickMs * heartbeatTicks,
   electionTimeoutMs: tickMs * electionTicks,
-  /** How long one request to one node may take. */
-  patienceMs: 3000,
+  requestTimeoutMs: 3000,
 } as const

@@ -1,34 +1,32 @@
-/** The other implementations: what is needed for each, and how its node is built. */
+/** Builds the etcd-io/raft and raft-rs nodes. */
 
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Dialect } from 'quorate/codec'
-import { compile, type Recipe } from '../../test/support/compile.ts'
+import { compile, type BuildSpec } from '../../test/support/compile.ts'
 
-/** A language whose implementation can be a peer. */
 export type Language = 'go' | 'rust'
 
-/** A node of another implementation, ready to be run. */
+/** A compiled node of another Raft implementation. */
 export interface Implementation {
-  /** What it is, for people. */
   readonly name: string
   readonly dialect: Dialect
   readonly program: string
-  /** Arguments by which it works in another of its ways. */
-  readonly otherArgs: readonly string[]
+  /** Arguments that enable asynchronous storage writes; empty if the program has no such mode. */
+  readonly asyncArgs: readonly string[]
 }
 
-interface Toolchain extends Pick<Recipe, 'probe' | 'needs' | 'fetch'> {
+interface Toolchain extends Pick<BuildSpec, 'probe' | 'needs' | 'fetch'> {
   readonly name: string
   readonly dialect: Dialect
-  readonly otherArgs: readonly string[]
-  /** Builds into a folder. */
-  readonly build: (folder: string) => Recipe['command']
+  readonly asyncArgs: readonly string[]
+  /** Returns the build command for an output directory. */
+  readonly build: (folder: string) => BuildSpec['command']
   readonly program: string
 }
 
 const here = dirname(fileURLToPath(import.meta.url))
-/** Kept, so that what has been compiled once is not compiled again; not in node_modules, which `npm ci` removes. */
+/** Build cache. Kept outside node_modules, which `npm ci` deletes. */
 const cache = join(dirname(dirname(here)), '.interop')
 const exe = process.platform === 'win32' ? '.exe' : ''
 
@@ -39,8 +37,7 @@ const toolchains: Readonly<Record<Language, Toolchain>> = {
     probe: ['go', 'version'],
     needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
     fetch: ['go', 'mod', 'download'],
-    // Its writes can be asynchronous, which is another order of events inside.
-    otherArgs: ['--async'],
+    asyncArgs: ['--async'],
     build: (folder) => ['go', 'build', '-mod=readonly', '-o', join(folder, `node${exe}`), '.'],
     program: `node${exe}`,
   },
@@ -48,28 +45,23 @@ const toolchains: Readonly<Record<Language, Toolchain>> = {
     name: 'raft-rs',
     dialect: 'raft-rs',
     probe: ['cargo', '--version'],
-    needs: 'Rust with cargo on the PATH (https://rustup.rs; 1.95 was used)',
+    needs: 'Rust with cargo on the PATH (https://rustup.rs; tested with 1.95)',
     fetch: ['cargo', 'fetch', '--locked', '--color=never'],
-    otherArgs: [],
+    asyncArgs: [],
     build: (folder) => ['cargo', 'build', '--locked', '--color=never', '--target-dir', folder],
     program: join('debug', `interop-node${exe}`),
   },
 }
 
-/** What a language's implementation is called. */
-export function nameOf(language: Language): string {
+export function implementationName(language: Language): string {
   return toolchains[language].name
 }
 
-/**
- * Builds the node of another implementation; what the tools say goes to `progress`, line by line.
- * @throws NotRun if the tools are not there, or the packages are not to be had
- * @throws BuildError if our source does not compile
- */
-export async function build(language: Language, progress: (line: string) => void): Promise<Implementation> {
-  const { name, dialect, probe, needs, fetch, otherArgs, build: command, program } = toolchains[language]
+/** Builds the node for `language`. Throws the errors of {@link compile}. */
+export async function build(language: Language, log: (line: string) => void): Promise<Implementation> {
+  const { name, dialect, probe, needs, fetch, asyncArgs, build: command, program } = toolchains[language]
   const folder = join(cache, language)
   const source = join(here, language)
-  await compile({ source, folder, probe, needs, fetch, command: command(folder) }, progress)
-  return { name, dialect, program: join(folder, program), otherArgs }
+  await compile({ source, folder, probe, needs, fetch, command: command(folder) }, log)
+  return { name, dialect, program: join(folder, program), asyncArgs }
 }

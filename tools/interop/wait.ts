@@ -1,40 +1,39 @@
-/** Waiting for what has to happen: on conditions, within a time after which nobody would wait any longer. */
+import { setTimeout as sleep } from 'node:timers/promises'
 
-import { setTimeout as pause } from 'node:timers/promises'
+const timeoutMs = 60_000
+const pollIntervalMs = 20
 
-/** Milliseconds that something may take on a machine that has other things to do. */
-const patience = 60_000
-const every = 20
-
-/** A step of the story has failed. */
+/** Fails a step immediately, without a retry. */
 export class StepError extends Error {
   override readonly name = 'StepError'
 }
 
 /**
- * Asks again and again until the answer is not null.
- * @param look - answers null, or throws, as long as it has not happened; a {@link StepError} ends the waiting
- * @param missing - says what is the matter, when it was waited for too long
+ * Polls until the result is not null. Retries on any error except {@link StepError}.
+ * @param description - completes "waiting for ..." in the timeout error
+ * @param diagnostics - returns details to add to the timeout error
  */
-export async function until<T>(
-  what: string,
-  look: () => Promise<T | null>,
-  missing: () => string = () => '',
+export async function waitFor<T>(
+  description: string,
+  poll: () => Promise<T | null>,
+  diagnostics: () => string = () => '',
 ): Promise<T> {
-  const end = performance.now() + patience
-  let last = ''
+  const deadline = performance.now() + timeoutMs
+  let lastError = ''
   for (;;) {
     try {
-      const answer = await look()
-      if (answer !== null) return answer
+      const result = await poll()
+      if (result !== null) return result
     } catch (error) {
       if (error instanceof StepError) throw error
-      last = error instanceof Error ? error.message : String(error)
+      lastError = error instanceof Error ? error.message : String(error)
     }
-    if (performance.now() > end)
+    if (performance.now() > deadline)
       throw new StepError(
-        [`${what}: not within ${patience / 1000} seconds`, missing(), last].filter(Boolean).join('\n'),
+        [`Timed out after ${timeoutMs / 1000} s waiting for ${description}`, diagnostics(), lastError]
+          .filter(Boolean)
+          .join('\n'),
       )
-    await pause(every)
+    await sleep(pollIntervalMs)
   }
 }

@@ -1,39 +1,34 @@
-/** `npm run mutants`: puts each seeded bug into the sources, and lets the simulator or the tests of its part hunt for it. */
+/** `npm run mutants`: injects each seeded bug and checks that the simulator or a test suite detects it. */
 
-import { spawn } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { execFile, spawnSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { fileURLToPath } from 'node:url'
+import { parseArgs, promisify } from 'node:util'
 import { withNegatives } from '../../test/support/arguments.ts'
-import type { Hunt } from './hunt.ts'
-import { bundle, PatternError } from './plant.ts'
-import { bugsInParts } from './bugs-in-parts.ts'
-import { runSuites } from './suite.ts'
-import { type Mutant, mutants, type SuiteMutant } from './table.ts'
+import { type Mutant, mutants, type SuiteMutant } from './catalog.ts'
+import { bundle, InvalidMutantError } from './inject.ts'
+import type { Detection } from './search.ts'
 
-const all: readonly (Mutant | SuiteMutant)[] = [...mutants, ...bugsInParts]
+const root = fileURLToPath(new URL('../..', import.meta.url))
 
 const usage = `Usage: npm run mutants -- [MUTANT...] [--bases N] [--seeds N] [--seconds T] [--workers W] [--shrink]
 
-Puts each seeded bug (all, or those named) into the sources, and counts the simulator's seeds until one fails. Those of the log on
-disk, the connections and the driver (W, T, N) are looked for by the tests of these, once: there nothing depends on seeds.
+Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
+Mutants in the WAL, the TCP transport and RaftNode (W*, T*, N*) run once against the tests of that component instead.
 
-  --bases N     how many times, each with other seeds (20)
-  --seeds N     seeds after which the bug counts as not found (2000)
-  --seconds T   simulated seconds with faults for each seed (10)
-  --workers W   processes (one per core)
-  --shrink      shrink each run that fails, and count the events of what is left
+  --bases N     searches per mutant, each from a different base seed (default: 20)
+  --seeds N     maximum seeds per search (default: 2000)
+  --seconds T   simulated seconds of fault injection per seed (default: 10)
+  --workers W   parallel processes (default: one per core)
+  --shrink      shrink each failing run and report its number of events
 
-Exit code: 0 if every bug was found every time, 1 if not, 2 if the command line is wrong or a pattern does not match.`
+Exit code: 0 if every search detected its mutant, 1 if a mutant survived, 2 for invalid arguments or an invalid mutant.`
 
-/** What came of one bug. */
-interface Result {
-  readonly mutant: Mutant
-  readonly hunts: readonly Hunt[]
-}
-
-interface Limits {
+interface Options {
+  readonly help: boolean
+  readonly selected: typeof mutants
   readonly bases: number
   readonly seeds: number
   readonly seconds: number
@@ -41,147 +36,166 @@ interface Limits {
   readonly shrink: boolean
 }
 
+interface VitestReport {
+  readonly testResults: readonly {
+    readonly name: string
+    readonly message: string
+    readonly assertionResults: readonly {
+      readonly status: string
+      readonly fullName: string
+      readonly failureMessages: readonly string[]
+    }[]
+  }[]
+}
+
 class UsageError extends Error {}
 
 process.exitCode = await main()
 
 async function main(): Promise<0 | 1 | 2> {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
+  const tempDir = mkdtempSync(join(tmpdir(), 'quorate-mutants-'))
   try {
-    const { chosen, limits } = read(process.argv.slice(2))
-    if (chosen === null) {
-      process.stdout.write(`${usage}\n`)
+    const options = parseOptions(process.argv.slice(2))
+    if (options.help) {
+      print(usage)
       return 0
     }
-    process.stdout.write(`${row('mutant', 'found', 'median', 'most', 'events', 'by', 'the mistake')}\n`)
-    let survivors = 0
-    const events: number[] = []
-    for (const mutant of chosen) {
+    printRow('mutant', 'detected', 'median', 'max', 'events', 'detected by', 'description')
+    let killed = 0
+    const allEventCounts: number[] = []
+    for (const mutant of options.selected) {
       if ('suites' in mutant) {
-        const by = await runSuites(mutant, folder)
-        if (by === null) survivors++
-        process.stdout.write(
-          `${row(mutant.id, by === null ? '0/1' : '1/1', '-', '-', '-', 'test', mutant.what)}\n`,
+        const failedTest = runSuites(mutant, tempDir)
+        printRow(mutant.id, failedTest === null ? '0/1' : '1/1', '-', '-', '-', 'test', mutant.description)
+        if (failedTest === null) continue
+        print(`        ${failedTest}`)
+        killed++
+      } else {
+        const detections = await runSimulator(mutant, tempDir, options)
+        const seedCounts = detections.map(({ seedsTried }) => seedsTried)
+        const eventCounts = detections.flatMap(({ events }) => events ?? [])
+        printRow(
+          mutant.id,
+          `${detections.length}/${options.bases}`,
+          formatMedian(seedCounts),
+          seedCounts.length === 0 ? '-' : `${Math.max(...seedCounts)}`,
+          formatMedian(eventCounts),
+          [...new Set(detections.map(({ invariant }) => invariant))].sort().join(' '),
+          mutant.description,
         )
-        if (by !== null) process.stdout.write(`        ${by}\n`)
-        continue
+        allEventCounts.push(...eventCounts)
+        if (detections.length === options.bases) killed++
       }
-      const file = join(folder, `${mutant.id}.mjs`)
-      await bundle(mutant, file)
-      const result = { mutant, hunts: await hunts(file, limits) }
-      if (result.hunts.some(({ seeds }) => seeds === null)) survivors++
-      process.stdout.write(`${tell(result)}\n`)
-      events.push(...result.hunts.flatMap((one) => one.events ?? []))
     }
-    if (events.length > 0) process.stdout.write(`shrunk to ${median(events)} events (median)\n`)
-    process.stdout.write(`${chosen.length - survivors} of ${chosen.length} found every time\n`)
-    return survivors === 0 ? 0 : 1
+    if (allEventCounts.length > 0) print(`shrunk to ${formatMedian(allEventCounts)} events (median)`)
+    print(`${killed} of ${options.selected.length} mutants detected in every search`)
+    return killed === options.selected.length ? 0 : 1
   } catch (error) {
-    if (!(error instanceof PatternError || error instanceof UsageError)) throw error
+    if (!(error instanceof InvalidMutantError || error instanceof UsageError)) throw error
     process.stderr.write(`error: ${error.message}\n`)
     return 2
   } finally {
-    rmSync(folder, { recursive: true })
+    rmSync(tempDir, { recursive: true })
   }
 }
 
-function read(args: readonly string[]): { chosen: typeof all | null; limits: Limits } {
-  const flag = { type: 'string' } as const
+function parseOptions(args: readonly string[]): Options {
   const options = {
-    bases: flag,
-    seeds: flag,
-    seconds: flag,
-    workers: flag,
-    shrink: { type: 'boolean' },
-    help: { type: 'boolean', short: 'h' },
+    bases: { type: 'string', default: '20' },
+    seeds: { type: 'string', default: '2000' },
+    seconds: { type: 'string', default: '10' },
+    workers: { type: 'string', default: `${availableParallelism()}` },
+    shrink: { type: 'boolean', default: false },
+    help: { type: 'boolean', short: 'h', default: false },
   } as const
   let parsed
   try {
     parsed = parseArgs({ args: withNegatives(args), options, allowPositionals: true })
   } catch (error) {
-    throw new UsageError(error instanceof Error ? error.message.split(/\. |\n/, 1)[0] : String(error), {
-      cause: error,
-    })
+    throw new UsageError((error as Error).message.split(/\. |\n/, 1)[0], { cause: error })
   }
   const { values, positionals } = parsed
-  const unknown = positionals.find((id) => !all.some((mutant) => mutant.id === id))
+  const ids = mutants.map(({ id }) => id)
+  const unknown = positionals.find((id) => !ids.includes(id))
   if (unknown !== undefined)
-    throw new UsageError(`there is no mutant '${unknown}'; there are ${all.map(({ id }) => id).join(' ')}`)
-  const limits = {
-    bases: whole('--bases', values.bases, 20),
-    seeds: whole('--seeds', values.seeds, 2000),
-    seconds: whole('--seconds', values.seconds, 10),
-    workers: whole('--workers', values.workers, availableParallelism()),
-    shrink: values.shrink === true,
-  }
-  if (values.help === true) return { chosen: null, limits }
+    throw new UsageError(`Unknown mutant '${unknown}'; the mutants are ${ids.join(' ')}`)
   return {
-    chosen: positionals.length === 0 ? all : all.filter(({ id }) => positionals.includes(id)),
-    limits,
+    help: values.help,
+    selected: positionals.length === 0 ? mutants : mutants.filter(({ id }) => positionals.includes(id)),
+    bases: parseCount('--bases', values.bases),
+    seeds: parseCount('--seeds', values.seeds),
+    seconds: parseCount('--seconds', values.seconds),
+    workers: parseCount('--workers', values.workers),
+    shrink: values.shrink,
   }
 }
 
-function whole(name: string, text: string | undefined, usual: number): number {
-  if (text === undefined) return usual
+function parseCount(name: string, text: string): number {
   if (/^[1-9]\d{0,6}$/.test(text)) return Number(text)
-  throw new UsageError(`Expected ${name} to be a whole number >= 1, got '${text}'`)
+  throw new UsageError(`Expected ${name} to be an integer from 1 to 9999999, got '${text}'`)
 }
 
-async function hunts(file: string, limits: Limits): Promise<readonly Hunt[]> {
-  const { bases, workers } = limits
-  const results: Hunt[] = []
-  let next = 1
-  const work = async (): Promise<void> => {
-    while (next <= bases) {
-      const base = next++
-      results.push(await hunt(file, base * 1_000_000, limits))
+/** Runs one search per base seed and returns the results of the searches that found a failure. */
+async function runSimulator(mutant: Mutant, tempDir: string, options: Options): Promise<Detection[]> {
+  const { bases, seeds, seconds, workers, shrink } = options
+  const program = join(tempDir, `${mutant.id}.mjs`)
+  await bundle(mutant, program)
+  const detections: Detection[] = []
+  let nextBase = 1
+  const runWorker = async (): Promise<void> => {
+    while (nextBase <= bases) {
+      const firstSeed = nextBase++ * 1_000_000
+      const args = [firstSeed, seeds, seconds * 1000, shrink ? 1 : 0].map(String)
+      const { stdout } = await promisify(execFile)(process.execPath, [program, ...args])
+      const detection = JSON.parse(stdout) as Detection | null
+      if (detection !== null) detections.push(detection)
     }
   }
-  await Promise.all(Array.from({ length: workers }, work))
-  return results
+  await Promise.all(Array.from({ length: workers }, runWorker))
+  for (const { message } of detections) assertNoUndefinedName(mutant, message)
+  return detections
 }
 
-function hunt(file: string, first: number, { seeds, seconds, shrink }: Limits): Promise<Hunt> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(
-      process.execPath,
-      [file, `${first}`, `${seeds}`, `${seconds * 1000}`, shrink ? '1' : '0'],
-      {
-        stdio: ['ignore', 'pipe', 'inherit'],
-      },
-    )
-    let output = ''
-    child.stdout.on('data', (data: Buffer) => (output += data.toString()))
-    child.on('error', reject)
-    child.on('close', (code) => {
-      if (code === 0) resolve(JSON.parse(output) as Hunt)
-      else reject(new Error(`a hunt ended with code ${code}`))
-    })
+/** Runs the mutant's suites and returns the title of the first failing test, or null if all pass. */
+function runSuites(mutant: SuiteMutant, tempDir: string): string | null {
+  const { id, suites } = mutant
+  const reportFile = join(tempDir, `${id}.json`)
+  const vitest = join(root, 'node_modules/vitest/vitest.mjs')
+  const flags = ['--config=tools/mutants/vitest.config.ts', '--reporter=json', `--outputFile=${reportFile}`]
+  const { error } = spawnSync(process.execPath, [vitest, 'run', ...flags, ...suites], {
+    cwd: root,
+    env: { ...process.env, QUORATE_MUTANT: id },
+    stdio: 'ignore',
   })
+  if (error !== undefined) throw error
+  const { testResults } = JSON.parse(readFileSync(reportFile, 'utf8')) as VitestReport
+  const tests = testResults.flatMap(({ assertionResults }) => assertionResults)
+  const failed = tests.find(({ status }) => status === 'failed')
+  if (failed !== undefined) {
+    assertNoUndefinedName(mutant, failed.failureMessages.join('\n'))
+    return failed.fullName
+  }
+  if (!tests.some(({ status }) => status === 'passed'))
+    throw new InvalidMutantError(`${id}: no test ran: ${testResults[0]?.message ?? 'no test files found'}`)
+  return null
 }
 
-/** The one in the middle; undefined of none. */
-function median(numbers: readonly number[]): number | undefined {
-  return [...numbers].sort((a, b) => a - b)[numbers.length >> 1]
+/** Rejects a failure caused by a stale identifier in `replace`. Such a crash does not show that the bug was detected. */
+function assertNoUndefinedName({ id }: Mutant, failureMessage: string): void {
+  const match = /\S+ is not (?:defined|a function)/.exec(failureMessage)
+  if (match !== null)
+    throw new InvalidMutantError(`${id}: the mutated code uses an undefined name: ${match[0]}`)
 }
 
-function tell({ mutant, hunts: done }: Result): string {
-  const found = done.filter((one): one is Hunt & { seeds: number } => one.seeds !== null)
-  const counts = found.map(({ seeds }) => seeds).sort((a, b) => a - b)
-  const invariants = [...new Set(found.map(({ invariant }) => invariant))].sort().join(' ')
-  return row(
-    mutant.id,
-    `${found.length}/${done.length}`,
-    `${median(counts) ?? '-'}`,
-    `${counts.at(-1) ?? '-'}`,
-    `${median(done.flatMap(({ events }) => events ?? [])) ?? '-'}`,
-    invariants,
-    mutant.what,
-  )
+function formatMedian(values: readonly number[]): string {
+  return `${values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? '-'}`
 }
 
-function row(
-  ...[id = '', found = '', middle = '', most = '', events = '', by = '', what = '']: readonly string[]
-): string {
-  return `${id.padEnd(7)} ${found.padStart(7)} ${middle.padStart(7)} ${most.padStart(6)} ${events.padStart(7)}  ${by.padEnd(24)} ${what}`
+function printRow(...cells: readonly string[]): void {
+  const widths = [7, 9, 7, 6, 7, 28]
+  print(cells.map((cell, i) => cell.padEnd(widths[i] ?? 0)).join(' '))
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`)
 }

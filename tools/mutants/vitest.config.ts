@@ -1,16 +1,17 @@
-/** The tests of the suites of `bugs-in-parts.ts`, with the bug that `QUORATE_MUTANT` names in what they load. */
+/** Runs tests with the mutant named by the environment variable `QUORATE_MUTANT` injected. */
 
 import { readFileSync } from 'node:fs'
 import { relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
-import { bugsInParts } from './bugs-in-parts.ts'
-import { mutate } from './plant.ts'
+import { suiteMutants } from './catalog.ts'
+import { mutate } from './inject.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const id = process.env['QUORATE_MUTANT']
-const mutant = bugsInParts.find((one) => one.id === id)
-if (mutant === undefined) throw new Error(`QUORATE_MUTANT is '${id}', which is no bug in a part`)
+const mutant = suiteMutants.find((candidate) => candidate.id === id)
+if (mutant === undefined)
+  throw new Error(`Expected QUORATE_MUTANT to be the id of a suite mutant, got '${id}'`)
 
 export default defineConfig({
   root,

@@ -11,10 +11,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// order is a line that says what to do. Its answer has the same number.
-type order struct {
-	Number    uint64            `json:"number"`
-	Do        string            `json:"do"`
+// controlRequest is one JSON line on stdin. The response on stdout carries the same id.
+type controlRequest struct {
+	ID        uint64            `json:"id"`
+	Op        string            `json:"op"`
 	Addresses map[uint64]string `json:"addresses"`
 	Command   string            `json:"command"`
 	Key       string            `json:"key"`
@@ -33,78 +33,78 @@ type confState struct {
 	AutoLeave      bool     `json:"autoLeave"`
 }
 
-// readControl ends the process when its input ends: nobody is left to tell it anything.
+// readControl passes requests to the event loop. It exits the process at end of input, so the node never outlives its parent.
 func readControl(in io.Reader, n *node) {
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<24)
 	for lines.Scan() {
-		var one order
-		must(json.Unmarshal(lines.Bytes(), &one))
-		n.work <- func() { n.obey(one) }
+		var req controlRequest
+		must(json.Unmarshal(lines.Bytes(), &req))
+		n.work <- func() { n.handleControl(req) }
 	}
 	os.Exit(0)
 }
 
-var saying sync.Mutex
+var stdoutMu sync.Mutex
 
-func (n *node) say(what map[string]any) {
-	line, err := json.Marshal(what)
+func (n *node) printJSON(value map[string]any) {
+	line, err := json.Marshal(value)
 	must(err)
-	saying.Lock()
-	defer saying.Unlock()
+	stdoutMu.Lock()
+	defer stdoutMu.Unlock()
 	fmt.Println(string(line))
 }
 
-func (n *node) obey(one order) {
-	done := func(result any) { n.say(map[string]any{"number": one.Number, "result": result}) }
-	failed := func(why string) { n.say(map[string]any{"number": one.Number, "error": why}) }
-	after := func(err error, result any) {
+func (n *node) handleControl(req controlRequest) {
+	done := func(result any) { n.printJSON(map[string]any{"id": req.ID, "result": result}) }
+	fail := func(message string) { n.printJSON(map[string]any{"id": req.ID, "error": message}) }
+	finish := func(err error, result any) {
 		if err != nil {
-			failed(err.Error())
+			fail(err.Error())
 		} else {
 			done(result)
 		}
 	}
-	switch one.Do {
+	switch req.Op {
 	case "peers":
-		n.links.setAddresses(one.Addresses)
+		n.transport.setAddresses(req.Addresses)
 		done(true)
 	case "status":
 		done(n.status())
-	case "image":
-		done(n.machine.image())
+	case "dump":
+		done(n.machine.dump())
 	case "propose":
 		applied := func(_ *pb.Entry, count uint64) { done(count) }
-		if err := n.requests.propose(sealCommand([]byte(one.Command)), n, applied, failed); err != nil {
-			failed(err.Error())
+		if err := n.requests.propose(encodeCommand([]byte(req.Command)), n, applied, fail); err != nil {
+			fail(err.Error())
 		}
 	case "read":
-		n.requests.read(n, func() { done(n.machine.values[one.Key]) }, failed)
+		n.requests.read(n, func() { done(n.machine.values[req.Key]) }, fail)
 	case "transfer":
-		n.raw.TransferLeader(one.To)
+		n.raw.TransferLeader(req.To)
 		done(true)
 	case "change":
-		change, err := n.change(one)
+		change, err := n.change(req)
 		if err == nil {
 			err = n.raw.ProposeConfChange(change)
 		}
-		after(err, true)
+		finish(err, true)
 	case "snapshot":
 		index, err := n.takeSnapshot()
-		after(err, index)
+		finish(err, index)
 	default:
-		failed("there is no such order: " + one.Do)
+		fail("unknown operation: " + req.Op)
 	}
 }
 
-func (n *node) change(one order) (*pb.ConfChangeV2, error) {
+func (n *node) change(req controlRequest) (*pb.ConfChangeV2, error) {
 	change := &pb.ConfChangeV2{}
-	for _, single := range one.Changes {
-		kind, isKnown := map[string]pb.ConfChangeType{
+	for _, single := range req.Changes {
+		kind, ok := map[string]pb.ConfChangeType{
 			"AddNode": pb.ConfChangeAddNode, "RemoveNode": pb.ConfChangeRemoveNode, "AddLearnerNode": pb.ConfChangeAddLearnerNode,
 		}[single.Type]
-		if !isKnown {
-			return nil, fmt.Errorf("there is no such change: %s", single.Type)
+		if !ok {
+			return nil, fmt.Errorf("unknown change type: %s", single.Type)
 		}
 		change.Changes = append(change.Changes, &pb.ConfChangeSingle{Type: kind.Enum(), NodeId: new(single.Node)})
 	}
@@ -127,15 +127,15 @@ func (n *node) status() map[string]any {
 		"firstIndex": first,
 		"lastIndex":  last,
 		"confState": confState{
-			list(state.GetVoters()), list(state.GetVotersOutgoing()), list(state.GetLearners()), list(state.GetLearnersNext()), state.GetAutoLeave(),
+			nonNil(state.GetVoters()), nonNil(state.GetVotersOutgoing()), nonNil(state.GetLearners()), nonNil(state.GetLearnersNext()), state.GetAutoLeave(),
 		},
-		"joints":    n.joints,
-		"installed": n.installed,
-		"machine":   map[string]any{"count": n.machine.count, "digest": n.machine.digest},
+		"jointConfigs":       n.jointConfigs,
+		"snapshotsInstalled": n.snapshotsInstalled,
+		"machine":            map[string]any{"count": n.machine.count, "checksum": n.machine.checksum},
 	}
 }
 
-// list is never null in JSON.
-func list(ids []uint64) []uint64 {
+// nonNil copies ids so that an empty list encodes as [] instead of null.
+func nonNil(ids []uint64) []uint64 {
 	return append([]uint64{}, ids...)
 }

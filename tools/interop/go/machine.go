@@ -5,48 +5,47 @@ import (
 	"sort"
 )
 
-// command is what is written: a value under a key. The id tells whose it is.
+// command sets a key. ID matches an applied entry to its pending proposal.
 type command struct {
-	ID  string `json:"id"`
-	Set string `json:"set"`
-	To  string `json:"to"`
+	ID    string `json:"id"`
+	Key   string `json:"key"`
+	Value string `json:"value"`
 }
 
-// machine is the replicated state, the same as in ../machine.ts: values, how many commands were applied, and a checksum of
-// all of them in their order.
+// machine is the key-value state machine. It must behave exactly like ../machine.ts.
 type machine struct {
-	values map[string]string
-	count  uint64
-	digest uint32
-	// header is what quorate's driver has put before its snapshot, to be put there again.
+	values   map[string]string
+	count    uint64
+	checksum uint32
+	// header is the RaftNode header of the last restored snapshot. New snapshots carry it unchanged.
 	header []byte
 }
 
-// image is the machine as it stands in a snapshot.
-type image struct {
-	Count  uint64      `json:"count"`
-	Digest uint32      `json:"digest"`
-	Values [][2]string `json:"values"`
+// dump is the full state, as stored in a snapshot.
+type dump struct {
+	Count    uint64      `json:"count"`
+	Checksum uint32      `json:"checksum"`
+	Values   [][2]string `json:"values"`
 }
 
 func newMachine() *machine {
-	return &machine{values: map[string]string{}, digest: 0x811c9dc5, header: emptyHeader}
+	return &machine{values: map[string]string{}, checksum: 0x811c9dc5, header: emptyHeader}
 }
 
-// apply returns how many commands there have been.
+// apply returns the decoded command and the number of commands applied so far.
 func (m *machine) apply(bytes []byte) (command, uint64) {
-	var one command
-	must(json.Unmarshal(bytes, &one))
-	m.values[one.Set] = one.To
+	var cmd command
+	must(json.Unmarshal(bytes, &cmd))
+	m.values[cmd.Key] = cmd.Value
 	m.count++
 	for _, b := range bytes {
-		m.digest = (m.digest ^ uint32(b)) * 0x01000193
+		m.checksum = (m.checksum ^ uint32(b)) * 0x01000193
 	}
-	return one, m.count
+	return cmd, m.count
 }
 
-func (m *machine) image() image {
-	result := image{Count: m.count, Digest: m.digest, Values: [][2]string{}}
+func (m *machine) dump() dump {
+	result := dump{Count: m.count, Checksum: m.checksum, Values: [][2]string{}}
 	for key, value := range m.values {
 		result.Values = append(result.Values, [2]string{key, value})
 	}
@@ -55,21 +54,21 @@ func (m *machine) image() image {
 }
 
 func (m *machine) snapshot() []byte {
-	body, err := json.Marshal(m.image())
+	body, err := json.Marshal(m.dump())
 	must(err)
-	return sealSnapshot(m.header, body)
+	return encodeSnapshot(m.header, body)
 }
 
 func (m *machine) restore(data []byte) error {
-	header, body, err := openSnapshot(data)
+	header, body, err := decodeSnapshot(data)
 	if err != nil {
 		return err
 	}
-	var stored image
+	var stored dump
 	if err := json.Unmarshal(body, &stored); err != nil {
 		return err
 	}
-	m.header, m.count, m.digest, m.values = header, stored.Count, stored.Digest, map[string]string{}
+	m.header, m.count, m.checksum, m.values = header, stored.Count, stored.Checksum, map[string]string{}
 	for _, pair := range stored.Values {
 		m.values[pair[0]] = pair[1]
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"log"
-	"math"
 	"slices"
 	"time"
 
@@ -11,28 +10,28 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// node drives a RawNode. All of it happens in run; whatever comes from elsewhere is handed in as a function.
+// node drives a RawNode from the event loop in run. Other goroutines submit functions through work.
 type node struct {
-	options  options
-	raw      *raft.RawNode
-	storage  *raft.MemoryStorage
-	disk     *journal
-	machine  *machine
-	links    *links
-	requests *requests
-	work     chan func()
-	// appends are writes of the asynchronous mode, done in order by a goroutine of their own.
+	options   options
+	raw       *raft.RawNode
+	storage   *raft.MemoryStorage
+	disk      *wal
+	machine   *machine
+	transport *transport
+	requests  *requests
+	work      chan func()
+	// appends queues storage writes for appendLoop in asynchronous mode.
 	appends   chan *pb.Message
 	confState *pb.ConfState
 	applied   uint64
-	// What was seen: memberships that were joint, and snapshots that were installed.
-	joints, installed int
+	// Counters reported by status.
+	jointConfigs, snapshotsInstalled int
 }
 
-func newNode(o options, disk *journal, storage *raft.MemoryStorage) (*node, error) {
+func newNode(o options, disk *wal, storage *raft.MemoryStorage) (*node, error) {
 	n := &node{options: o, storage: storage, disk: disk, machine: newMachine(), confState: &pb.ConfState{}}
 	n.work, n.appends = make(chan func(), 1024), make(chan *pb.Message, 1024)
-	n.links, n.requests = newLinks(o.id, n), newRequests()
+	n.transport, n.requests = newTransport(o.id, n), newRequests()
 	snapshot, err := storage.Snapshot()
 	if err != nil {
 		return nil, err
@@ -51,7 +50,7 @@ func newNode(o options, disk *journal, storage *raft.MemoryStorage) (*node, erro
 		AsyncStorageWrites: o.async,
 		MaxSizePerMsg:      1 << 20,
 		MaxInflightMsgs:    256,
-		// As quorate has it: see docs/reference/interop.md.
+		// These match quorate's defaults. See docs/reference/interop.md.
 		CheckQuorum:    true,
 		PreVote:        true,
 		ReadOnlyOption: raft.ReadOnlySafe,
@@ -62,26 +61,26 @@ func newNode(o options, disk *journal, storage *raft.MemoryStorage) (*node, erro
 
 func (n *node) run() {
 	if n.options.async {
-		go n.writeInOrder()
+		go n.appendLoop()
 	}
 	ticker := time.NewTicker(n.options.tick)
 	for {
 		select {
-		case act := <-n.work:
-			act()
+		case task := <-n.work:
+			task()
 		case <-ticker.C:
 			n.raw.Tick()
 			n.requests.expire(time.Now())
 		}
 		for n.raw.HasReady() {
-			n.handle(n.raw.Ready())
+			n.handleReady(n.raw.Ready())
 		}
-		n.includeNewMembers()
+		n.snapshotIfMembersAdded()
 	}
 }
 
-// includeNewMembers makes a snapshot when somebody has joined since the last one: a new member takes none that it is not in.
-func (n *node) includeNewMembers() {
+// snapshotIfMembersAdded keeps the snapshot usable for new members: a node rejects a snapshot whose configuration omits it.
+func (n *node) snapshotIfMembersAdded() {
 	last, err := n.storage.Snapshot()
 	must(err)
 	known := last.GetMetadata().GetConfState()
@@ -94,28 +93,28 @@ func (n *node) includeNewMembers() {
 	}
 }
 
-func (n *node) handle(ready raft.Ready) {
+func (n *node) handleReady(ready raft.Ready) {
 	if n.options.async {
 		for _, m := range ready.Messages {
 			n.dispatch(m)
 		}
-		n.requests.confirmed(ready.ReadStates, n)
+		n.requests.confirmReads(ready.ReadStates, n)
 		return
 	}
 	must(n.disk.write(n.storage, ready.HardState, ready.Entries, ready.Snapshot))
 	for _, m := range ready.Messages {
-		n.links.send(m)
+		n.transport.send(m)
 	}
 	if !raft.IsEmptySnap(ready.Snapshot) {
 		must(n.restore(ready.Snapshot))
-		n.installed++
+		n.snapshotsInstalled++
 	}
 	n.apply(ready.CommittedEntries)
-	n.requests.confirmed(ready.ReadStates, n)
+	n.requests.confirmReads(ready.ReadStates, n)
 	n.raw.Advance(ready)
 }
 
-// dispatch does what a message of the asynchronous mode asks for: some of them are for this node's own disk and machine.
+// dispatch routes a message in asynchronous mode to the WAL, the state machine or a peer.
 func (n *node) dispatch(m *pb.Message) {
 	switch m.GetTo() {
 	case raft.LocalAppendThread:
@@ -124,18 +123,18 @@ func (n *node) dispatch(m *pb.Message) {
 		n.apply(m.GetEntries())
 		n.respond(m.GetResponses())
 	default:
-		n.links.send(m)
+		n.transport.send(m)
 	}
 }
 
-func (n *node) writeInOrder() {
+func (n *node) appendLoop() {
 	for m := range n.appends {
 		state := &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 		must(n.disk.write(n.storage, state, m.GetEntries(), m.GetSnapshot()))
 		n.work <- func() {
 			if !raft.IsEmptySnap(m.GetSnapshot()) {
 				must(n.restore(m.GetSnapshot()))
-				n.installed++
+				n.snapshotsInstalled++
 			}
 			n.respond(m.GetResponses())
 		}
@@ -147,7 +146,7 @@ func (n *node) respond(responses []*pb.Message) {
 		if m.GetTo() == n.options.id {
 			_ = n.raw.Step(m)
 		} else {
-			n.links.send(m)
+			n.transport.send(m)
 		}
 	}
 }
@@ -165,36 +164,36 @@ func (n *node) apply(entries []*pb.Entry) {
 		case pb.EntryConfChange:
 			change := &pb.ConfChange{}
 			must(proto.Unmarshal(entry.GetData(), change))
-			n.changed(n.raw.ApplyConfChange(change))
+			n.setConfState(n.raw.ApplyConfChange(change))
 		case pb.EntryConfChangeV2:
 			change := &pb.ConfChangeV2{}
 			must(proto.Unmarshal(entry.GetData(), change))
-			n.changed(n.raw.ApplyConfChange(change))
+			n.setConfState(n.raw.ApplyConfChange(change))
 		}
 		n.applied = entry.GetIndex()
 	}
-	n.requests.reached(n)
+	n.requests.serveReads(n)
 }
 
 func (n *node) applyCommand(entry *pb.Entry) {
-	// An entry without data is the one that a leader begins its term with; who takes part is for quorate's own nodes.
-	if data := entry.GetData(); len(data) == 0 || data[0] == participants {
+	// Skip a new leader's empty entry and RaftNode's internal entries.
+	if data := entry.GetData(); len(data) == 0 || data[0] == seenMembersKind {
 		return
 	}
-	bytes, err := openCommand(entry.GetData())
+	bytes, err := decodeCommand(entry.GetData())
 	must(err)
-	one, count := n.machine.apply(bytes)
-	n.requests.applied(one.ID, entry, count)
+	cmd, count := n.machine.apply(bytes)
+	n.requests.resolve(cmd.ID, entry, count)
 }
 
-func (n *node) changed(state *pb.ConfState) {
+func (n *node) setConfState(state *pb.ConfState) {
 	n.confState = state
 	if len(state.GetVotersOutgoing()) > 0 {
-		n.joints++
+		n.jointConfigs++
 	}
 }
 
-// takeSnapshot makes one of what is applied, and gives up the log before it.
+// takeSnapshot snapshots the applied state, compacts the log and returns the snapshot index.
 func (n *node) takeSnapshot() (uint64, error) {
 	if last, err := n.storage.Snapshot(); err != nil || last.GetMetadata().GetIndex() >= n.applied {
 		return last.GetMetadata().GetIndex(), err
@@ -209,16 +208,16 @@ func (n *node) takeSnapshot() (uint64, error) {
 	})
 }
 
-// received is called by the links.
-func (n *node) received(m *pb.Message) {
+// The transport calls the following four methods from its own goroutines.
+
+func (n *node) onMessage(m *pb.Message) {
 	n.work <- func() {
-		// What raft refuses is late, or of somebody who is no member.
+		// Step errors, such as a response from a removed peer, are safe to ignore.
 		_ = n.raw.Step(m)
 	}
 }
 
-// lost is called by the links: raft may repeat the message.
-func (n *node) lost(m *pb.Message) {
+func (n *node) onDropped(m *pb.Message) {
 	n.work <- func() {
 		n.raw.ReportUnreachable(m.GetTo())
 		if m.GetType() == pb.MsgSnap {
@@ -227,19 +226,15 @@ func (n *node) lost(m *pb.Message) {
 	}
 }
 
-// snapshotSent is called by the links.
-func (n *node) snapshotSent(to uint64) {
+func (n *node) onSnapshotSent(to uint64) {
 	n.work <- func() { n.raw.ReportSnapshot(to, raft.SnapshotFinish) }
 }
 
-// asked is called by the links: a quorate node wants to have something proposed.
-func (n *node) asked(question []byte, answer func([]byte)) {
-	n.work <- func() { n.requests.question(question, answer, n) }
+func (n *node) onRequest(request []byte, respond func([]byte)) {
+	n.work <- func() { n.requests.handleForwarded(request, respond, n) }
 }
 
-func (n *node) lead() (leader uint64, isSelf bool) {
+func (n *node) leader() (leader uint64, isSelf bool) {
 	status := n.raw.BasicStatus()
 	return status.Lead, status.RaftState == raft.StateLeader
 }
-
-const never = uint64(math.MaxUint64)

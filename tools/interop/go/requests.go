@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -12,14 +13,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// patience is how long a request waits here. Whoever asked asks again.
-const patience = 2 * time.Second
+// unconfirmed is the index of a read that the leader has not confirmed yet.
+const unconfirmed = uint64(math.MaxUint64)
 
-// requests are what somebody waits for: commands until they are applied, reads until they may be answered.
+const requestTimeout = 2 * time.Second
+
+// requests tracks pending proposals and reads.
 type requests struct {
 	proposals map[string]*proposal
 	reads     map[string]*read
-	// nonce tells the reads of this life from those of an earlier one.
+	// nonce keeps read contexts unique across restarts.
 	nonce uint64
 	count uint64
 }
@@ -27,116 +30,115 @@ type requests struct {
 type proposal struct {
 	deadline time.Time
 	done     func(entry *pb.Entry, count uint64)
-	failed   func(why string)
+	fail     func(message string)
 }
 
 type read struct {
 	deadline time.Time
-	// index is what has to be applied first, as soon as the leader has said so.
-	index  uint64
-	done   func()
-	failed func(why string)
+	// index must be applied before the read is served.
+	index uint64
+	done  func()
+	fail  func(message string)
 }
 
 func newRequests() *requests {
 	return &requests{proposals: map[string]*proposal{}, reads: map[string]*read{}, nonce: rand.Uint64()}
 }
 
-// propose hands a sealed command to raft, which passes it on if another node leads.
-func (r *requests) propose(sealed []byte, n *node, done func(*pb.Entry, uint64), failed func(string)) error {
-	plain, err := openCommand(sealed)
+// propose submits an encoded command. On a follower, raft forwards it to the leader.
+func (r *requests) propose(data []byte, n *node, done func(*pb.Entry, uint64), fail func(string)) error {
+	payload, err := decodeCommand(data)
 	if err != nil {
 		return err
 	}
-	var one command
-	if err := json.Unmarshal(plain, &one); err != nil {
+	var cmd command
+	if err := json.Unmarshal(payload, &cmd); err != nil {
 		return err
 	}
-	if err := n.raw.Propose(sealed); err != nil {
+	if err := n.raw.Propose(data); err != nil {
 		return err
 	}
-	r.proposals[one.ID] = &proposal{time.Now().Add(patience), done, failed}
+	r.proposals[cmd.ID] = &proposal{time.Now().Add(requestTimeout), done, fail}
 	return nil
 }
 
-func (r *requests) applied(id string, entry *pb.Entry, count uint64) {
-	if one := r.proposals[id]; one != nil {
+func (r *requests) resolve(id string, entry *pb.Entry, count uint64) {
+	if pending := r.proposals[id]; pending != nil {
 		delete(r.proposals, id)
-		one.done(entry, count)
+		pending.done(entry, count)
 	}
 }
 
-// read asks the leader, by whichever way raft takes, up to where a read has to see.
-func (r *requests) read(n *node, done func(), failed func(string)) {
+// read starts a linearizable read using ReadIndex.
+func (r *requests) read(n *node, done func(), fail func(string)) {
 	r.count++
 	context := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.nonce), r.count)
-	r.reads[string(context)] = &read{time.Now().Add(patience), never, done, failed}
+	r.reads[string(context)] = &read{time.Now().Add(requestTimeout), unconfirmed, done, fail}
 	n.raw.ReadIndex(context)
 }
 
-func (r *requests) confirmed(states []raft.ReadState, n *node) {
+func (r *requests) confirmReads(states []raft.ReadState, n *node) {
 	for _, state := range states {
-		if one := r.reads[string(state.RequestCtx)]; one != nil {
-			one.index = state.Index
+		if pending := r.reads[string(state.RequestCtx)]; pending != nil {
+			pending.index = state.Index
 		}
 	}
-	r.reached(n)
+	r.serveReads(n)
 }
 
-// reached answers the reads that what is applied is enough for.
-func (r *requests) reached(n *node) {
-	for context, one := range r.reads {
-		if one.index <= n.applied {
+// serveReads completes the reads whose index has been applied.
+func (r *requests) serveReads(n *node) {
+	for context, pending := range r.reads {
+		if pending.index <= n.applied {
 			delete(r.reads, context)
-			one.done()
+			pending.done()
 		}
 	}
 }
 
 func (r *requests) expire(now time.Time) {
-	for id, one := range r.proposals {
-		if now.After(one.deadline) {
+	for id, pending := range r.proposals {
+		if now.After(pending.deadline) {
 			delete(r.proposals, id)
-			one.failed("it was not applied in time")
+			pending.fail("proposal timed out")
 		}
 	}
-	for context, one := range r.reads {
-		if now.After(one.deadline) {
+	for context, pending := range r.reads {
+		if now.After(pending.deadline) {
 			delete(r.reads, context)
-			one.failed("no leader has confirmed the read in time")
+			pending.fail("read timed out")
 		}
 	}
 }
 
-// question answers a quorate node that wants this one, as the leader, to propose something: when it is known what came of all
-// of it.
-func (r *requests) question(question []byte, answer func([]byte), n *node) {
-	entries, err := openQuestion(question)
+// handleForwarded proposes the entries that a quorate follower forwarded and responds when each has an outcome.
+func (r *requests) handleForwarded(request []byte, respond func([]byte), n *node) {
+	entries, err := decodeProposals(request)
 	if err != nil {
-		answer(refusedQuestion("invalid-conf-change", err.Error()))
+		respond(encodeRejected("invalid-conf-change", err.Error(), raft.None))
 		return
 	}
-	parts, left := make([][]byte, len(entries)), len(entries)
-	for at, sealed := range entries {
-		r.proposeFor(sealed, n, func(part []byte) {
-			parts[at] = part
-			if left--; left == 0 {
-				answer(bytes.Join(parts, nil))
+	outcomes, remaining := make([][]byte, len(entries)), len(entries)
+	for i, data := range entries {
+		r.proposeForwarded(data, n, func(outcome []byte) {
+			outcomes[i] = outcome
+			if remaining--; remaining == 0 {
+				respond(bytes.Join(outcomes, nil))
 			}
 		})
 	}
 }
 
-func (r *requests) proposeFor(sealed []byte, n *node, end func([]byte)) {
-	leader, isSelf := n.lead()
+func (r *requests) proposeForwarded(data []byte, n *node, complete func([]byte)) {
+	leader, isSelf := n.leader()
 	if !isSelf {
-		end(refused("not-leader", fmt.Sprintf("node %d does not lead", n.options.id), leader))
+		complete(encodeRejected("not-leader", fmt.Sprintf("node %d is not the leader", n.options.id), leader))
 		return
 	}
 	done := func(entry *pb.Entry, count uint64) {
-		end(answered(entry.GetIndex(), entry.GetTerm(), fmt.Append(nil, count)))
+		complete(encodeApplied(entry.GetIndex(), entry.GetTerm(), fmt.Append(nil, count)))
 	}
-	if err := r.propose(sealed, n, done, func(why string) { end(unknown(why)) }); err != nil {
-		end(refused("no-leader", err.Error(), leader))
+	if err := r.propose(data, n, done, func(message string) { complete(encodeUnknown(message)) }); err != nil {
+		complete(encodeRejected("no-leader", err.Error(), leader))
 	}
 }

@@ -1,8 +1,8 @@
-//! Orders on the standard input, a line of JSON each, and answers with the same number on the standard output.
+//! The control protocol: one JSON request per line on stdin, and a response with the same id on stdout.
 
 use crate::envelope;
 use crate::node::{Event, Node};
-use crate::requests::Whom;
+use crate::requests::Origin;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2};
 use raft::{StateRole, Storage};
 use serde::{Deserialize, Serialize};
@@ -12,9 +12,9 @@ use std::io::BufRead;
 use std::sync::mpsc::Sender;
 
 #[derive(Deserialize)]
-pub struct Order {
-    number: u64,
-    r#do: String,
+pub struct ControlRequest {
+    id: u64,
+    op: String,
     #[serde(default)]
     addresses: HashMap<u64, String>,
     #[serde(default)]
@@ -33,57 +33,57 @@ struct Change {
     node: u64,
 }
 
-/// Ends the process when its input ends: nobody is left to tell it anything.
+/// Passes requests to the event loop. Exits the process at end of input, so the node never outlives its parent.
 pub fn read(events: &Sender<Event>) {
     for line in std::io::stdin().lock().lines() {
-        let order = serde_json::from_str(&line.expect("a line")).expect("an order");
-        let _ = events.send(Event::Ordered(order));
+        let request = serde_json::from_str(&line.expect("failed to read stdin")).expect("invalid control request");
+        let _ = events.send(Event::Control(request));
     }
     std::process::exit(0);
 }
 
-pub fn say(what: &Value) {
-    println!("{what}");
+pub fn print_json(value: &Value) {
+    println!("{value}");
 }
 
-pub fn done(number: u64, result: &impl Serialize) {
-    say(&json!({ "number": number, "result": result }));
+pub fn respond(id: u64, result: &impl Serialize) {
+    print_json(&json!({ "id": id, "result": result }));
 }
 
-pub fn failed(number: u64, why: &str) {
-    say(&json!({ "number": number, "error": why }));
+pub fn respond_error(id: u64, message: &str) {
+    print_json(&json!({ "id": id, "error": message }));
 }
 
-pub fn obey(node: &mut Node, order: Order) {
-    let number = order.number;
-    match order.r#do.as_str() {
+pub fn handle(node: &mut Node, request: ControlRequest) {
+    let id = request.id;
+    match request.op.as_str() {
         "peers" => {
-            node.links.set_addresses(order.addresses);
-            done(number, &true);
+            node.transport.set_addresses(request.addresses);
+            respond(id, &true);
         }
-        "status" => done(number, &status(node)),
-        "image" => done(number, &node.machine.image()),
+        "status" => respond(id, &status(node)),
+        "dump" => respond(id, &node.machine.dump()),
         "propose" => {
-            let sealed = envelope::seal_command(order.command.as_bytes());
-            if let Err((why, _)) = node.propose(&sealed, Whom::Order(number)) {
-                failed(number, &why);
+            let data = envelope::encode_command(request.command.as_bytes());
+            if let Err(message) = node.propose(&data, Origin::Control(id)) {
+                respond_error(id, &message);
             }
         }
         "read" => {
-            let context = node.requests.read(number, order.key);
+            let context = node.requests.read(id, request.key);
             node.raw.read_index(context);
         }
         "transfer" => {
-            node.raw.transfer_leader(order.to);
-            done(number, &true);
+            node.raw.transfer_leader(request.to);
+            respond(id, &true);
         }
-        "change" => match change(&order.changes).map(|change| node.raw.propose_conf_change(Vec::new(), change)) {
-            Ok(Ok(())) => done(number, &true),
-            Ok(Err(error)) => failed(number, &error.to_string()),
-            Err(why) => failed(number, &why),
+        "change" => match change(&request.changes).map(|change| node.raw.propose_conf_change(Vec::new(), change)) {
+            Ok(Ok(())) => respond(id, &true),
+            Ok(Err(error)) => respond_error(id, &error.to_string()),
+            Err(message) => respond_error(id, &message),
         },
-        "snapshot" => done(number, &node.take_snapshot()),
-        other => failed(number, &format!("there is no such order: {other}")),
+        "snapshot" => respond(id, &node.take_snapshot()),
+        other => respond_error(id, &format!("unknown operation: {other}")),
     }
 }
 
@@ -95,7 +95,7 @@ fn change(changes: &[Change]) -> Result<ConfChangeV2, String> {
             "AddNode" => ConfChangeType::AddNode,
             "RemoveNode" => ConfChangeType::RemoveNode,
             "AddLearnerNode" => ConfChangeType::AddLearnerNode,
-            other => return Err(format!("there is no such change: {other}")),
+            other => return Err(format!("unknown change type: {other}")),
         });
         result.mut_changes().push(single);
     }
@@ -116,8 +116,8 @@ fn status(node: &Node) -> Value {
         "leader": raft.leader_id,
         "commit": raft.raft_log.committed,
         "applied": node.applied,
-        "firstIndex": node.raw.store().first_index().expect("an index"),
-        "lastIndex": node.raw.store().last_index().expect("an index"),
+        "firstIndex": node.raw.store().first_index().expect("failed to read the log bounds"),
+        "lastIndex": node.raw.store().last_index().expect("failed to read the log bounds"),
         "confState": {
             "voters": state.get_voters(),
             "votersOutgoing": state.get_voters_outgoing(),
@@ -125,8 +125,8 @@ fn status(node: &Node) -> Value {
             "learnersNext": state.get_learners_next(),
             "autoLeave": state.auto_leave,
         },
-        "joints": node.joints,
-        "installed": node.installed,
-        "machine": { "count": node.machine.count, "digest": node.machine.digest },
+        "jointConfigs": node.joint_configs,
+        "snapshotsInstalled": node.snapshots_installed,
+        "machine": { "count": node.machine.count, "checksum": node.machine.checksum },
     })
 }

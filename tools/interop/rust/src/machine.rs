@@ -1,48 +1,47 @@
-//! The replicated state, the same as in ../../machine.ts: values, how many commands were applied, and a checksum of all of them
-//! in their order.
+//! The key-value state machine. It must behave exactly like ../../machine.ts.
 
 use crate::envelope;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// A value under a key. The id tells whose it is.
+/// Sets a key. `id` matches an applied entry to its pending proposal.
 #[derive(Deserialize)]
 pub struct Command {
     pub id: String,
-    pub set: String,
-    pub to: String,
+    pub key: String,
+    pub value: String,
 }
 
 pub struct Machine {
     values: BTreeMap<String, String>,
     pub count: u64,
-    pub digest: u32,
-    /// What quorate's driver has put before its snapshot, to be put there again.
+    pub checksum: u32,
+    /// The RaftNode header of the last restored snapshot. New snapshots carry it unchanged.
     header: Vec<u8>,
 }
 
-/// The machine as it stands in a snapshot.
+/// The full state, as stored in a snapshot.
 #[derive(Serialize, Deserialize)]
-pub struct Image {
+pub struct Dump {
     count: u64,
-    digest: u32,
+    checksum: u32,
     values: Vec<(String, String)>,
 }
 
 impl Default for Machine {
     fn default() -> Machine {
-        Machine { values: BTreeMap::new(), count: 0, digest: 0x811c_9dc5, header: envelope::EMPTY_HEADER.to_vec() }
+        Machine { values: BTreeMap::new(), count: 0, checksum: 0x811c_9dc5, header: envelope::EMPTY_HEADER.to_vec() }
     }
 }
 
 impl Machine {
-    /// Answers whose command it was, and how many there have been.
+    /// Returns the command's id and the number of commands applied so far.
     pub fn apply(&mut self, bytes: &[u8]) -> (String, u64) {
-        let Command { id, set, to } = serde_json::from_slice(bytes).expect("a command");
-        self.values.insert(set, to);
+        let Command { id, key, value } = serde_json::from_slice(bytes).expect("invalid command");
+        self.values.insert(key, value);
         self.count += 1;
         for byte in bytes {
-            self.digest = (self.digest ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+            self.checksum = (self.checksum ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
         }
         (id, self.count)
     }
@@ -51,18 +50,18 @@ impl Machine {
         self.values.get(key).cloned().unwrap_or_default()
     }
 
-    pub fn image(&self) -> Image {
+    pub fn dump(&self) -> Dump {
         let values = self.values.iter().map(|(key, value)| (key.clone(), value.clone())).collect();
-        Image { count: self.count, digest: self.digest, values }
+        Dump { count: self.count, checksum: self.checksum, values }
     }
 
     pub fn snapshot(&self) -> Vec<u8> {
-        envelope::seal_snapshot(&self.header, &serde_json::to_vec(&self.image()).expect("JSON"))
+        envelope::encode_snapshot(&self.header, &serde_json::to_vec(&self.dump()).expect("failed to encode state"))
     }
 
     pub fn restore(&mut self, data: &[u8]) {
-        let (header, body) = envelope::open_snapshot(data).expect("a snapshot");
-        let Image { count, digest, values } = serde_json::from_slice(body).expect("a snapshot's JSON");
-        *self = Machine { values: values.into_iter().collect(), count, digest, header: header.to_vec() };
+        let (header, body) = envelope::decode_snapshot(data).expect("invalid snapshot");
+        let Dump { count, checksum, values } = serde_json::from_slice(body).expect("invalid snapshot body");
+        *self = Machine { values: values.into_iter().collect(), count, checksum, header: header.to_vec() };
     }
 }

@@ -1,15 +1,15 @@
-//! A complete small node on the crate raft, which joins a cluster of quorate nodes: `npm run interop`.
+//! A minimal raft-rs node that joins a cluster of quorate nodes in `npm run interop`.
 //!
-//! It keeps its log on disk, carries messages over the framed socket of ../../framing.ts, and does what it is told on its
-//! standard input, a line of JSON each: control.rs. What is committed is quorate's own envelope around a command: envelope.rs.
+//! It persists its log (wal.rs), exchanges messages over TCP (transport.rs), uses RaftNode's entry and snapshot
+//! encodings (envelope.rs), and is controlled by JSON lines on stdin (control.rs).
 
 mod control;
 mod envelope;
-mod journal;
-mod link;
 mod machine;
 mod node;
 mod requests;
+mod transport;
+mod wal;
 
 use std::{net::TcpListener, path::Path, sync::mpsc, thread, time::Duration};
 
@@ -17,7 +17,7 @@ pub struct Options {
     pub id: u64,
     pub listen: String,
     pub data: String,
-    /// The first voters; none for a node that is to be added.
+    /// The initial voters. Empty to join an existing cluster.
     pub voters: Vec<u64>,
     pub tick: Duration,
     pub heartbeat: usize,
@@ -25,37 +25,37 @@ pub struct Options {
 }
 
 fn main() {
-    let options = read_options();
-    let path = Path::new(&options.data).join(format!("node-{}.journal", options.id));
-    let mut journal = journal::Journal::open(&path).expect("a journal");
+    let options = parse_options();
+    let path = Path::new(&options.data).join(format!("node-{}.wal", options.id));
+    let mut wal = wal::Wal::open(&path).expect("failed to open the WAL");
     if !options.voters.is_empty() {
-        journal.bootstrap(&options.voters).expect("a journal that can be written");
+        wal.bootstrap(&options.voters).expect("WAL write failed");
     }
-    let listener = TcpListener::bind(&options.listen).expect("an address to listen at");
-    let port = listener.local_addr().expect("an address").port();
+    let listener = TcpListener::bind(&options.listen).expect("bind failed");
+    let port = listener.local_addr().expect("no local address").port();
     let (events, inbox) = mpsc::channel();
-    let links = link::Links::new(options.id, events.clone());
-    let for_links = events.clone();
-    thread::spawn(move || link::accept(&listener, &for_links));
+    let transport = transport::Transport::new(options.id, events.clone());
+    let transport_events = events.clone();
+    thread::spawn(move || transport::accept(&listener, &transport_events));
     thread::spawn(move || control::read(&events));
-    let mut node = node::Node::new(options, journal, links);
-    control::say(&serde_json::json!({ "listening": port }));
+    let mut node = node::Node::new(options, wal, transport);
+    control::print_json(&serde_json::json!({ "listening": port }));
     node.run(&inbox);
 }
 
-/// `--name=value`, as often as wanted.
-fn read_options() -> Options {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let value = |name: &str, usual: &str| -> String {
-        let mut found = words.iter().filter_map(|word| word.strip_prefix(name)?.strip_prefix('='));
-        found.next().unwrap_or(usual).to_owned()
+/// Parses arguments of the form `--name=value`.
+fn parse_options() -> Options {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let value = |name: &str, default: &str| -> String {
+        let mut found = args.iter().filter_map(|arg| arg.strip_prefix(name)?.strip_prefix('='));
+        found.next().unwrap_or(default).to_owned()
     };
-    let number = |name: &str, usual: &str| -> u64 { value(name, usual).parse().expect(name) };
+    let number = |name: &str, default: &str| -> u64 { value(name, default).parse().expect(name) };
     Options {
         id: number("--id", "0"),
         listen: value("--listen", "127.0.0.1:0"),
         data: value("--data", "."),
-        voters: value("--voters", "").split(',').filter(|id| !id.is_empty()).map(|id| id.parse().expect("an id")).collect(),
+        voters: value("--voters", "").split(',').filter(|id| !id.is_empty()).map(|id| id.parse().expect("invalid voter id")).collect(),
         tick: Duration::from_millis(number("--tick-ms", "20")),
         heartbeat: number("--heartbeat", "5") as usize,
         election: number("--election", "25") as usize,

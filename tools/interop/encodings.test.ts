@@ -1,6 +1,6 @@
 /**
- * The bytes of quorate's driver that programs in other languages read and write: docs/reference/interop.md, go/envelope.go and
- * rust/src/envelope.rs have them too, and change with them.
+ * Pins the RaftNode encodings that other implementations read and write. When one changes, update docs/reference/interop.md,
+ * go/envelope.go and rust/src/envelope.rs.
  */
 
 import { MemStorage } from 'quorate'
@@ -15,15 +15,15 @@ const bytes = (...parts: readonly (number | string)[]): Uint8Array =>
   Buffer.concat(parts.map((part) => (typeof part === 'number' ? Uint8Array.of(part) : Buffer.from(part))))
 const long = 'x'.repeat(300)
 
-test('an entry is a byte 0 and the command', () => {
+test('encodes a command entry as kind 0 followed by the command', () => {
   expect([...sealCommand(bytes('ab'), null)]).toEqual([...bytes(0, 'ab')])
 })
 
-test('an entry of the driver itself is a byte 4 and the members that have taken part', () => {
+test('encodes a seen-members entry as kind 4 followed by the node ids', () => {
   expect([...sealPresent([1, 300])]).toEqual([...bytes(4, 1, 0xac, 0x02)])
 })
 
-test('a snapshot is a prefix, a header with what the driver remembers, and what the state machine has written', async () => {
+test('encodes a snapshot as magic bytes, a header and the state machine data', async () => {
   const snapshotOf = async (
     addresses: Map<number, string>,
     participants = new Set<number>(),
@@ -52,27 +52,27 @@ test('a snapshot is a prefix, a header with what the driver remembers, and what 
   ])
 })
 
-describe('a question to the leader', () => {
-  test('is a byte 0 and entries, each with its length before it', () => {
-    const question = encodeProposals([{ data: bytes(0, 'ab') }, { data: bytes(long) }])
-    expect([...question]).toEqual([...bytes(0, 3, 0, 'ab', 0xac, 0x02, long)])
+describe('forwarded requests', () => {
+  test('encodes proposals as kind 0 followed by length-prefixed entries', () => {
+    const request = encodeProposals([{ data: bytes(0, 'ab') }, { data: bytes(long) }])
+    expect([...request]).toEqual([...bytes(0, 3, 0, 'ab', 0xac, 0x02, long)])
   })
 
-  test('is answered with what came of each', () => {
-    const answers = decodeProposed(
-      bytes(0, 0xac, 0x02, 7, 1, '5', 3, 10, 'not-leader', 2, 'no', 2, 4, 3, 'why'),
+  test('decodes one outcome per proposal from a response', () => {
+    const outcomes = decodeProposed(
+      bytes(0, 0xac, 0x02, 7, 1, '5', 3, 10, 'not-leader', 2, 'no', 2, 4, 3, 'err'),
       3,
     )
-    expect(answers).toMatchObject([
+    expect(outcomes).toMatchObject([
       { outcome: { type: 'result', result: new TextEncoder().encode('5') }, index: 300, term: 7 },
       { code: 'ERR_REFUSED', reason: 'not-leader', leader: 2 },
       { code: 'ERR_OUTCOME_UNKNOWN' },
     ])
   })
 
-  test('of another kind is refused as a whole', () => {
-    const answer = bytes(3, 17, 'invalid-conf-change', 2, 'no', 0)
-    expect(() => decodeAnswer(answer, 3)).toThrow(
+  test('decodes the rejection of a control request', () => {
+    const response = bytes(3, 19, 'invalid-conf-change', 2, 'no', 0)
+    expect(() => decodeAnswer(response, 3)).toThrow(
       expect.objectContaining({ code: 'ERR_REFUSED', reason: 'invalid-conf-change', leader: null }),
     )
   })

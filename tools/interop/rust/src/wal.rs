@@ -1,6 +1,6 @@
-//! The log on disk: everything that was ever written, in order. Read again, it gives what raft asks its storage for.
+//! An append-only write-ahead log. Replaying it rebuilds the in-memory state that backs `Storage`.
 //!
-//! A record is its kind, the length of what follows in four bytes, and a protobuf.
+//! A record is a kind byte, a big-endian u32 length and a protobuf message.
 
 use crate::machine::Machine;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
@@ -11,24 +11,24 @@ use std::path::Path;
 
 const HARD_STATE: u8 = 1;
 const ENTRY: u8 = 2;
-/// A snapshot that takes the place of the log.
-const INSTALLED: u8 = 3;
-/// A snapshot of this node's own: the log begins behind it.
-const MADE: u8 = 4;
+/// Replaces the entire log.
+const INSTALLED_SNAPSHOT: u8 = 3;
+/// Compacts the log up to the snapshot index.
+const LOCAL_SNAPSHOT: u8 = 4;
 
-pub struct Journal {
+pub struct Wal {
     file: File,
     pending: Vec<u8>,
     hard_state: HardState,
     snapshot: Snapshot,
-    /// Those behind the snapshot.
+    /// The entries after the snapshot index.
     entries: Vec<Entry>,
 }
 
-impl Journal {
-    pub fn open(path: &Path) -> io::Result<Journal> {
+impl Wal {
+    pub fn open(path: &Path) -> io::Result<Wal> {
         let file = OpenOptions::new().create(true).truncate(false).read(true).write(true).open(path)?;
-        let mut journal = Journal {
+        let mut wal = Wal {
             file,
             pending: Vec::new(),
             hard_state: HardState::default(),
@@ -36,33 +36,33 @@ impl Journal {
             entries: Vec::new(),
         };
         let mut bytes = Vec::new();
-        journal.file.read_to_end(&mut bytes)?;
-        let end = journal.replay(&bytes)?;
-        // What a crash has cut off was never said to be durable.
-        journal.file.set_len(end as u64)?;
-        journal.file.seek(SeekFrom::Start(end as u64))?;
-        Ok(journal)
+        wal.file.read_to_end(&mut bytes)?;
+        let end = wal.replay(&bytes)?;
+        // Discard a torn last record. It was never acknowledged.
+        wal.file.set_len(end as u64)?;
+        wal.file.seek(SeekFrom::Start(end as u64))?;
+        Ok(wal)
     }
 
-    /// Answers where the last whole record ends.
+    /// Loads the records and returns the end offset of the last complete one.
     fn replay(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut at = 0;
-        while let Some(head) = bytes.get(at..at + 5) {
-            let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
-            let Some(body) = bytes.get(at + 5..at + 5 + length) else { break };
-            match head[0] {
+        let mut offset = 0;
+        while let Some(header) = bytes.get(offset..offset + 5) {
+            let length = u32::from_be_bytes([header[1], header[2], header[3], header[4]]) as usize;
+            let Some(body) = bytes.get(offset + 5..offset + 5 + length) else { break };
+            match header[0] {
                 HARD_STATE => self.hard_state = parse(body)?,
-                ENTRY => self.put(parse(body)?),
-                INSTALLED => self.install(parse(body)?),
-                MADE => self.compact(parse(body)?),
-                kind => return Err(io::Error::other(format!("a record of kind {kind}"))),
+                ENTRY => self.append(parse(body)?),
+                INSTALLED_SNAPSHOT => self.install(parse(body)?),
+                LOCAL_SNAPSHOT => self.compact(parse(body)?),
+                kind => return Err(io::Error::other(format!("unknown record kind {kind}"))),
             }
-            at += 5 + length;
+            offset += 5 + length;
         }
-        Ok(at)
+        Ok(offset)
     }
 
-    /// Makes the first snapshot of a group, the same on each of its first members, unless there is something already.
+    /// Writes the same initial snapshot and hard state as RaftNode, unless a snapshot already exists.
     pub fn bootstrap(&mut self, voters: &[u64]) -> io::Result<()> {
         if self.snapshot.get_metadata().index > 0 {
             return Ok(());
@@ -76,10 +76,10 @@ impl Journal {
         self.write(Some(&state), &[], Some(&first))
     }
 
-    /// Makes all of it durable, and part of the state.
+    /// Persists the snapshot, entries and hard state, then updates the in-memory state.
     pub fn write(&mut self, state: Option<&HardState>, entries: &[Entry], snapshot: Option<&Snapshot>) -> io::Result<()> {
         if let Some(snapshot) = snapshot {
-            self.record(INSTALLED, snapshot)?;
+            self.record(INSTALLED_SNAPSHOT, snapshot)?;
         }
         for entry in entries {
             self.record(ENTRY, entry)?;
@@ -92,7 +92,7 @@ impl Journal {
             self.install(snapshot.clone());
         }
         for entry in entries {
-            self.put(entry.clone());
+            self.append(entry.clone());
         }
         if let Some(state) = state {
             self.hard_state = state.clone();
@@ -100,26 +100,26 @@ impl Journal {
         Ok(())
     }
 
-    /// What is known to be committed, which need not be durable.
+    /// Updates the commit index in memory only.
     pub fn commit(&mut self, index: u64) {
         self.hard_state.commit = index;
     }
 
-    /// Keeps a snapshot of this node's own and gives up the log before it.
+    /// Persists a local snapshot and compacts the in-memory log.
     pub fn write_snapshot(&mut self, snapshot: Snapshot) -> io::Result<()> {
-        self.record(MADE, &snapshot)?;
+        self.record(LOCAL_SNAPSHOT, &snapshot)?;
         self.sync()?;
         self.compact(snapshot);
         Ok(())
     }
 
-    pub fn newest(&self) -> &Snapshot {
+    pub fn latest_snapshot(&self) -> &Snapshot {
         &self.snapshot
     }
 
-    fn put(&mut self, entry: Entry) {
-        let at = entry.index - self.snapshot.get_metadata().index - 1;
-        self.entries.truncate(at as usize);
+    fn append(&mut self, entry: Entry) {
+        let offset = entry.index - self.snapshot.get_metadata().index - 1;
+        self.entries.truncate(offset as usize);
         self.entries.push(entry);
     }
 
@@ -155,7 +155,7 @@ fn parse<M: protobuf::Message>(body: &[u8]) -> io::Result<M> {
     Ok(M::parse_from_bytes(body)?)
 }
 
-impl Storage for Journal {
+impl Storage for Wal {
     fn initial_state(&self) -> Result<RaftState> {
         let conf_state: ConfState = self.snapshot.get_metadata().get_conf_state().clone();
         Ok(RaftState::new(self.hard_state.clone(), conf_state))

@@ -1,0 +1,650 @@
+/**
+ * The seeded bugs: realistic protocol mistakes, each written as a search-and-replace on one source file.
+ *
+ * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. The others are in the core or its simulated
+ * environment.
+ */
+
+export interface Mutant {
+  readonly id: string
+  readonly description: string
+  /** Path relative to the repository root. */
+  readonly file: string
+  /** Source text to replace. Must occur exactly once in the file. */
+  readonly find: string
+  readonly replace: string
+}
+
+/** A mutant in code that the simulator does not run. */
+export interface SuiteMutant extends Mutant {
+  /** Test files and directories. At least one of their tests must fail. */
+  readonly suites: readonly string[]
+}
+
+const raft = 'src/core/raft/'
+
+const simulatorMutants: readonly Mutant[] = [
+  // Replication, elections and reads.
+  {
+    id: 'M01',
+    description: 'the leader commits entries from an earlier term by counting replicas (figure 8)',
+    file: `${raft}commit.ts`,
+    find: 'raft.log.term(quorumIndex) === raft.term',
+    replace: 'raft.log.term(quorumIndex) <= raft.term',
+  },
+  {
+    id: 'M02',
+    description: 'a vote is sent before it is durable',
+    file: `${raft}election.ts`,
+    find: 'raft.outbox.sendAfterPersist({ type, from: raft.id, to: m.from, term, reject, committed })',
+    replace: 'raft.outbox.send({ type, from: raft.id, to: m.from, term, reject, committed })',
+  },
+  {
+    id: 'M03',
+    description: 'term and vote are not written atomically',
+    file: 'src/sim/env/disk.ts',
+    find: '    this.#visible.apply(record)\n    this.#pending.push(record)\n',
+    replace: `    const before = this.#visible.hardState
+    this.#visible.apply(record)
+    if (record.kind === 'write' && record.hardState !== null && before !== null)
+      this.#pending.push({ kind: 'write', hardState: { ...record.hardState, term: before.term }, entries: [], snapshot: null })
+    this.#pending.push(record)
+`,
+  },
+  {
+    id: 'M04',
+    description: 'stepping down clears the vote of the current term',
+    file: `${raft}transitions.ts`,
+    find: "  setRole(raft, { name: 'follower', leader })",
+    replace: "  raft.vote = null\n  setRole(raft, { name: 'follower', leader })",
+  },
+  {
+    id: 'M05',
+    description: 'the up-to-date check compares only log lengths',
+    file: `${raft}election.ts`,
+    find: 'return candidate.term > own.term || (candidate.term === own.term && candidate.index >= own.index)',
+    replace: 'return candidate.index >= own.index',
+  },
+  {
+    id: 'M06',
+    description: 'a follower keeps conflicting entries',
+    file: `${raft}append-entries.ts`,
+    find: '  if (conflict === null) return\n',
+    replace: '  if (conflict === null || conflict <= log.lastIndex) return\n',
+  },
+  {
+    id: 'M07',
+    description: 'a delayed append truncates matching entries',
+    file: `${raft}append-entries.ts`,
+    find: 'const conflict = log.findConflict(entries)',
+    replace: 'const conflict = entries.find(({ index }) => index > log.committed)?.index ?? null',
+  },
+  {
+    id: 'M08',
+    description: 'a follower advances its commit index past the last entry of the append',
+    file: `${raft}append-entries.ts`,
+    find: 'commitTo(raft, Math.min(m.commit, lastNew))',
+    replace: 'commitTo(raft, Math.min(m.commit, log.lastIndex))',
+  },
+  {
+    id: 'M09',
+    description: 'a heartbeat carries a commit index above the match index of the follower',
+    file: `${raft}heartbeat.ts`,
+    find: 'const commit = Math.min(progress.match, raft.log.committed)',
+    replace: 'const commit = raft.log.committed',
+  },
+  {
+    id: 'M10',
+    description: 'entries are acknowledged before they are durable',
+    file: `${raft}append-entries.ts`,
+    find: '  acknowledge(raft, m, lastNew)\n',
+    replace:
+      "  raft.outbox.send({ type: 'MsgAppResp', from: raft.id, to: m.from, term: raft.term, session: m.session, reject: false, match: lastNew })\n",
+  },
+  {
+    id: 'M11',
+    description: 'the leader counts itself toward a quorum before its entries are durable',
+    file: `${raft}replication.ts`,
+    find: '  // With synchronous writes, `advance`',
+    replace:
+      '  if (leader.selfAckDue && leader.progress.get(raft.id)?.maybeUpdate(raft.log.lastIndex)) maybeCommit(raft, leader)\n  // ',
+  },
+  {
+    id: 'M12',
+    description: 'a follower accepts entries from the leader of an earlier term',
+    file: `${raft}step.ts`,
+    find: 'if (m.term < raft.term) {',
+    replace: "if (m.term < raft.term && m.type !== 'MsgApp') {",
+  },
+  {
+    id: 'M13',
+    description: 'a candidate does not step down for the leader of its term',
+    file: `${raft}step.ts`,
+    find: "  if (name === 'follower' || name === 'leader') return\n",
+    replace: "  if (name !== 'pre-candidate') return\n",
+  },
+  {
+    id: 'M14',
+    description: 'election timeouts are not randomized',
+    file: `${raft}transitions.ts`,
+    find: 'Math.floor(fraction * electionTick)',
+    replace: 'Math.floor(0 * fraction * electionTick)',
+  },
+  {
+    id: 'M15',
+    description: 'a pre-vote request raises the term of the receiver',
+    file: `${raft}step.ts`,
+    find: "  if (m.type === 'MsgPreVote') return\n",
+    replace: '',
+  },
+  {
+    id: 'M16',
+    description: 'a follower grants votes while it has an active leader',
+    file: `${raft}step.ts`,
+    find: 'return leaderOf(raft) !== null && raft.electionElapsed < raft.options.electionTick',
+    replace: 'return false',
+  },
+  {
+    id: 'M16b',
+    description: 'followers do not honor the leader lease',
+    file: `${raft}heartbeat.ts`,
+    find: '  raft.leaseExpiresAt = raft.ticks + raft.options.electionTick\n',
+    replace: '',
+  },
+  {
+    id: 'M17',
+    description: 'a leader without a quorum never steps down',
+    file: `${raft}tick.ts`,
+    find: 'if (raft.options.checkQuorum && !checkQuorum(raft, leader)) return',
+    replace: 'if (raft.options.checkQuorum && raft.term < 0 && !checkQuorum(raft, leader)) return',
+  },
+  {
+    id: 'M18',
+    description: 'the leader serves a read before committing an entry in its term',
+    file: `${raft}read-index.ts`,
+    find: '  if (!hasCommittedInTerm(raft)) leader.reads.parked.push(request)\n  else confirmLeadership',
+    replace: '  confirmLeadership',
+  },
+  {
+    id: 'M19',
+    description: 'a response to an earlier heartbeat round confirms a read',
+    file: `${raft}read-only.ts`,
+    find: 'round: this.#round + 1 })',
+    replace: 'round: this.#round })',
+  },
+  {
+    id: 'M20',
+    description: 'a read is served before its index is applied',
+    file: 'src/sim/env/applier.ts',
+    find: 'const ready = this.#confirmed.filter((read) => read.index <= index)',
+    replace: 'const ready = this.#confirmed.filter((read) => read.index >= 0)',
+  },
+  {
+    id: 'M21',
+    description: 'ticks missed during a process pause do not count against the lease',
+    file: 'src/sim/env/node.ts',
+    find: "readOnly === 'lease-based' ? Math.min(this.#missedTicks, electionTick) : 0",
+    replace: "readOnly === 'lease-based' ? Math.min(this.#missedTicks, 0 * electionTick) : 0",
+  },
+  {
+    id: 'M21b',
+    description: 'a lease never expires',
+    file: `${raft}read-index.ts`,
+    find: 'return start !== null && raft.ticks - start < raft.options.electionTick - 1',
+    replace: 'return start !== -1 && leader.reads.round > 1',
+  },
+  {
+    id: 'M21c',
+    description: 'a lease lasts two ticks too long',
+    file: `${raft}read-index.ts`,
+    find: 'raft.options.electionTick - 1',
+    replace: 'raft.options.electionTick + 1',
+  },
+  {
+    id: 'M21d',
+    description: 'a lease stays valid after MsgTimeoutNow is sent',
+    file: `${raft}read-index.ts`,
+    find: ' || leader.timeoutNowSent) return false',
+    replace: ') return false',
+  },
+  {
+    id: 'M21e',
+    description:
+      'aborting a leadership transfer restores the lease although the transferee may still campaign',
+    file: `${raft}transfer.ts`,
+    find: '  leader.transferee = null\n',
+    replace: '  leader.transferee = null\n  leader.timeoutNowSent = false\n',
+  },
+  {
+    id: 'M21f',
+    description: 'a restarted follower does not honor the leader lease',
+    file: `${raft}start.ts`,
+    find: '? options.electionTick : 0',
+    replace: '? 0 : 0',
+  },
+  {
+    id: 'M22c',
+    description: 'a joint configuration confirms reads with only the incoming voters',
+    file: `${raft}read-index.ts`,
+    find: '(id === raft.id ? reads.round : reads.acknowledgedRound(id))',
+    replace:
+      '(id === raft.id ? reads.round : raft.config.voters.includes(id) ? reads.acknowledgedRound(id) : Infinity)',
+  },
+
+  // Configuration changes, snapshots, durability and client requests.
+  {
+    id: 'M22',
+    description: 'a joint configuration commits with only the incoming voters',
+    file: 'src/core/tracker/progress-map.ts',
+    find: 'return this.majorityOf(matchOf)',
+    replace: 'return jointIndex({ ...this.#voters, outgoing: emptyArray }, matchOf)',
+  },
+  {
+    id: 'M22b',
+    description: 'a joint configuration elects a leader with only the incoming voters',
+    file: `${raft}election.ts`,
+    find: 'outgoing: raft.config.votersOutgoing }, self.votes)',
+    replace: 'outgoing: [] }, self.votes)',
+  },
+  {
+    id: 'M23',
+    description: 'the leader accepts a configuration change while another is pending',
+    file: `${raft}proposal.ts`,
+    find: "  if (pendingConfIndex > raft.log.applied) return 'conf-change-in-progress'\n",
+    replace: '',
+  },
+  {
+    id: 'M24',
+    description: 'the leader accepts a response sent before the follower was removed and added again',
+    file: `${raft}replication.ts`,
+    find: '  if (m.session !== null && m.session !== progress.session) return false\n',
+    replace: '',
+  },
+  {
+    id: 'M25',
+    description: 'a new leader assumes that all follower logs match its own',
+    file: 'src/core/tracker/progress.ts',
+    find: '    this.#next = next\n    this.#limits = limits\n',
+    replace: '    this.#next = next\n    this.#match = next - 1\n    this.#limits = limits\n',
+  },
+  {
+    id: 'M26',
+    description: 'a reordered acknowledgment decreases the match index',
+    file: 'src/core/tracker/progress.ts',
+    find: '    if (index <= this.#match) return false\n',
+    replace: '    if (index === this.#match) return false\n',
+  },
+  {
+    id: 'M27',
+    description: 'a stale rejection decreases the match and next indexes',
+    file: 'src/core/tracker/progress.ts',
+    find: '      if (rejected <= this.#match) return false\n      this.#next = this.#match + 1\n',
+    replace:
+      '      this.#match = Math.min(this.#match, Math.max(0, rejected - 1))\n      this.#next = this.#match + 1\n',
+  },
+  {
+    id: 'M28',
+    description: 'a follower installs a snapshot older than its commit index',
+    file: `${raft}install-snapshot.ts`,
+    find: "  if (index <= raft.log.committed) return ignoreSnapshot(raft, snapshot, 'stale')\n",
+    replace: '',
+  },
+  {
+    id: 'M29',
+    description: 'installing a snapshot discards acknowledged entries that follow it',
+    file: `${raft}install-snapshot.ts`,
+    find: 'if (raft.log.matches(index, term)) {',
+    replace: 'if (raft.log.matches(index, term + 1)) {',
+  },
+  {
+    id: 'M30',
+    description: 'installing a snapshot does not restore the configuration',
+    file: `${raft}install-snapshot.ts`,
+    find: '  restoreConfig(raft, confState, index)\n',
+    replace: '',
+  },
+  {
+    id: 'M30b',
+    description: 'snapshots omit client sessions',
+    file: 'src/sim/env/state-machine.ts',
+    find: '      words.push(client, serial, result)\n',
+    replace: '    words[4] = 0\n',
+  },
+  {
+    id: 'M31',
+    description: 'the log is compacted beyond its snapshot',
+    file: 'src/sim/env/applier.ts',
+    find: "this.#disk.write({ kind: 'compact', index: index - trailingEntries })",
+    replace: "this.#disk.write({ kind: 'compact', index: this.#disk.visible.lastIndex })",
+  },
+  {
+    id: 'M32',
+    description: 'a removed leader never steps down',
+    file: `${raft}membership.ts`,
+    find: 'if (stepDownIndex !== null && raft.log.committed >= stepDownIndex) stepDownOnRemoval(raft)',
+    replace: 'if (stepDownIndex !== null && raft.log.committed < 0) stepDownOnRemoval(raft)',
+  },
+  {
+    id: 'M33',
+    description: 'learners count toward the commit quorum',
+    file: 'src/core/tracker/progress-map.ts',
+    find: '{ incoming: this.#list(config.voters),',
+    replace: '{ incoming: this.#list([...config.voters, ...config.learners]),',
+  },
+  {
+    id: 'M34',
+    description: 'a restart loses the vote',
+    file: 'src/sim/env/disk.ts',
+    find: '    this.#visible = this.#durable.clone()\n',
+    replace:
+      '    this.#visible = this.#durable.clone()\n    if (this.#visible.hardState !== null) this.#visible.hardState = { ...this.#visible.hardState, vote: null }\n',
+  },
+  {
+    id: 'M35',
+    description: 'entries that were overwritten stay in the unstable log',
+    file: 'src/core/log/unstable.ts',
+    find: 'this.#entries.truncateFrom(index)',
+    replace: 'this.#entries.truncateFrom(index > this.offset ? index + 1 : index)',
+  },
+  {
+    id: 'M36',
+    description: 'a completed write marks the entries that overwrote it as stable',
+    file: 'src/core/log/unstable.ts',
+    find: 'if (this.#entries.at(id.index)?.term !== id.term) return',
+    replace: 'if (this.#entries.at(id.index) === undefined) return',
+  },
+  {
+    id: 'M37',
+    description: 'a learner campaigns on MsgTimeoutNow',
+    file: `${raft}election.ts`,
+    find: 'if (!isPromotable(raft)) return',
+    replace: "if (reason === 'transfer' ? raft.log.unstable.snapshot !== null : !isPromotable(raft)) return",
+  },
+  {
+    id: 'M37b',
+    description: 'a node campaigns with a committed but unapplied configuration change',
+    file: `${raft}election.ts`,
+    find: "  if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'\n",
+    replace: '',
+  },
+  {
+    id: 'M38',
+    description: 'a duplicate command is applied again',
+    file: 'src/sim/env/state-machine.ts',
+    find: 'if (session !== undefined && session.serial >= serial)',
+    replace: 'if (session !== undefined && session.serial > serial)',
+  },
+  {
+    id: 'M39',
+    description: 'a command with an unknown outcome is reported as failed',
+    file: 'src/sim/env/applier.ts',
+    find: "for (const reply of this.#commands.values()) reply({ status: 'unknown' })",
+    replace: "for (const reply of this.#commands.values()) reply({ status: 'lost' })",
+  },
+  {
+    id: 'M40',
+    description: 'a corrupt log is truncated instead of rejected',
+    file: 'src/sim/env/disk.ts',
+    find: "    if (this.#isCorrupt) return 'corrupt'\n",
+    replace: `    if (this.#isCorrupt) {
+      this.#isCorrupt = false
+      for (const image of [this.#visible, this.#durable]) image.truncate(Math.max(image.firstIndex, image.lastIndex - 2))
+    }
+`,
+  },
+  {
+    id: 'M42',
+    description: 'a failed fsync is treated as successful',
+    file: 'src/sim/env/disk.ts',
+    find: "      throw new DiskError('EIO: fsync')\n",
+    replace: '',
+  },
+  {
+    id: 'M47',
+    description: 'the uncommitted size quota is never released',
+    file: `${raft}membership.ts`,
+    find: 'role.uncommittedSize = Math.max(0, role.uncommittedSize - payload)',
+    replace: 'role.uncommittedSize = Math.max(0, role.uncommittedSize - 0 * payload)',
+  },
+  {
+    id: 'M47b',
+    description: 'the number of in-flight messages is unbounded',
+    file: 'src/core/tracker/inflights.ts',
+    find: 'return this.count >= this.#maxCount || this.#bytes >= this.#maxBytes',
+    replace: 'return this.count >= 100_000 || this.#bytes >= Infinity',
+  },
+  {
+    id: 'M48',
+    description: 'only the leader that entered a joint configuration leaves it',
+    file: `${raft}membership.ts`,
+    find: 'if (raft.config.autoLeave && raft.log.applied >= leader.pendingConfIndex)',
+    replace:
+      'if (raft.config.autoLeave && raft.log.applied >= leader.pendingConfIndex && raft.log.term(raft.configIndex) === raft.term)',
+  },
+  {
+    id: 'M49',
+    description: 'the commit index is not recomputed when the quorum shrinks',
+    file: `${raft}membership.ts`,
+    find: '  if (maybeCommit(raft, leader)) {\n    releaseParkedReads',
+    replace: '  if (raft.term < 0) {\n    releaseParkedReads',
+  },
+  {
+    id: 'M50',
+    description: 'a node ignores vote requests from candidates outside its configuration',
+    file: `${raft}election.ts`,
+    find: "  const preVote = m.type === 'MsgPreVote'\n  const refusal",
+    replace:
+      "  const preVote = m.type === 'MsgPreVote'\n  if (!isVoter(raft.config, m.from)) return\n  const refusal",
+  },
+  {
+    id: 'C',
+    description: 'a former voter ignores its uncommitted entries in the up-to-date check',
+    file: `${raft}election.ts`,
+    find: '    ownLast: { term: raft.log.lastTerm, index: raft.log.lastIndex },\n',
+    replace:
+      '    ownLast: isVoter(raft.config, raft.id) ? { term: raft.log.lastTerm, index: raft.log.lastIndex } : { term: raft.log.term(raft.log.committed) as number, index: raft.log.committed },\n',
+  },
+  {
+    id: 'D',
+    description: 'the commit index in a vote message from an earlier term is ignored',
+    file: `${raft}step.ts`,
+    find: 'if (isVote) learnCommitted(raft, m.committed)',
+    replace: 'if (isVote && m.term >= raft.term) learnCommitted(raft, m.committed)',
+  },
+  {
+    id: 'A',
+    description: 'a snapshot is acknowledged before it is durable',
+    file: `${raft}install-snapshot.ts`,
+    find: '  acknowledge(raft, m, restore(raft, m) ? raft.log.lastIndex : raft.log.committed)\n',
+    replace:
+      "  raft.outbox.send({ type: 'MsgAppResp', from: raft.id, to: m.from, term: raft.term, session: m.session, reject: false, match: restore(raft, m) ? raft.log.lastIndex : raft.log.committed })\n",
+  },
+  {
+    id: 'B',
+    description: 'vote requests are sent before the term and the log are durable',
+    file: `${raft}election.ts`,
+    find: 'const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites',
+    replace: 'const sendBeforePersist = true',
+  },
+  {
+    id: 'E',
+    description: 'a configuration change is applied before its commit index is durable (synchronous writes)',
+    file: 'src/core/ready.ts',
+    find: ': hasConfChange)',
+    replace: ': false)',
+  },
+  {
+    id: 'F',
+    description: 'a configuration change is applied before its commit index is durable (asynchronous writes)',
+    file: 'src/core/log/raft-log.ts',
+    find: 'return allowUnstable ? entries : this.#upToBarrier(entries)',
+    replace: 'return entries',
+  },
+  {
+    id: 'G',
+    description: 'the commit index in vote messages is ignored',
+    file: `${raft}commit-by-vote.ts`,
+    find: "if (committed === null || role.name === 'leader') return",
+    replace: 'if (committed === null || raft.term > 0) return',
+  },
+  {
+    id: 'H',
+    description: 'the commit index in a vote message is accepted without checking the term of the entry',
+    file: `${raft}commit-by-vote.ts`,
+    find: '!log.matches(committed.index, committed.term)',
+    replace: 'committed.index > log.lastIndex',
+  },
+]
+
+const wal = 'src/storage/wal/'
+const tcp = 'src/transport/tcp/'
+const walSuites = ['test/storage/crash/crash-states.test.ts', 'test/storage/wal']
+const tcpSuites = [
+  'test/transport/tcp/server.test.ts',
+  'test/transport/tcp/authentication.test.ts',
+  'test/transport/tcp/framing.test.ts',
+]
+
+export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'W40',
+    description: 'a corrupt durable record is truncated as a torn write',
+    file: `${wal}recovery.ts`,
+    find: "    if (kind === 'corrupt') throw this.#corrupt('A durable record is damaged', file, offset)\n",
+    replace: '',
+    suites: walSuites,
+  },
+  {
+    id: 'W41',
+    description: 'the directory is not synced after a rename',
+    file: 'src/storage/fs/file-system.ts',
+    find: "to: `${directory}/${name}` }\n  yield { op: 'syncDirectory', path: directory }\n",
+    replace: 'to: `${directory}/${name}` }\n',
+    suites: walSuites,
+  },
+  {
+    id: 'W41b',
+    description: 'the directory is not synced after a segment is created',
+    file: `${wal}segment-writer.ts`,
+    find: "    yield { op: 'syncDirectory', path: directory }\n",
+    replace: '',
+    suites: walSuites,
+  },
+  {
+    id: 'W42',
+    description: 'a failed sync is ignored',
+    file: `${wal}segment-writer.ts`,
+    find: "    yield* writeAll(active.file, record, active.offset, 'writeThrough')\n",
+    replace:
+      "    try {\n      yield* writeAll(active.file, record, active.offset, 'writeThrough')\n    } catch {}\n",
+    suites: walSuites,
+  },
+  {
+    id: 'W42b',
+    description: 'the WAL accepts writes after a failed sync',
+    file: `${wal}group-commit.ts`,
+    find: 'reject(this.#failure)\n    return this.#failure\n',
+    replace:
+      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
+    suites: walSuites,
+  },
+  {
+    id: 'W43',
+    description: 'a short write is treated as complete',
+    file: 'src/storage/fs/file-system.ts',
+    find: '    written += count\n',
+    replace: '    written = bytes.length\n',
+    suites: walSuites,
+  },
+  {
+    id: 'W44',
+    description: 'the checksum chain between records is not verified',
+    file: `${wal}recovery.ts`,
+    find: 'if (header === null || header.number !== next.number || header.prevChecksum !== next.prevChecksum)',
+    replace: 'if (header === null || header.number !== next.number)',
+    suites: walSuites,
+  },
+  {
+    id: 'W44b',
+    description: 'the checksum chain between segments is not verified',
+    file: `${wal}recovery.ts`,
+    find: '(this.#next.number !== firstNumber || this.#next.prevChecksum !== prevChecksum)',
+    replace: 'this.#next.number !== firstNumber',
+    suites: walSuites,
+  },
+  {
+    id: 'W45',
+    description: 'a complete but corrupt last record is truncated, which rolls back term and vote',
+    file: `${wal}recovery.ts`,
+    find: "if (kind === 'ambiguous' && this.#options.tornTail === 'strict')",
+    replace: 'if (false)',
+    suites: walSuites,
+  },
+  {
+    id: 'T46',
+    description: 'the frame length limit is not enforced',
+    file: `${tcp}framing.ts`,
+    find: 'if (length > limit)',
+    replace: 'if (false)',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T46b',
+    description: 'the handshake accepts a node from another cluster',
+    file: `${tcp}handshake.ts`,
+    find: 'if (hello.cluster !== options.cluster)',
+    replace: 'if (false)',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T46c',
+    description: 'the handshake accepts the certificate of another node',
+    file: `${tcp}handshake.ts`,
+    find: "return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }",
+    replace: "return { status: 'accepted', hello, version }",
+    suites: tcpSuites,
+  },
+  {
+    id: 'T46d',
+    description: 'frame checksums are not verified',
+    file: `${tcp}framing.ts`,
+    find: 'if (actual !== expected)',
+    replace: 'if (false)',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T46e',
+    description: 'the handshake accepts an untrusted or expired certificate',
+    file: `${tcp}handshake.ts`,
+    find: 'if (socket.authorized && hasCertificate)',
+    replace: 'if (hasCertificate)',
+    suites: ['test/transport/tcp/authentication.test.ts'],
+  },
+  {
+    id: 'N20',
+    description: 'RaftNode serves a read before its index is applied',
+    file: 'src/node/requests.ts',
+    find: '    if (applied.index >= index) return\n',
+    replace: '    if (index >= 0) return\n',
+    suites: ['test/node/reads.test.ts', 'test/node/chaos.test.ts'],
+  },
+  {
+    id: 'N38',
+    description: 'RaftNode applies a duplicate session command again',
+    file: 'src/node/sessions.ts',
+    find: "return answer === undefined ? 'new' : answer",
+    replace: "return 'new'",
+    suites: ['test/node/sessions.test.ts'],
+  },
+  {
+    id: 'N39',
+    description: 'RaftNode reports a locally overwritten proposal as lost although it may still commit',
+    file: 'src/node/proposals.ts',
+    find: '    this.#waiting.set(index, { term, tell, older: this.#waiting.get(index) ?? null })\n',
+    replace:
+      "    this.#waiting.get(index)?.tell('lost')\n    this.#waiting.set(index, { term, tell, older: null })\n",
+    suites: ['test/node/proposals.test.ts', 'test/node/writes.test.ts'],
+  },
+]
+
+export const mutants: readonly (Mutant | SuiteMutant)[] = [...simulatorMutants, ...suiteMutants]
