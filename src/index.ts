@@ -1,13 +1,13 @@
 /**
- * quorate: Raft consensus. `RaftNode` runs a node: give it a state machine, a storage, a transport, and propose. `RawNode` is the core
- * of it, one node without clock, network or disk; `MemStorage` is a log in memory.
+ * Raft consensus. {@link RaftNode} replicates a state machine over a storage and a transport. {@link RawNode} is the
+ * synchronous core, for applications that manage timers and I/O themselves.
  *
  * @module quorate
  */
 
 export { RawNode } from './core/raw-node.ts'
 export { MemStorage } from './storage/mem-storage.ts'
-export type { InitialMembership } from './storage/check-argument.ts'
+export type { InitialMembership } from './storage/validate.ts'
 
 export type { InvariantCheck, RaftOptions, ReadOnlyOption } from './core/options.ts'
 export { type Random, seededRandom } from './core/random.ts'
@@ -23,7 +23,7 @@ export type {
   ReadIndexResult,
   Refused,
   TransferResult,
-} from './core/outcomes.ts'
+} from './core/raw-node.ts'
 export type { BootstrapPeer } from './core/raft/bootstrap.ts'
 export type { SnapshotOutcome } from './core/raft/snapshot.ts'
 export type { TransferRefusal } from './core/raft/transfer.ts'
@@ -34,13 +34,13 @@ export type {
   ElectionRefusal,
   Trace,
   TraceEvent,
-  VoteRefusal,
+  VoteRejectReason,
 } from './core/trace.ts'
 
 export type { Compacted, LogReader, StoredConfState, Unavailable } from './core/log/log-reader.ts'
-export { entrySize, payloadSize } from './core/checked-size.ts'
+export { checkedEntrySize as entrySize, checkedPayloadSize as payloadSize } from './core/validate.ts'
 export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
-export type { SnapshotStore } from './storage/snapshot-store.ts'
+export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler } from './transport/transport.ts'
 export {
   type Applied,
@@ -100,7 +100,7 @@ export type {
   EntryConfChangeV2,
   EntryId,
   EntryNormal,
-  Flavour,
+  Brand,
   HardState,
   LogIndex,
   NodeId,

@@ -177,27 +177,26 @@ export class RawNode {
    * @throws LogLostError (fatal) if a heartbeat carries a commit index beyond this node's log
    */
   step(message: Message): Dropped | null {
-    return this.#run(() => {
-      checkMessage(this.#raft, message)
-      let dropped: DropReason | null = null
-      if (message.type === 'MsgStorageAppendResp') {
-        const snapshot = this.#cycle.verifier.checkAppended(message)
-        this.#raft.log.commitStableTo(this.#cycle.verifier.writtenCommit(message.commit))
-        storageAppended(this.#raft, message.term, message.lastEntry, snapshot)
-      } else if (message.type === 'MsgStorageApplyResp') {
-        const last = message.entries.at(-1)
-        if (last !== undefined) this.#cycle.verifier.checkConfChangesApplied(last.index)
-        storageApplied(this.#raft, message)
-      } else {
-        if (
-          message.from === this.#raft.id &&
-          (message.type === 'MsgAppResp' || message.type === 'MsgVoteResp')
-        )
-          this.#cycle.verifier.checkOwnResponse(message)
-        dropped = step(this.#raft, message)
-      }
-      return dropped === null ? null : { dropped }
-    })
+    return this.#run(this.#step, message)
+  }
+
+  #step(message: Message): Dropped | null {
+    checkMessage(this.#raft, message)
+    let dropped: DropReason | null = null
+    if (message.type === 'MsgStorageAppendResp') {
+      const snapshot = this.#cycle.verifier.checkAppended(message)
+      this.#raft.log.commitStableTo(this.#cycle.verifier.writtenCommit(message.commit))
+      storageAppended(this.#raft, message.term, message.lastEntry, snapshot)
+    } else if (message.type === 'MsgStorageApplyResp') {
+      const last = message.entries.at(-1)
+      if (last !== undefined) this.#cycle.verifier.checkConfChangesApplied(last.index)
+      storageApplied(this.#raft, message)
+    } else {
+      if (message.from === this.#raft.id && (message.type === 'MsgAppResp' || message.type === 'MsgVoteResp'))
+        this.#cycle.verifier.checkOwnResponse(message)
+      dropped = step(this.#raft, message)
+    }
+    return dropped === null ? null : { dropped }
   }
 
   /** Starts an election without waiting for the election timeout. */
@@ -213,10 +212,12 @@ export class RawNode {
    * @param data - stored by reference; do not modify it afterwards
    */
   propose(data: Uint8Array): ProposeResult {
-    return this.#run(() => {
-      checkBytes('data', data)
-      return proposeOne(this.#raft, data)
-    })
+    return this.#run(this.#propose, data)
+  }
+
+  #propose(data: Uint8Array): ProposeResult {
+    checkBytes('data', data)
+    return proposeOne(this.#raft, data)
   }
 
   /**
@@ -275,7 +276,11 @@ export class RawNode {
    * may build pending MsgApps, which updates `status().progress`.
    */
   hasReady(): boolean {
-    return this.#run(() => this.#cycle.hasReady())
+    return this.#run(this.#hasReady)
+  }
+
+  #hasReady(): boolean {
+    return this.#cycle.hasReady()
   }
 
   /**
@@ -283,7 +288,11 @@ export class RawNode {
    * @throws ReadyMisuseError if the previous Ready is still pending
    */
   ready(): Ready {
-    return this.#run(() => this.#cycle.ready())
+    return this.#run(this.#ready)
+  }
+
+  #ready(): Ready {
+    return this.#cycle.ready()
   }
 
   /**
@@ -293,7 +302,11 @@ export class RawNode {
    * @throws StorageError (fatal) if storage holds neither the previous state nor the written one
    */
   advance(ready: Ready): void {
-    this.#run(() => this.#cycle.advance(ready))
+    this.#run(this.#advance, ready)
+  }
+
+  #advance(ready: Ready): void {
+    this.#cycle.advance(ready)
   }
 
   /**
@@ -391,8 +404,11 @@ export class RawNode {
     }
   }
 
-  /** Runs the body of a public method, guarding against reentrancy and use after a fatal error. */
-  #run<T>(operation: () => T): T {
+  /**
+   * Runs the body of a public method, guarding against reentrancy and use after a fatal error. Hot paths pass a method
+   * and its argument, because a closure per call would double the allocation per entry.
+   */
+  #run<T, Argument = undefined>(operation: (this: RawNode, argument: Argument) => T, argument?: Argument): T {
     if (this.#fatal !== null) throw this.#fatal
     if (this.#busy)
       throw new UsageError(
@@ -402,7 +418,7 @@ export class RawNode {
       )
     this.#busy = true
     try {
-      const result = operation()
+      const result = operation.call(this, argument as Argument)
       this.#busy = false
       this.#checkInvariants?.()
       return result

@@ -11,7 +11,7 @@ export async function bootstrap<C, R, Q, A>(options: ResolvedNodeOptions<C, R, Q
   const isEmpty = storage.hardState() === null && storage.lastIndex() === 0
   if (!isEmpty || options.bootstrap === null) return
   // What it has is of another log, or of this one while it is away.
-  await options.snapshotStore?.keep([])
+  await options.snapshotStore?.retain([])
   const { voters, addresses = {} } = options.bootstrap
   const known: Addresses = new Map(Object.entries(addresses).map(([id, address]) => [Number(id), address]))
   const snapshots = new Snapshots(options, {

@@ -48,7 +48,7 @@ export class Snapshots {
   readonly #machine: SnapshotOptions['stateMachine']
   readonly #remembered: Remembered
   readonly #store: SnapshotStore | null
-  /** The bytes, or tickets, of those that are on their way into the log, or being restored. */
+  /** The bytes, or references, of those that are on their way into the log, or being restored. */
   readonly expected: Set<Uint8Array> = new Set()
   #lastBytes = 0
   #isGivenUp = false
@@ -134,7 +134,7 @@ export class Snapshots {
 
   /** Nothing else is needed, but for what has come meanwhile: the log names it already. */
   async #keep(data: Uint8Array): Promise<void> {
-    await this.#store?.keep([data, ...this.expected].filter((one) => !isWhole(one)))
+    await this.#store?.retain([data, ...this.expected].filter((one) => !isWhole(one)))
   }
 
   /** The header at once, and the state machine's bytes, of which it promises that they are those of now. */

@@ -166,7 +166,7 @@ test('a member that was removed has no vote on an empty disk, also for who has n
   await new Promise((resolve) => setTimeout(resolve, 250))
   await cluster.remove(leader.id)
   cluster.network.heal()
-  await expect(late!.read('x', { timeoutMs: 500 })).rejects.toMatchObject({ reason: 'given-up' })
+  await expect(late!.read('x', { timeoutMs: 500 })).rejects.toMatchObject({ reason: 'timeout' })
   await cluster.add(leader.id)
   expect(await late!.read('x')).toBe(1)
 })

@@ -10,7 +10,7 @@ import {
   putDone,
   putError,
 } from '../../src/node/batch-question.ts'
-import { Cursor, Parts } from '../../src/node/bytes.ts'
+import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { bytesCodec } from '../../src/node/codecs.ts'
 import { sealCommand } from '../../src/node/envelope.ts'
 
@@ -21,9 +21,9 @@ test('the proposals of a question are those that were put in, in their order', (
   fc.assert(
     fc.property(fc.array(bytes, { maxLength: mostProposals }), (commands) => {
       const list = commands.map((command) => sealCommand(command, null))
-      const cursor = new Cursor(encodeProposals(list.map((data) => ({ data }))))
-      expect(cursor.number()).toBe(0)
-      expect(decodeProposals(cursor)).toEqual(list)
+      const reader = new ByteReader(encodeProposals(list.map((data) => ({ data }))), RangeError)
+      expect(reader.uvarint()).toBe(0)
+      expect(decodeProposals(reader)).toEqual(list)
     }),
   )
 })
@@ -37,9 +37,9 @@ test.each([
     [0, ...Array.from({ length: mostProposals + 1 }, () => [1, 0]).flat()],
   ],
 ])('a proposal that is %s does not get into any log, where it would stop all who read it', (_, question) => {
-  const cursor = new Cursor(Uint8Array.from(question))
-  cursor.number()
-  expect(() => decodeProposals(cursor)).toThrow(RangeError)
+  const reader = new ByteReader(Uint8Array.from(question), RangeError)
+  reader.uvarint()
+  expect(() => decodeProposals(reader)).toThrow(RangeError)
 })
 
 test('an answer says of each proposal what has come of it', () => {
@@ -50,10 +50,10 @@ test('an answer says of each proposal what has come of it', () => {
   )
   fc.assert(
     fc.property(fc.array(fc.tuple(outcome, index, fc.nat())), (list) => {
-      const parts = new Parts()
+      const writer = new ByteWriter()
       for (const [what, at, term] of list)
-        putDone(parts, { outcome: what, index: at, term }, bytesCodec, Infinity)
-      const answers = decodeProposed(parts.done(), 2)
+        putDone(writer, { outcome: what, index: at, term }, bytesCodec, Infinity)
+      const answers = decodeProposed(writer.view(), 2)
       expect(
         answers.map((answer) => !(answer instanceof Error) && [answer.outcome, answer.index, answer.term]),
       ).toEqual(list)
@@ -62,10 +62,10 @@ test('an answer says of each proposal what has come of it', () => {
 })
 
 test('refusals stay refusals, and whatever else went wrong is an unknown outcome', () => {
-  const parts = new Parts()
-  putError(parts, new RefusedError('overloaded', 'Too much', 3))
-  putError(parts, new Error('anything'))
-  const [refused, unknown] = decodeProposed(parts.done(), 2)
+  const writer = new ByteWriter()
+  putError(writer, new RefusedError('overloaded', 'Too much', 3))
+  putError(writer, new Error('anything'))
+  const [refused, unknown] = decodeProposed(writer.view(), 2)
   expect(refused).toMatchObject({ reason: 'overloaded', leader: 3 })
   expect(unknown).toBeInstanceOf(OutcomeUnknownError)
 })
@@ -84,15 +84,15 @@ test('bytes that are no answer are an error of one kind, and take no memory', ()
 })
 
 test('of results that do not all fit into one answer the first are told, and nobody knows of the others', () => {
-  const parts = new Parts()
+  const writer = new ByteWriter()
   for (let at = 1; at <= 3; at++)
     putDone(
-      parts,
+      writer,
       { outcome: { type: 'result', result: new Uint8Array(100) }, index: at, term: 1 },
       bytesCodec,
       250,
     )
-  const [first, second, third] = decodeProposed(parts.done(), 2)
+  const [first, second, third] = decodeProposed(writer.view(), 2)
   expect([first, second]).toMatchObject([{ index: 1 }, { index: 2 }])
   expect(third).toBeInstanceOf(OutcomeUnknownError)
 })

@@ -113,7 +113,7 @@ test('who has given up before it asks has changed nothing, on any node', async (
   const leader = await cluster.leader()
   const [follower, other] = await cluster.followers()
   const signal = AbortSignal.abort('enough')
-  const refused = { reason: 'given-up', cause: 'enough' }
+  const refused = { reason: 'aborted', cause: 'enough' }
   for (const node of [leader, follower!]) {
     await expect(node.changeMembership({ remove: other!.id }, { signal })).rejects.toMatchObject(refused)
     await expect(node.transferLeadership(other!.id, { signal })).rejects.toMatchObject(refused)
@@ -140,7 +140,7 @@ test('many may wait for one signal, and all hear of it', async () => {
   for (const one of await Promise.allSettled(waiting))
     expect(one).toMatchObject({
       status: 'rejected',
-      reason: { reason: 'given-up', cause: { message: 'enough' } },
+      reason: { reason: 'aborted', cause: { message: 'enough' } },
     })
 })
 

@@ -1,12 +1,12 @@
 import { MemStorage, RaftNode, RefusedError, seededRandom, type StateMachine } from 'quorate'
 import {
   invariants,
-  type Call,
+  type Invocation,
   checkLinearizability,
   HistoryRecorder,
   MemNetwork,
   MemTransport,
-  type OpenOperation,
+  type PendingOperation,
 } from 'quorate/testing'
 import { expect, test } from 'vitest'
 
@@ -108,7 +108,7 @@ async function client(
     const node = world.nodes.get(pick(world.ids)) as Node
     const key = pick(['x', 'y', 'z'])
     const id = `${name}.${life}`
-    const call: Call = pick([
+    const call: Invocation = pick([
       { client: id, key, kind: 'read' },
       { client: id, key, kind: 'write', input: `${id}:${i}` },
       {
@@ -123,7 +123,7 @@ async function client(
       await perform(node, call, open, random)
       world.answered++
     } catch (error) {
-      if (call.kind === 'read' || error instanceof RefusedError) open.failed(performance.now())
+      if (call.kind === 'read' || error instanceof RefusedError) open.fail(performance.now())
       else life++
       // Not to fill the history with what is refused.
       await new Promise((resolve) => setTimeout(resolve, 5))
@@ -131,17 +131,22 @@ async function client(
   }
 }
 
-async function perform(node: Node, call: Call, open: OpenOperation, random: () => number): Promise<void> {
+async function perform(
+  node: Node,
+  call: Invocation,
+  open: PendingOperation,
+  random: () => number,
+): Promise<void> {
   if (call.kind === 'read') {
     const value = await node.read(call.key, { consistency: random() < 0.5 ? 'lease' : 'linearizable' })
-    open.answered(performance.now(), value)
+    open.complete(performance.now(), value)
   } else if (call.kind === 'write') {
     await node.propose({ kind: 'write', key: call.key, to: call.input as Value })
-    open.answered(performance.now())
+    open.complete(performance.now())
   } else if (call.kind === 'cas') {
     const { from, to } = call.input as { from: Value; to: Value }
     const { result } = await node.propose({ kind: 'cas', key: call.key, from, to })
-    open.answered(performance.now(), result)
+    open.complete(performance.now(), result)
   }
 }
 

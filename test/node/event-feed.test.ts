@@ -1,5 +1,5 @@
 import { MemStorage, type NodeEvent, OptionsError, type Status, UsageError } from 'quorate'
-import { EventFeed, type FeedLine, type FeedOptions, type FeedRequest, readFeedLine } from 'quorate/events'
+import { EventFeed, type FeedLine, type FeedOptions, type FeedRequest, parseFeedLine } from 'quorate/events'
 import { afterEach, expect, test, vi } from 'vitest'
 import { DriverCluster } from '../support/driver-cluster.ts'
 
@@ -96,7 +96,7 @@ class Reader {
   }
 }
 
-const options: FeedOptions = { life: 'a', now: () => 5, time: () => 1000, keepEvents: 10 }
+const options: FeedOptions = { incarnation: 'a', now: () => 5, time: () => 1000, maxBufferedEvents: 10 }
 
 afterEach(() => {
   vi.useRealTimers()
@@ -118,14 +118,14 @@ test('a reader is greeted, told the state, and then each event in order', async 
     v: 1,
     type: 'hello',
     node: 7,
-    life: 'a',
+    incarnation: 'a',
     resumed: false,
     at: 5,
     time: 1000,
   })
 })
 
-test.each([{ keepEvents: 0 }, { keepChars: 0 }])(
+test.each([{ maxBufferedEvents: 0 }, { maxBufferedChars: 0 }])(
   'a feed that keeps nothing (%o) tells those who keep up',
   async (more) => {
     const { source, first } = await started(more)
@@ -148,7 +148,7 @@ test('who comes back within the window misses nothing', async () => {
   await source.tell(4)
   first.close()
   await source.tell(4)
-  const back = new Reader(feed, { after: { life: 'a', sequence: 4 } })
+  const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
   await source.tell(1)
   expect(back.told).toBe('hello, 5, 6, 7, 8, 9')
   expect(back.lines[0]).toMatchObject({ resumed: true })
@@ -159,33 +159,33 @@ test('who comes back too late is told how much is gone, then what is kept, then 
   await source.tell(4)
   first.close()
   await source.tell(20)
-  const back = new Reader(feed, { after: { life: 'a', sequence: 4 } })
+  const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
   await source.tell(1)
   expect(back.told).toBe('hello, missed 5-14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, state 24, 25')
   expect(back.lines[0]).toMatchObject({ resumed: false })
   expect(back.lines[1]).toMatchObject({ missed: {}, unseen: 10 })
 })
 
-test('who comes back after the node has begun another life starts anew', async () => {
+test('who comes back after the node has begun another incarnation starts anew', async () => {
   const { source, feed } = await started()
   await source.tell(4)
-  const back = new Reader(feed, { after: { life: 'b', sequence: 2 } })
+  const back = new Reader(feed, { after: { incarnation: 'b', sequence: 2 } })
   expect(back.told).toBe('hello, state 4')
-  expect(back.lines[0]).toMatchObject({ resumed: false, life: 'a' })
+  expect(back.lines[0]).toMatchObject({ resumed: false, incarnation: 'a' })
 })
 
 test('who claims to have seen the future gets the present', async () => {
   const { source, feed } = await started()
-  const early = new Reader(feed, { after: { life: 'a', sequence: 1_000_000 } })
+  const early = new Reader(feed, { after: { incarnation: 'a', sequence: 1_000_000 } })
   await source.tell(4)
-  const late = new Reader(feed, { after: { life: 'a', sequence: Number.MAX_SAFE_INTEGER } })
+  const late = new Reader(feed, { after: { incarnation: 'a', sequence: Number.MAX_SAFE_INTEGER } })
   await source.tell(1)
   expect(early.told).toBe('hello, state null, 1, 2, 3, 4, 5')
   expect(late.told).toBe('hello, state 4, 5')
 })
 
 test('a reader that is slow gets what is kept for it when it reads on', async () => {
-  const { source, first } = await started({ maxWaitingChars: 1 })
+  const { source, first } = await started({ highWaterMark: 1 })
   first.isReading = false
   await source.tell(5)
   expect(first.told).toBe('hello, state null, 1')
@@ -194,7 +194,7 @@ test('a reader that is slow gets what is kept for it when it reads on', async ()
 })
 
 test('a reader that is slower than that is brought to the present, with the count of what it missed', async () => {
-  const { source, first } = await started({ maxWaitingChars: 1 })
+  const { source, first } = await started({ highWaterMark: 1 })
   first.isReading = false
   await source.tell(8)
   await source.tell(4, 'logCommitted')
@@ -206,7 +206,7 @@ test('a reader that is slower than that is brought to the present, with the coun
 })
 
 test('what a slow reader misses does not hurt the others', async () => {
-  const { source, feed, first } = await started({ maxWaitingChars: 1 })
+  const { source, feed, first } = await started({ highWaterMark: 1 })
   const stuck = new Reader(feed)
   stuck.isReading = false
   await source.tell(30)
@@ -233,7 +233,7 @@ test('events that the node itself has lost on the way are told as unseen', async
 })
 
 test('a reader whose connection throws is forgotten, one that calls back twice is not counted twice', async () => {
-  const { source, feed, first } = await started({ maxWaitingChars: 200 })
+  const { source, feed, first } = await started({ highWaterMark: 200 })
   feed.open({
     write: () => {
       throw new Error('closed')
@@ -262,7 +262,7 @@ test('without readers the node is listened to for a while longer, and then not a
   await source.tell(3)
   first.close()
   vi.advanceTimersByTime(900)
-  const second = new Reader(feed, { after: { life: 'a', sequence: 3 } })
+  const second = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
   second.close()
   expect(second.lines[0]).toMatchObject({ resumed: true })
   vi.advanceTimersByTime(1000)
@@ -270,7 +270,7 @@ test('without readers the node is listened to for a while longer, and then not a
   expect(source.isHeard).toBe(false)
   await source.tell(10)
   // What happened meanwhile nobody has seen, which shows with the next event.
-  const third = new Reader(feed, { after: { life: 'a', sequence: 3 } })
+  const third = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
   await settle()
   await source.tell(1)
   expect(third.told).toBe('hello, state null, missed 4-13, 14, state 14')
@@ -337,10 +337,10 @@ test('the state tells the end of the log, and where the log begins', async () =>
 test.each([
   ['types', { types: 'applied' }],
   ['types', { types: [1] }],
-  ['life', { after: { sequence: 1 } }],
-  ['sequence', { after: { life: 'a', sequence: -1 } }],
-  ['sequence', { after: { life: 'a', sequence: 1.5 } }],
-  ['sequence', { after: { life: 'a', sequence: 2 ** 60 } }],
+  ['incarnation', { after: { sequence: 1 } }],
+  ['sequence', { after: { incarnation: 'a', sequence: -1 } }],
+  ['sequence', { after: { incarnation: 'a', sequence: 1.5 } }],
+  ['sequence', { after: { incarnation: 'a', sequence: 2 ** 60 } }],
 ])('a request with wrong %s is refused: %j', async (_, request) => {
   const { feed } = await started()
   expect(() => new Reader(feed, request as unknown as FeedRequest)).toThrow(UsageError)
@@ -349,7 +349,12 @@ test.each([
 
 test('options out of range and unknown ones are refused', () => {
   const source = new Source()
-  for (const bad of [{ keepEvents: -1 }, { maxWaitingChars: 0 }, { maxBytes: Infinity }, { colour: 'red' }])
+  for (const bad of [
+    { maxBufferedEvents: -1 },
+    { highWaterMark: 0 },
+    { maxBytes: Infinity },
+    { colour: 'red' },
+  ])
     expect(() => new EventFeed(source, bad)).toThrow(OptionsError)
 })
 
@@ -367,7 +372,7 @@ test('a real node tells its election and a write, from the first event to the ap
     expect(reader.lines[1]).toMatchObject({ type: 'state', status: { role: 'leader', leader: 1 } })
     const appended = reader.lines.find((line) => line.type === 'logAppended')
     expect(appended).toMatchObject({ from: index, to: index, entryCount: 1, entries: [{ index }] })
-    for (const line of reader.lines) expect(readFeedLine(JSON.stringify(line)).kind).toBe('line')
+    for (const line of reader.lines) expect(parseFeedLine(JSON.stringify(line)).kind).toBe('line')
     await cluster.stop()
     await vi.waitFor(() => {
       expect(reader.isEnded).toBe(true)

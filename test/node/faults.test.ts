@@ -189,7 +189,7 @@ test('a node whose write hangs stops all the same, and says that the write is no
   await expect.poll(() => disks.get(leader.id)!.begun).toContain('"to":"x"')
   const stopping = leader.stop({ transfer: false, timeoutMs: 1, writeTimeoutMs: 50 })
   await expect(stopping).rejects.toThrow(ShutdownTimeoutError)
-  await expect(stopping).rejects.toMatchObject({ code: 'ERR_WRITE_UNFINISHED' })
+  await expect(stopping).rejects.toMatchObject({ code: 'ERR_SHUTDOWN_TIMEOUT' })
   await leader.stopped
   expect(await proposed).toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
   // It is heard no more, and the others go on.
@@ -217,7 +217,7 @@ test('what a node answers to a write is durable on a majority: nothing is acknow
 
 test('listeners and loggers that throw hurt nobody', async () => {
   cluster = await DriverCluster.start(3, {
-    log: () => {
+    logger: () => {
       throw new Error('logger')
     },
   })
@@ -233,7 +233,7 @@ test('listeners and loggers that throw hurt nobody', async () => {
 })
 
 test('nor do those that fail later', async () => {
-  cluster = await DriverCluster.start(3, { log: () => Promise.reject(new Error('logger')) as never })
+  cluster = await DriverCluster.start(3, { logger: () => Promise.reject(new Error('logger')) as never })
   for (const node of cluster.nodes.values())
     node.on('applied', () => Promise.reject(new Error('listener')) as never)
   for (let i = 0; i < 10; i++) await cluster.node(1).propose({ add: 1, to: 'x' })
@@ -275,7 +275,7 @@ test('a leader whose disk stands still, and who hears of no other, knows when it
   // Then
   await expect.poll(() => node.status().role, { timeout: 3000 }).not.toBe('leader')
   const late = node.read('x', { consistency: 'lease', timeoutMs: 50 })
-  await expect(late).rejects.toMatchObject({ reason: 'given-up' })
+  await expect(late).rejects.toMatchObject({ reason: 'timeout' })
   disks.get(id)!.hold = null
   await cluster
     .node(id)
@@ -362,7 +362,7 @@ test('a result that cannot be written down is not told to who has asked from afa
   expect((await leader.propose({ add: 1, to: 'x' })).result).toBe(2)
   // Nor can a session keep it: the command is not done again all the same, by nodes that have begun anew either.
   const session = await leader.openSession()
-  const marked = { mark: { session, sequence: 1, acknowledged: 0 } }
+  const marked = { requestId: { session, sequence: 1, acknowledged: 0 } }
   expect((await leader.propose({ add: 1, to: 'x' }, marked)).result).toBe(3)
   for (const node of cluster.nodes.values()) await node.waitForApplied(leader.status().applied)
   for (const node of cluster.nodes.values()) await node.snapshot()

@@ -1,27 +1,27 @@
 import { readFileSync } from 'node:fs'
-import { readFeedLine } from 'quorate/events'
+import { parseFeedLine } from 'quorate/events'
 import { expect, test } from 'vitest'
-import { feedTypes } from '../../src/events/read-feed-line.ts'
+import { feedTypes } from '../../src/events/format.ts'
 
 test('what comes from a network is told apart: known, unknown, newer, broken', () => {
-  expect(readFeedLine('{"v":1,"type":"applied","node":1,"sequence":1,"at":1,"index":3}')).toMatchObject({
+  expect(parseFeedLine('{"v":1,"type":"applied","node":1,"sequence":1,"at":1,"index":3}')).toMatchObject({
     kind: 'line',
     line: { type: 'applied', index: 3 },
   })
-  expect(readFeedLine('{"v":1,"type":"tea","node":1,"cups":2}')).toMatchObject({
+  expect(parseFeedLine('{"v":1,"type":"tea","node":1,"cups":2}')).toMatchObject({
     kind: 'unknown',
     type: 'tea',
     raw: { cups: 2 },
   })
-  expect(readFeedLine('{"v":1,"type":"constructor","node":1}').kind).toBe('unknown')
-  expect(readFeedLine('{"v":2,"type":"applied"}')).toMatchObject({ kind: 'newer', version: 2 })
+  expect(parseFeedLine('{"v":1,"type":"constructor","node":1}').kind).toBe('unknown')
+  expect(parseFeedLine('{"v":2,"type":"applied"}')).toMatchObject({ kind: 'newer', version: 2 })
   for (const text of ['', 'x', '1', 'null', '[]', '{}', '{"v":"1"}', '{"v":1}', '{"v":1,"type":"applied"}'])
-    expect(readFeedLine(text).kind).toBe('broken')
+    expect(parseFeedLine(text).kind).toBe('invalid')
 })
 
 test('the documentation shows a line of every type that there is, and each can be read', () => {
   const text = readFileSync(new URL('../../docs/reference/events.md', import.meta.url), 'utf8')
-  const lines = [...text.matchAll(/^\{"v".*$/gm)].map(([line]) => readFeedLine(line))
+  const lines = [...text.matchAll(/^\{"v".*$/gm)].map(([line]) => parseFeedLine(line))
   expect(lines.filter(({ kind }) => kind !== 'line')).toEqual([])
   const shown = new Set(lines.map((read) => (read.kind === 'line' ? read.line.type : null)))
   for (const type of Object.keys(feedTypes)) expect(shown).toContain(type)

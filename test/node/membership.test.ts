@@ -316,7 +316,7 @@ test('leadership is not handed to who cannot have it', async () => {
   const [follower] = await cluster.followers()
   cluster.network.isolate(follower!.id)
   await expect(leader.transferLeadership(follower!.id, { timeoutMs: 2000 })).rejects.toMatchObject({
-    reason: 'given-up',
+    reason: 'timeout',
   })
   expect(await leader.propose({ add: 1, to: 'x' })).toMatchObject({ result: 1 })
 })

@@ -62,7 +62,7 @@ test('a leader that was replaced without knowing answers no read', async () => {
   cluster.network.isolate(old.id)
   const next = await cluster.leader([1, 2, 3].filter((id) => id !== old.id))
   await next.propose({ add: 1, to: 'x' })
-  await expect(old.read('x', { timeoutMs: 60 })).rejects.toMatchObject({ reason: 'given-up' })
+  await expect(old.read('x', { timeoutMs: 60 })).rejects.toMatchObject({ reason: 'timeout' })
   expect(await old.read('x', { consistency: 'local' })).toBe(1)
   cluster.network.heal()
   expect(await old.read('x')).toBe(2)
@@ -145,7 +145,7 @@ test('a read that waits for a leader ends with its node, and is not asked for an
   const [node] = await cluster.followers()
   for (const { id } of cluster.nodes.values()) cluster.network.isolate(id)
   await expect.poll(() => node!.leader).toBeNull()
-  await expect(node!.read('x', { timeoutMs: 50 })).rejects.toMatchObject({ reason: 'given-up' })
+  await expect(node!.read('x', { timeoutMs: 50 })).rejects.toMatchObject({ reason: 'timeout' })
   const last = node!.read('x')
   await cluster.remove(node!.id)
   await expect(last).rejects.toMatchObject({ reason: 'stopped' })
@@ -159,7 +159,7 @@ test('a leader that stood still does not rely on its lease when it wakes (thesis
   cluster = await DriverCluster.start(3, { leases: true })
   const others = [1, 2, 3]
   for (const id of others) await cluster.remove(id)
-  for (const id of others) await cluster.add(id, id === 1 ? { now: () => clock.now() } : {})
+  for (const id of others) await cluster.add(id, id === 1 ? { clock: () => clock.now() } : {})
   await cluster.leader()
   await cluster.node(1).transferLeadership(1)
   await cluster.node(1).propose({ add: 1, to: 'x' })
@@ -168,5 +168,5 @@ test('a leader that stood still does not rely on its lease when it wakes (thesis
   // As if the process had been stopped for ten seconds: others may lead by now, and its timers have yet to fire.
   ahead += 10_000
   const read = cluster.node(1).read('x', { consistency: 'lease', timeoutMs: 100 })
-  await expect(read).rejects.toMatchObject({ reason: 'given-up' })
+  await expect(read).rejects.toMatchObject({ reason: 'timeout' })
 })

@@ -39,8 +39,8 @@ function transportOf(id: NodeId, snapshots?: FileSnapshotStore, maxMessageBytes?
     cluster: 'test',
     listen: at(ports[id - 1] as number),
     peers: new Map([1, 2, 3].map((peer) => [peer, at(ports[peer - 1] as number)])),
-    requestTimeout: 20_000,
-    snapshots,
+    requestTimeoutMs: 20_000,
+    snapshotStore: snapshots,
     maxMessageBytes,
   })
 }
@@ -159,7 +159,7 @@ test('of the snapshots that a node gets from its leader only the last stays on i
     expect(await node.read('x')).toBe(300 * (round + 1))
     expect(machine.restores).toBeGreaterThan(0)
   }
-  const files = readdirSync(join(folder, 'node-3/snapshots')).filter((name) => name.endsWith('.body'))
+  const files = readdirSync(join(folder, 'node-3/snapshots')).filter((name) => name.endsWith('.snapshot'))
   expect(files.length).toBeLessThanOrEqual(2)
 })
 

@@ -16,7 +16,7 @@ test('one survivor of three goes on alone with all that it held, and takes new m
   expect(survivor.confState.voters).toEqual([1, 2, 3])
   expect(survivor.lastIndex).toBeGreaterThanOrEqual(lastIndex)
 
-  const before = await recoverCluster(storage, { voters: [1], iKnowThatDataMayBeLost: true })
+  const before = await recoverCluster(storage, { voters: [1], acceptDataLoss: true })
 
   expect(before.voters).toEqual([1, 2, 3])
   await cluster.add(1)
@@ -30,7 +30,7 @@ test('the survivor does not listen to the others any more, should they come back
   cluster = await DriverCluster.start(3)
   await cluster.node(1).propose({ add: 1, to: 'x' })
   for (const id of [1, 2, 3]) await cluster.remove(id)
-  await recoverCluster(cluster.storages.get(1)!, { voters: [1], iKnowThatDataMayBeLost: true })
+  await recoverCluster(cluster.storages.get(1)!, { voters: [1], acceptDataLoss: true })
   await cluster.add(1)
   await cluster.node(1).propose({ add: 1, to: 'x' })
   for (const id of [2, 3]) await cluster.add(id)
@@ -48,7 +48,7 @@ test('who joins after a recovery learns from the log that the lost ones are no m
   cluster = await DriverCluster.start(3)
   await cluster.node(1).propose({ add: 1, to: 'x' })
   for (const id of [1, 2, 3]) await cluster.remove(id)
-  await recoverCluster(cluster.storages.get(1)!, { voters: [1], iKnowThatDataMayBeLost: true })
+  await recoverCluster(cluster.storages.get(1)!, { voters: [1], acceptDataLoss: true })
   await cluster.add(1)
   await cluster.add(4)
   await cluster.node(1).changeMembership({ add: 4 })
@@ -75,14 +75,14 @@ test('a survivor is described by all that its log holds, and recovered from the 
   const joint = { voters: [1, 2, 3, 4], votersOutgoing: [1, 2, 3] }
   expect(inspectLog(storage)).toMatchObject({ lastIndex: 2, lastTerm: 2, confState: joint })
 
-  expect(await recoverCluster(storage, { voters: [1], iKnowThatDataMayBeLost: true })).toMatchObject(joint)
+  expect(await recoverCluster(storage, { voters: [1], acceptDataLoss: true })).toMatchObject(joint)
 
   expect(storage.hardState()).toEqual({ term: 6, vote: null, commit: 5 })
   expect(inspectLog(storage).confState).toMatchObject({ voters: [1], votersOutgoing: [], learners: [] })
 })
 
 test('a storage that knows of no members is not recovered', async () => {
-  const options = { voters: [1], iKnowThatDataMayBeLost: true }
+  const options = { voters: [1], acceptDataLoss: true }
   await expect(recoverCluster(new MemStorage(), options)).rejects.toThrow(/no members/)
 })
 
@@ -93,11 +93,11 @@ test('nobody does it by mistake', async () => {
   const before = storage.confState()
   const last = storage.lastIndex()
   for (const options of [
-    { voters: [1], iKnowThatDataMayBeLost: false },
-    { voters: [], iKnowThatDataMayBeLost: true },
-    { voters: [1, 1], iKnowThatDataMayBeLost: true },
-    { voters: [0], iKnowThatDataMayBeLost: true },
-    { iKnowThatDataMayBeLost: true } as Parameters<typeof recoverCluster>[1],
+    { voters: [1], acceptDataLoss: false },
+    { voters: [], acceptDataLoss: true },
+    { voters: [1, 1], acceptDataLoss: true },
+    { voters: [0], acceptDataLoss: true },
+    { acceptDataLoss: true } as Parameters<typeof recoverCluster>[1],
   ])
     await expect(recoverCluster(storage, options)).rejects.toThrow(UsageError)
   expect(storage.confState()).toEqual(before)

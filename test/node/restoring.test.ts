@@ -53,26 +53,26 @@ class StrictStore implements SnapshotStore {
     return new TextEncoder().encode(name)
   }
 
-  size(ticket: Uint8Array): number {
-    return this.#find(ticket).length
+  size(ref: Uint8Array): number {
+    return this.#find(ref).length
   }
 
-  async *read(ticket: Uint8Array): AsyncGenerator<Uint8Array> {
-    yield await Promise.resolve(this.#find(ticket))
+  async *read(ref: Uint8Array): AsyncGenerator<Uint8Array> {
+    yield await Promise.resolve(this.#find(ref))
   }
 
   async receive(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<Snapshot> {
     return { ...snapshot, data: await this.save(chunks) }
   }
 
-  keep(tickets: readonly Uint8Array[]): Promise<void> {
-    const names = new Set(tickets.map((ticket) => new TextDecoder().decode(ticket)))
+  retain(refs: readonly Uint8Array[]): Promise<void> {
+    const names = new Set(refs.map((ref) => new TextDecoder().decode(ref)))
     for (const name of this.held.keys()) if (!names.has(name)) this.held.delete(name)
     return Promise.resolve()
   }
 
-  #find(ticket: Uint8Array): Uint8Array {
-    const found = this.held.get(new TextDecoder().decode(ticket))
+  #find(ref: Uint8Array): Uint8Array {
+    const found = this.held.get(new TextDecoder().decode(ref))
     if (found === undefined) throw new Error('it was not kept')
     return found
   }
@@ -108,7 +108,7 @@ test('keeps the snapshots that come meanwhile', async () => {
     receive() {},
     unreachable() {},
     snapshotSent() {},
-    answer: () => Promise.resolve(encodeAnswer(false)),
+    handleRequest: () => Promise.resolve(encodeAnswer(false)),
   }
   await sender.start(9, unknown)
   const machine = new SlowMachine(0)
@@ -172,7 +172,7 @@ test('is waited for by who stops the node, also if a later write has failed', as
   await expect(late.stopped).rejects.toThrow(/EIO/)
   // Twice, since who is told that something is unfinished asks again.
   for (let i = 0; i < 2; i++)
-    await expect(late.stop({ writeTimeoutMs: 50 })).rejects.toMatchObject({ code: 'ERR_WRITE_UNFINISHED' })
+    await expect(late.stop({ writeTimeoutMs: 50 })).rejects.toMatchObject({ code: 'ERR_SHUTDOWN_TIMEOUT' })
   machine.go()
   await late.stop()
   expect(machine.restores).toBe(2)

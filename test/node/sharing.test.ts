@@ -50,9 +50,9 @@ test('with bytes as commands, a state machine may work on them: the log is as it
 
 test('a caller may do what he likes with a result: whoever repeats the command gets what it was', async () => {
   const { node } = await start(new MemNetwork(), 1)
-  const mark = { session: await node.openSession(), sequence: 1, acknowledged: 0 }
+  const requestId = { session: await node.openSession(), sequence: 1, acknowledged: 0 }
   for (let i = 0; i < 3; i++) {
-    const { result } = await node.propose(Buffer.from('ab'), { mark })
+    const { result } = await node.propose(Buffer.from('ab'), { requestId: requestId })
     expect(Buffer.from(result).toString()).toBe('ba')
     result.fill(0)
   }

@@ -29,7 +29,7 @@ test('with a signal that is aborted already every call is refused, and nothing h
   ])
 
   for (const end of ends)
-    expect(end).toMatchObject({ reason: { code: 'ERR_REFUSED', reason: 'given-up', cause: 'no more' } })
+    expect(end).toMatchObject({ reason: { code: 'ERR_REFUSED', reason: 'aborted', cause: 'no more' } })
   expect(node.status().lastIndex).toBe(lastIndex)
 })
 

@@ -346,7 +346,7 @@ test('a snapshot for which there is no room is told of and made later: its node 
   for (let i = 0; i < 30; i++) await node.propose({ add: 1, to: 'x' })
   await expect
     .poll(() => cluster.lines.map(({ level, message }) => `${level}: ${message}`))
-    .toContainEqual(expect.stringMatching(/^warn: no snapshot was made: .*room/))
+    .toContainEqual(expect.stringMatching(/^warn: could not take a snapshot: .*disk space/))
   await expect(node.snapshot()).rejects.toMatchObject({ code: 'ERR_WAL_FULL' })
   disk.fault = () => undefined
   for (let i = 0; i < 30; i++) await node.propose({ add: 1, to: 'x' })
@@ -396,8 +396,8 @@ test('a snapshot whose bytes are damaged is not called a mistake of the state ma
   await cluster.remove(1)
   await store.close()
   const [name = ''] = disk.files().keys()
-  const file = disk.run({ op: 'open', path: `/snapshots/${name}`, how: 'through' }) as number
-  disk.run({ op: 'write', file, bytes: Uint8Array.of(0), position: disk.files().get(name)!.length - 1 })
+  const file = disk.callSync({ op: 'open', path: `/snapshots/${name}`, mode: 'dsync' }) as number
+  disk.callSync({ op: 'write', file, bytes: Uint8Array.of(0), position: disk.files().get(name)!.length - 1 })
   const started = cluster.add(1, { snapshotStore: await open() })
   await expect(started).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT' })
 })

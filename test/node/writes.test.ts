@@ -93,7 +93,7 @@ test('what waits for a leader is bounded in bytes', async () => {
   const reasons = (await Promise.allSettled(asked)).map(
     (one) => one.status === 'rejected' && (one.reason as RefusedError).reason,
   )
-  expect(new Set(reasons)).toEqual(new Set(['overloaded', 'given-up']))
+  expect(new Set(reasons)).toEqual(new Set(['overloaded', 'timeout']))
   cluster.network.heal()
   expect(await cut.propose({ add: 0, to: 'x' })).toMatchObject({ result: 0 })
 })
@@ -144,7 +144,7 @@ test('without a majority a command is refused, since no leader takes it', async 
   while (cluster.node(3).leader !== null) await new Promise((resolve) => setTimeout(resolve, 10))
   const proposed = cluster.node(3).propose({ add: 1, to: 'x' }, { timeoutMs: 50 })
   await expect(proposed).rejects.toThrow(RefusedError)
-  await expect(proposed).rejects.toMatchObject({ reason: 'given-up', applied: 'no' })
+  await expect(proposed).rejects.toMatchObject({ reason: 'timeout', applied: 'no' })
   expect(cluster.machine(3).applies).toBe(0)
 })
 
@@ -164,7 +164,7 @@ test('waiting ends when the signal is aborted: before a leader is there nothing 
   await expect(handedOver).rejects.toThrow(OutcomeUnknownError)
   const lonely = await cluster.add(9)
   const early = lonely.propose({ add: 1, to: 'x' }, { signal: AbortSignal.abort('enough') })
-  await expect(early).rejects.toMatchObject({ reason: 'given-up', cause: 'enough' })
+  await expect(early).rejects.toMatchObject({ reason: 'aborted', cause: 'enough' })
   const reasonless = lonely.propose({ add: 1, to: 'x' }, { signal: AbortSignal.abort(null) })
   await expect(reasonless).rejects.toThrow(/the signal was aborted/)
 })

@@ -7,14 +7,14 @@ import { faultKinds } from '../../src/sim/faults/faults.ts'
 import type * as Sim from '../../src/sim/index.ts'
 import { shrink } from '../../src/sim/shrink.ts'
 import { simulate } from '../../src/sim/simulate.ts'
-import { bundle } from '../../tools/mutants/plant.ts'
-import type { Mutant } from '../../tools/mutants/table.ts'
+import { bundle } from '../../tools/mutants/inject.ts'
+import type { Mutant } from '../../tools/mutants/catalog.ts'
 import { testConfig, rates } from './fixtures.ts'
 
 /** A bug that needs exactly two failed syncs and no other fault. */
 const injected: Mutant = {
   id: 'injected',
-  what: 'the second failed sync throws an unexpected error',
+  description: 'the second failed sync throws an unexpected error',
   file: 'src/sim/env/disk.ts',
   find: `throw new DiskError('EIO: fsync')`,
   replace: `if (this.#faults.counts.get('failedSync') === 2) throw new Error('injected')

@@ -1,30 +1,28 @@
-/** A headless Chromium for tests, if there is one on this machine. It is not fetched: the system's own is used. */
+/** Finds and launches the system's Chromium. The tests never download a browser. */
 
 import { existsSync } from 'node:fs'
 import { type Browser, chromium } from 'playwright-core'
 
-const usual = [
+const defaultPaths = [
   '/usr/bin/chromium',
   '/usr/bin/chromium-browser',
   '/usr/bin/google-chrome',
   '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
 ]
 
-/** Where it is; null if there is none. `CHROMIUM_PATH` says where else to look. */
+/** Returns the path of Chromium, or `null` if it is not installed. `CHROMIUM_PATH` overrides the search. */
 export function chromiumPath(): string | null {
-  const told = process.env['CHROMIUM_PATH']
-  if (told !== undefined && !existsSync(told))
-    throw new Error(`CHROMIUM_PATH is ${told}, which does not exist`)
-  return told ?? usual.find((path) => existsSync(path)) ?? null
+  const override = process.env['CHROMIUM_PATH']
+  if (override !== undefined && !existsSync(override))
+    throw new Error(`CHROMIUM_PATH is ${override}, which does not exist`)
+  return override ?? defaultPaths.find((path) => existsSync(path)) ?? null
 }
 
-/** Starts it. */
 export function launch(executablePath: string): Promise<Browser> {
   return chromium.launch({
     executablePath,
-    // It shows only pages of these tests; the rest keeps it from looking for the world outside.
+    // Disable background network access. The tests load only local pages.
     args: [
-      '--no-sandbox',
       '--disable-gpu',
       '--disable-quic',
       '--no-first-run',

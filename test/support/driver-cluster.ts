@@ -10,7 +10,7 @@ export class DriverCluster {
   /** Milliseconds that a message is under way. */
   delay = 0
   readonly network = new MemNetwork({
-    later: (call) => void (this.delay === 0 ? setImmediate(call) : setTimeout(call, this.delay)),
+    schedule: (call) => void (this.delay === 0 ? setImmediate(call) : setTimeout(call, this.delay)),
   })
   readonly storages = new Map<NodeId, Options['storage']>()
   readonly machines = new Map<NodeId, RegisterMachine>()
@@ -50,7 +50,7 @@ export class DriverCluster {
       bootstrap: this.#voters.includes(id) ? { voters: this.#voters } : undefined,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,
-      log: (line) => this.lines.push(line),
+      logger: (line) => this.lines.push(line),
       raft: { invariants },
       ...this.#options,
       ...options,

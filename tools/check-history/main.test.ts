@@ -5,7 +5,7 @@ import { formatHistory, type Operation, type Verdict } from 'quorate/testing'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 
 import { runExample } from '../../test/support/child.ts'
-import { bundle } from '../mutants/plant.ts'
+import { bundle } from '../mutants/inject.ts'
 import { generate } from '../../test/testing/linearizability/generate.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'))

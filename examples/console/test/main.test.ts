@@ -11,7 +11,7 @@ import { complete } from '../execute.ts'
 import { parseOptions } from '../options.ts'
 import { Session } from '../session.ts'
 import { Prompt, runTerminal } from '../terminal.ts'
-import { bundle } from '../../../tools/mutants/plant.ts'
+import { bundle } from '../../../tools/mutants/inject.ts'
 import { runConsole } from './run-console.ts'
 
 const cwd = fileURLToPath(new URL('../../..', import.meta.url))

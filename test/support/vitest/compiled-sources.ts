@@ -1,6 +1,6 @@
 /**
- * The library as Node runs it, compiled once for all tests. As modules of Vite every call from one file to another goes
- * through an object with getters: what computes takes a third longer, and each worker waits for each file.
+ * Compiles src/ once with esbuild and lets Node load the result. Vite's module runner routes every cross-file call
+ * through a getter, which makes CPU-bound tests about a third slower.
  */
 
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'
@@ -12,7 +12,7 @@ import type { Plugin } from 'vitest/config'
 const root = join(import.meta.dirname, '../../..')
 const sources = join(root, 'src')
 
-/** Where the compiled files go: a module each, as the tests ask for parts of the library. Gone when the process ends. */
+/** Compiles each source file to a module in a temporary folder, and returns the folder. */
 function compile(): string {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'quorate-compiled-')))
   process.once('exit', () => {
@@ -36,16 +36,16 @@ function compile(): string {
   return folder
 }
 
-/** Whatever a test, an example or a benchmark imports of `src/` is the compiled module. */
+/** Returns a plugin that redirects imports of `src/` to the compiled modules. */
 export function compiledSources(): Plugin {
   let folder: string | null = null
   return {
     name: 'compiled-sources',
     enforce: 'pre',
-    // What is external is imported by Node itself.
+    // External modules bypass Vite.
     config: () => ({ test: { server: { deps: { external: [/[\\/]quorate-compiled-/] } } } }),
     configureVitest({ vitest }) {
-      // Who watches wants to see what he has changed, and coverage is told of the files as they are.
+      // Watch mode and coverage need the original sources.
       if (!vitest.config.watch && !vitest.config.coverage.enabled) folder = compile()
     },
     async resolveId(source, importer, options) {

@@ -16,7 +16,7 @@ const long = [
   'test/storage/',
   'test/codec/',
   'test/core/paper/figure-3-properties.test.ts',
-  'test/core/bad-messages.test.ts',
+  'test/core/validate-message.test.ts',
 ]
 
 /** Vitest goes by how long they took the last time, which a fresh clone does not know. */
