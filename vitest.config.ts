@@ -4,7 +4,7 @@ import { compiledSources } from './test/support/vitest/compiled-sources.ts'
 import { LongestFirst } from './test/support/vitest/longest-first.ts'
 
 export default defineConfig({
-  // Tests import the package by its name: `paths` of tsconfig.json.
+  // Tests import the package by name, resolved through `paths` in tsconfig.json.
   resolve: { tsconfigPaths: true },
   plugins: [compiledSources()],
   test: {

@@ -106,7 +106,7 @@ function handleShortcut(
       app.act({ kind: 'heal' })
     },
     m: () => {
-      nextMessage(app)
+      selectNextMessage(app)
     },
     s: () => {
       document.getElementById('command')?.focus()
@@ -136,7 +136,7 @@ function handleShortcut(
 }
 
 /** Pauses, selects the next in-flight message and focuses its actions. */
-function nextMessage(app: App): void {
+function selectNextMessage(app: App): void {
   const { flights } = app.view
   const index = flights.findIndex(({ id }) => id === app.selection.flight)
   const next = flights[(index + 1) % flights.length]

@@ -308,11 +308,11 @@ function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
         type,
         from,
         to,
-        context: readContext(type, wire.entries),
+        context: decodeReadContext(type, wire.entries),
         ...(wire.requireQuorum && { requireQuorum: true }),
       }
     case 'MsgReadIndexResp':
-      return { type, from, to, term, index: wire.index ?? 0, context: readContext(type, wire.entries) }
+      return { type, from, to, term, index: wire.index ?? 0, context: decodeReadContext(type, wire.entries) }
   }
 }
 
@@ -362,7 +362,7 @@ function toProposedEntry(entry: Entry): ProposedEntry {
   return { type: entry.type, change: entry.change }
 }
 
-function readContext(type: string, entries: readonly Entry[]): Uint8Array {
+function decodeReadContext(type: string, entries: readonly Entry[]): Uint8Array {
   const [entry] = entries
   if (entry?.type !== 'EntryNormal' || entries.length !== 1)
     throw decodeError(`exactly one context entry in ${type}`, 0, entries)

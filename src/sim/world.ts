@@ -66,11 +66,11 @@ export interface Observer {
   /** Called before a node steps a message. */
   received(id: NodeId, message: Message): void
   /** Called after a node has stepped a message, with the error code if it was rejected. */
-  handled(id: NodeId, message: Message, refused: RaftErrorCode | null): void
+  handled(id: NodeId, message: Message, errorCode: RaftErrorCode | null): void
   /** Called after a sync has completed. */
   synced(id: NodeId, disk: Disk): void
-  /** Called after an entry was applied. `applied` is null unless the entry holds a command. */
-  applied(id: NodeId, entry: Entry, machine: SimStateMachine, applied: ApplyResult | null): void
+  /** Called after an entry was applied. `result` is null unless the entry holds a command. */
+  applied(id: NodeId, entry: Entry, machine: SimStateMachine, result: ApplyResult | null): void
   /** Called after a membership change was applied. */
   configured(id: NodeId, index: LogIndex, confState: ConfState): void
   /** Called after a node has taken a snapshot. */

@@ -40,7 +40,7 @@ describe('buffer pooling', () => {
     type: 'MsgProp',
     from: 1,
     to: 2,
-    // Some share a buffer with others, and some are too large for that.
+    // The sizes cover both pooled and unpooled buffers.
     entries: [{ type: 'EntryNormal', data: new Uint8Array((i * 397) % 12_000).fill(i) }],
   })
 

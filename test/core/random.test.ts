@@ -40,11 +40,11 @@ describe('seededRandom', () => {
   })
 
   test('gives adjacent node IDs different election timeouts (§5.2)', () => {
-    const drawn = (id: number): string =>
+    const timeoutsFor = (id: number): string =>
       draws(id, 4)
         .map((n) => Math.floor(n * 10))
         .join()
-    expect(new Set([1, 2, 3, 4, 5, 6, 7].map(drawn)).size).toBe(7)
+    expect(new Set([1, 2, 3, 4, 5, 6, 7].map(timeoutsFor)).size).toBe(7)
   })
 })
 

@@ -51,7 +51,7 @@ export const wrongIndex: LogIndex = nodeId
 node.transferLeadership(index)
 // @ts-expect-error -- a term where an index is expected
 storage.term(term)
-// @ts-expect-error -- the same in a message
+// @ts-expect-error -- a term and an index confused in a message
 export const wrongCommit: Pick<MsgApp, 'commit'> = { commit: term }
 
 // Fields of a union are accessible only after narrowing.
@@ -61,7 +61,7 @@ if (response.reject) {
   void response.match
 } else {
   void response.match
-  // @ts-expect-error -- an acknowledgement has no hint
+  // @ts-expect-error -- an acknowledgment has no hint
   void response.hint
 }
 // @ts-expect-error -- not narrowed

@@ -24,7 +24,7 @@ export function confChangeHandler(): Handler {
       const step = change(config, command)
       config = step.config
       progress.reconfigure(config, step.fresh, Math.max(lastIndex, 1), true)
-      return `${describeConfig(config)}\n${describeProgressMap(progress.all.map(view))}`
+      return `${describeConfig(config)}\n${describeProgressMap(progress.all.map(toProgressView))}`
     } catch (error) {
       return errorText(error)
     } finally {
@@ -59,7 +59,7 @@ function change(config: ConfState, { command, args, input }: Case): ConfigStep {
   return run(config, changes, new Args(args))
 }
 
-function view({ id, state, match, next, isLearner, paused, recentActive }: Progress): ProgressView {
+function toProgressView({ id, state, match, next, isLearner, paused, recentActive }: Progress): ProgressView {
   const inflight = { count: 0, full: false }
   return {
     id,

@@ -32,9 +32,9 @@ const coveragePoints = {
 /** The statistics of a run. */
 export class RunStats {
   readonly folders = new Map<Folder, number>()
-  /** Commands on which both agree, by name. */
+  /** Counts of commands with identical output in both implementations, by name. */
   readonly commands = new Map<string, number>()
-  /** Options of nodes, by name. */
+  /** Counts of the node options used, by name. */
   readonly options = new Map<string, number>()
   /** Messages that were printed, by type. */
   readonly messages = new Map<string, number>()

@@ -5,7 +5,7 @@ import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
 import type { ClusterView, FlightView, LinkView, LossView, NodeView } from './view.ts'
 
-/** How long a lost message stays visible. */
+/** How long a lost message stays visible, in microseconds. */
 export const lossDuration = 60_000
 
 type RecordOf<Type extends TraceRecord['type']> = Extract<TraceRecord, { type: Type }>

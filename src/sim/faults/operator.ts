@@ -5,7 +5,7 @@ import type { Rng } from '../env/rng.ts'
 import type { World } from '../world.ts'
 import { maxNodes, type FaultTargets } from './targets.ts'
 
-/** A simulated operator who adds, removes, promotes and demotes members at random. */
+/** A simulated operator that adds, removes, promotes and demotes members at random. */
 export class Operator {
   readonly #world: World
   readonly #targets: FaultTargets

@@ -3,7 +3,7 @@
 import type { PeerMessage } from '../../core/messages.ts'
 import { deepCopy, deepFreeze, assert, patternBytes, assertEqual } from '../assert.ts'
 import type { Peer, TransportFixture, TransportCase } from './fixture.ts'
-import { appendOf, everyMessage, heartbeat, snapOf } from './messages.ts'
+import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
 
 const types = [...new Set(everyMessage(1, 2, 3).map(({ type }) => type))]
 
@@ -30,14 +30,17 @@ const payloadCases: readonly TransportCase[] = [
     name: 'delivers a 1 MiB MsgApp intact',
     async run(fixture) {
       const [node1, node2] = await startPair(fixture)
-      await fixture.deliver(node1, node2, [appendOf(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+      await fixture.deliver(node1, node2, [appendMessage(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
     },
   },
   {
     name: 'delivers a 1 MiB snapshot intact',
     async run(fixture) {
       const [node1, node2] = await startPair(fixture)
-      await fixture.deliver(node1, node2, [snapOf(1, 2, 1, patternBytes(2 ** 20)), heartbeat(1, 2, 1)])
+      await fixture.deliver(node1, node2, [
+        snapshotMessage(1, 2, 1, patternBytes(2 ** 20)),
+        heartbeat(1, 2, 1),
+      ])
     },
   },
   {
@@ -151,12 +154,12 @@ const reentrancyCases: readonly TransportCase[] = [
       for (let round = 1; round <= 5; round++) {
         await fixture.deliver(node1, node2, [heartbeat(1, 2, round)])
         node1.send([...everyMessage(1, 2, 3)])
-        node2.send([snapOf(2, 1, round)])
+        node2.send([snapshotMessage(2, 1, round)])
         await fixture.waitQuiet()
       }
       await fixture.stop(node2)
       for (let round = 1; round <= 5; round++) {
-        node1.send([heartbeat(1, 2, round), snapOf(1, 2, round)])
+        node1.send([heartbeat(1, 2, round), snapshotMessage(1, 2, round)])
         await fixture.waitQuiet()
       }
     },

@@ -3,7 +3,7 @@
 import type { NodeId } from '../../core/types.ts'
 import { assert, patternBytes, assertEqual } from '../assert.ts'
 import type { Peer, TransportFixture, TransportCase } from './fixture.ts'
-import { appendOf, everyMessage, heartbeat, snapOf } from './messages.ts'
+import { appendMessage, everyMessage, heartbeat, snapshotMessage } from './messages.ts'
 
 /** Starts node 1 in a network where node 2 is configured but down. */
 async function startAlone(fixture: TransportFixture): Promise<Peer> {
@@ -70,7 +70,7 @@ const peerDownCases: readonly TransportCase[] = [
     async run(fixture) {
       const [node1, node3] = (await fixture.peers([1, 2, 3], [1, 3])) as readonly [Peer, Peer]
       for (let sequence = 1; sequence <= 20; sequence++) {
-        node1.send([heartbeat(1, 2, sequence), appendOf(1, 2, sequence, patternBytes(10_000))])
+        node1.send([heartbeat(1, 2, sequence), appendMessage(1, 2, sequence, patternBytes(10_000))])
         await fixture.deliver(node1, node3, [heartbeat(1, 3, sequence)])
       }
     },
@@ -81,7 +81,7 @@ const peerDownCases: readonly TransportCase[] = [
       const node1 = await startAlone(fixture)
       const data = patternBytes(2 ** 16)
       const count = Math.ceil(fixture.overloadBytes / data.length)
-      for (let sequence = 1; sequence <= count; sequence++) node1.send([appendOf(1, 2, sequence, data)])
+      for (let sequence = 1; sequence <= count; sequence++) node1.send([appendMessage(1, 2, sequence, data)])
       const node2 = await fixture.start(2)
       // Wait for a later message, to give any queued ones time to arrive.
       await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
@@ -104,7 +104,7 @@ const snapshots: readonly TransportCase[] = [
     async run(fixture) {
       const [node1, node2] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
       await fixture.deliver(node1, node2, [heartbeat(1, 2, 1)])
-      node1.send([snapOf(1, 2, 1)])
+      node1.send([snapshotMessage(1, 2, 1)])
       await expectSnapshotReports(fixture, node1, 1)
       assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'finish' }])
       assertEqual(
@@ -118,8 +118,13 @@ const snapshots: readonly TransportCase[] = [
     name: 'reports each of several snapshots once, with its peer',
     async run(fixture) {
       const [node1] = (await fixture.peers([1, 2, 3])) as readonly [Peer]
-      node1.send([snapOf(1, 2, 1), snapOf(1, 3, 2), heartbeat(1, 2, 1), snapOf(1, 2, 3)])
-      node1.send([snapOf(1, 2, 3)])
+      node1.send([
+        snapshotMessage(1, 2, 1),
+        snapshotMessage(1, 3, 2),
+        heartbeat(1, 2, 1),
+        snapshotMessage(1, 2, 3),
+      ])
+      node1.send([snapshotMessage(1, 2, 3)])
       await expectSnapshotReports(fixture, node1, 4)
       assertEqual(
         'the peers of the reports',
@@ -132,7 +137,7 @@ const snapshots: readonly TransportCase[] = [
     name: 'reports a snapshot for a peer that is down once, as failed',
     async run(fixture) {
       const node1 = await startAlone(fixture)
-      node1.send([snapOf(1, 2, 1)])
+      node1.send([snapshotMessage(1, 2, 1)])
       await expectSnapshotReports(fixture, node1, 1)
       assertEqual('the report', node1.snapshots, [{ peer: 2, outcome: 'failure' }])
     },
@@ -143,7 +148,7 @@ const snapshots: readonly TransportCase[] = [
       const node1 = await startAlone(fixture)
       const data = patternBytes(2 ** 20)
       const count = Math.min(200, Math.ceil(fixture.overloadBytes / data.length))
-      for (let term = 1; term <= count; term++) node1.send([snapOf(1, 2, term, data)])
+      for (let term = 1; term <= count; term++) node1.send([snapshotMessage(1, 2, term, data)])
       await expectSnapshotReports(fixture, node1, count)
       assertEqual('the outcomes', [...new Set(node1.snapshots.map(({ outcome }) => outcome))], ['failure'])
     },
@@ -182,7 +187,7 @@ const lifecycleCases: readonly TransportCase[] = [
     name: 'reports nothing after stop',
     async run(fixture) {
       const node1 = await startAlone(fixture)
-      node1.send([heartbeat(1, 2, 1), snapOf(1, 2, 1), appendOf(1, 2, 1, patternBytes(1000))])
+      node1.send([heartbeat(1, 2, 1), snapshotMessage(1, 2, 1), appendMessage(1, 2, 1, patternBytes(1000))])
       await fixture.stop(node1)
       const { callCount } = node1
       await fixture.waitQuiet()

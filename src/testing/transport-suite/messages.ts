@@ -4,7 +4,7 @@ import type { PeerMessage, ProposedEntry } from '../../core/messages.ts'
 import { patternBytes } from '../assert.ts'
 import type { ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
 
-const large = Number.MAX_SAFE_INTEGER
+const maxSafe = Number.MAX_SAFE_INTEGER
 
 const everyByte = Uint8Array.from({ length: 256 }, (_, value) => value)
 const noBytes = new Uint8Array()
@@ -14,7 +14,7 @@ const proposals: readonly ProposedEntry[] = [
   { type: 'EntryNormal', data: noBytes },
   { type: 'EntryNormal', data: everyByte },
   { type: 'EntryNormal', data: patternBytes(200).subarray(50, 150) },
-  { type: 'EntryConfChange', change: { version: 1, type: 'AddNode', nodeId: large, context: null } },
+  { type: 'EntryConfChange', change: { version: 1, type: 'AddNode', nodeId: maxSafe, context: null } },
   { type: 'EntryConfChange', change: { version: 1, type: 'UpdateNode', nodeId: 0, context: noBytes } },
   { type: 'EntryConfChange', change: { version: 1, type: 'AddLearnerNode', nodeId: 3, context: everyByte } },
   { type: 'EntryConfChangeV2', change: null },
@@ -45,7 +45,7 @@ const proposals: readonly ProposedEntry[] = [
 ]
 
 const joint: ConfState = {
-  voters: [1, 2, large],
+  voters: [1, 2, maxSafe],
   votersOutgoing: [1, 2, 3],
   learners: [7, 2 ** 32],
   learnersNext: [3],
@@ -75,13 +75,13 @@ export function everyMessage(from: NodeId, to: NodeId, origin: NodeId): readonly
     ...votes(route),
     MsgHeartbeat: [
       { type: 'MsgHeartbeat', ...route, term: 5, commit: 0, context: null },
-      { type: 'MsgHeartbeat', ...route, term: large, commit: large, context: 0 },
-      { type: 'MsgHeartbeat', ...route, term: 5, commit: 7, context: large },
+      { type: 'MsgHeartbeat', ...route, term: maxSafe, commit: maxSafe, context: 0 },
+      { type: 'MsgHeartbeat', ...route, term: 5, commit: 7, context: maxSafe },
     ],
     MsgHeartbeatResp: [
       { type: 'MsgHeartbeatResp', ...route, term: 5, context: null },
       { type: 'MsgHeartbeatResp', ...route, term: 5, context: 0 },
-      { type: 'MsgHeartbeatResp', ...route, term: large, context: large },
+      { type: 'MsgHeartbeatResp', ...route, term: maxSafe, context: maxSafe },
     ],
     MsgTransferLeader: [
       { type: 'MsgTransferLeader', ...route, term: 5 },
@@ -94,7 +94,7 @@ export function everyMessage(from: NodeId, to: NodeId, origin: NodeId): readonly
     ],
     MsgReadIndexResp: [
       { type: 'MsgReadIndexResp', ...route, term: 5, index: 0, context: noBytes },
-      { type: 'MsgReadIndexResp', ...route, term: 5, index: large, context: everyByte },
+      { type: 'MsgReadIndexResp', ...route, term: 5, index: maxSafe, context: everyByte },
     ],
   }
   return Object.values(variants).flat()
@@ -136,19 +136,19 @@ function appends(route: Route): Pick<Variants, 'MsgApp' | 'MsgAppResp' | 'MsgSna
         entries: entriesFrom(2 ** 40 + 1, term),
         commit: 1,
       },
-      { type: 'MsgApp', ...route, term: large, session: large, ...prevLog, entries: [], commit: large },
+      { type: 'MsgApp', ...route, term: maxSafe, session: maxSafe, ...prevLog, entries: [], commit: maxSafe },
     ],
     MsgAppResp: [
       { type: 'MsgAppResp', ...route, term, session: null, reject: false, match: 0 },
-      { type: 'MsgAppResp', ...route, term, session: 7, reject: false, match: large },
+      { type: 'MsgAppResp', ...route, term, session: 7, reject: false, match: maxSafe },
       {
         type: 'MsgAppResp',
         ...route,
         term,
         session: 0,
         reject: true,
-        rejected: large,
-        hint: { index: large, term: 3 },
+        rejected: maxSafe,
+        hint: { index: maxSafe, term: 3 },
       },
       {
         type: 'MsgAppResp',
@@ -162,14 +162,14 @@ function appends(route: Route): Pick<Variants, 'MsgApp' | 'MsgAppResp' | 'MsgSna
     ],
     MsgSnap: [
       { type: 'MsgSnap', ...route, term, session: null, snapshot: snapshotOf(everyByte) },
-      { type: 'MsgSnap', ...route, term, session: large, snapshot: snapshotOf(noBytes, simple) },
+      { type: 'MsgSnap', ...route, term, session: maxSafe, snapshot: snapshotOf(noBytes, simple) },
     ],
   }
 }
 
 function votes(route: Route): Pick<Variants, 'MsgVote' | 'MsgVoteResp' | 'MsgPreVote' | 'MsgPreVoteResp'> {
-  const committed = { index: large - 2, term: 2 ** 32 }
-  const request = { ...route, term: large, lastLogIndex: large - 1, lastLogTerm: 2 ** 32, committed }
+  const committed = { index: maxSafe - 2, term: 2 ** 32 }
+  const request = { ...route, term: maxSafe, lastLogIndex: maxSafe - 1, lastLogTerm: 2 ** 32, committed }
   const first = {
     ...route,
     term: 1,
@@ -183,7 +183,7 @@ function votes(route: Route): Pick<Variants, 'MsgVote' | 'MsgVoteResp' | 'MsgPre
     MsgVote: [
       { type: 'MsgVote', ...request, transfer: true, priority: -3 },
       { type: 'MsgVote', ...first },
-      { type: 'MsgVote', ...first, priority: large },
+      { type: 'MsgVote', ...first, priority: maxSafe },
     ],
     MsgPreVote: [
       { type: 'MsgPreVote', ...request, transfer: false, priority: Number.MIN_SAFE_INTEGER },
@@ -191,7 +191,7 @@ function votes(route: Route): Pick<Variants, 'MsgVote' | 'MsgVoteResp' | 'MsgPre
     ],
     MsgVoteResp: [
       { type: 'MsgVoteResp', ...route, term: 5, reject: true, committed },
-      { type: 'MsgVoteResp', ...route, term: large, reject: false, committed: null },
+      { type: 'MsgVoteResp', ...route, term: maxSafe, reject: false, committed: null },
     ],
     MsgPreVoteResp: [
       { type: 'MsgPreVoteResp', ...route, term: 5, reject: false, committed: { index: 0, term: 0 } },
@@ -206,7 +206,7 @@ export function heartbeat(from: NodeId, to: NodeId, sequence: number): PeerMessa
 }
 
 /** Returns a MsgApp with one entry. */
-export function appendOf(from: NodeId, to: NodeId, sequence: number, data: Uint8Array): PeerMessage {
+export function appendMessage(from: NodeId, to: NodeId, sequence: number, data: Uint8Array): PeerMessage {
   const entries: readonly Entry[] = [{ type: 'EntryNormal', index: sequence, term: 1, data }]
   const prevLog = { prevLogIndex: sequence - 1, prevLogTerm: 1 }
   return { type: 'MsgApp', from, to, term: 1, session: null, ...prevLog, entries, commit: 0 }
@@ -216,6 +216,11 @@ export function appendOf(from: NodeId, to: NodeId, sequence: number, data: Uint8
  * Returns a MsgSnap identified by its session. The term is fixed, because a transport need not report a
  * snapshot that a later term supersedes.
  */
-export function snapOf(from: NodeId, to: NodeId, session: number, data: Uint8Array = everyByte): PeerMessage {
+export function snapshotMessage(
+  from: NodeId,
+  to: NodeId,
+  session: number,
+  data: Uint8Array = everyByte,
+): PeerMessage {
   return { type: 'MsgSnap', from, to, term: 2 ** 33, session, snapshot: snapshotOf(data) }
 }

@@ -135,7 +135,7 @@ export class Connection {
     const socket = this.#socket
     if (!this.#markClosed() || socket.destroyed) return Promise.resolve()
     return new Promise((resolve) => {
-      // A peer that does not read must not keep it open.
+      // A peer that does not read must not keep the connection open.
       const timer = setTimeout(() => socket.destroy(), closeGraceMs)
       socket.once('close', () => {
         clearTimeout(timer)

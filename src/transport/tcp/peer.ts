@@ -206,7 +206,7 @@ class Stream {
   readonly #callbacks: StreamCallbacks
   readonly #backoff: Backoff
   #state: StreamState = idle
-  /** Whether to be connected even if there is nothing to send. */
+  /** Whether to keep the connection open even if there is nothing to send. */
   #keepConnected = false
   #usedSinceDial = false
   #reportedUnreachable = false

@@ -117,7 +117,7 @@ describe('exceptions', () => {
     const reader = new CheckedReader(
       Object.assign(new MemStorage(), {
         firstIndex: () => {
-          // eslint-disable-next-line no-throw-literal, typescript/only-throw-error -- a caller may do so
+          // eslint-disable-next-line no-throw-literal, typescript/only-throw-error -- a custom storage may throw any value
           throw 'a string'
         },
       }),

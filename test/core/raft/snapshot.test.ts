@@ -18,7 +18,7 @@ function leader(options: SoloOptions = {}): Solo {
 }
 
 /** Returns a leader with a snapshot in flight to node 3. */
-function sending(): Solo {
+function leaderSendingSnapshot(): Solo {
   const solo = leader()
   solo.step(from3(rejection(1, { term: 0, index: 0 })))
   expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, term: 1, session: 3, snapshot: { index: 3 } }])
@@ -39,7 +39,7 @@ describe('a snapshot', () => {
   })
 
   test('pauses appends while it is in flight', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.node.propose(bytes('c'))
     solo.stabilize()
     solo.step(from3(message('MsgHeartbeatResp')))
@@ -47,21 +47,21 @@ describe('a snapshot', () => {
   })
 
   test('is followed by the remaining entries once acknowledged', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.step(from3(message('MsgAppResp', { session: 3, match: 3 })))
     expect(progressOf3(solo)).toMatchObject({ state: 'StateReplicate', match: 3, next: 5 })
     expect(solo.takeSentOf('MsgApp')).toMatchObject([{ to: 3, prevLogIndex: 3, entries: [{ index: 4 }] }])
   })
 
   test('is superseded by an acknowledgment of a later index', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.step(from3(message('MsgAppResp', { session: null, match: 4 })))
     expect(progressOf3(solo)).toMatchObject({ state: 'StateReplicate', match: 4 })
   })
 
   describe('that predates a new member', () => {
     /** Adds node 4 as a learner after the leader's latest snapshot. */
-    function joined(options: SoloOptions = {}): Solo {
+    function leaderWithNewLearner(options: SoloOptions = {}): Solo {
       const solo = leader(options)
       solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
       solo.stabilize().acknowledge(2)
@@ -76,22 +76,22 @@ describe('a snapshot', () => {
     }
 
     test('is sent if the member supports sessions', () => {
-      const solo = joined()
+      const solo = leaderWithNewLearner()
       reject(solo, progressOf4(solo)?.session ?? null)
       expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 4, snapshot: { index: 3 } }])
     })
 
     test('is withheld from a member without sessions until a snapshot includes it', () => {
       const withheld: TraceEvent[] = []
-      const solo = joined({
+      const solo = leaderWithNewLearner({
         trace: (event) => void (event.type === 'snapshotWithheld' && withheld.push(event)),
       })
       reject(solo, null)
       expect(solo.takeSentOf('MsgSnap')).toEqual([])
       expect(withheld).toMatchObject([{ to: 4, index: 3 }])
 
-      const { applied, confState: now } = solo.node.status()
-      solo.storage.createSnapshot(applied, now, bytes('newer'))
+      const { applied, confState: currentConfig } = solo.node.status()
+      solo.storage.createSnapshot(applied, currentConfig, bytes('newer'))
       solo.step({ ...message('MsgHeartbeatResp'), from: 4 })
       expect(solo.takeSentOf('MsgSnap')).toMatchObject([
         { to: 4, snapshot: { index: applied, confState: { learners: [4] } } },
@@ -99,20 +99,21 @@ describe('a snapshot', () => {
     })
 
     test('is always sent with etcdCompat', () => {
-      const solo = joined(etcdCompat)
+      const solo = leaderWithNewLearner(etcdCompat)
       reject(solo, null)
       expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
     })
   })
 
   test('stays pending after an acknowledgment of a compacted index', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.step(from3(message('MsgAppResp', { session: null, match: 2 })))
     expect(progressOf3(solo)).toMatchObject({ state: 'StateSnapshot', match: 2 })
   })
 })
 
-// A follower that installed it would treat the next added voter as the whole cluster, and could elect itself.
+// A follower that installed a snapshot without voters would treat the next added voter as the whole cluster, and could
+// elect itself.
 test('a stored snapshot without voters is a fatal storage error', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const solo = new Solo({ storage }).elect().acknowledge(2)
@@ -129,13 +130,13 @@ test('a stored snapshot without voters is a fatal storage error', () => {
 
 describe('reportSnapshot', () => {
   test('pauses replication after success until the follower responds', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.node.reportSnapshot(3, 'finish')
     expect(progressOf3(solo)).toMatchObject({ state: 'StateProbe', next: 4, paused: true })
   })
 
   test('retries after a failure on the next heartbeat response', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.node.reportSnapshot(3, 'failure')
     expect(progressOf3(solo)).toMatchObject({ state: 'StateProbe', next: 1, paused: true })
     expect(solo.stabilize().takeSentOf('MsgSnap')).toEqual([])
@@ -153,7 +154,7 @@ describe('reportUnreachable', () => {
   })
 
   test('does not affect a follower in StateSnapshot', () => {
-    const solo = sending()
+    const solo = leaderSendingSnapshot()
     solo.node.reportUnreachable(3)
     expect(progressOf3(solo)?.state).toBe('StateSnapshot')
   })

@@ -72,10 +72,10 @@ describe('partition styles', () => {
   })
 
   test('halves produces every split of three nodes', () => {
-    const ways = new Set<string>()
+    const variants = new Set<string>()
     for (let key = 0; key < 100; key++)
-      ways.add(new Topology('halves', 3, 1, key).groups.map((group) => group.join('')).join('|'))
-    expect([...ways].sort()).toEqual(['123', '12|3', '13|2', '1|23'])
+      variants.add(new Topology('halves', 3, 1, key).groups.map((group) => group.join('')).join('|'))
+    expect([...variants].sort()).toEqual(['123', '12|3', '13|2', '1|23'])
   })
 
   test('single-node isolates exactly one node', () => {

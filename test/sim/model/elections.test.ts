@@ -29,12 +29,14 @@ describe('terms and roles (§5.1, figure 4)', () => {
 
   test('rejects adopting the term of a pre-vote request (thesis §9.6)', () => {
     const request = { ...vote(1, 2, 1), type: 'MsgPreVote' as const }
-    const pre = { type: 'voteGranted', term: 0, candidate: 1, preVote: true, voteTerm: 1 } as const
+    const preVoteGranted = { type: 'voteGranted', term: 0, candidate: 1, preVote: true, voteTerm: 1 } as const
     const h = new ModelHarness({ preVote: true })
     h.send(request)
-    expect(violationOf(() => h.receive(request, pre))).toBeNull()
+    expect(violationOf(() => h.receive(request, preVoteGranted))).toBeNull()
     expect(
-      violationOf(() => h.receive(request, { type: 'termChanged', term: 1, from: 0 }, { ...pre, term: 1 })),
+      violationOf(() =>
+        h.receive(request, { type: 'termChanged', term: 1, from: 0 }, { ...preVoteGranted, term: 1 }),
+      ),
     ).toMatch(/to campaign/)
   })
 
@@ -44,32 +46,32 @@ describe('terms and roles (§5.1, figure 4)', () => {
       h.campaign(3, 3)
       return h.send(vote(3, 1, 3))
     }
-    const [entered, follows, rejected] = [
+    const [termChanged, becameFollower, rejected] = [
       { type: 'termChanged', term: 3, from: 2 },
       { type: 'roleChanged', term: 3, from: 'leader', to: 'follower' },
       { type: 'voteRejected', term: 3, candidate: 3, preVote: false, voteTerm: 3, reason: 'stale-log' },
     ] as const
     const h = new ModelHarness()
     const request = prepareRequest(h)
-    expect(violationOf(() => h.receive(request, entered, follows, rejected))).toBeNull()
+    expect(violationOf(() => h.receive(request, termChanged, becameFollower, rejected))).toBeNull()
     const h2 = new ModelHarness()
     const secondRequest = prepareRequest(h2)
-    expect(violationOf(() => h2.receive(secondRequest, entered, rejected))).toMatch(/to follow/)
+    expect(violationOf(() => h2.receive(secondRequest, termChanged, rejected))).toMatch(/to follow/)
   })
 
   test('requires steppedDown before a leader becomes a follower in its own term (thesis §6.2)', () => {
-    const follows = { type: 'roleChanged', term: 2, from: 'leader', to: 'follower' } as const
+    const becameFollower = { type: 'roleChanged', term: 2, from: 'leader', to: 'follower' } as const
     const h = new ModelHarness()
     h.elect()
     expect(
-      violationOf(() => h.emit(1, { type: 'steppedDown', term: 2, reason: 'no-quorum' }, follows)),
+      violationOf(() => h.emit(1, { type: 'steppedDown', term: 2, reason: 'no-quorum' }, becameFollower)),
     ).toBeNull()
     const h2 = new ModelHarness()
     h2.elect()
-    expect(violationOf(() => h2.emit(1, follows))).toMatch(/from leader to follower in term 2/)
+    expect(violationOf(() => h2.emit(1, becameFollower))).toMatch(/from leader to follower in term 2/)
   })
 
-  test('rejects a step-down for removal by a voter (thesis §4.2.2)', () => {
+  test('rejects a step-down with reason "removed" while the leader is still a voter (thesis §4.2.2)', () => {
     const h = new ModelHarness()
     h.commit()
     expect(violationOf(() => h.emit(1, { type: 'steppedDown', term: 2, reason: 'removed' }))).toMatch(

@@ -45,8 +45,8 @@ describe('leader appends (§5.3, figure 3)', () => {
     const h = new ModelHarness({ voters: [1] })
     h.campaign(1, 2)
     h.emit(1, ...elected(2), appended(2, noOp(2, 2)))
-    const last = { version: 1, type: 'RemoveNode', nodeId: 1, context: null } as const
-    expect(violationOf(() => h.emit(1, appended(2, change(3, 2, last))))).toMatch(/is invalid/)
+    const removeLastVoter = { version: 1, type: 'RemoveNode', nodeId: 1, context: null } as const
+    expect(violationOf(() => h.emit(1, appended(2, change(3, 2, removeLastVoter))))).toMatch(/is invalid/)
   })
 })
 
@@ -95,8 +95,8 @@ describe('follower appends (§5.3)', () => {
       return [h, message]
     }
     const [h, message] = prepare()
-    const cut = { ...appended(3, noOp(2, 3)), truncatedFrom: 2 }
-    expect(violationOf(() => h.receive(message, ...h.termChangeEvents(1, 3), cut))).toBeNull()
+    const truncatingAppend = { ...appended(3, noOp(2, 3)), truncatedFrom: 2 }
+    expect(violationOf(() => h.receive(message, ...h.termChangeEvents(1, 3), truncatingAppend))).toBeNull()
     const [h2, secondMessage] = prepare()
     expect(
       violationOf(() => h2.receive(secondMessage, ...h2.termChangeEvents(1, 3), appended(3, noOp(2, 3)))),
@@ -167,10 +167,10 @@ describe('commits (§5.3, §5.4.2)', () => {
     const h = new ModelHarness({ voters: [1] })
     h.campaign(1, 2)
     h.emit(1, ...elected(2), appended(2, noOp(2, 2)))
-    const done = { type: 'committed', term: 2, from: 1, to: 2 } as const
-    expect(violationOf(() => h.emit(1, done))).toMatch(/without a quorum/)
+    const commitEvent = { type: 'committed', term: 2, from: 1, to: 2 } as const
+    expect(violationOf(() => h.emit(1, commitEvent))).toMatch(/without a quorum/)
     h.persist(1, [noOp(2, 2)])
-    expect(violationOf(() => h.emit(1, done))).toBeNull()
+    expect(violationOf(() => h.emit(1, commitEvent))).toBeNull()
   })
 
   test('ignores acknowledgments from an ended replication session (docs/internals/adr/0005)', () => {
@@ -216,11 +216,11 @@ describe('commits (§5.3, §5.4.2)', () => {
     expect(violationOf(() => h.receive(message, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
     const h2 = new ModelHarness()
     h2.commit()
-    const none = app([1, 2], 2, [1, 1], [], 2)
-    h2.send(none)
-    expect(violationOf(() => h2.receive(none, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /received commit index 2 with entries up to 1/,
-    )
+    const emptyAppend = app([1, 2], 2, [1, 1], [], 2)
+    h2.send(emptyAppend)
+    expect(
+      violationOf(() => h2.receive(emptyAppend, { type: 'committed', term: 2, from: 1, to: 2 })),
+    ).toMatch(/received commit index 2 with entries up to 1/)
   })
 
   test("limits a follower's commit index to that of the heartbeat", () => {
@@ -231,11 +231,11 @@ describe('commits (§5.3, §5.4.2)', () => {
     expect(violationOf(() => h.receive(heartbeat, { type: 'committed', term: 2, from: 1, to: 2 }))).toBeNull()
     const h2 = new ModelHarness()
     h2.commit()
-    const low = { ...heartbeat, commit: 1 }
-    h2.send(low)
-    expect(violationOf(() => h2.receive(low, { type: 'committed', term: 2, from: 1, to: 2 }))).toMatch(
-      /received commit index 1/,
-    )
+    const staleHeartbeat = { ...heartbeat, commit: 1 }
+    h2.send(staleHeartbeat)
+    expect(
+      violationOf(() => h2.receive(staleHeartbeat, { type: 'committed', term: 2, from: 1, to: 2 })),
+    ).toMatch(/received commit index 1/)
   })
 
   test('allows committing a stored entry that a vote message reports as committed (§5.3)', () => {

@@ -27,7 +27,10 @@ function createRandom(seed: number): (bound: number) => number {
 }
 
 /** Yields subsets of the pending operations: none, all, each alone, each omitted, each prefix, then random ones. */
-function* survivalsOf(pending: readonly Pending[], random: (bound: number) => number): Generator<Survival> {
+function* survivingSubsets(
+  pending: readonly Pending[],
+  random: (bound: number) => number,
+): Generator<Survival> {
   yield () => false
   if (pending.length === 0) return
   yield () => true
@@ -114,7 +117,7 @@ export class CrashExplorer {
   #checkCrashPoint(disk: WalDisk, allowed: readonly string[]): void {
     this.crashPoints++
     const survivals = [
-      ...sample(survivalsOf(disk.pending, this.#random), this.#options.statesPerPoint - 2, this.#random),
+      ...sample(survivingSubsets(disk.pending, this.#random), this.#options.statesPerPoint - 2, this.#random),
       ...sample(tornWrites(disk.pending), 2, this.#random),
     ]
     for (const survives of survivals) this.#checkState(disk, survives, allowed)
@@ -155,12 +158,12 @@ export class CrashExplorer {
 /** Reports only the text around the first difference, because the contents are long. */
 function assertOneOf(recovered: string, allowed: readonly string[]): void {
   if (allowed.includes(recovered)) return
-  const nearest = allowed.at(-1) ?? ''
+  const latest = allowed.at(-1) ?? ''
   let i = 0
-  while (recovered[i] === nearest[i]) i++
+  while (recovered[i] === latest[i]) i++
   const excerpt = (text: string): string => text.slice(Math.max(0, i - 60), i + 60)
   throw new Error(
-    `expected one of ${allowed.length} states, such as …${excerpt(nearest)}…, got …${excerpt(recovered)}…`,
+    `expected one of ${allowed.length} states, such as …${excerpt(latest)}…, got …${excerpt(recovered)}…`,
   )
 }
 

@@ -1,9 +1,9 @@
-/** The order of the files: those that take long begin first, so that no core waits for another at the end. */
+/** Starts the slowest test files first, so that all workers finish at about the same time. */
 
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 
-/** What takes several seconds, the longest first. Who measures again: `npx vitest run --reporter=json`. */
-const long = [
+/** Slowest first. Measure with `npx vitest run --reporter=json`. */
+const slowPaths = [
   'test/core/model/',
   'test/storage/crash/',
   'test/sim/',
@@ -19,12 +19,12 @@ const long = [
   'test/core/validate-message.test.ts',
 ]
 
-/** Vitest goes by how long they took the last time, which a fresh clone does not know. */
+/** Vitest's default order relies on cached durations, which a fresh clone lacks. */
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
-      const at = long.findIndex((path) => moduleId.includes(path))
-      return at === -1 ? long.length : at
+      const index = slowPaths.findIndex((path) => moduleId.includes(path))
+      return index === -1 ? slowPaths.length : index
     }
     return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b))
   }

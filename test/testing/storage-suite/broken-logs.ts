@@ -59,9 +59,10 @@ class IgnoresKnownEntries extends JournalStorage {
 
 class KeepsFirstEntry extends JournalStorage {
   override append(batch: WriteBatch): void {
-    const isAll = batch.entries[0]?.index === this.firstIndex() && this.lastIndex() >= this.firstIndex()
-    const isSame = batch.snapshot === null && isAll
-    super.append({ ...batch, entries: isSame ? batch.entries.slice(1) : batch.entries })
+    const overwritesWholeLog =
+      batch.entries[0]?.index === this.firstIndex() && this.lastIndex() >= this.firstIndex()
+    const skipsFirst = batch.snapshot === null && overwritesWholeLog
+    super.append({ ...batch, entries: skipsFirst ? batch.entries.slice(1) : batch.entries })
   }
 }
 
@@ -119,21 +120,21 @@ class IgnoresLimit extends JournalStorage {
 abstract class CustomLimit extends JournalStorage {
   override entries(lo: LogIndex, hi: LogIndex, maxSize: number): Slice {
     const all = super.entries(lo, hi, Infinity)
-    return typeof all === 'string' || maxSize === Infinity ? all : this.cut(all, maxSize)
+    return typeof all === 'string' || maxSize === Infinity ? all : this.applyLimit(all, maxSize)
   }
 
-  protected abstract cut(all: readonly Entry[], maxSize: number): readonly Entry[]
+  protected abstract applyLimit(all: readonly Entry[], maxSize: number): readonly Entry[]
 }
 
 class LimitsPayload extends CustomLimit {
-  protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
+  protected applyLimit(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
     return all.filter((entry, i) => (size += payloadSize(entry)) <= maxSize || i === 0)
   }
 }
 
 class OneTooMany extends CustomLimit {
-  protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
+  protected applyLimit(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
     return all.filter(
       (entry) => (size += entrySize(entry)) - entrySize(entry) < maxSize || size === entrySize(entry),
@@ -142,7 +143,7 @@ class OneTooMany extends CustomLimit {
 }
 
 class NoneIfTooLarge extends CustomLimit {
-  protected cut(all: readonly Entry[], maxSize: number): readonly Entry[] {
+  protected applyLimit(all: readonly Entry[], maxSize: number): readonly Entry[] {
     let size = 0
     return all.filter((entry) => (size += entrySize(entry)) <= maxSize)
   }

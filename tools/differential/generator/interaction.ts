@@ -9,8 +9,8 @@ import {
   allIds,
   anyNode,
   emptyModel,
-  mostlyLeader,
-  mostlyVoter,
+  pickLikelyLeader,
+  pickLikelyVoter,
   type ClusterModel,
   recordCampaign,
 } from './model.ts'
@@ -84,7 +84,7 @@ function maybeStabilize(rng: Rng, model: ClusterModel, stabilizePercent: number)
 
 /** Starts an election, explicitly or by timeout. */
 function elect(rng: Rng, model: ClusterModel): readonly Step[] {
-  const id = mostlyVoter(rng, model)
+  const id = pickLikelyVoter(rng, model)
   recordCampaign(model, id)
   return rng.chance(70)
     ? [command(`campaign ${id}`)]
@@ -92,8 +92,8 @@ function elect(rng: Rng, model: ClusterModel): readonly Step[] {
 }
 
 function transfer(rng: Rng, model: ClusterModel): readonly Step[] {
-  const from = mostlyLeader(rng, model)
-  const to = Math.min(rng.chance(70) ? mostlyVoter(rng, model) : anyNode(rng, model), model.nodes)
+  const from = pickLikelyLeader(rng, model)
+  const to = Math.min(rng.chance(70) ? pickLikelyVoter(rng, model) : anyNode(rng, model), model.nodes)
   if (from === model.leader) recordCampaign(model, to)
   return [command(`transfer-leadership from=${from} to=${to}`)]
 }

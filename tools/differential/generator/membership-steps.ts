@@ -3,7 +3,7 @@
 import type { Rng } from './rng.ts'
 import { command, type Step } from '../script.ts'
 import { addNode, nonMembers } from './setup-steps.ts'
-import { recordProposals, mostlyLeader, type ClusterModel } from './model.ts'
+import { recordProposals, pickLikelyLeader, type ClusterModel } from './model.ts'
 
 type Letter = 'v' | 'l' | 'r' | 'u'
 type Change = readonly [Letter, number]
@@ -24,13 +24,13 @@ export function changeMembership(rng: Rng, model: ClusterModel): readonly Step[]
 /** Leaves a joint configuration. */
 function leaveJoint(rng: Rng, model: ClusterModel): readonly Step[] {
   model.joint = false
-  const proposer = mostlyLeader(rng, model)
+  const proposer = pickLikelyLeader(rng, model)
   recordProposals(model, proposer, 1)
   return [command(`propose-conf-change ${proposer}`)]
 }
 
 function propose(rng: Rng, model: ClusterModel, changes: readonly Change[]): Step {
-  const proposer = mostlyLeader(rng, model)
+  const proposer = pickLikelyLeader(rng, model)
   recordProposals(model, proposer, 1)
   const words = ['propose-conf-change', String(proposer)]
   const single = changes.length === 1

@@ -55,18 +55,18 @@ export function anyNode(rng: Rng, model: ClusterModel): number {
 }
 
 /** Picks the leader, or occasionally any node. */
-export function mostlyLeader(rng: Rng, model: ClusterModel): number {
+export function pickLikelyLeader(rng: Rng, model: ClusterModel): number {
   return model.leader !== null && rng.chance(80) ? model.leader : anyNode(rng, model)
 }
 
 /** Picks a voter, or occasionally any node. */
-export function mostlyVoter(rng: Rng, model: ClusterModel): number {
+export function pickLikelyVoter(rng: Rng, model: ClusterModel): number {
   const existing = model.voters.filter((id) => id <= model.nodes)
   return rng.chance(96) ? rng.pickOr(existing, anyNode(rng, model)) : anyNode(rng, model)
 }
 
 /** Picks a node other than the leader, or occasionally any node. */
-export function mostlyFollower(rng: Rng, model: ClusterModel): number {
+export function pickLikelyFollower(rng: Rng, model: ClusterModel): number {
   const others = allIds(model).filter((id) => id !== model.leader)
   return rng.chance(90) ? rng.pickOr(others, anyNode(rng, model)) : anyNode(rng, model)
 }

@@ -2,7 +2,7 @@
 
 import type { Rng } from './rng.ts'
 import { command, type Step } from '../script.ts'
-import { allIds, mostlyLeader, type ClusterModel, recordCampaign } from './model.ts'
+import { allIds, pickLikelyLeader, type ClusterModel, recordCampaign } from './model.ts'
 import { compact, propose, stabilizeAll, tickOnce } from './traffic-steps.ts'
 
 /** Isolates some nodes while the others make progress, sometimes enough to require a snapshot. */
@@ -28,7 +28,7 @@ function timeOutFollowers(
   isolated: readonly number[],
   rest: readonly number[],
 ): readonly Step[] {
-  const leader = mostlyLeader(rng, model)
+  const leader = pickLikelyLeader(rng, model)
   const steps: Step[] = []
   for (let i = rng.int(1, 2); i > 0; i--)
     steps.push(
@@ -43,8 +43,12 @@ function timeOutFollowers(
 /** Compacts entries that the isolated nodes lack, so that they need a snapshot. */
 function compactBeyond(rng: Rng, model: ClusterModel, isolated: readonly number[]): readonly Step[] {
   const { leader, elected, voters, committed, uncommitted } = model
-  const left = voters.filter((id) => id <= model.nodes && !isolated.includes(id))
-  const hasQuorum = leader !== null && elected && left.includes(leader) && left.length * 2 > voters.length
+  const connectedVoters = voters.filter((id) => id <= model.nodes && !isolated.includes(id))
+  const hasQuorum =
+    leader !== null &&
+    elected &&
+    connectedVoters.includes(leader) &&
+    connectedVoters.length * 2 > voters.length
   if (!hasQuorum || uncommitted === 0) return compact(rng, model)
   return [command(`compact ${leader} ${committed + rng.int(1, uncommitted)}`)]
 }
@@ -85,7 +89,7 @@ export function split(rng: Rng, model: ClusterModel): readonly Step[] {
 
 /** Ends a partition with heartbeats from the current and former leaders. */
 function heal(rng: Rng, model: ClusterModel, formerLeaders: readonly number[]): readonly Step[] {
-  const ids = rng.shuffled([mostlyLeader(rng, model), ...formerLeaders])
+  const ids = rng.shuffled([pickLikelyLeader(rng, model), ...formerLeaders])
   return [...ids.map((id) => tickOnce('tick-heartbeat', id, rng.int(3, 6))), stabilizeAll(model)]
 }
 

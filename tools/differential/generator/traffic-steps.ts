@@ -6,15 +6,15 @@ import {
   allIds,
   recordProposals,
   anyNode,
-  mostlyFollower,
-  mostlyLeader,
+  pickLikelyFollower,
+  pickLikelyLeader,
   recordStabilized,
   type ClusterModel,
 } from './model.ts'
 
 /** Proposes one or more commands on the same node. */
 export function propose(rng: Rng, model: ClusterModel): readonly Step[] {
-  const proposer = mostlyLeader(rng, model)
+  const proposer = pickLikelyLeader(rng, model)
   const count = rng.weighted<number>([
     [60, 1],
     [20, 2],
@@ -99,7 +99,7 @@ export function deliver(rng: Rng, model: ClusterModel): readonly Step[] {
 /** Advances the clock of one node. */
 export function tick(rng: Rng, model: ClusterModel): readonly Step[] {
   const isHeartbeat = rng.chance(60)
-  const id = isHeartbeat ? mostlyLeader(rng, model) : anyNode(rng, model)
+  const id = isHeartbeat ? pickLikelyLeader(rng, model) : anyNode(rng, model)
   const name = isHeartbeat ? 'tick-heartbeat' : 'tick-election'
   return Array.from({ length: rng.int(1, 3) }, () => {
     const timeout = rng.weighted([
@@ -125,14 +125,14 @@ export function compact(rng: Rng, model: ClusterModel): readonly Step[] {
   const { base, committed } = model
   const length = Math.floor((committed - base) * (rng.chance(4) ? 1 : rng.pick([0.3, 0.4, 0.5])))
   if (length < 1) return observe(rng, model)
-  const id = rng.chance(80) ? mostlyLeader(rng, model) : anyNode(rng, model)
+  const id = rng.chance(80) ? pickLikelyLeader(rng, model) : anyNode(rng, model)
   return [command(`compact ${id} ${base + rng.int(1, length)}`)]
 }
 
 /** Sends a snapshot on behalf of the application. The Go harness skips the command unless the sender is a leader. */
 export function sendSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
-  const to = mostlyFollower(rng, model)
-  const from = mostlyLeader(rng, model)
+  const to = pickLikelyFollower(rng, model)
+  const from = pickLikelyLeader(rng, model)
   if (from === to) return []
   const steps = [command(`send-snapshot ${from} ${to}`)]
   if (rng.chance(50)) steps.push(command(`deliver-msgs ${to} type=MsgSnap`))
@@ -140,14 +140,14 @@ export function sendSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
 }
 
 export function reportUnreachable(rng: Rng, model: ClusterModel): readonly Step[] {
-  const [from, to] = [mostlyLeader(rng, model), mostlyFollower(rng, model)]
+  const [from, to] = [pickLikelyLeader(rng, model), pickLikelyFollower(rng, model)]
   if (rng.chance(1)) return [command(`report-unreachable ${from}`)]
   return [command(`report-unreachable ${from} ${to}`)]
 }
 
 /** Reports the result of a snapshot transfer, whether or not one is in progress. */
 export function reportSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
-  const [from, to] = [mostlyLeader(rng, model), mostlyFollower(rng, model)]
+  const [from, to] = [pickLikelyLeader(rng, model), pickLikelyFollower(rng, model)]
   return [command(`report-snapshot from=${from} to=${to} status=${rng.pick(['finish', 'failure'])}`)]
 }
 
@@ -155,7 +155,7 @@ export function reportSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
 export function observe(rng: Rng, model: ClusterModel): readonly Step[] {
   return rng.weighted([
     [30, [command('raft-state')]],
-    [40, [command(`status ${mostlyLeader(rng, model)}`)]],
+    [40, [command(`status ${pickLikelyLeader(rng, model)}`)]],
     [30, [command(`raft-log ${anyNode(rng, model)}`)]],
   ])
 }
