@@ -35,7 +35,7 @@ export interface SoakReport extends LatencySummary {
   /** Growth of the median memory from the second fifth of the run to the last fifth. */
   readonly memoryGrowthPercent: number
   readonly maxWalMiB: number
-  /** The new node's catch-up time, and write latency during it, also relative to the baseline. */
+  /** The new node's catch-up time, the p99 write latency during catch-up, and its ratio to the baseline p99. */
   readonly join: { readonly seconds: number; readonly p99: number; readonly p99Ratio: number } | null
   readonly samples: readonly Sample[]
   /** Number of samples without any acknowledged write. */

@@ -115,7 +115,7 @@ export class Cluster {
 
   /** Stops a node and keeps its storage. */
   crash(id: NodeId): void {
-    this.node(id)
+    this.node(id) // Throws if the node is not running.
     this.#nodes.delete(id)
   }
 

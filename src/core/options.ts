@@ -116,8 +116,8 @@ export interface RaftOptions {
    */
   readonly stepDownOnRemoval?: boolean | undefined
   /**
-   * Sends all proposals made between two Readys in one MsgApp per follower, and piggybacks commit index updates on
-   * proposals made while the committed entries are applied.
+   * Sends all proposals made between two Readys in one MsgApp per follower. If the application proposes while it
+   * applies committed entries, the new commit index is sent with those proposals rather than in a separate message.
    * @defaultValue true
    */
   readonly coalesceAppends?: boolean | undefined

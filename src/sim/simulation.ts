@@ -57,7 +57,7 @@ export class Simulation implements World, CheckerContext {
   readonly #nodes: SimNode[] = []
   readonly #coverage = new Map<CoveragePoint, number>()
   readonly #keptDown = new Set<NodeId>()
-  readonly #streams = new Map<string, Rng>()
+  readonly #rngs = new Map<string, Rng>()
   #corruptDisks = 0
 
   constructor(
@@ -183,7 +183,7 @@ export class Simulation implements World, CheckerContext {
   scheduleRestart(id: NodeId): void {
     const node = this.#nodes[id - 1]
     if (node === undefined) return
-    const rng = this.#stream('revive', id)
+    const rng = this.#rngFor('revive', id)
     this.#maybeCorrupt(node, rng)
     const delay = rng.below(4) === 0 ? 1_000 : rng.exponential(1_000_000)
     this.scheduler.after(delay, () => {
@@ -236,7 +236,7 @@ export class Simulation implements World, CheckerContext {
     const sender = this.#nodes[message.from - 1]
     if (sender === undefined || message.type === 'MsgProp' || message.type === 'MsgReadIndex') return
     // The transport detects only half of the losses, and with a delay.
-    const rng = this.#stream('lost', message.from)
+    const rng = this.#rngFor('lost', message.from)
     if (rng.below(2) === 0)
       this.scheduler.after(rng.exponential(50_000), () => {
         sender.reportUnreachable(message.to)
@@ -244,7 +244,7 @@ export class Simulation implements World, CheckerContext {
   }
 
   #reportSnapshot({ from, to }: PeerMessage): void {
-    const rng = this.#stream('report', from)
+    const rng = this.#rngFor('report', from)
     const isOpen = this.network.isOpen(from, to)
     const isWrong = this.faults.shouldInject('falseReport', rng, from, to)
     const outcome = isOpen === isWrong ? 'failure' : 'finish'
@@ -253,10 +253,10 @@ export class Simulation implements World, CheckerContext {
     })
   }
 
-  #stream(name: string, id: NodeId): Rng {
+  #rngFor(name: string, id: NodeId): Rng {
     const key = `${name} ${id}`
-    let rng = this.#streams.get(key)
-    if (rng === undefined) this.#streams.set(key, (rng = this.rng.fork(name, id)))
+    let rng = this.#rngs.get(key)
+    if (rng === undefined) this.#rngs.set(key, (rng = this.rng.fork(name, id)))
     return rng
   }
 

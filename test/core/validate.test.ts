@@ -15,6 +15,7 @@ import {
 import { describe, expect, test } from 'vitest'
 import { emptyConfState } from '../../src/core/conf-state.ts'
 import { changeConfig } from '../../src/core/confchange/changer.ts'
+import * as unchecked from '../../src/core/entry-size.ts'
 import { argumentError, describeValue } from '../../src/core/errors.ts'
 import {
   assertInteger,
@@ -511,8 +512,6 @@ test('assertMethods names the missing method', () => {
   )
 })
 
-import * as unchecked from '../../src/core/entry-size.ts'
-
 const usageError = { code: 'ERR_INVALID_ARGUMENT', name: 'UsageError' }
 const addNode = { type: 'AddNode', nodeId: 4, context: bytes('address') } as const
 
@@ -562,9 +561,9 @@ describe('the public entrySize and payloadSize', () => {
 const invalidIds = [0, -1, NaN, 1.5, 2 ** 53, Infinity, '1', null, undefined, {}, 1n, true]
 const invalidBytes = ['text', 5, null, undefined, {}, [1, 2], new ArrayBuffer(2), new Uint16Array(2)]
 
-type Row = readonly [name: string, refusal: InvalidCall]
+type Row = readonly [name: string, call: InvalidCall]
 
-const argument = { error: UsageError, code: 'ERR_INVALID_ARGUMENT' } as const
+const invalidArgument = { error: UsageError, code: 'ERR_INVALID_ARGUMENT' } as const
 
 /** Builds one table row per value. */
 function rowsFor(
@@ -574,7 +573,7 @@ function rowsFor(
 ): Row[] {
   return values.map((value) => [
     `${name} ${describeValue(value)}`,
-    { ...argument, value, pattern: /./, ...rejection(value) } as InvalidCall,
+    { ...invalidArgument, value, pattern: /./, ...rejection(value) } as InvalidCall,
   ])
 }
 
@@ -630,7 +629,7 @@ const proposals: readonly Row[] = [
   })),
   [
     'proposeBatch with a hole',
-    { ...argument, act: ({ node }) => node.proposeBatch(withHole), pattern: /`batch\[0\]` to be/ },
+    { ...invalidArgument, act: ({ node }) => node.proposeBatch(withHole), pattern: /`batch\[0\]` to be/ },
   ],
   [
     'proposeBatch with an empty batch',
@@ -672,7 +671,7 @@ const membership: readonly Row[] = [
     ] as const
   ).map(([name, input, pattern]): Row => [
     `proposeConfChange ${name}`,
-    { ...argument, act: ({ node }) => node.proposeConfChange(input), pattern },
+    { ...invalidArgument, act: ({ node }) => node.proposeConfChange(input), pattern },
   ]),
   ...(['applyConfChange', 'skipConfChange'] as const).flatMap((method) =>
     (
@@ -688,7 +687,7 @@ const membership: readonly Row[] = [
       ] as const
     ).map(([name, input, pattern]): Row => [
       `${method} of ${name}`,
-      { ...argument, act: ({ node }) => node[method](input as ConfChangeEntry), pattern },
+      { ...invalidArgument, act: ({ node }) => node[method](input as ConfChangeEntry), pattern },
     ]),
   ),
 ]

@@ -2,7 +2,7 @@
  * Rewrites `--option -1` as `--option=-1`. Otherwise `parseArgs` rejects the option as ambiguous before the program can
  * validate the number.
  */
-export function withNegatives(args: readonly string[]): string[] {
+export function joinNegativeValues(args: readonly string[]): string[] {
   const result: string[] = []
   for (const arg of args) {
     const previous = result.at(-1)

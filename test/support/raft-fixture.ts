@@ -59,11 +59,14 @@ export function leaderFixture(options: FixtureOptions = {}): RaftFixture & { rea
   return { raft, events, leader }
 }
 
-/** Drains the outbox. `now` may be sent immediately; `later` must wait for the pending write. */
-export function drainOutbox(raft: Raft): { now: readonly PeerMessage[]; later: readonly PeerMessage[] } {
+/** Drains the outbox. `immediate` may be sent immediately; `afterPersist` must wait for the pending write. */
+export function drainOutbox(raft: Raft): {
+  immediate: readonly PeerMessage[]
+  afterPersist: readonly PeerMessage[]
+} {
   return {
-    now: raft.outbox.takeNow(),
-    later: [...raft.outbox.takeToSelf(), ...raft.outbox.takeAfterPersist()],
+    immediate: raft.outbox.takeNow(),
+    afterPersist: [...raft.outbox.takeToSelf(), ...raft.outbox.takeAfterPersist()],
   }
 }
 

@@ -32,7 +32,7 @@ describe('normalize', () => {
     ['INFO 1 became leader\n', 'ok'],
     ['', 'ok'],
     ['a\n  DEBUG x\nFATAL y\nb\n', 'a\nb'],
-    ['INFOS are no log\nWARN', 'INFOS are no log\nWARN'],
+    ['INFOS is not a log level\nWARN', 'INFOS is not a log level\nWARN'],
     ['a  \n\nb\t \n', 'a\n\nb\t'],
   ])('normalizes %j', (output, text) => {
     expect(normalize(output)).toBe(text)

@@ -35,7 +35,7 @@ export class ScriptStorage implements LogReader {
   /** The last compacted entry. */
   #base: EntryId = { term: 0, index: 0 }
   #entries: Entry[] = []
-  #installed: LogIndex = 0
+  #snapshotIndex: LogIndex = 0
   /** The configuration history, used on restart. */
   #configs: StoredConfState[] = [{ confState: emptyConfState, index: 0 }]
 
@@ -102,9 +102,14 @@ export class ScriptStorage implements LogReader {
 
   /** Replaces the log with a snapshot. */
   install({ index, term, confState }: Snapshot): void {
-    if (index <= this.#installed)
-      throw new UsageError('ERR_SNAPSHOT_OUT_OF_DATE', `There is a snapshot at ${this.#installed}`, '', index)
-    this.#installed = index
+    if (index <= this.#snapshotIndex)
+      throw new UsageError(
+        'ERR_SNAPSHOT_OUT_OF_DATE',
+        `There is a snapshot at ${this.#snapshotIndex}`,
+        '',
+        index,
+      )
+    this.#snapshotIndex = index
     this.#base = { term, index }
     this.#entries = []
     this.setConfig(index, confState)

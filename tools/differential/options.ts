@@ -2,7 +2,7 @@
 
 import { parseArgs } from 'node:util'
 
-import { withNegatives } from '../../test/support/arguments.ts'
+import { joinNegativeValues } from '../../test/support/arguments.ts'
 import { maxScripts } from './generator/generate.ts'
 
 /** A parsed command line. */
@@ -76,7 +76,7 @@ function request(args: readonly string[]): Request {
 
 function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'] {
   try {
-    return parseArgs({ args: withNegatives(args), options: flags }).values
+    return parseArgs({ args: joinNegativeValues(args), options: flags }).values
   } catch (error) {
     // Keep only the first sentence. The advice that parseArgs appends does not apply here.
     const [detail = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)

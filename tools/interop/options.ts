@@ -1,7 +1,7 @@
 /** Command-line options of `npm run interop`. */
 
 import { parseArgs } from 'node:util'
-import { withNegatives } from '../../test/support/arguments.ts'
+import { joinNegativeValues } from '../../test/support/arguments.ts'
 import type { Language } from './toolchains.ts'
 
 export type ParsedOptions =
@@ -47,7 +47,7 @@ export const helpText: readonly string[] = [
 export function parseOptions(args: readonly string[]): ParsedOptions {
   let values: ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
   try {
-    values = parseArgs({ args: withNegatives(args), options: flags }).values
+    values = parseArgs({ args: joinNegativeValues(args), options: flags }).values
   } catch (error) {
     // Keep only the first sentence. The advice that `parseArgs` appends does not apply here.
     const [reason = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)

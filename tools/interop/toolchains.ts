@@ -25,9 +25,9 @@ interface Toolchain extends Pick<BuildSpec, 'probe' | 'needs' | 'fetch'> {
   readonly program: string
 }
 
-const here = dirname(fileURLToPath(import.meta.url))
+const sourceDir = dirname(fileURLToPath(import.meta.url))
 /** Build cache. Kept outside node_modules, which `npm ci` deletes. */
-const cache = join(dirname(dirname(here)), '.interop')
+const cache = join(dirname(dirname(sourceDir)), '.interop')
 const exe = process.platform === 'win32' ? '.exe' : ''
 
 const toolchains: Readonly<Record<Language, Toolchain>> = {
@@ -61,7 +61,7 @@ export function implementationName(language: Language): string {
 export async function build(language: Language, log: (line: string) => void): Promise<Implementation> {
   const { name, dialect, probe, needs, fetch, asyncArgs, build: command, program } = toolchains[language]
   const folder = join(cache, language)
-  const source = join(here, language)
+  const source = join(sourceDir, language)
   await compile({ source, folder, probe, needs, fetch, command: command(folder) }, log)
   return { name, dialect, program: join(folder, program), asyncArgs }
 }

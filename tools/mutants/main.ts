@@ -6,7 +6,7 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
-import { withNegatives } from '../../test/support/arguments.ts'
+import { joinNegativeValues } from '../../test/support/arguments.ts'
 import { type Mutant, mutants, type SuiteMutant } from './catalog.ts'
 import { bundle, InvalidMutantError } from './inject.ts'
 import type { Detection } from './search.ts'
@@ -110,7 +110,7 @@ function parseOptions(args: readonly string[]): Options {
   } as const
   let parsed
   try {
-    parsed = parseArgs({ args: withNegatives(args), options, allowPositionals: true })
+    parsed = parseArgs({ args: joinNegativeValues(args), options, allowPositionals: true })
   } catch (error) {
     throw new UsageError((error as Error).message.split(/\. |\n/, 1)[0], { cause: error })
   }

@@ -2,7 +2,7 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { withNegatives } from '../../test/support/arguments.ts'
+import { joinNegativeValues } from '../../test/support/arguments.ts'
 
 export interface SimOptions {
   readonly kind: 'run'
@@ -55,7 +55,7 @@ export function parseSimOptions(
   args: readonly string[],
 ): SimOptions | { kind: 'help' } | { kind: 'error'; message: string } {
   try {
-    const { values } = parseArgs({ args: withNegatives(args), options: flags })
+    const { values } = parseArgs({ args: joinNegativeValues(args), options: flags })
     if (values.help === true) return { kind: 'help' }
     const etcdTrace = values['etcd-trace']
     if (etcdTrace !== undefined && (values.seed === undefined || values.seeds !== undefined))

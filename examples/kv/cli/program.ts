@@ -3,7 +3,7 @@
 import { Command } from 'commander'
 import { NoResponseError, UnreachableError } from '../client.ts'
 
-/** The command ran and failed, which exits with 1. Any other error means it could not run, and exits with 2. */
+/** Thrown when a command ran and failed (exit code 1). Any other error means it could not run (exit code 2). */
 export class CommandFailure extends Error {}
 
 const shutdown = new AbortController()

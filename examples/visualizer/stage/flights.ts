@@ -76,10 +76,10 @@ export class FlightLayer {
     }
   }
 
-  /** Returns the closest message within `within` pixels of a point. */
-  at({ x, y }: Point, within: number): FlightView | null {
+  /** Returns the closest message within `radius` pixels of a point. */
+  at({ x, y }: Point, radius: number): FlightView | null {
     let nearest: Marker | null = null
-    let distance = within
+    let distance = radius
     for (const marker of this.#markers) {
       const markerDistance = Math.hypot(marker.x - x, marker.y - y)
       if (markerDistance > distance) continue
@@ -134,10 +134,10 @@ export class FlightLayer {
       const fraction = scene.reducedMotion ? 0.72 : progress(flight, t)
       const { x, y } = scene.dragged?.id === flight.id ? scene.dragged : pointOn(curve, fraction)
       const style = styleOf(flight.message)
-      const isMarked = flight.id === scene.selected || flight.id === scene.hovered
+      const isHighlighted = flight.id === scene.selected || flight.id === scene.hovered
       // Rotate only triangles. A rotated square would look like a diamond.
       const angle = style.shape === 'triangle' ? headingOn(curve, fraction) : 0
-      const size = sizeOf(flight) * (isMarked ? 1.5 : 1) * (0.5 + 0.5 * scene.scale)
+      const size = sizeOf(flight) * (isHighlighted ? 1.5 : 1) * (0.5 + 0.5 * scene.scale)
       const marker = { x, y, flight, angle, size }
       this.#markers.push(marker)
       const key = `${style.shape}${style.hue}${style.isResponse}`

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { lessons } from '../lessons/index.ts'
 import { runLesson } from '../lessons/lesson.ts'
 
-describe('the lessons', () => {
+describe('lesson catalog', () => {
   test('has eight lessons with unique names', () => {
     expect(new Set(lessons.map(({ name }) => name)).size).toBe(8)
   })

@@ -40,13 +40,13 @@ export function spaceTime(
   { from, to, width, height: target, now, color }: DiagramOptions,
 ): string {
   const ids = trace.view(to).nodes.map(({ id }) => id)
-  const lane = Math.min(
+  const laneHeight = Math.min(
     maxLaneHeight,
     Math.max(minLaneHeight, (target - top - bottom) / Math.max(1, ids.length)),
   )
   const x = (at: number): number => left + ((at - from) / (to - from)) * (width - left - right)
-  const y = (id: number): number => top + lane * (ids.indexOf(id) + 0.5)
-  const height = top + lane * Math.max(1, ids.length) + bottom
+  const y = (id: number): number => top + laneHeight * (ids.indexOf(id) + 0.5)
+  const height = top + laneHeight * Math.max(1, ids.length) + bottom
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" font-family="system-ui, sans-serif" font-size="12">`,
     `<rect width="${width}" height="${height}" fill="${color('--surface')}"/>`,
@@ -84,19 +84,19 @@ function renderLine(
   }: Pick<DiagramOptions, 'from' | 'to' | 'color'> & Readonly<Record<'x' | 'y', (value: number) => number>>,
 ): string {
   const until = sentAt + (arrival - sentAt) * (isLost ? 0.6 : 1)
-  const [enters, leaves] = [Math.max(from, sentAt), Math.min(to, until)]
-  if (leaves < enters) return ''
+  const [visibleFrom, visibleTo] = [Math.max(from, sentAt), Math.min(to, until)]
+  if (visibleTo < visibleFrom) return ''
   const yAt = (at: number): number => {
     const fraction = arrival > sentAt ? (at - sentAt) / (arrival - sentAt) : 1
     return y(ends.from) + (y(ends.to) - y(ends.from)) * fraction
   }
-  const [x1, y1, x2, y2] = [x(enters), yAt(enters), x(leaves), yAt(leaves)]
+  const [x1, y1, x2, y2] = [x(visibleFrom), yAt(visibleFrom), x(visibleTo), yAt(visibleTo)]
   const dash = isResponse ? ' stroke-dasharray="2 4"' : ''
   const curve = `<path d="M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}" stroke="${color(hue)}" stroke-width="1.5"${dash}/>`
   const end = isLost
     ? `<path d="M${px(x2 - 4)} ${px(y2 - 4)}l8 8m0 -8l-8 8" stroke="${color('--warn')}" stroke-width="2"/>`
     : `<circle cx="${px(x2)}" cy="${px(y2)}" r="2.6" fill="${color(hue)}"/>`
-  return `<g><title>${escape(text)}</title>${curve}${leaves < until ? '' : end}</g>`
+  return `<g><title>${escape(text)}</title>${curve}${visibleTo < until ? '' : end}</g>`
 }
 
 function linesOf(trace: Trace, from: number, to: number): readonly Line[] {

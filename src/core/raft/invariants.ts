@@ -31,7 +31,7 @@ export function checkInvariants(raft: Raft, before: Observed): Observed {
   const now = observe(raft)
   checkState(raft, now)
   if (raft.role.name === 'leader') checkLeader(raft, raft.role)
-  checkChange(now, before)
+  checkTransition(now, before)
   return now
 }
 
@@ -55,7 +55,7 @@ function checkLeader({ log, term }: Raft, { pendingConfIndex, progress }: Leader
       throw new InvariantError(`match ${match} < next ${next} <= lastIndex + 1 for node ${id}`)
 }
 
-function checkChange(now: Observed, before: Observed): void {
+function checkTransition(now: Observed, before: Observed): void {
   for (const name of ['term', 'committed', 'applied'] as const)
     if (now[name] < before[name])
       throw new InvariantError(`${name} never decreases, but went from ${before[name]} to ${now[name]}`)

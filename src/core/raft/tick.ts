@@ -13,11 +13,11 @@ export function tick(raft: Raft): void {
   raft.ticks++
   raft.electionElapsed++
   if (raft.role.name === 'leader') tickLeader(raft, raft.role)
-  else if (raft.electionElapsed >= raft.randomizedElectionTimeout) electionTimeout(raft)
+  else if (raft.electionElapsed >= raft.randomizedElectionTimeout) onElectionTimeout(raft)
 }
 
 /** Starts an election when the election timer expires (§5.2). */
-function electionTimeout(raft: Raft): void {
+function onElectionTimeout(raft: Raft): void {
   if (!isPromotable(raft)) return
   raft.electionElapsed = 0
   hup(raft, 'timeout')

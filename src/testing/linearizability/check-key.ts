@@ -1,8 +1,8 @@
 /** Checks one key: prunes irrelevant operations, tries the zone algorithm, and falls back to search. */
 
-import { compileList, type ListHistory, listOrderExists, relevantToList } from './list.ts'
+import { compileList, type ListHistory, listOrderExists, toListHistory } from './list.ts'
 import { keyTypes, type Operation } from './history.ts'
-import { compileRegister, registerOrderExists, relevantToRegister } from './register.ts'
+import { compileRegister, registerOrderExists, toRegisterHistory } from './register.ts'
 import { search, type SearchResult } from './search.ts'
 
 export interface KeyResult {
@@ -26,7 +26,7 @@ export function checkKey(
 ): KeyResult {
   const [first] = operations
   if (first === undefined) return { outcome: 'found', placements: 0, order: [] }
-  if (keyTypes[first.kind] === 'list') return checkList(relevantToList(operations), budget, method)
+  if (keyTypes[first.kind] === 'list') return checkList(toListHistory(operations), budget, method)
   return checkRegister(operations, budget, method)
 }
 
@@ -37,7 +37,7 @@ function checkList(list: ListHistory, budget: number, method: Method): KeyResult
 }
 
 function checkRegister(operations: readonly Operation[], budget: number, method: Method): KeyResult {
-  const pruned = relevantToRegister(operations, false)
+  const pruned = toRegisterHistory(operations, false)
   const { steps, initial, impossible } = compileRegister(pruned)
   if (impossible) return withoutSearch(false)
   if (method === 'quick') {
@@ -50,7 +50,7 @@ function checkRegister(operations: readonly Operation[], budget: number, method:
   const result = resultOf(search(steps, initial, budget))
   if (result.outcome !== 'none') return result
   // Retry with the unobserved pending writes, which can explain a cas mismatch.
-  const all = relevantToRegister(operations, true)
+  const all = toRegisterHistory(operations, true)
   if (all.length === pruned.length) return result
   const { placements } = result
   const unpruned = compileRegister(all)
@@ -70,8 +70,7 @@ function resultOf(result: SearchResult): KeyResult {
 
 /** Returns the operations that can affect the verdict. */
 export function relevantOperations(operations: readonly Operation[]): readonly Operation[] {
-  if (operations.some(({ kind }) => keyTypes[kind] === 'register'))
-    return relevantToRegister(operations, true)
-  const { reads, appends } = relevantToList(operations)
+  if (operations.some(({ kind }) => keyTypes[kind] === 'register')) return toRegisterHistory(operations, true)
+  const { reads, appends } = toListHistory(operations)
   return [...reads, ...appends]
 }

@@ -15,7 +15,7 @@ export interface ListHistory {
 }
 
 /** Drops failed operations, pending reads, and pending appends that no read observed. */
-export function relevantToList(operations: readonly Operation[]): ListHistory {
+export function toListHistory(operations: readonly Operation[]): ListHistory {
   const effective = operations.filter(({ failed }) => failed !== true)
   const reads = effective.filter(
     (op): op is CompletedRead => op.kind === 'read-list' && op.output !== undefined,

@@ -23,7 +23,8 @@ export interface StorageSuiteOptions<S extends Storage = Storage> extends Storag
   readonly test: TestFunction
   /**
    * Reasons for skipping tests, keyed by test name or by the name of an omitted hook: `reopen`, `crash` or
-   * `crashDuring`. A reason for one hook also covers the omitted hooks after it.
+   * `crashDuring`. A reason for `reopen` also covers omitted crash hooks, and a reason for `crash` covers an omitted
+   * `crashDuring`.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**

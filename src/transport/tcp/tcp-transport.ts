@@ -80,7 +80,7 @@ export class TcpTransport implements Transport {
       throw error
     }
     this.#listener = listener
-    // A `stop` during the await had no listener to close.
+    // If `stop` was called during the await, it could not close this listener.
     if (!this.#isRunning()) return listener.close()
     for (const id of context.addresses.ids()) if (id !== self) this.#peerFor(id).keepConnected()
   }

@@ -43,7 +43,7 @@ test('an entry larger than the limit is delivered alone', () => {
   expect(batches).toEqual([[2], [3], [4], [5], [6], [7], [8], [9], [10], [11]])
 })
 
-test('with asynchronous writes the limit covers all unapplied Readys', () => {
+test('with asynchronous writes, the limit covers all unapplied Readys', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 4 * entryBytes, asyncStorageWrites: true })
   c.stalled(1).add('applies')
   c.step(committed)

@@ -263,7 +263,7 @@ test('a removed leader accepts its own acknowledgments', () => {
 })
 
 // A node that won before persisting its term could send entries, crash, and win the same term again.
-test('with requestVotesBeforePersist a node cannot lead the same term twice', () => {
+test('with requestVotesBeforePersist, a node cannot lead the same term twice', () => {
   const c = new Cluster({ asyncStorageWrites: true, requestVotesBeforePersist: true })
   c.stalled(1).add('appends')
   const stopDropping = c.drop((m) => m.to === 3 && m.type === 'MsgApp')

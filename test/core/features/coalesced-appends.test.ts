@@ -30,7 +30,7 @@ test('proposals between two Readys share one message per follower', () => {
   expect([sentTo(c, 2), sentTo(c, 3)]).toEqual([[['abc', 2]], [['abc', 2]]])
 })
 
-test('without coalesceAppends each proposal has its own message', () => {
+test('without coalesceAppends, each proposal has its own message', () => {
   const c = new Cluster({ coalesceAppends: false })
   c.elect(1)
   c.sent = []

@@ -64,7 +64,7 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
     },
   )
 
-  test('with etcdCompat no leader is elected after a partially applied removal', () => {
+  test('with etcdCompat, no leader is elected after a partially applied removal', () => {
     expect(electsLeader(partiallyAppliedRemoval(etcdCompat), 2, 3)).toBe(false)
   })
 

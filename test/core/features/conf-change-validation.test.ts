@@ -73,7 +73,7 @@ test('a new change is accepted once the previous one is skipped', () => {
   expect(c.proposeChange(1, confChange('RemoveNode', 4))).not.toHaveProperty('refused')
 })
 
-test('with disableConfChangeValidation an invalid change is appended and fails when applied', () => {
+test('with disableConfChangeValidation, an invalid change is appended and fails when applied', () => {
   const c = electedCluster({ disableConfChangeValidation: true })
   const errors: unknown[] = []
   c.onConfChange = (node, entry) => {

@@ -73,7 +73,7 @@ test('the window is full when either the message limit or the byte limit is reac
   expect(inflight(byBytes)).toEqual({ count: 1, bytes: 100, full: true })
 })
 
-test('with a full window each heartbeat response triggers one empty append to detect loss', () => {
+test('with a full window, each heartbeat response triggers one empty append to detect loss', () => {
   const c = electedCluster(300)
   for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
   c.stabilize()

@@ -73,7 +73,7 @@ test('a lower-priority pre-candidate is rejected without incrementing its term',
   expect(c.status(2)).toMatchObject({ role: 'follower', term: 0 })
 })
 
-test('with equal logs the lowest-priority node loses even if it campaigns first', () => {
+test('with equal logs, the lowest-priority node loses even if it campaigns first', () => {
   const c = new Cluster({
     preVote: true,
     electionTick: 10,

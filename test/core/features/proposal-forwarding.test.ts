@@ -36,7 +36,7 @@ test('a follower forwards configuration changes', () => {
   expect(c.status(3).confState.voters).toEqual([1, 3])
 })
 
-test('with disableProposalForwarding a follower drops proposals and reports the reason', () => {
+test('with disableProposalForwarding, a follower drops proposals and reports the reason', () => {
   const c = new Cluster({ disableProposalForwarding: true })
   c.elect(1)
 

@@ -178,7 +178,7 @@ test('a single voter serves a read only after committing an entry in its term', 
   expect(c.reads(1)).toEqual(['r@4'])
 })
 
-test('without coalesceAppends each read starts a round, and a response confirms all earlier rounds', () => {
+test('without coalesceAppends, each read starts a round, and a response confirms all earlier rounds', () => {
   const c = new Cluster({ coalesceAppends: false })
   c.elect(1)
   c.sent = []

@@ -9,12 +9,12 @@ import { msgApp, msgAppResp, msgSnap } from '../../support/messages.ts'
 const sessionOf = (c: Cluster, peer: number) => c.progress(1, peer)?.session ?? 0
 
 /** Removes node 3 and re-adds it, empty and unreachable, within one term. Returns the cluster and the old session. */
-function readded(): { c: Cluster; old: number } {
+function clusterWithReaddedNode(): { c: Cluster; oldSession: number } {
   const c = new Cluster()
   c.elect(1)
   for (const command of 'abc') c.propose(1, command)
   c.stabilize()
-  const old = sessionOf(c, 3)
+  const oldSession = sessionOf(c, 3)
   c.proposeChange(1, confChange('RemoveNode', 3))
   c.stabilize()
   c.add(3)
@@ -22,13 +22,13 @@ function readded(): { c: Cluster; old: number } {
   c.proposeChange(1, confChange('AddLearnerNode', 3))
   c.stabilize()
   expect(c.progress(1, 3)).toMatchObject({ match: 0, state: 'StateProbe' })
-  return { c, old }
+  return { c, oldSession }
 }
 
 test('a re-added member gets a new, unique session', () => {
-  const { c, old } = readded()
+  const { c, oldSession } = clusterWithReaddedNode()
 
-  expect(sessionOf(c, 3)).toBeGreaterThan(old)
+  expect(sessionOf(c, 3)).toBeGreaterThan(oldSession)
   expect(new Set(c.status(1).progress.map(({ session }) => session)).size).toBe(3)
 })
 
@@ -48,20 +48,20 @@ test('a follower echoes the session in acknowledgments and rejections', () => {
 })
 
 test('an acknowledgment from an old session does not change match', () => {
-  const { c, old } = readded()
+  const { c, oldSession } = clusterWithReaddedNode()
   const before = c.progress(1, 3)
 
-  c.step(msgAppResp([3, 1, 1], 5, old))
+  c.step(msgAppResp([3, 1, 1], 5, oldSession))
 
   expect(c.progress(1, 3)).toEqual(before)
 })
 
 test('a rejection from an old session does not change next', () => {
-  const { c, old } = readded()
+  const { c, oldSession } = clusterWithReaddedNode()
   const before = c.progress(1, 3)
 
   c.step({
-    ...msgAppResp([3, 1, 1], 0, old),
+    ...msgAppResp([3, 1, 1], 0, oldSession),
     reject: true,
     rejected: (before?.next ?? 0) - 1,
     hint: { index: 1, term: 1 },
@@ -71,7 +71,7 @@ test('a rejection from an old session does not change next', () => {
 })
 
 test('an acknowledgment from an old session does not end StateSnapshot', () => {
-  const { c, old } = readded()
+  const { c, oldSession } = clusterWithReaddedNode()
   c.step({
     ...msgAppResp([3, 1, 1], 0, sessionOf(c, 3)),
     reject: true,
@@ -80,13 +80,13 @@ test('an acknowledgment from an old session does not end StateSnapshot', () => {
   } as never)
   expect(c.progress(1, 3)).toMatchObject({ state: 'StateSnapshot', match: 0 })
 
-  c.step(msgAppResp([3, 1, 1], 6, old))
+  c.step(msgAppResp([3, 1, 1], 6, oldSession))
 
   expect(c.progress(1, 3)).toMatchObject({ state: 'StateSnapshot', match: 0 })
 })
 
 test('a response from a future session is ignored', () => {
-  const { c } = readded()
+  const { c } = clusterWithReaddedNode()
 
   c.step(msgAppResp([3, 1, 1], 5, sessionOf(c, 3) + 1))
 
@@ -94,7 +94,7 @@ test('a response from a future session is ignored', () => {
 })
 
 test('a response without a session is accepted for compatibility with other implementations', () => {
-  const { c } = readded()
+  const { c } = clusterWithReaddedNode()
 
   c.step(msgAppResp([3, 1, 1], 5))
 
@@ -104,13 +104,13 @@ test('a response without a session is accepted for compatibility with other impl
 test('a response from another session does not mark the follower active', () => {
   const c = new Cluster({ voters: 2, checkQuorum: true, electionTick: 10 })
   c.elect(1)
-  const old = sessionOf(c, 2)
+  const oldSession = sessionOf(c, 2)
   c.partition([1], [2])
 
   const roles = new Set<string>()
   for (let i = 0; i < 25; i++) {
     c.tick(1)
-    c.step(msgAppResp([2, 1, 1], 2, old + 5))
+    c.step(msgAppResp([2, 1, 1], 2, oldSession + 5))
     roles.add(c.role(1))
   }
 

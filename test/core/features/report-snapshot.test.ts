@@ -148,7 +148,7 @@ test('reportUnreachable() moves a follower to StateProbe until it responds', () 
   expect(c.progress(1, 3)).toMatchObject({ state: 'StateReplicate', match: 3, next: 4 })
 })
 
-test('a snapshot sent by the application does not make the leader withhold its own from a new member (§7)', () => {
+test('a new member still catches up after the application sends it a snapshot without a session (§7)', () => {
   const c = new Cluster({ voters: 1, preVote: true, checkQuorum: true })
   c.elect(1)
   for (let i = 0; i < 5; i++) c.propose(1, 'x')

@@ -152,7 +152,7 @@ test('stepping down on removal ends a transfer, and a pending read is still conf
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('without stepDownOnRemoval a removed leader suppresses elections and drops proposals', () => {
+test('without stepDownOnRemoval, a removed leader suppresses elections and drops proposals', () => {
   const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true, electionTick: 10 })
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 1))
@@ -167,7 +167,7 @@ test('without stepDownOnRemoval a removed leader suppresses elections and drops 
   expect(c.log(2)).toEqual([])
 })
 
-test('without stepDownOnRemoval a removed leader can transfer leadership', () => {
+test('without stepDownOnRemoval, a removed leader can transfer leadership', () => {
   const c = new Cluster({ stepDownOnRemoval: false, checkQuorum: true })
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 1))

@@ -242,7 +242,7 @@ test('an inclusive directory always finds the cluster; a stale directory does no
   expect(c.applied(6).slice(-2)).toEqual([`${served}`, 'found'])
 })
 
-test('with forwarding disabled a follower drops proposals and reports the leader (thesis §6.2)', () => {
+test('with forwarding disabled, a follower drops proposals and reports the leader (thesis §6.2)', () => {
   const c = new Cluster({ disableProposalForwarding: true })
   expect(c.propose(2, 'x')).toEqual({ dropped: 'no-leader' })
   c.elect(1)
@@ -279,7 +279,7 @@ test('a leader stays while a majority responds (thesis §6.2)', () => {
   expect(c.role(1)).toBe('leader')
 })
 
-test('without checkQuorum an isolated leader accepts proposals indefinitely (thesis §6.2)', () => {
+test('without checkQuorum, an isolated leader accepts proposals indefinitely (thesis §6.2)', () => {
   const c = new Cluster({ checkQuorum: false })
   c.elect(1)
   c.partition([1], [2, 3])

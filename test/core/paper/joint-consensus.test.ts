@@ -193,7 +193,7 @@ test('one change can replace all voters while proposals keep committing (thesis 
   for (const id of [4, 5, 6]) expect(c.applied(id)).toEqual(['meanwhile'])
 })
 
-test('with an implicit transition the leader proposes C(new) once C(old,new) commits (thesis §4.3)', () => {
+test('with an implicit transition, the leader proposes C(new) once C(old,new) commits (thesis §4.3)', () => {
   const c = electedCluster()
 
   c.proposeChange(1, confChangeV2('implicit', ...replaceAll))

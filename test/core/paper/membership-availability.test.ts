@@ -126,7 +126,7 @@ test('a server that has applied its own removal does not campaign (thesis §4.2.
   expect(c.status(1)).toMatchObject({ role: 'follower', term: 1 })
 })
 
-test('without stepDownOnRemoval a removed leader keeps sending heartbeats but drops proposals (thesis §4.2.2)', () => {
+test('without stepDownOnRemoval, a removed leader keeps sending heartbeats but drops proposals (thesis §4.2.2)', () => {
   const c = new Cluster({ stepDownOnRemoval: false, voters: 3 })
   c.elect(1)
   c.proposeChange(1, confChange('RemoveNode', 1))
@@ -181,7 +181,7 @@ function withRemoved(options = {}): Cluster {
   return c
 }
 
-test('without checkQuorum a removed server that times out deposes the leader (thesis §4.2.3)', () => {
+test('without checkQuorum, a removed server that times out deposes the leader (thesis §4.2.3)', () => {
   const c = withRemoved()
 
   c.tick(4, 19)
@@ -191,7 +191,7 @@ test('without checkQuorum a removed server that times out deposes the leader (th
   expect(c.term(1)).toBe(2)
 })
 
-test('with checkQuorum vote requests from a removed server do not increase the cluster’s term (thesis §4.2.3)', () => {
+test('with checkQuorum, vote requests from a removed server do not increase the cluster’s term (thesis §4.2.3)', () => {
   const c = withRemoved({ checkQuorum: true })
   c.tick(1)
   c.stabilize()
@@ -229,7 +229,7 @@ test.each([
   },
 )
 
-test('with checkQuorum a leader ignores a vote request with a higher term (thesis §4.2.3)', () => {
+test('with checkQuorum, a leader ignores a vote request with a higher term (thesis §4.2.3)', () => {
   const c = new Cluster({ checkQuorum: true })
   c.elect(1)
 

@@ -76,7 +76,7 @@ test('an entry persisted by the followers survives a leader crash before the lea
   expect([1, 2, 3].map(c.applied)).toEqual([['x'], ['x'], ['x']])
 })
 
-test('with asynchronous writes a server applies only entries that it has persisted (thesis §10.2.1)', () => {
+test('with asynchronous writes, a server applies only entries that it has persisted (thesis §10.2.1)', () => {
   const c = new Cluster({ asyncStorageWrites: true })
   c.elect(1)
   c.stalled(1).add('appends')

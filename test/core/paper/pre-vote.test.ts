@@ -65,7 +65,7 @@ test('a server can grant several pre-votes for the same term (thesis §9.6)', ()
   expect(c.sentOf('MsgPreVoteResp').map(({ reject }) => reject)).toEqual([false, false])
 })
 
-test('with pre-vote a partitioned server rejoins without disrupting the leader (thesis §9.6)', () => {
+test('with pre-vote, a partitioned server rejoins without disrupting the leader (thesis §9.6)', () => {
   const c = new Cluster({ preVote: true, checkQuorum: true })
   c.elect(1)
   c.partition([1, 2], [3])
@@ -79,7 +79,7 @@ test('with pre-vote a partitioned server rejoins without disrupting the leader (
   expect([1, 2, 3].map(c.term)).toEqual([1, 1, 1])
 })
 
-test('without pre-vote a partitioned server rejoins with a higher term and deposes the leader (thesis §9.6)', () => {
+test('without pre-vote, a partitioned server rejoins with a higher term and deposes the leader (thesis §9.6)', () => {
   const c = new Cluster({ preVote: false, checkQuorum: true })
   c.elect(1)
   c.partition([1, 2], [3])

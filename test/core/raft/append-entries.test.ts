@@ -85,7 +85,7 @@ describe('handleAppend', () => {
     handleAppend(raft, m)
 
     expect(logOf(raft)).toEqual(log)
-    expect(drainOutbox(raft)).toEqual({ now: [], later: [accepted(match)] })
+    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [accepted(match)] })
     const truncations = events.flatMap((event) =>
       event.type === 'entriesAppended' ? [event.truncatedFrom] : [],
     )
@@ -104,14 +104,14 @@ describe('handleAppend', () => {
     const { raft } = follower([1, 1, 1], 4)
     // The mismatched prevLogTerm shows that the consistency check is skipped.
     handleAppend(raft, append(3, 5, [5, 5], 9))
-    expect(drainOutbox(raft).later).toEqual([accepted(4)])
+    expect(drainOutbox(raft).afterPersist).toEqual([accepted(4)])
     expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 1], 4])
   })
 
   test('processes a message whose prevLogIndex equals the commit index', () => {
     const { raft } = follower([1, 1, 1], 3)
     handleAppend(raft, append(3, 1, [2], 4))
-    expect(drainOutbox(raft).later).toEqual([accepted(4)])
+    expect(drainOutbox(raft).afterPersist).toEqual([accepted(4)])
     expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 2], 4])
   })
 })
@@ -139,7 +139,10 @@ describe('a failed consistency check', () => {
     handleAppend(raft, m)
 
     const { match: _match, ...envelope } = accepted(0)
-    expect(drainOutbox(raft)).toEqual({ now: [], later: [{ ...envelope, reject: true, rejected, hint }] })
+    expect(drainOutbox(raft)).toEqual({
+      immediate: [],
+      afterPersist: [{ ...envelope, reject: true, rejected, hint }],
+    })
     expect([logOf(raft), raft.log.committed]).toEqual([terms, 1])
     expect(events).toEqual([{ node: 1, term: 9, type: 'appendRejected', leader: 2, prevLogIndex: rejected }])
   })
@@ -174,7 +177,7 @@ describe('for arbitrary divergent logs', () => {
 
           handleAppend(raft, append(prev, leader[prev - 1]!, sent, leaderCommit))
 
-          const [response] = drainOutbox(raft).later
+          const [response] = drainOutbox(raft).afterPersist
           if (response?.type !== 'MsgAppResp') throw new Error('expected a MsgAppResp')
           const after = [1, ...logOf(raft)]
           expect(after.slice(0, before)).toEqual(leader.slice(0, before))
@@ -209,5 +212,5 @@ describe('for arbitrary divergent logs', () => {
 test('the response to a stale leader has the current term, match 0 and session 0', () => {
   const { raft } = follower([1])
   respondToStaleLeader(raft, 3)
-  expect(drainOutbox(raft)).toEqual({ now: [], later: [{ ...accepted(0), to: 3, session: 0 }] })
+  expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [{ ...accepted(0), to: 3, session: 0 }] })
 })

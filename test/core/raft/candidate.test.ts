@@ -96,7 +96,7 @@ describe('a pre-candidate (thesis §9.6)', () => {
       reason: 'timeout',
       preVote: false,
     })
-    expect(drainOutbox(raft).now.map(({ type, to }) => [type, to])).toEqual(
+    expect(drainOutbox(raft).immediate.map(({ type, to }) => [type, to])).toEqual(
       [2, 3, 4, 5].map((to) => ['MsgVote', to]),
     )
   })
@@ -158,6 +158,10 @@ describe.each([
     const { role, term, vote: own } = raft
     expect(stepAll(raft, message(type))).toEqual([null])
     expect([raft.role, raft.term, raft.vote, raft.log.lastIndex]).toEqual([role, term, own, 1])
-    expect([events, drainOutbox(raft), raft.readStates]).toEqual([[], { now: [], later: [] }, []])
+    expect([events, drainOutbox(raft), raft.readStates]).toEqual([
+      [],
+      { immediate: [], afterPersist: [] },
+      [],
+    ])
   })
 })

@@ -23,11 +23,11 @@ describe('messages from the leader (§5.1)', () => {
   ] as const)(
     '%s sets the leader, resets the election timer and gets a response',
     (_, m, response, commit) => {
-      const { raft, events, dropped, now, later } = receive(m)
+      const { raft, events, dropped, immediate, afterPersist } = receive(m)
       expect(dropped).toBeNull()
       expect(raft).toMatchObject({ electionElapsed: 0, role: { name: 'follower', leader: 2 } })
       expect(typesOf(events)[0]).toBe('leaderChanged')
-      expect([...now, ...later]).toMatchObject([{ type: response, to: 2 }])
+      expect([...immediate, ...afterPersist]).toMatchObject([{ type: response, to: 2 }])
       expect(raft.log.committed).toBe(commit)
     },
   )
@@ -40,22 +40,22 @@ describe('forwarding to the leader', () => {
     ['a read that requires a quorum', message('MsgReadIndex', { from: 9, requireQuorum: true })],
     ['a transfer request', message('MsgTransferLeader', { from: 9, term: 1 })],
   ] as const)('keeps the original sender of %s', (_, m) => {
-    const { dropped, now, later, raft } = receive(m, 3)
+    const { dropped, immediate, afterPersist, raft } = receive(m, 3)
     expect(dropped).toBeNull()
-    expect([now, later]).toStrictEqual([[{ ...m, from: 9, to: 3 }], []])
+    expect([immediate, afterPersist]).toStrictEqual([[{ ...m, from: 9, to: 3 }], []])
     // Forwarding is not contact with the leader.
     expect(raft.electionElapsed).toBe(7)
   })
 
   test('disableProposalForwarding drops a proposal and traces it', () => {
-    const { dropped, now, events } = receive(message('MsgProp'), 3, { disableProposalForwarding: true })
-    expect([dropped, now]).toEqual(['forwarding-disabled', []])
+    const { dropped, immediate, events } = receive(message('MsgProp'), 3, { disableProposalForwarding: true })
+    expect([dropped, immediate]).toEqual(['forwarding-disabled', []])
     expect(events).toMatchObject([{ type: 'proposalDropped', reason: 'forwarding-disabled' }])
   })
 
   test('disableProposalForwarding does not affect reads', () => {
-    const { dropped, now } = receive(message('MsgReadIndex'), 3, { disableProposalForwarding: true })
-    expect([dropped, now.length]).toEqual([null, 1])
+    const { dropped, immediate } = receive(message('MsgReadIndex'), 3, { disableProposalForwarding: true })
+    expect([dropped, immediate.length]).toEqual([null, 1])
   })
 })
 
@@ -66,17 +66,17 @@ describe('without a leader', () => {
     ['a transfer request is ignored', message('MsgTransferLeader'), null, []],
   ] as const)('%s', (_, m, reason, traced) => {
     for (const options of [{}, { disableProposalForwarding: true }]) {
-      const { dropped, now, later, events } = receive(m, null, options)
-      expect([dropped, now, later, typesOf(events)]).toEqual([reason, [], [], traced])
+      const { dropped, immediate, afterPersist, events } = receive(m, null, options)
+      expect([dropped, immediate, afterPersist, typesOf(events)]).toEqual([reason, [], [], traced])
     }
   })
 })
 
 describe('MsgTimeoutNow', () => {
   test('starts an election without a pre-vote (thesis §3.10)', () => {
-    const { raft, now } = receive(message('MsgTimeoutNow'), 2, { preVote: true })
+    const { raft, immediate } = receive(message('MsgTimeoutNow'), 2, { preVote: true })
     expect(raft).toMatchObject({ term: 2, vote: 1, role: { name: 'candidate' } })
-    expect(now).toMatchObject([2, 3].map((to) => ({ type: 'MsgVote', to, transfer: true })))
+    expect(immediate).toMatchObject([2, 3].map((to) => ({ type: 'MsgVote', to, transfer: true })))
   })
 
   test('does not start an election on a learner', () => {
@@ -87,16 +87,16 @@ describe('MsgTimeoutNow', () => {
 })
 
 test('MsgReadIndexResp produces a read state', () => {
-  const { raft, now } = receive(message('MsgReadIndexResp', { index: 5, context: bytes('r') }), 2)
-  expect([raft.readStates, now]).toEqual([[{ index: 5, context: bytes('r') }], []])
+  const { raft, immediate } = receive(message('MsgReadIndexResp', { index: 5, context: bytes('r') }), 2)
+  expect([raft.readStates, immediate]).toEqual([[{ index: 5, context: bytes('r') }], []])
 })
 
 describe('responses addressed to a previous role', () => {
   test.each(['MsgAppResp', 'MsgHeartbeatResp', 'MsgVoteResp', 'MsgPreVoteResp'] as const)(
     '%s is ignored',
     (type) => {
-      const { raft, events, dropped, now, later } = receive(message(type), 2)
-      expect([dropped, events, now, later]).toEqual([null, [], [], []])
+      const { raft, events, dropped, immediate, afterPersist } = receive(message(type), 2)
+      expect([dropped, events, immediate, afterPersist]).toEqual([null, [], [], []])
       expect(raft).toMatchObject({ term: 1, vote: null, electionElapsed: 7, role: { leader: 2 } })
     },
   )

@@ -24,9 +24,9 @@ describe('broadcastHeartbeat', () => {
   /** Broadcasts and returns each heartbeat as [to, commit, context]. */
   function heartbeats({ raft, leader }: ReturnType<typeof leaderFixture>) {
     broadcastHeartbeat(raft, leader)
-    const { now, later } = drainOutbox(raft)
-    expect(later).toEqual([])
-    return now.map((m) => (m.type === 'MsgHeartbeat' ? [m.to, m.commit, m.context] : m))
+    const { immediate, afterPersist } = drainOutbox(raft)
+    expect(afterPersist).toEqual([])
+    return immediate.map((m) => (m.type === 'MsgHeartbeat' ? [m.to, m.commit, m.context] : m))
   }
 
   test('sends to voters and learners, without a round if no read is pending', () => {
@@ -66,7 +66,7 @@ describe('broadcastHeartbeat', () => {
       ])
   })
 
-  test('with lease reads starts a new round and records its send time', () => {
+  test('with lease reads, starts a new round and records its send time', () => {
     const fixture = leaderFixture(lease)
     fixture.raft.ticks = 40
     heartbeats(fixture)
@@ -108,14 +108,14 @@ describe('handleHeartbeat', () => {
     ['with lease reads, without a round', lease, null],
     ['with lease reads, a round and etcdCompat', { ...lease, ...etcdCompat }, 5],
   ])('responds immediately and grants no lease %s', (_, options, context) => {
-    const { raft, now, later } = receive(options, context)
-    expect([now, later]).toEqual([[response(context)], []])
+    const { raft, immediate, afterPersist } = receive(options, context)
+    expect([immediate, afterPersist]).toEqual([[response(context)], []])
     expect(raft.leaseExpiresAt).toBe(0)
   })
 
-  test('with lease reads and a round grants a lease, and responds after persisting the term (thesis §6.4.1)', () => {
-    const { raft, now, later } = receive({ ...lease, electionTick: 12 }, 5)
-    expect([now, later]).toEqual([[], [response(5)]])
+  test('with lease reads and a round, grants a lease, and responds after persisting the term (thesis §6.4.1)', () => {
+    const { raft, immediate, afterPersist } = receive({ ...lease, electionTick: 12 }, 5)
+    expect([immediate, afterPersist]).toEqual([[], [response(5)]])
     expect(raft.leaseExpiresAt).toBe(52)
   })
 })

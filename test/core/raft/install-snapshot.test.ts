@@ -30,8 +30,8 @@ const excludingNode1 = (index: number): Snapshot => ({
 
 describe('a snapshot that the log does not contain (§7)', () => {
   test('replaces the log, is committed, and is acknowledged after it is persisted', () => {
-    const { raft, events, now, later } = receive(snapshotAt(9, 2, [1, 2]))
-    expect([now, later]).toEqual([[], [accepted(9)]])
+    const { raft, events, immediate, afterPersist } = receive(snapshotAt(9, 2, [1, 2]))
+    expect([immediate, afterPersist]).toEqual([[], [accepted(9)]])
     expect([raft.log.firstIndex, raft.log.lastIndex, raft.log.committed]).toEqual([10, 9, 9])
     expect(raft.log.unstable.snapshot?.index).toBe(9)
     expect(events.map(({ type }) => type)).toEqual(['configChanged', 'snapshotRestored'])
@@ -49,8 +49,8 @@ describe('a snapshot that the log does not contain (§7)', () => {
     ['conflicts with the last entry', 6],
     ['ends one index past the log', 7],
   ])('replaces the log if it %s', (_, index) => {
-    const { raft, later } = receive(snapshotAt(index, 2))
-    expect(later).toEqual([accepted(index)])
+    const { raft, afterPersist } = receive(snapshotAt(index, 2))
+    expect(afterPersist).toEqual([accepted(index)])
     expect([raft.log.firstIndex, raft.log.lastIndex]).toEqual([index + 1, index])
   })
 })
@@ -60,28 +60,28 @@ describe('a snapshot sent by the application', () => {
     ['raises the node’s term to a higher snapshot term', 5, {}, 5],
     ['keeps the term if the snapshot term is equal', 3, {}, 3],
     ['keeps the term if the snapshot term is lower', 2, {}, 3],
-  ])('%s', (_, term, options, now) => {
-    const { raft, later } = receive(snapshotAt(9, term), null, options)
-    expect(raft).toMatchObject({ term: now, role: { name: 'follower', leader: null } })
-    expect(later).toEqual([{ ...accepted(9, null), term: now }])
+  ])('%s', (_, term, options, expectedTerm) => {
+    const { raft, afterPersist } = receive(snapshotAt(9, term), null, options)
+    expect(raft).toMatchObject({ term: expectedTerm, role: { name: 'follower', leader: null } })
+    expect(afterPersist).toEqual([{ ...accepted(9, null), term: expectedTerm }])
   })
 })
 
-describe('a snapshot is ignored', () => {
+describe('ignored snapshots', () => {
   test.each([
     ['below the commit index', 3],
     ['at the commit index', 4],
     ['at index 0', 0],
-  ])('%s, and the response carries the commit index', (_, index) => {
-    const { raft, events, later } = receive(snapshotAt(index, 2))
-    expect(later).toEqual([accepted(4)])
+  ])('ignores a snapshot %s and responds with the commit index', (_, index) => {
+    const { raft, events, afterPersist } = receive(snapshotAt(index, 2))
+    expect(afterPersist).toEqual([accepted(4)])
     expect([raft.log.committed, raft.log.lastIndex]).toEqual([4, 6])
     expect(events).toEqual([{ node: 1, term: 3, type: 'snapshotIgnored', index, reason: 'stale' }])
   })
 
-  test.each([5, 6])('if the log contains it, but advances the commit index to %i', (index) => {
-    const { raft, events, later } = receive(snapshotAt(index, 1))
-    expect(later).toEqual([accepted(index)])
+  test.each([5, 6])('only advances the commit index to %i if the log contains the snapshot', (index) => {
+    const { raft, events, afterPersist } = receive(snapshotAt(index, 1))
+    expect(afterPersist).toEqual([accepted(index)])
     expect([raft.log.committed, raft.log.lastIndex, raft.log.unstable.snapshot]).toEqual([index, 6, null])
     expect(raft.config).toEqual(confState())
     expect(events).toEqual([
@@ -90,24 +90,24 @@ describe('a snapshot is ignored', () => {
     ])
   })
 
-  test('if it has no session and its configuration excludes this node', () => {
-    const { raft, events, later } = receive(excludingNode1(9), null)
-    expect(later).toEqual([accepted(4, null)])
+  test('ignores a snapshot that has no session and excludes this node', () => {
+    const { raft, events, afterPersist } = receive(excludingNode1(9), null)
+    expect(afterPersist).toEqual([accepted(4, null)])
     expect([raft.log.lastIndex, raft.config]).toEqual([6, confState()])
     expect(events).toEqual([{ node: 1, term: 3, type: 'snapshotIgnored', index: 9, reason: 'not-a-member' }])
   })
 
-  test('without committing if it excludes this node, even if the log contains it', () => {
+  test('does not advance the commit index for a matching snapshot that excludes this node', () => {
     const { raft, events } = receive({ ...excludingNode1(5), term: 1 }, null)
     expect(raft.log.committed).toBe(4)
     expect(events.at(-1)).toMatchObject({ reason: 'not-a-member' })
   })
 })
 
-describe('a snapshot is accepted', () => {
-  test('with a session even if it predates this node’s membership', () => {
-    const { raft, later } = receive(excludingNode1(9))
-    expect(later).toEqual([accepted(9)])
+describe('accepted snapshots', () => {
+  test('accepts a snapshot with a session even if it predates this node’s membership', () => {
+    const { raft, afterPersist } = receive(excludingNode1(9))
+    expect(afterPersist).toEqual([accepted(9)])
     expect(raft.config.voters).toEqual([2, 3])
   })
 
@@ -115,8 +115,8 @@ describe('a snapshot is accepted', () => {
     ['as voter', { voters: [1, 2] }],
     ['as outgoing voter', { voters: [2], votersOutgoing: [1, 2] }],
     ['as learner', { voters: [2], learners: [1] }],
-  ])('without a session if it includes this node %s', (_, overrides) => {
-    const { later } = receive({ ...snapshotAt(9, 2), confState: confState(overrides) }, null)
-    expect(later).toEqual([accepted(9, null)])
+  ])('accepts a snapshot without a session if it includes this node %s', (_, overrides) => {
+    const { afterPersist } = receive({ ...snapshotAt(9, 2), confState: confState(overrides) }, null)
+    expect(afterPersist).toEqual([accepted(9, null)])
   })
 })

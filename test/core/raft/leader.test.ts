@@ -36,14 +36,14 @@ describe('MsgAppResp (§5.3)', () => {
 
   test('is ignored from a nonmember', () => {
     const { leader, receive, events } = setup()
-    expect(receive(accept(4, 9))).toEqual({ dropped: null, now: [], later: [] })
+    expect(receive(accept(4, 9))).toEqual({ dropped: null, immediate: [], afterPersist: [] })
     expect([leader.progress.all.map(({ match }) => match), events]).toEqual([[4, 3, 3], []])
   })
 
   test('triggers MsgTimeoutNow once the transferee has caught up (thesis §3.10)', () => {
     const { leader, receive } = setup()
     leader.transferee = 2
-    expect(receive(accept(4)).now.map(({ type }) => type)).toContain('MsgTimeoutNow')
+    expect(receive(accept(4)).immediate.map(({ type }) => type)).toContain('MsgTimeoutNow')
   })
 
   test.each([
@@ -53,7 +53,7 @@ describe('MsgAppResp (§5.3)', () => {
     const { leader, receive } = setup()
     leader.progress.get(2)?.maybeUpdate(4)
     leader.transferee = 2
-    expect(receive(m).now.filter(({ type }) => type === 'MsgTimeoutNow')).toEqual([])
+    expect(receive(m).immediate.filter(({ type }) => type === 'MsgTimeoutNow')).toEqual([])
   })
 
   test('makes a removed leader step down when stepDownIndex commits (thesis §4.2.2)', () => {
@@ -70,9 +70,9 @@ describe('MsgHeartbeatResp', () => {
   test('marks the follower active and triggers an append to detect loss', () => {
     const { leader, receive } = setup()
     Object.assign(leader.progress.get(2)!, { recentActive: false })
-    const { now } = receive(message('MsgHeartbeatResp'))
+    const { immediate } = receive(message('MsgHeartbeatResp'))
     expect(leader.progress.get(2)?.recentActive).toBe(true)
-    expect(now).toMatchObject([{ type: 'MsgApp', to: 2, prevLogIndex: 4, entries: [] }])
+    expect(immediate).toMatchObject([{ type: 'MsgApp', to: 2, prevLogIndex: 4, entries: [] }])
   })
 
   test('confirms the reads of its round (thesis §6.4)', () => {
@@ -91,8 +91,8 @@ describe('MsgHeartbeatResp', () => {
     leader.reads.add({ from: 1, context: bytes('r') }, 4)
     expect(receive(message('MsgHeartbeatResp', { from: 9, context: 1 }))).toEqual({
       dropped: null,
-      now: [],
-      later: [],
+      immediate: [],
+      afterPersist: [],
     })
     expect([leader.reads.acknowledgedRound(9), raft.readStates]).toEqual([0, []])
   })
@@ -122,7 +122,7 @@ describe('requests to a leader', () => {
     receive(read)
     expect([leader.reads.parked.length, leader.reads.isWaiting]).toEqual([1, false])
     raft.log.commitTo(4)
-    expect(receive(read).now.map(({ type }) => type)).toEqual(['MsgHeartbeat', 'MsgHeartbeat'])
+    expect(receive(read).immediate.map(({ type }) => type)).toEqual(['MsgHeartbeat', 'MsgHeartbeat'])
   })
 
   test('MsgTransferLeader makes its sender the transferee (thesis §3.10)', () => {
@@ -144,7 +144,7 @@ describe('messages for other roles', () => {
   ] as const)('a leader ignores %s', (type) => {
     const { raft, leader, receive, events } = setup()
     raft.electionElapsed = 7
-    expect(receive(message(type))).toEqual({ dropped: null, now: [], later: [] })
+    expect(receive(message(type))).toEqual({ dropped: null, immediate: [], afterPersist: [] })
     expect(raft).toMatchObject({ term: 1, vote: 1, role: leader, electionElapsed: 7, readStates: [] })
     expect([raft.log.committed, raft.log.lastIndex, events]).toEqual([1, 4, []])
   })

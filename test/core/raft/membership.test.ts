@@ -420,9 +420,9 @@ describe('a leader that has applied its removal (thesis §4.2.2)', () => {
     expect([fixture.leader.stepDownIndex, fixture.raft.log.lastIndex]).toEqual([5, 5])
   })
 
-  test('with etcdCompat steps down immediately without a no-op', () => {
+  test('with etcdCompat, steps down immediately without a no-op', () => {
     const { raft, leader, events } = removedLeader(etcdCompat)
-    expect([leader.stepDownIndex, raft.log.lastIndex, drainOutbox(raft).now]).toEqual([null, 4, []])
+    expect([leader.stepDownIndex, raft.log.lastIndex, drainOutbox(raft).immediate]).toEqual([null, 4, []])
     expect(raft.role).toEqual({ name: 'follower', leader: null })
     expect(events[0]).toMatchObject({ type: 'steppedDown', reason: 'removed' })
   })
@@ -432,7 +432,7 @@ test('a leader that was not removed does not step down on a commit', () => {
   expect(staysLeader(leaderFixture(), 2)).toBe(true)
 })
 
-test('with etcdCompat a removed leader recomputes the commit index only on the next acknowledgment', () => {
+test('with etcdCompat, a removed leader recomputes the commit index only on the next acknowledgment', () => {
   const compat = { ...etcdCompat, coalesceAppends: false, stepDownOnRemoval: false }
   const solo = new Solo({ voters: [1, 2], learners: [3], ...compat }).elect()
   const ack = (from: number, match: number): Message =>

@@ -29,7 +29,7 @@ test('a self-addressed response goes into its own queue', () => {
   expect(outbox.isEmpty).toBe(true)
 })
 
-test('with asynchronous writes responses to self and to peers keep their relative order', () => {
+test('with asynchronous writes, responses to self and to peers keep their relative order', () => {
   const outbox = new Outbox(true)
   const responses = [message('MsgAppResp', { from: 2, to: 1 }), message('MsgVoteResp', { from: 2, to: 2 })]
   for (const response of responses) outbox.sendAfterPersist(response)

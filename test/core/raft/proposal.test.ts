@@ -35,17 +35,17 @@ describe('a leader (§5.3)', () => {
     leader.appendsDue = false
     leader.selfAckDue = false
     proposeOnLeader(raft, leader, [command('a')])
-    expect(drainOutbox(raft)).toEqual({ now: [], later: [] })
+    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [] })
     expect([leader.appendsDue, leader.selfAckDue]).toEqual([true, true])
   })
 
-  test('without coalesceAppends sends immediately, and acknowledges itself after the write', () => {
+  test('without coalesceAppends, sends immediately, and acknowledges itself after the write', () => {
     const { raft, leader } = leaderFixture({ coalesceAppends: false })
     for (const id of [2, 3]) leader.progress.get(id)?.maybeUpdate(2)
     proposeOnLeader(raft, leader, [command('a')])
-    const { now, later } = drainOutbox(raft)
-    expect(now).toMatchObject([2, 3].map((to) => ({ type: 'MsgApp', to, entries: [entry(3, 1, 'a')] })))
-    expect(later).toMatchObject([{ type: 'MsgAppResp', to: 1, match: 3 }])
+    const { immediate, afterPersist } = drainOutbox(raft)
+    expect(immediate).toMatchObject([2, 3].map((to) => ({ type: 'MsgApp', to, entries: [entry(3, 1, 'a')] })))
+    expect(afterPersist).toMatchObject([{ type: 'MsgAppResp', to: 1, match: 3 }])
   })
 
   test('does not count its no-op toward the uncommitted size (§5.4.2)', () => {

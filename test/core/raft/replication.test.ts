@@ -27,7 +27,7 @@ function accept(match: number, from = 2): Message {
   return message('MsgAppResp', { from, session: null, match })
 }
 
-test('without coalescing a paused follower receives the commit index after its acknowledgment', () => {
+test('without coalescing, a paused follower receives the commit index after its acknowledgment', () => {
   const solo = new Solo({ coalesceAppends: false }).elect()
   solo.takeSent()
   // Node 2 is paused in StateProbe while node 3 completes the quorum.
@@ -179,7 +179,7 @@ describe('responses', () => {
     const progress = role.progress.get(2)!
     const m = { ...rejection(4, { term: 0, index: 3 }), session: null }
     expect(handleAppendResponse(raft, role, progress, m as never)).toBe(false)
-    expect(drainOutbox(raft).now).toMatchObject([{ type: 'MsgApp', to: 2, prevLogIndex: 3 }])
+    expect(drainOutbox(raft).immediate).toMatchObject([{ type: 'MsgApp', to: 2, prevLogIndex: 3 }])
   })
 
   test('a duplicate acknowledgment counts as progress only in StateProbe', () => {

@@ -21,7 +21,7 @@ function follower(options: FixtureOptions = {}) {
   return fixture
 }
 
-const none = { now: [], later: [] }
+const none = { immediate: [], afterPersist: [] }
 const requestTypes = ['MsgVote', 'MsgPreVote'] as const
 
 describe('vote requests during a leader lease (thesis §4.2.3)', () => {
@@ -30,7 +30,9 @@ describe('vote requests during a leader lease (thesis §4.2.3)', () => {
     Object.assign(raft, overrides)
     step(raft, m)
     const wasIgnored = events.some(({ type }) => type === 'voteIgnored')
-    expect(wasIgnored).toBe(events.length === 1 && raft.term === 4 && drainOutbox(raft).later.length === 0)
+    expect(wasIgnored).toBe(
+      events.length === 1 && raft.term === 4 && drainOutbox(raft).afterPersist.length === 0,
+    )
     return wasIgnored
   }
   const request = (type: (typeof requestTypes)[number], overrides: object = {}) =>
@@ -132,9 +134,9 @@ describe('messages with a stale term (§5.1)', () => {
 
   test.each(['MsgApp', 'MsgHeartbeat'] as const)('%s gets a response with the current term', (type) => {
     for (const options of [{}, { preVote: true }, { checkQuorum: true }]) {
-      const { now, later, events } = receive(options, message(type, { term: 3 }))
-      expect([now, events]).toEqual([[], []])
-      expect(later).toMatchObject([
+      const { immediate, afterPersist, events } = receive(options, message(type, { term: 3 }))
+      expect([immediate, events]).toEqual([[], []])
+      expect(afterPersist).toMatchObject([
         { type: 'MsgAppResp', to: 2, term: 4, match: 0, session: 0, reject: false },
       ])
     }
@@ -144,25 +146,27 @@ describe('messages with a stale term (§5.1)', () => {
     [{}, 0],
     [{ preVote: true }, 1],
     [{ checkQuorum: true }, 1],
-  ])('with etcdCompat MsgApp gets a response only with preVote or checkQuorum: %j', (options, responses) => {
+  ])('with etcdCompat, MsgApp gets a response only with preVote or checkQuorum: %j', (options, responses) => {
     const compat = { ...options, ...etcdCompat }
-    const { later, events } = receive(compat, message('MsgApp', { term: 3 }))
-    expect([later.length, events.length]).toEqual([responses, 1 - responses])
+    const { afterPersist, events } = receive(compat, message('MsgApp', { term: 3 }))
+    expect([afterPersist.length, events.length]).toEqual([responses, 1 - responses])
   })
 
   test.each([
     ['MsgVote', 'MsgVoteResp'],
     ['MsgPreVote', 'MsgPreVoteResp'],
   ] as const)('%s is rejected with the current term', (type, response) => {
-    const { later, events } = receive({}, message(type, { term: 3, lastLogIndex: 9, lastLogTerm: 3 }))
-    expect(later).toMatchObject([{ type: response, from: 1, to: 2, term: 4, reject: true }])
+    const { afterPersist, events } = receive({}, message(type, { term: 3, lastLogIndex: 9, lastLogTerm: 3 }))
+    expect(afterPersist).toMatchObject([{ type: response, from: 1, to: 2, term: 4, reject: true }])
     expect(events).toMatchObject([
       { type: 'voteRejected', reason: 'stale-term', preVote: type === 'MsgPreVote' },
     ])
   })
 
-  test('with etcdCompat MsgPreVote gets a response but MsgVote does not', () => {
-    const counts = requestTypes.map((type) => receive(etcdCompat, message(type, { term: 3 })).later.length)
+  test('with etcdCompat, MsgPreVote gets a response but MsgVote does not', () => {
+    const counts = requestTypes.map(
+      (type) => receive(etcdCompat, message(type, { term: 3 })).afterPersist.length,
+    )
     expect(counts).toEqual([0, 1])
   })
 
@@ -176,8 +180,11 @@ describe('messages with a stale term (§5.1)', () => {
     'MsgPreVoteResp',
     'MsgReadIndexResp',
   ] as const)('%s is ignored and traced', (type) => {
-    const { now, later, events } = receive({ checkQuorum: true, preVote: true }, message(type, { term: 3 }))
-    expect([now, later]).toEqual([[], []])
+    const { immediate, afterPersist, events } = receive(
+      { checkQuorum: true, preVote: true },
+      message(type, { term: 3 }),
+    )
+    expect([immediate, afterPersist]).toEqual([[], []])
     expect(events).toEqual([
       { node: 1, term: 4, type: 'messageIgnored', from: 2, message: type, reason: 'stale-term' },
     ])
@@ -186,7 +193,7 @@ describe('messages with a stale term (§5.1)', () => {
   test('proposals and reads have no term and are never stale', () => {
     const { raft } = follower()
     for (const type of ['MsgProp', 'MsgReadIndex'] as const) expect(step(raft, message(type))).toBeNull()
-    expect(drainOutbox(raft).now).toMatchObject([
+    expect(drainOutbox(raft).immediate).toMatchObject([
       { type: 'MsgProp', to: 3 },
       { type: 'MsgReadIndex', to: 3 },
     ])
@@ -228,8 +235,8 @@ describe('during a campaign', () => {
     const { vote } = raft
     step(raft, m)
     expect(raft).toMatchObject({ term: 1, vote, role: { name: 'follower', leader } })
-    const { now, later } = drainOutbox(raft)
-    expect([...now, ...later]).toMatchObject([{ to: 2, term: 1 }])
+    const { immediate, afterPersist } = drainOutbox(raft)
+    expect([...immediate, ...afterPersist]).toMatchObject([{ to: 2, term: 1 }])
   })
 
   test.each(['MsgTimeoutNow', 'MsgTransferLeader', 'MsgAppResp', 'MsgVote', 'MsgPreVote'] as const)(

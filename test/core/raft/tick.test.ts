@@ -144,7 +144,7 @@ describe('after an election timeout a leader', () => {
     expect(raft.log.lastIndex).toBe(lastIndex + appended)
   })
 
-  test('without a quorum traces its step-down and sends no more heartbeats', () => {
+  test('without a quorum, traces its step-down and sends no more heartbeats', () => {
     const { raft, events } = leaderFixture({ checkQuorum: true })
     tickTimes(raft, 19)
     drainOutbox(raft)
@@ -152,7 +152,7 @@ describe('after an election timeout a leader', () => {
     expect(raft.role).toEqual({ name: 'follower', leader: null })
     expect(events).toContainEqual(expect.objectContaining({ type: 'steppedDown', reason: 'no-quorum' }))
     expect(typesOf(events).filter((type) => type === 'steppedDown')).toHaveLength(1)
-    expect(drainOutbox(raft)).toEqual({ now: [], later: [] })
+    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [] })
   })
 })
 

@@ -27,7 +27,7 @@ describe('startTransfer (thesis §3.10)', () => {
     const { raft, leader, events } = setup()
     expect(startTransfer(raft, leader, 2)).toBeNull()
     expect([leader.transferee, leader.transferElapsed, leader.timeoutNowSent]).toEqual([2, 0, true])
-    expect(drainOutbox(raft)).toEqual({ now: [timeoutNow(2)], later: [] })
+    expect(drainOutbox(raft)).toEqual({ immediate: [timeoutNow(2)], afterPersist: [] })
     expect(events).toEqual([event('transferStarted', { target: 2 })])
   })
 
@@ -35,7 +35,7 @@ describe('startTransfer (thesis §3.10)', () => {
     const { raft, leader } = setup()
     expect(startTransfer(raft, leader, 3)).toBeNull()
     expect([leader.transferee, leader.timeoutNowSent]).toEqual([3, false])
-    expect(drainOutbox(raft).now).toMatchObject([
+    expect(drainOutbox(raft).immediate).toMatchObject([
       { type: 'MsgApp', to: 3, prevLogIndex: 3, entries: [{ index: 4 }] },
     ])
   })
@@ -44,7 +44,9 @@ describe('startTransfer (thesis §3.10)', () => {
     const { raft, leader } = setup()
     leader.progress.get(3)?.sentEntries(1, 1, 0)
     startTransfer(raft, leader, 3)
-    expect(drainOutbox(raft).now).toMatchObject([{ type: 'MsgApp', to: 3, prevLogIndex: 4, entries: [] }])
+    expect(drainOutbox(raft).immediate).toMatchObject([
+      { type: 'MsgApp', to: 3, prevLogIndex: 4, entries: [] },
+    ])
   })
 
   test.each([
@@ -55,7 +57,7 @@ describe('startTransfer (thesis §3.10)', () => {
     const { raft, leader, events } = setup()
     expect(startTransfer(raft, leader, target)).toBe(reason)
     expect([leader.transferee, leader.transferElapsed, leader.timeoutNowSent]).toEqual([null, 5, false])
-    expect([drainOutbox(raft).now, events]).toEqual([[], []])
+    expect([drainOutbox(raft).immediate, events]).toEqual([[], []])
   })
 
   test('does not reset the checkQuorum timer, except with etcdCompat', () => {
@@ -84,7 +86,7 @@ describe('during a transfer to node 3', () => {
   test('a repeated request does not restart the timer', () => {
     const { raft, leader, events } = transferring()
     expect(startTransfer(raft, leader, 3)).toBe('in-progress')
-    expect([leader.transferElapsed, drainOutbox(raft).now, events]).toEqual([5, [], []])
+    expect([leader.transferElapsed, drainOutbox(raft).immediate, events]).toEqual([5, [], []])
   })
 
   test('a new target replaces the current one', () => {
@@ -119,7 +121,7 @@ describe('during a transfer to node 3', () => {
     const progress = leader.progress.get(from)!
     progress.maybeUpdate(match)
     continueTransfer(raft, leader, progress)
-    expect(drainOutbox(raft).now).toEqual(triggers ? [timeoutNow(3)] : [])
+    expect(drainOutbox(raft).immediate).toEqual(triggers ? [timeoutNow(3)] : [])
     expect(leader.timeoutNowSent).toBe(triggers)
   })
 

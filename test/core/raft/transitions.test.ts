@@ -120,7 +120,7 @@ describe('a leader', () => {
       [3, 0, 4, 'StateProbe', false],
     ])
     expect(leader.pendingConfIndex).toBe(3)
-    expect(drainOutbox(raft)).toEqual({ now: [], later: [] })
+    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [] })
   })
 
   test('assigns replication sessions, except with etcdCompat', () => {

@@ -4,7 +4,7 @@ import { confState } from '../../support/entries.ts'
 
 const limits = { maxInflightMsgs: 10, maxInflightBytes: Infinity }
 
-function map(config = confState(), next = 10): ProgressMap {
+function createProgressMap(config = confState(), next = 10): ProgressMap {
   return new ProgressMap(config, next, limits, true)
 }
 
@@ -22,7 +22,7 @@ describe('a new ProgressMap', () => {
       learners: [9, 4],
       learnersNext: [2],
     })
-    expect(map(config).all.map(({ id, isLearner }) => [id, isLearner])).toEqual([
+    expect(createProgressMap(config).all.map(({ id, isLearner }) => [id, isLearner])).toEqual([
       [1, false],
       [2, false],
       [3, false],
@@ -32,14 +32,14 @@ describe('a new ProgressMap', () => {
   })
 
   test('starts every member as inactive and probing from `next`', () => {
-    for (const { state, match, next, recentActive } of map().all)
+    for (const { state, match, next, recentActive } of createProgressMap().all)
       expect([state.name, match, next, recentActive]).toEqual(['StateProbe', 0, 10, false])
   })
 })
 
 describe('reconfigure', () => {
   test('keeps the progress of remaining members and drops removed ones', () => {
-    const progress = setMatches(map(), { 1: 9, 2: 7, 3: 8 })
+    const progress = setMatches(createProgressMap(), { 1: 9, 2: 7, 3: 8 })
     const [one, two] = [progress.get(1), progress.get(2)]
     progress.reconfigure(confState({ voters: [1, 4], learners: [2] }), new Set([4]), 20, true)
 
@@ -51,7 +51,7 @@ describe('reconfigure', () => {
   })
 
   test('starts a new session for a member removed and re-added in one change', () => {
-    const progress = setMatches(map(), { 2: 7 })
+    const progress = setMatches(createProgressMap(), { 2: 7 })
     const before = progress.get(2)?.session
     progress.reconfigure(confState(), new Set([2]), 20, true)
 
@@ -68,7 +68,7 @@ describe('reconfigure', () => {
   })
 
   test('never reuses a session ID', () => {
-    const progress = map()
+    const progress = createProgressMap()
     const sessions = progress.all.map(({ session }) => session)
     progress.reconfigure(confState({ voters: [1] }), new Set(), 20, true)
     progress.reconfigure(confState(), new Set(), 20, true)
@@ -78,7 +78,7 @@ describe('reconfigure', () => {
   })
 
   test('clears isLearner on promotion', () => {
-    const progress = map(confState({ voters: [1], learners: [2] }))
+    const progress = createProgressMap(confState({ voters: [1], learners: [2] }))
     progress.reconfigure(confState({ voters: [1, 2] }), new Set(), 20, true)
     expect(progress.get(2)?.isLearner).toBe(false)
   })
@@ -86,13 +86,19 @@ describe('reconfigure', () => {
 
 describe('quorum indexes', () => {
   test('counts voters only', () => {
-    const progress = setMatches(map(confState({ learners: [4, 5] })), { 1: 9, 2: 5, 3: 3, 4: 9, 5: 9 })
+    const progress = setMatches(createProgressMap(confState({ learners: [4, 5] })), {
+      1: 9,
+      2: 5,
+      3: 3,
+      4: 9,
+      5: 9,
+    })
     expect(progress.majorityMatch()).toBe(5)
   })
 
   test('requires both sets of a joint configuration (thesis §4.3)', () => {
     const config = confState({ voters: [1, 2, 3], votersOutgoing: [4, 5, 6] })
-    const progress = setMatches(map(config), { 1: 9, 2: 9, 3: 9, 4: 4, 5: 2, 6: 1 })
+    const progress = setMatches(createProgressMap(config), { 1: 9, 2: 9, 3: 9, 4: 4, 5: 2, 6: 1 })
     expect(progress.majorityMatch()).toBe(2)
 
     setMatches(progress, { 5: 8, 6: 7 })
@@ -100,13 +106,13 @@ describe('quorum indexes', () => {
   })
 
   test('returns Infinity without voters', () => {
-    expect(map(confState({ voters: [] })).majorityMatch()).toBe(Infinity)
+    expect(createProgressMap(confState({ voters: [] })).majorityMatch()).toBe(Infinity)
   })
 
   test('majorityOf applies the same rule to any value', () => {
     const config = confState({ voters: [1, 2, 3], votersOutgoing: [3, 4, 5], learners: [6] })
     const valueOf = ({ id }: { readonly id: number }): number => [0, 10, 20, 30, 40, 50, 60][id] ?? 0
-    expect(map(config).majorityOf(valueOf)).toBe(20)
+    expect(createProgressMap(config).majorityOf(valueOf)).toBe(20)
   })
 })
 
@@ -129,7 +135,7 @@ describe('quorumActive (thesis §6.2)', () => {
       true,
     ],
   ])('%s', (_, config, active, expected) => {
-    const progress = map(config)
+    const progress = createProgressMap(config)
     for (const id of active) progress.get(id)!.recentActive = true
     expect(progress.quorumActive()).toBe(expected)
   })

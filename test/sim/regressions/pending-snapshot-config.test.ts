@@ -1,7 +1,7 @@
 /**
  * Regression test for a `StateMachineSafety` violation. While a received snapshot is pending, `status`
- * and `applyConfChange` must not return its configuration. Stored in an earlier local snapshot, that
- * configuration would have the changes in between applied to it again after a restart.
+ * and `applyConfChange` must not return its configuration. Otherwise the application could store that newer
+ * configuration in a snapshot at an older index, and a restart would apply the intervening changes twice.
  */
 
 import { type ConfChangeEntry, RawNode } from 'quorate'

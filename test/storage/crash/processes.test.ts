@@ -188,10 +188,10 @@ describe('system calls', () => {
     expect(openPlain(directory).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
   })
 
-  // Records use O_DSYNC, so only segment creation calls fsync. As on Linux, it reports the error only once.
+  // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real one on Linux.
   test('fails the log and keeps earlier entries if any fsync fails during rotation', () => {
     const syncsAtOpen = countSyscalls('fsync', 'sync', 0)
-    const steps = ['zeros', 'first record', 'name of the segment', 'manifest', 'name of the manifest']
+    const steps = ['zeros', 'first record', 'segment directory entry', 'manifest', 'manifest directory entry']
     const lastIndexes = steps.map((step, i) => {
       const directory = temporaryDirectory()
       const output = runWithFault(directory, 'sync', `fsync:error=EIO:when=${syncsAtOpen + i + 1}`, 60)

@@ -36,18 +36,18 @@ export function inject(
 const precedes = (op: MutableOperation, other: MutableOperation): boolean =>
   op.returned !== null && op.returned < other.invoked
 const succeeded = (op: MutableOperation): boolean => op.returned !== null && op.failed !== true
-const succeededOf = (keyHistory: readonly MutableOperation[], kind: string): MutableOperation[] =>
+const successfulOps = (keyHistory: readonly MutableOperation[], kind: string): MutableOperation[] =>
   keyHistory.filter((op) => op.kind === kind && succeeded(op))
 const before = (ops: readonly MutableOperation[], other: MutableOperation): MutableOperation[] =>
   ops.filter((op) => precedes(op, other))
 const after = (ops: readonly MutableOperation[], other: MutableOperation): MutableOperation[] =>
   ops.filter((op) => precedes(other, op))
-const failedOf = (keyHistory: readonly MutableOperation[], kind: string): MutableOperation[] =>
+const failedOps = (keyHistory: readonly MutableOperation[], kind: string): MutableOperation[] =>
   keyHistory.filter((op) => op.kind === kind && op.failed === true)
 const inputs = (ops: readonly MutableOperation[]): unknown[] => ops.map(({ input }) => input)
 const list = (op: MutableOperation): readonly Value[] => op.output as readonly Value[]
-const from = (op: MutableOperation): Value => (op.input as { from: Value }).from
-const to = ({ input, kind }: MutableOperation): unknown =>
+const expectedValue = (op: MutableOperation): Value => (op.input as { from: Value }).from
+const writtenValue = ({ input, kind }: MutableOperation): unknown =>
   kind === 'cas' ? (input as { to: Value }).to : input
 
 const readAnomaly = (
@@ -80,29 +80,29 @@ const listAnomaly = (
 
 export const anomalies: readonly Anomaly[] = [
   readAnomaly('a stale read', (read, keyHistory) => {
-    const writes = succeededOf(keyHistory, 'write')
+    const writes = successfulOps(keyHistory, 'write')
     const overwriting = before(writes, read)
     return inputs(writes.filter((old) => overwriting.some((later) => precedes(old, later))))
   }),
   readAnomaly('a lost write', (read, keyHistory) =>
-    before(succeededOf(keyHistory, 'write'), read).length > 0 ? [null] : [],
+    before(successfulOps(keyHistory, 'write'), read).length > 0 ? [null] : [],
   ),
   readAnomaly('a phantom value', () => ['never written']),
   readAnomaly('a read from the future', (read, keyHistory) =>
-    inputs(after(succeededOf(keyHistory, 'write'), read)),
+    inputs(after(successfulOps(keyHistory, 'write'), read)),
   ),
   readAnomaly('a failed write that took effect', (read, keyHistory) =>
-    inputs(before(failedOf(keyHistory, 'write'), read)),
+    inputs(before(failedOps(keyHistory, 'write'), read)),
   ),
   readAnomaly('a non-monotonic read: the older value after the newer one', (read, keyHistory) => {
-    const writes = succeededOf(keyHistory, 'write')
-    const seen = new Set(before(succeededOf(keyHistory, 'read'), read).map(({ output }) => output))
+    const writes = successfulOps(keyHistory, 'write')
+    const seen = new Set(before(successfulOps(keyHistory, 'read'), read).map(({ output }) => output))
     const newer = writes.filter(({ input }) => seen.has(input))
     return inputs(writes.filter((old) => newer.some((later) => precedes(old, later))))
   }),
   readAnomaly('a value that comes back after it was overwritten', (read, keyHistory) => {
-    const overwriting = before(succeededOf(keyHistory, 'write'), read)
-    return succeededOf(keyHistory, 'read')
+    const overwriting = before(successfulOps(keyHistory, 'write'), read)
+    return successfulOps(keyHistory, 'read')
       .filter((first) => overwriting.some((write) => precedes(first, write) && first.output !== write.input))
       .map(({ output }) => output)
   }),
@@ -110,39 +110,44 @@ export const anomalies: readonly Anomaly[] = [
     'a cas that succeeded twice',
     (cas, keyHistory) =>
       cas.output === false &&
-      succeededOf(keyHistory, 'cas').some((op) => op.output === true && from(op) === from(cas)),
+      successfulOps(keyHistory, 'cas').some(
+        (op) => op.output === true && expectedValue(op) === expectedValue(cas),
+      ),
   ),
   casAnomaly(
     'a cas that succeeded on a value that was never written',
     (cas, keyHistory) =>
-      from(cas) !== null && !keyHistory.some((op) => op.kind !== 'read' && to(op) === from(cas)),
+      expectedValue(cas) !== null &&
+      !keyHistory.some((op) => op.kind !== 'read' && writtenValue(op) === expectedValue(cas)),
   ),
   listAnomaly('a stale list', (read, keyHistory) =>
-    inputs(before(succeededOf(keyHistory, 'append'), read)).map((input) =>
+    inputs(before(successfulOps(keyHistory, 'append'), read)).map((input) =>
       list(read).slice(0, list(read).indexOf(input as Value)),
     ),
   ),
   listAnomaly('a lost append', (read, keyHistory) =>
-    inputs(before(succeededOf(keyHistory, 'append'), read)).map((input) =>
+    inputs(before(successfulOps(keyHistory, 'append'), read)).map((input) =>
       list(read).filter((value) => value !== input),
     ),
   ),
   listAnomaly('a double append', (read) => list(read).map((value) => list(read).concat(value))),
   listAnomaly('a phantom element', (read) => [[...list(read), 'never appended']]),
   listAnomaly('an element from the future', (read, keyHistory) =>
-    inputs(after(succeededOf(keyHistory, 'append'), read)).map((input) => list(read).concat(input as Value)),
+    inputs(after(successfulOps(keyHistory, 'append'), read)).map((input) =>
+      list(read).concat(input as Value),
+    ),
   ),
   listAnomaly('a failed append that took effect', (read, keyHistory) =>
-    inputs(before(failedOf(keyHistory, 'append'), read)).map((input) => list(read).concat(input as Value)),
+    inputs(before(failedOps(keyHistory, 'append'), read)).map((input) => list(read).concat(input as Value)),
   ),
   listAnomaly('reordered elements', (read, keyHistory) =>
     list(read).length > 1 &&
-    succeededOf(keyHistory, 'read-list').filter((op) => list(op).length > 1).length > 1
+    successfulOps(keyHistory, 'read-list').filter((op) => list(op).length > 1).length > 1
       ? [list(read).toReversed()]
       : [],
   ),
   listAnomaly('reordered reads: the shorter list after the longer one', (read, keyHistory) =>
-    before(succeededOf(keyHistory, 'read-list'), read)
+    before(successfulOps(keyHistory, 'read-list'), read)
       .filter((first) => list(first).length > 0)
       .map((first) => list(first).slice(0, -1)),
   ),

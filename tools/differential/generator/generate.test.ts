@@ -57,9 +57,9 @@ describe('generated scripts', () => {
   it('set the election timeout before every tick', () => {
     for (const { steps } of scripts) {
       for (const step of steps) {
-        const at = step.findIndex((command) => nameOf(command).startsWith('tick-'))
-        if (at < 0) continue
-        const [before, tick] = [step[at - 1], step[at]]
+        const tickIndex = step.findIndex((command) => nameOf(command).startsWith('tick-'))
+        if (tickIndex < 0) continue
+        const [before, tick] = [step[tickIndex - 1], step[tickIndex]]
         expect(before && nameOf(before)).toBe('set-randomized-election-timeout')
         expect(before && argsOf(before)[0]).toEqual(tick && argsOf(tick)[0])
       }

@@ -5,6 +5,7 @@ import { command, type Step } from '../script.ts'
 import { addNode, nonMembers } from './setup-steps.ts'
 import { recordProposals, pickLikelyLeader, type ClusterModel } from './model.ts'
 
+/** The script syntax for a change: add voter, add learner, remove or update. */
 type Letter = 'v' | 'l' | 'r' | 'u'
 type Change = readonly [Letter, number]
 

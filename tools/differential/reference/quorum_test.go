@@ -58,7 +58,7 @@ func (a ackedIndexes) AckedIndex(id uint64) (quorum.Index, bool) {
 
 // members parses one voter set and appends the ids not seen before to order.
 func members(t *testing.T, d *datadriven.TestData, key string, order []uint64) (quorum.MajorityConfig, []uint64) {
-	half := quorum.MajorityConfig{}
+	voters := quorum.MajorityConfig{}
 	known := quorum.MajorityConfig{}
 	for _, id := range order {
 		known[id] = struct{}{}
@@ -68,13 +68,13 @@ func members(t *testing.T, d *datadriven.TestData, key string, order []uint64) (
 			continue
 		}
 		id := number(t, text)
-		half[id] = struct{}{}
+		voters[id] = struct{}{}
 		if _, ok := known[id]; !ok {
 			known[id] = struct{}{}
 			order = append(order, id)
 		}
 	}
-	return half, order
+	return voters, order
 }
 
 func values(d *datadriven.TestData, key string) []string {

@@ -95,7 +95,7 @@ interface App {
 }
 
 /** Returns the main-thread time of each frame, in milliseconds. */
-async function frames(page: Page): Promise<number[]> {
+async function measureFrames(page: Page): Promise<number[]> {
   const cdp: CDPSession = await page.context().newCDPSession(page)
   const events: TraceEvent[] = []
   cdp.on('Tracing.dataCollected', ({ value }) => {
@@ -114,16 +114,16 @@ async function frames(page: Page): Promise<number[]> {
   const spans = events
     .filter(({ name, ph }) => ph === 'X' && measuredTypes.has(name))
     .sort((a, b) => a.ts - b.ts)
-  const costs: number[] = []
+  const frameTimes: number[] = []
   let end = 0
   for (const { name, ts, dur = 0, tdur = dur } of spans) {
-    if (name === 'FireAnimationFrame') costs.push(0)
+    if (name === 'FireAnimationFrame') frameTimes.push(0)
     // Skip nested events, which are included in their parent's duration.
-    if (ts < end || costs.length === 0) continue
-    costs[costs.length - 1] = (costs.at(-1) ?? 0) + tdur / 1000
+    if (ts < end || frameTimes.length === 0) continue
+    frameTimes[frameTimes.length - 1] = (frameTimes.at(-1) ?? 0) + tdur / 1000
     end = ts + dur
   }
-  return costs.slice(1)
+  return frameTimes.slice(1)
 }
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
@@ -133,14 +133,14 @@ try {
   const page = await site.open()
   const records = await load(page)
   await page.waitForTimeout(warmupMs)
-  const costs = (await frames(page)).sort((a, b) => a - b)
-  const at = (fraction: number): number =>
-    costs[Math.min(costs.length - 1, Math.floor(fraction * costs.length))] ?? Number.NaN
+  const frameTimes = (await measureFrames(page)).sort((a, b) => a - b)
+  const quantile = (fraction: number): number =>
+    frameTimes[Math.min(frameTimes.length - 1, Math.floor(fraction * frameTimes.length))] ?? Number.NaN
   print(
-    `${nodes} nodes, ${entries} entries each, ${messages} messages in flight (${records as number} records), ${costs.length} frames`,
+    `${nodes} nodes, ${entries} entries each, ${messages} messages in flight (${records as number} records), ${frameTimes.length} frames`,
   )
   print(
-    `script, style and layout per frame: p50 ${at(0.5).toFixed(2)} ms, p95 ${at(0.95).toFixed(2)} ms, p99 ${at(0.99).toFixed(2)} ms`,
+    `script, style and layout per frame: p50 ${quantile(0.5).toFixed(2)} ms, p95 ${quantile(0.95).toFixed(2)} ms, p99 ${quantile(0.99).toFixed(2)} ms`,
   )
   for (const error of site.errors) print(`page error: ${error}`)
   process.exitCode = site.errors.length === 0 ? 0 : 1
