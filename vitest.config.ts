@@ -1,7 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { compiledSources } from './test/support/vitest/compiled-sources.ts'
-import { LongestFirst } from './test/support/vitest/longest-first.ts'
 
 export default defineConfig({
   // Tests import the package by name, resolved through `paths` in tsconfig.json.
@@ -15,7 +14,6 @@ export default defineConfig({
     isolate: false,
     // One extra worker keeps the cores busy while tests wait for I/O or timers.
     maxWorkers: availableParallelism() + 1,
-    sequence: { sequencer: LongestFirst },
     // Generous, because it only has to catch hangs and must not trigger on a loaded machine.
     testTimeout: 120_000,
     hookTimeout: 180_000, // test/package builds the package

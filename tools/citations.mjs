@@ -125,7 +125,7 @@ const files = ['src', 'test', 'examples', 'tools']
     readdirSync(folder, { recursive: true }).map((file) => `${folder}/${file.replaceAll('\\', '/')}`),
   )
   .filter((file) => file.endsWith('.ts') && !file.includes('/node_modules/'))
-  .toSorted()
+  .toSorted((a, b) => (a < b ? -1 : 1))
 const citedBy = new Map([...titles.keys()].map((key) => [key, new Set()]))
 const errors = []
 

@@ -126,9 +126,9 @@ export const nullOption: RaftOptions = { id: 1, storage, electionTick: null }
 // @ts-expect-error -- not a ReadOnlyOption
 export const wrongMode: RaftOptions = { id: 1, storage, readOnly: 'lease' }
 export const syncStorage: RaftOptions = { id: 1, storage: { ...reader, lastIndex: () => 1 } }
-// @ts-expect-error -- a storage is read synchronously
 export const asyncStorage: RaftOptions = {
   id: 1,
+  // @ts-expect-error -- a storage is read synchronously
   storage: { ...reader, lastIndex: () => Promise.resolve(1) },
 }
 

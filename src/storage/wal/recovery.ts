@@ -498,7 +498,7 @@ class Replay {
 }
 
 /** The final record, which `open` writes again: after a failed fsync it may be readable from the page cache but not durable. */
-export interface RewrittenRecord extends ChainPosition {
+interface RewrittenRecord extends ChainPosition {
   readonly payload: Uint8Array
   readonly stateBefore: LogState
 }

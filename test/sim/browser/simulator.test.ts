@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { describe, expect, test } from 'vitest'
 import { randomConfig, simulate } from '../../../src/sim/index.ts'
-import { chromiumPath, launch } from '../../support/chromium.ts'
+import { chromiumPath, launch } from '../../support/browser/chromium.ts'
 
 const path = chromiumPath()
 const seeds = Array.from({ length: 12 }, (_, i) => i + 100)

@@ -12,7 +12,7 @@ export interface Clock {
   wait(milliseconds: number): Promise<unknown>
 }
 
-export const realClock: Clock = {
+const realClock: Clock = {
   schedule: (callback) => void setImmediate(callback),
   wait: (ms) => setTimeout(ms),
 }

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
 import { preview, type PreviewServer } from 'vite'
-import { chromiumPath, launch } from '../../../../test/support/chromium.ts'
+import { chromiumPath, launch } from '../../../../test/support/browser/chromium.ts'
 
 const root = new URL('../../../../', import.meta.url).pathname
 

@@ -1,7 +1,7 @@
 /** Builds the visualizer and runs its browser tests. Exits with 2 if Chromium is not available. */
 
 import { spawnSync } from 'node:child_process'
-import { chromiumPath } from '../test/support/chromium.ts'
+import { chromiumPath } from '../../../test/support/browser/chromium.ts'
 
 try {
   if (chromiumPath() === null) throw new Error('Chromium was not found. Install it or set CHROMIUM_PATH')
