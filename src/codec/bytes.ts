@@ -146,7 +146,7 @@ export class ByteReader {
     return result
   }
 
-  /** Skips an unknown protobuf field. Throws for one of `knownFields`, whose wire type must be wrong. */
+  /** Skips an unknown protobuf field. A field in `knownFields` gets here only with a wrong wire type, so it throws. */
   skip(tag: number, knownFields: ReadonlySet<number>): void {
     const field = tag >>> 3
     const type = tag & 7
@@ -177,7 +177,7 @@ export class ByteReader {
     return start
   }
 
-  /** Reads up to 64 bits. A value above 2^53 is rounded, but never to a safe integer. */
+  /** Reads up to 64 bits. A value above 2^53 loses precision but still exceeds `Number.MAX_SAFE_INTEGER`. */
   #varint(): number {
     const byte = this.source[this.offset] as number
     if (byte >= 0x80 || this.isAtEnd) return this.#multiByteVarint()

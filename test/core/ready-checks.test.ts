@@ -257,7 +257,7 @@ describe('obsolete write acknowledgments', () => {
 })
 
 describe('snapshot acknowledgments', () => {
-  test('accepts a duplicate', () => {
+  test('accepts a duplicate snapshot acknowledgment', () => {
     const solo = asyncNode()
     solo.node.step(message('MsgSnap'))
     const responses = performWrite(solo, solo.node.ready())
@@ -266,7 +266,7 @@ describe('snapshot acknowledgments', () => {
     expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
   })
 
-  test('accepts both after two snapshots are written', () => {
+  test('accepts the acknowledgments of two consecutive snapshots', () => {
     const solo = asyncNode()
     solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
     const first = performWrite(solo, solo.node.ready())
@@ -398,7 +398,7 @@ describe('reordered write acknowledgments', () => {
 })
 
 describe('premature write acknowledgments', () => {
-  test('rejects one for a second snapshot without stopping the node', () => {
+  test('rejects the acknowledgment of an unwritten second snapshot without stopping the node', () => {
     const { node, next } = manualFollower()
     node.step(message('MsgSnap', { snapshot: snapshotAt(20, 1) }))
     const first = next()
@@ -687,16 +687,16 @@ describe('the entry passed to applyConfChange', () => {
       bytes(''),
     )
     storage.compact(4)
-    const overrides = { ...first, change: { ...changeV1, nodeId: 7 } }
-    expect(new ReadyVerifier(raftFixture({ storage }).raft).checkConfChange(overrides)).toEqual(overrides)
+    const modified = { ...first, change: { ...changeV1, nodeId: 7 } }
+    expect(new ReadyVerifier(raftFixture({ storage }).raft).checkConfChange(modified)).toEqual(modified)
   })
 
   test('returns a frozen copy', () => {
     const input = structuredClone(second)
-    const own = check(input)
+    const copy = check(input)
     ;(input.change.changes[0] as { nodeId: number }).nodeId = 9
-    expect(own).toEqual(second)
-    expect(Object.isFrozen(own.change)).toBe(true)
+    expect(copy).toEqual(second)
+    expect(Object.isFrozen(copy.change)).toBe(true)
   })
 })
 

@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { runInNewContext } from 'node:vm'
 import {
   type ConfChange,
@@ -39,8 +40,6 @@ import {
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
 import { Solo } from '../support/solo.ts'
-
-import fc from 'fast-check'
 
 const largest = Number.MAX_SAFE_INTEGER
 const invalidNumbers = [-1, 0.5, NaN, Infinity, largest + 1, '1', 1n, null, undefined, {}, [1], true]

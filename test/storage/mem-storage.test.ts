@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { type Entry, MemStorage, type Snapshot, UsageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt, termsOf } from '../support/entries.ts'
@@ -366,8 +367,6 @@ describe('compact', () => {
     expect(contents(storage)).toEqual(before)
   })
 })
-
-import fc from 'fast-check'
 
 type Command = {
   readonly type: 'append' | 'compact' | 'snapshot' | 'install'

@@ -46,14 +46,14 @@ class InputError extends Error {}
 /** Parses the arguments that follow the program name. */
 export function readOptions(args: readonly string[]): Request {
   try {
-    return request(args)
+    return parseRequest(args)
   } catch (error) {
     if (error instanceof InputError) return { kind: 'error', message: error.message }
     throw error
   }
 }
 
-function request(args: readonly string[]): Request {
+function parseRequest(args: readonly string[]): Request {
   const values = parse(args)
   if (values.help === true) return { kind: 'help' }
   for (const flag of ['script-seed', 'record'] as const) {

@@ -11,13 +11,13 @@ export interface JointConfig<Voter = NodeId> {
 
 /** Returns the highest value that a majority of both sets has reached. */
 export function jointIndex<Voter>(config: JointConfig<Voter>, valueOf: (voter: Voter) => number): number {
-  return Math.min(indexOf(config.incoming, valueOf), indexOf(config.outgoing, valueOf))
+  return Math.min(voterSetIndex(config.incoming, valueOf), voterSetIndex(config.outgoing, valueOf))
 }
 
 /** Reused because the leader recomputes the commit index on every acknowledgment. */
 const scratch: number[] = []
 
-function indexOf<Voter>(voters: readonly Voter[], valueOf: (voter: Voter) => number): number {
+function voterSetIndex<Voter>(voters: readonly Voter[], valueOf: (voter: Voter) => number): number {
   for (let i = 0; i < voters.length; i++) scratch[i] = valueOf(voters[i] as Voter)
   return majorityIndex(scratch, voters.length)
 }

@@ -63,7 +63,7 @@ function randomChange(
   }
 }
 
-/** Cuts the leader's links to changing random subsets until shortly after some node applies the change. */
+/** Repeatedly cuts the leader off from random nodes, until shortly after some node applies the change. */
 function replicatePartially(sim: Simulation, rng: Rng, leader: SimNode): void {
   const others = sim.nodes.filter(({ id }) => id !== leader.id)
   const before = formatConfState(sim.oracle.membership.latest)
@@ -118,19 +118,19 @@ function isolateAndRecover(sim: Simulation, liveness: LivenessChecker, rng: Rng,
   const majority = majoritySize(latest.voters.length)
   if (latest.votersOutgoing.length > 0 || available.length < majority) return
   const remaining = new Set<NodeId>()
-  const isInformed = (id: NodeId): boolean => hasLatestConfig(sim, id)
+  const isUpdated = (id: NodeId): boolean => hasLatestConfig(sim, id)
   // Only voters of the old or new configuration receive vote requests.
-  const informed = sim.nodes
+  const updated = sim.nodes
     .map(({ id }) => id)
-    .filter((id) => isInformed(id) && (isVoter(latest, id) || isVoter(before, id)))
-  if (informed.length === 0) return
-  // In the hardest case, only a removed node has applied the change.
-  const outdated = available.filter((id) => !isInformed(id))
-  const isHardest = outdated.length >= majority && rng.below(3) > 0
-  while (remaining.size < majority) remaining.add(rng.pick(isHardest ? outdated : available))
-  const leaving = informed.filter((id) => !isVoter(latest, id))
-  if (![...remaining].some(isInformed))
-    remaining.add(rng.pick(isHardest && leaving.length > 0 ? leaving : informed))
+    .filter((id) => isUpdated(id) && (isVoter(latest, id) || isVoter(before, id)))
+  if (updated.length === 0) return
+  // In the worst case, only a removed node has applied the change.
+  const outdated = available.filter((id) => !isUpdated(id))
+  const isWorstCase = outdated.length >= majority && rng.below(3) > 0
+  while (remaining.size < majority) remaining.add(rng.pick(isWorstCase ? outdated : available))
+  const leaving = updated.filter((id) => !isVoter(latest, id))
+  if (![...remaining].some(isUpdated))
+    remaining.add(rng.pick(isWorstCase && leaving.length > 0 ? leaving : updated))
   const shouldRestart = rng.below(2) === 0
   for (const node of sim.nodes) {
     if (!remaining.has(node.id)) sim.network.isolate(node.id, true)
@@ -141,7 +141,7 @@ function isolateAndRecover(sim: Simulation, liveness: LivenessChecker, rng: Rng,
   }
   sim.network.cut([])
   sim.cover('recovery from a partial configuration change')
-  // Allow extra time. Without PreVote, a candidate that cannot win may stay ahead in term of one that can:
-  // each increments its term on every timeout, and their vote requests do not go to each other.
+  // Allow extra time. Without PreVote, a candidate that cannot win may keep a higher term than one that can,
+  // because both increment their terms on every timeout and neither sends vote requests to the other.
   liveness.awaitRecovery(() => sim.nodes.filter(({ id }) => remaining.has(id)), 10)
 }

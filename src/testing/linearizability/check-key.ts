@@ -2,7 +2,7 @@
 
 import { compileList, type ListHistory, listOrderExists, toListHistory } from './list.ts'
 import { keyTypes, type Operation } from './history.ts'
-import { compileRegister, registerOrderExists, toRegisterHistory } from './register.ts'
+import { compileRegister, registerOrderExists, relevantRegisterOperations } from './register.ts'
 import { search, type SearchResult } from './search.ts'
 
 export interface KeyResult {
@@ -37,7 +37,7 @@ function checkList(list: ListHistory, budget: number, method: Method): KeyResult
 }
 
 function checkRegister(operations: readonly Operation[], budget: number, method: Method): KeyResult {
-  const pruned = toRegisterHistory(operations, false)
+  const pruned = relevantRegisterOperations(operations, false)
   const { steps, initial, impossible } = compileRegister(pruned)
   if (impossible) return withoutSearch(false)
   if (method === 'quick') {
@@ -50,7 +50,7 @@ function checkRegister(operations: readonly Operation[], budget: number, method:
   const result = resultOf(search(steps, initial, budget))
   if (result.outcome !== 'none') return result
   // Retry with the unobserved pending writes, which can explain a cas mismatch.
-  const all = toRegisterHistory(operations, true)
+  const all = relevantRegisterOperations(operations, true)
   if (all.length === pruned.length) return result
   const { placements } = result
   const unpruned = compileRegister(all)
@@ -70,7 +70,8 @@ function resultOf(result: SearchResult): KeyResult {
 
 /** Returns the operations that can affect the verdict. */
 export function relevantOperations(operations: readonly Operation[]): readonly Operation[] {
-  if (operations.some(({ kind }) => keyTypes[kind] === 'register')) return toRegisterHistory(operations, true)
+  if (operations.some(({ kind }) => keyTypes[kind] === 'register'))
+    return relevantRegisterOperations(operations, true)
   const { reads, appends } = toListHistory(operations)
   return [...reads, ...appends]
 }

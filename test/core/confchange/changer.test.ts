@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { ConfChangeError, type ConfChangeSingle, type ConfState } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { emptyConfState, isMember } from '../../../src/core/conf-state.ts'
@@ -163,8 +164,6 @@ describe('changeConfig', () => {
     expect(changesOf(null)).toEqual([])
   })
 })
-
-import fc from 'fast-check'
 
 const servers = [1, 2, 3, 4, 5, 6, 7]
 const anyChange: fc.Arbitrary<ConfChangeSingle> = fc.record({

@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { type Entry, MemStorage, StorageError } from 'quorate'
 import { describe, expect, test } from 'vitest'
@@ -543,8 +544,6 @@ describe('an inconsistent storage', () => {
     expect(corruptedLog('snapshot', () => old).snapshot()).toBe(old)
   })
 })
-
-import fc from 'fast-check'
 
 type Command =
   | { readonly do: 'append'; readonly at: number; readonly count: number; readonly newTerm: boolean }

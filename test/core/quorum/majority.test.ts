@@ -63,10 +63,10 @@ describe('majorityIndex (§5.3)', () => {
     fc.assert(
       fc.property(anyIndexes, (indexes) => {
         const index = majorityIndex([...indexes])
-        const holders = (at: number): number => indexes.filter((h) => h >= at).length
+        const countAtLeast = (min: number): number => indexes.filter((h) => h >= min).length
 
-        expect(2 * holders(index)).toBeGreaterThan(indexes.length)
-        expect(2 * holders(index + 1)).toBeLessThanOrEqual(indexes.length)
+        expect(2 * countAtLeast(index)).toBeGreaterThan(indexes.length)
+        expect(2 * countAtLeast(index + 1)).toBeLessThanOrEqual(indexes.length)
       }),
     )
   })

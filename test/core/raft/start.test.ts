@@ -102,21 +102,25 @@ describe('a restarted node', () => {
   })
 })
 
-describe('a node does not start', () => {
+describe('startup validation', () => {
   test.each([
-    ['with entries and no hard state', stored(null), /null from hardState\(\), .* a vote may have been lost/],
     [
-      'with a commit index beyond the log',
+      'rejects entries without a hard state',
+      stored(null),
+      /null from hardState\(\), .* a vote may have been lost/,
+    ],
+    [
+      'rejects a commit index beyond the log',
       stored({ term: 2, vote: null, commit: 9 }),
       /ends at 8, before commit index 9: entries were lost/,
     ],
     [
-      'with entries of a higher term than the hard state',
+      'rejects entries of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 6 }),
       /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
     ],
     [
-      'with a single entry of a higher term than the hard state',
+      'rejects a single entry of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 3 }, [2]),
       /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
     ],
@@ -125,7 +129,7 @@ describe('a node does not start', () => {
     expect(() => new RawNode({ id: 1, storage })).toThrow(pattern)
   })
 
-  test('with a gap between the stored configuration and the log', () => {
+  test('rejects a gap between the stored configuration and the log', () => {
     const storage = stored()
     storage.createSnapshot(6, confState(), bytes(''))
     storage.compact(6)
@@ -138,7 +142,7 @@ describe('a node does not start', () => {
   test.each([
     ['before the stored log begins', 2],
     ['past the last index', 9],
-  ])('with `applied` %s', (_, applied) => {
+  ])('rejects `applied` %s', (_, applied) => {
     const act = (): unknown => new RawNode({ id: 1, storage: stored(), applied })
     expect(act).toThrow(OptionsError)
     expect(act).toThrow(expect.objectContaining({ option: 'applied', value: applied }))

@@ -213,7 +213,7 @@ describe('an election timeout', () => {
     [NaN, 10],
     [Infinity, 19],
     [-Infinity, 10],
-  ])('for random value %d is %i ticks (§5.2)', (random, ticks) => {
+  ])('maps random value %d to a timeout of %i ticks (§5.2)', (random, ticks) => {
     expect(draw(random)).toBe(ticks)
   })
 

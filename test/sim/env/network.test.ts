@@ -89,9 +89,9 @@ describe('delivery', () => {
   test('is unaffected by traffic on other links', () => {
     fc.assert(
       fc.property(fc.nat(), fc.array(fc.integer({ min: 3, max: 7 }), { maxLength: 30 }), (seed, others) => {
-        const chance = { drop: 300_000, duplicate: 300_000, straggle: 100_000, replay: 30_000 }
-        const alone = new TestNetwork(chance, { seed, fifo: false })
-        const amongOthers = new TestNetwork(chance, { seed, fifo: false })
+        const faultRates = { drop: 300_000, duplicate: 300_000, straggle: 100_000, replay: 30_000 }
+        const alone = new TestNetwork(faultRates, { seed, fifo: false })
+        const amongOthers = new TestNetwork(faultRates, { seed, fifo: false })
         for (const to of others) amongOthers.send(0, 1, to)
         for (const net of [alone, amongOthers]) {
           net.sendMany(20)

@@ -180,8 +180,8 @@ test('checkLinearizability rejects a malformed history with the index of the ope
   expect(() => checkLinearizability([valid, valid] as Operation[])).toThrow(
     /^index 1: client 1 .*\(index 0\)/,
   )
-  const infinite = { ...valid, input: Number.NaN } as Operation
-  expect(() => checkLinearizability([infinite])).toThrow(/`input` .* got NaN/)
+  const withNaN = { ...valid, input: Number.NaN } as Operation
+  expect(() => checkLinearizability([withNaN])).toThrow(/`input` .* got NaN/)
 })
 
 test('HistoryRecorder records operations and outcomes in invocation order', () => {

@@ -37,29 +37,29 @@ function quorumSteps(rng: Rng): readonly Step[] {
 }
 
 function quorumStep(rng: Rng): Step {
-  const incoming = members(rng, rng.chance(4) ? 0 : rng.int(1, 7))
+  const incoming = randomVoters(rng, rng.chance(4) ? 0 : rng.int(1, 7))
   const words = [`cfg=(${incoming.join(',')})`]
   const ids = new Set(incoming)
   if (rng.chance(10)) words.push('cfgj=zero')
   else if (rng.chance(50)) {
-    const outgoing = members(rng, rng.int(1, 7))
+    const outgoing = randomVoters(rng, rng.int(1, 7))
     for (const id of outgoing) ids.add(id)
     words.push(`cfgj=(${outgoing.join(',')})`)
   }
   // The script format omits empty lists.
   const written = words.filter((word) => !word.endsWith('=()'))
   const isVote = rng.chance(50)
-  const values = [...ids].map(() => (isVote ? rng.pick(['y', 'y', 'n', '_']) : index(rng)))
+  const values = [...ids].map(() => (isVote ? rng.pick(['y', 'y', 'n', '_']) : randomIndex(rng)))
   if (values.length > 0) written.push(`${isVote ? 'votes' : 'idx'}=(${values.join(',')})`)
   return command([isVote ? 'vote' : 'committed', ...written].join(' '))
 }
 
-function members(rng: Rng, count: number): readonly number[] {
+function randomVoters(rng: Rng, count: number): readonly number[] {
   const ids = rng.shuffled(Array.from({ length: 9 }, (_, i) => i + 1)).slice(0, count)
   return rng.chance(85) ? ids.toSorted((a, b) => a - b) : ids.map((id) => (rng.chance(20) ? id + 20 : id))
 }
 
-function index(rng: Rng): string {
+function randomIndex(rng: Rng): string {
   if (rng.chance(20)) return '_'
   return String(rng.chance(85) ? rng.int(1, 12) : rng.int(1, 100_000))
 }
@@ -79,13 +79,13 @@ function confChangeStep(rng: Rng): Step {
   const input = changes.map(([letter, id]) => `${letter}${id}`).join(' ')
   return rng.weighted([
     [45, command('simple', input)],
-    [30, command(joint(rng), input)],
+    [30, command(enterJointCommand(rng), input)],
     [35, command('leave-joint')],
     [0.5, command('no-such-command', input)],
     [0.5, command('simple', rng.pick(['v', 'x1', 'v1 w', 'vx']))],
   ])
 }
 
-function joint(rng: Rng): string {
-  return rng.chance(50) ? `enter-joint autoleave=${rng.pick(['true', 'false'])}` : 'enter-joint'
+function enterJointCommand(rng: Rng): string {
+  return rng.chance(50) ? `enter-enterJointCommand autoleave=${rng.pick(['true', 'false'])}` : 'enter-joint'
 }

@@ -37,10 +37,10 @@ export class Rng {
   /** Picks a choice with probability proportional to its weight. */
   weighted<T>(choices: readonly [Weighted<T>, ...Weighted<T>[]]): T {
     const total = choices.reduce((sum, [weight]) => sum + weight, 0)
-    let at = this.#random() * total
+    let remaining = this.#random() * total
     for (const [weight, choice] of choices) {
-      at -= weight
-      if (at < 0) return choice
+      remaining -= weight
+      if (remaining < 0) return choice
     }
     return choices[0][1]
   }
