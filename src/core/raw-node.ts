@@ -180,7 +180,7 @@ export class RawNode {
     return this.#run(this.#step, message)
   }
 
-  #step(message: Message): Dropped | null {
+  readonly #step = (message: Message): Dropped | null => {
     checkMessage(this.#raft, message)
     let dropped: DropReason | null = null
     if (message.type === 'MsgStorageAppendResp') {
@@ -215,7 +215,7 @@ export class RawNode {
     return this.#run(this.#propose, data)
   }
 
-  #propose(data: Uint8Array): ProposeResult {
+  readonly #propose = (data: Uint8Array): ProposeResult => {
     checkBytes('data', data)
     return proposeOne(this.#raft, data)
   }
@@ -279,7 +279,7 @@ export class RawNode {
     return this.#run(this.#hasReady)
   }
 
-  #hasReady(): boolean {
+  readonly #hasReady = (): boolean => {
     return this.#cycle.hasReady()
   }
 
@@ -291,7 +291,7 @@ export class RawNode {
     return this.#run(this.#ready)
   }
 
-  #ready(): Ready {
+  readonly #ready = (): Ready => {
     return this.#cycle.ready()
   }
 
@@ -305,7 +305,7 @@ export class RawNode {
     this.#run(this.#advance, ready)
   }
 
-  #advance(ready: Ready): void {
+  readonly #advance = (ready: Ready): void => {
     this.#cycle.advance(ready)
   }
 
@@ -405,10 +405,10 @@ export class RawNode {
   }
 
   /**
-   * Runs the body of a public method, guarding against reentrancy and use after a fatal error. Hot paths pass a method
+   * Runs the body of a public method, guarding against reentrancy and use after a fatal error. Hot paths pass a stored function
    * and its argument, because a closure per call would double the allocation per entry.
    */
-  #run<T, Argument = undefined>(operation: (this: RawNode, argument: Argument) => T, argument?: Argument): T {
+  #run<T, Argument = undefined>(operation: (argument: Argument) => T, argument?: Argument): T {
     if (this.#fatal !== null) throw this.#fatal
     if (this.#busy)
       throw new UsageError(
@@ -418,7 +418,7 @@ export class RawNode {
       )
     this.#busy = true
     try {
-      const result = operation.call(this, argument as Argument)
+      const result = operation(argument as Argument)
       this.#busy = false
       this.#checkInvariants?.()
       return result

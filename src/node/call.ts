@@ -35,7 +35,7 @@ export class Calls {
   readonly #now: Clock
   readonly #usual: number
   /** What ends the listening to the signal of each, if it has one: a signal that is listened to lives on. */
-  #pending = new Map<Pending, (() => void) | null>()
+  readonly #pending = new Map<Pending, (() => void) | null>()
   /** No deadline is before it. */
   #earliest = Infinity
   #stopped: Error | null = null

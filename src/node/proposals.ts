@@ -15,7 +15,7 @@ interface Waiting<Outcome> {
 
 /** Proposals that were appended here and are not applied yet. */
 export class Proposals<Outcome> {
-  #waiting = new Map<LogIndex, Waiting<Outcome>>()
+  readonly #waiting = new Map<LogIndex, Waiting<Outcome>>()
   /** Of the last entry that was applied. */
   #term: Term = 0
 

@@ -59,7 +59,7 @@ test('it is known from a snapshot, and from what is in the log and not yet appli
   expect(cluster.storages.get(witness!.id)!.firstIndex()).toBeGreaterThan(4)
   cluster.storages.delete(wiped!.id)
   const [again] = await Promise.all([cluster.add(wiped!.id), cluster.add(witness!.id)])
-  await expect(again.stopped).rejects.toThrow(`node ${witness!.id} has heard from it`)
+  await expect(again.stopped).rejects.toThrow(`node ${witness!.id} knows it as an existing member`)
 })
 
 test('who is still reading a snapshot does not let a wiped node in whom that snapshot knows', async () => {
@@ -97,7 +97,7 @@ test('who is still reading a snapshot does not let a wiped node in whom that sna
   // So that it would have stopped asking.
   await new Promise((resolve) => setTimeout(resolve, 250))
   goOn()
-  await expect(again.stopped).rejects.toThrow('node 3 has heard from it')
+  await expect(again.stopped).rejects.toThrow('node 3 knows it as an existing member')
 })
 
 test('a first member that comes late is let in, and one that is alone with a third waits for nobody else', async () => {
@@ -181,7 +181,7 @@ test('who has founded a group by itself, and is added to another one, does not m
   await expect(added).rejects.toMatchObject({ reason: 'learner-behind', confState: { learners: [4] } })
   expect(await alone.read('own')).toBe(5)
   expect(await alone.read('x')).toBe(0)
-  expect(cluster.lines.filter(({ message }) => message.includes('leads another group'))).toMatchObject([
-    { level: 'error', node: 4 },
-  ])
+  expect(
+    cluster.lines.filter(({ message }) => message.includes('is the leader of a different cluster')),
+  ).toMatchObject([{ level: 'error', node: 4 }])
 })

@@ -51,7 +51,7 @@ test('what a later version asks is not taken for a wish to hand leadership over'
   })
   const question = encodeQuestion({ type: 'somethingNew', timeoutMs: 100 } as never)
   const answer = await asking.request(leader.id, question, new AbortController().signal)
-  expect(() => decodeAnswer(answer, leader.id)).toThrow(/not known/)
+  expect(() => decodeAnswer(answer, leader.id)).toThrow(/unknown request/)
   await asking.stop()
   expect(leader.status()).toMatchObject({ role: 'leader', term })
 })

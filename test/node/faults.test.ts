@@ -356,7 +356,7 @@ test('a result that cannot be written down is not told to who has asked from afa
   cluster = await DriverCluster.start(3, { codecs: { result: { ...jsonCodec<number>(), encode: refuse } } })
   const [follower] = await cluster.followers()
   await expect(follower!.propose({ add: 1, to: 'x' })).rejects.toThrow(
-    /Node \d does not know: its result cannot be written: no words for it/,
+    /Node \d could not report the outcome: the result cannot be encoded: no words for it/,
   )
   const leader = await cluster.leader()
   expect((await leader.propose({ add: 1, to: 'x' })).result).toBe(2)

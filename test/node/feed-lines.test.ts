@@ -25,5 +25,6 @@ test('the documentation shows a line of every type that there is, and each can b
   expect(lines.filter(({ kind }) => kind !== 'line')).toEqual([])
   const shown = new Set(lines.map((read) => (read.kind === 'line' ? read.line.type : null)))
   for (const type of Object.keys(feedTypes)) expect(shown).toContain(type)
-  for (const [, type = ''] of text.matchAll(/^\| `(\w+)`/gm)) expect(shown).toContain(type)
+  for (const [, type = ''] of text.slice(text.indexOf('## Events')).matchAll(/^\| `(\w+)`/gm))
+    expect(shown).toContain(type)
 })

@@ -20,6 +20,6 @@ test('what a leader throws is the same kind of error to whom it was asked for', 
   const incomplete = heard(new IncompleteChangeError('learner-behind', 'Node 9 lags', reached))
   expect(incomplete).toBeInstanceOf(IncompleteChangeError)
   expect(incomplete).toMatchObject({ reason: 'learner-behind', ...reached, applied: 'partly' })
-  expect((incomplete as Error).message).toMatch(/node 3 has answered: .*Node 9 lags/)
+  expect((incomplete as Error).message).toMatch(/Node 3 responded: .*Node 9 lags/)
   expect(heard(new Error('boom'))).toBeInstanceOf(OutcomeUnknownError)
 })

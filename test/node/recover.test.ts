@@ -40,7 +40,7 @@ test('the survivor does not listen to the others any more, should they come back
   expect(await cluster.node(1).propose({ add: 1, to: 'x' })).toMatchObject({ result: 3 })
   expect(await cluster.node(3).read('x')).toBe(11)
   expect(cluster.lines.map(({ message }) => message)).toContainEqual(
-    expect.stringMatching(/leads another group/),
+    expect.stringMatching(/is the leader of a different cluster/),
   )
 })
 
@@ -83,7 +83,7 @@ test('a survivor is described by all that its log holds, and recovered from the 
 
 test('a storage that knows of no members is not recovered', async () => {
   const options = { voters: [1], acceptDataLoss: true }
-  await expect(recoverCluster(new MemStorage(), options)).rejects.toThrow(/no members/)
+  await expect(recoverCluster(new MemStorage(), options)).rejects.toThrow(/no configuration/)
 })
 
 test('nobody does it by mistake', async () => {

@@ -24,7 +24,7 @@ test('a state machine that answers a promise is stopped at the first command: th
     bootstrap: { voters: [7] },
   })
   await expect(node.propose('x')).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
-  await expect(node.stopped).rejects.toThrow(/answered a promise/)
+  await expect(node.stopped).rejects.toThrow(/returned a promise/)
 })
 
 test('a state machine that takes its time to restore is waited for', async () => {

@@ -66,7 +66,7 @@ function checkHardState(log: RaftLog, hardState: HardState | null): void {
   if (lastIndex >= firstIndex && term < log.lastTerm)
     throw invalidStorageResult(
       'hardState()',
-      `the last entry has term ${log.lastTerm}, but the stored term is ${term}: a vote may have been lost`,
+      `the last entry has term ${log.lastTerm} and the stored term is ${term}: a vote may have been lost`,
       hardState,
     )
 }

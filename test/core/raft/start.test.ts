@@ -117,12 +117,12 @@ describe('startup validation', () => {
     [
       'rejects entries of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 6 }),
-      /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
+      /the last entry has term 2 and the stored term is 1: a vote may have been lost/,
     ],
     [
       'rejects a single entry of a higher term than the hard state',
       stored({ term: 1, vote: null, commit: 3 }, [2]),
-      /the last entry has term 2, but the stored term is 1: a vote may have been lost/,
+      /the last entry has term 2 and the stored term is 1: a vote may have been lost/,
     ],
   ])('%s', (_, storage, pattern) => {
     expect(() => new RawNode({ id: 1, storage })).toThrow(StorageError)

@@ -12,11 +12,6 @@ export interface Clock {
   wait(milliseconds: number): Promise<unknown>
 }
 
-const realClock: Clock = {
-  schedule: (callback) => void setImmediate(callback),
-  wait: (ms) => setTimeout(ms),
-}
-
 /** Advances instantly, and only in `wait`. */
 export class SimulatedClock implements Clock {
   #now = 0
