@@ -26,8 +26,8 @@ describe('configuration queries (thesis §4.3)', () => {
     ['an outgoing voter in learnersNext', 3, true, true],
     ['a learner', 4, false, true],
     ['a non-member', 5, false, false],
-  ])('classifies %s', (_, id, votes, belongs) => {
-    expect([isVoter(joint, id), isMember(joint, id)]).toEqual([votes, belongs])
+  ])('classifies %s', (_, id, expectedVoter, expectedMember) => {
+    expect([isVoter(joint, id), isMember(joint, id)]).toEqual([expectedVoter, expectedMember])
   })
 
   test('a configuration is joint if it has outgoing voters', () => {
@@ -36,9 +36,9 @@ describe('configuration queries (thesis §4.3)', () => {
   })
 
   test('lists voters and members in ascending order without duplicates', () => {
-    const mixed = confState({ voters: [9, 2], votersOutgoing: [5, 2], learners: [7] })
-    expect(voterIds(mixed)).toEqual([2, 5, 9])
-    expect(memberIds(mixed)).toEqual([2, 5, 7, 9])
+    const unsorted = confState({ voters: [9, 2], votersOutgoing: [5, 2], learners: [7] })
+    expect(voterIds(unsorted)).toEqual([2, 5, 9])
+    expect(memberIds(unsorted)).toEqual([2, 5, 7, 9])
     expect(memberIds(confState())).toEqual([1, 2, 3])
   })
 })

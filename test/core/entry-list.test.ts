@@ -11,14 +11,14 @@ function fourEntries(): EntryList {
   return list
 }
 
-const all = (list: EntryList): Entry[] => list.slice(list.first, list.next, Infinity)
+const entriesIn = (list: EntryList): Entry[] => list.slice(list.first, list.next, Infinity)
 
 describe('EntryList', () => {
   test('starts empty at the given index', () => {
     const list = new EntryList(5, 16)
-    expect([list.first, list.next, all(list)]).toEqual([5, 5, []])
+    expect([list.first, list.next, entriesIn(list)]).toEqual([5, 5, []])
     list.push(entry(5, 1))
-    expect([list.first, list.next, all(list)]).toEqual([5, 6, [entry(5, 1)]])
+    expect([list.first, list.next, entriesIn(list)]).toEqual([5, 6, [entry(5, 1)]])
   })
 
   test('at returns undefined outside the range', () => {
@@ -36,16 +36,16 @@ describe('EntryList', () => {
   test('truncateFrom removes a suffix and ignores an index past the end', () => {
     const list = fourEntries()
     list.truncateFrom(9)
-    expect(termsOf(all(list))).toEqual([1, 2, 3, 4])
+    expect(termsOf(entriesIn(list))).toEqual([1, 2, 3, 4])
     list.truncateFrom(7)
-    expect([list.next, termsOf(all(list)), list.at(7)]).toEqual([7, [1, 2], undefined])
+    expect([list.next, termsOf(entriesIn(list)), list.at(7)]).toEqual([7, [1, 2], undefined])
   })
 
   test('slice returns a size-limited copy of at least one entry', () => {
     const list = fourEntries()
-    const some = list.slice(6, 9, 0)
-    expect(termsOf(some)).toEqual([2])
-    some.length = 0
+    const slice = list.slice(6, 9, 0)
+    expect(termsOf(slice)).toEqual([2])
+    slice.length = 0
     expect(termsOf(list.slice(6, 8, Infinity))).toEqual([2, 3])
   })
 
@@ -57,7 +57,7 @@ describe('EntryList', () => {
 })
 
 test('matches a plain array under random operations', () => {
-  const operation = fc.tuple(fc.constantFrom('push', 'cut', 'drop', 'restart'), fc.nat(40))
+  const operation = fc.tuple(fc.constantFrom('push', 'truncate', 'drop', 'reset'), fc.nat(40))
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 200 }), fc.nat(20), (operations, maxSpareSlots) => {
       const list = new EntryList(1, maxSpareSlots)
@@ -65,13 +65,13 @@ test('matches a plain array under random operations', () => {
       for (const [kind, size] of operations) {
         const index = first + Math.min(size, model.length)
         if (kind === 'push') {
-          const more = entriesOf(
+          const added = entriesOf(
             Array.from({ length: size }, () => size + 1),
             first + model.length,
           )
-          for (const item of more) list.push(item)
-          model = model.concat(more)
-        } else if (kind === 'cut') {
+          for (const item of added) list.push(item)
+          model = model.concat(added)
+        } else if (kind === 'truncate') {
           list.truncateFrom(index)
           model = model.slice(0, index - first)
         } else {
@@ -81,7 +81,7 @@ test('matches a plain array under random operations', () => {
           first = index
         }
         expect([list.first, list.next]).toEqual([first, first + model.length])
-        expect(all(list)).toEqual(model)
+        expect(entriesIn(list)).toEqual(model)
         expect([list.at(first - 1), list.at(list.next)]).toEqual([undefined, undefined])
       }
     }),

@@ -32,12 +32,12 @@ function encodedSize(value: Entry): number {
   const out: number[] = []
   if (value.type !== 'EntryNormal') out.push(8, 1)
   out.push(16, ...varint(value.term), 24, ...varint(value.index))
-  const payload = value.type === 'EntryNormal' ? value.data : value.change && encoded(value.change)
+  const payload = value.type === 'EntryNormal' ? value.data : value.change && encodeChange(value.change)
   if (payload !== null) out.push(34, ...varint(payload.length), ...payload)
   return out.length
 }
 
-function encoded(change: ConfChange): number[] {
+function encodeChange(change: ConfChange): number[] {
   const context = change.context === null ? [] : [34, ...varint(change.context.length), ...change.context]
   if (change.version === 1) return [16, 0, 24, ...varint(change.nodeId), ...context]
   const steps = change.changes.flatMap(({ nodeId }) => {
@@ -99,35 +99,35 @@ describe('payloadSize', () => {
     expect(payloadSize({ type: 'EntryConfChangeV2', change: null })).toBe(0)
     fc.assert(
       fc.property(anyV1, (change) => {
-        expect(payloadSize({ type: 'EntryConfChange', change })).toBe(encoded(change).length)
+        expect(payloadSize({ type: 'EntryConfChange', change })).toBe(encodeChange(change).length)
       }),
     )
   })
 })
 
 describe('countWithin', () => {
-  const three = [entry(1, 1, 'a'), entry(2, 1, 'a'), entry(3, 1, 'a')]
-  const each = entrySize(three[0]!)
+  const threeEntries = [entry(1, 1, 'a'), entry(2, 1, 'a'), entry(3, 1, 'a')]
+  const entryBytes = entrySize(threeEntries[0]!)
 
   test.each([
     ['counts all entries without a limit', Infinity, 3],
-    ['counts all entries that fit exactly', 3 * each, 3],
-    ['excludes an entry that exceeds the limit by one byte', 3 * each - 1, 2],
+    ['counts all entries that fit exactly', 3 * entryBytes, 3],
+    ['excludes an entry that exceeds the limit by one byte', 3 * entryBytes - 1, 2],
     ['counts at least one entry', 0, 1],
-    ['counts a single entry that fits exactly', each, 1],
+    ['counts a single entry that fits exactly', entryBytes, 1],
   ])('%s', (_, maxSize, count) => {
-    expect(countWithin(three, maxSize, 0, 3)).toBe(count)
+    expect(countWithin(threeEntries, maxSize, 0, 3)).toBe(count)
   })
 
   test('counts from the start of a subrange', () => {
-    expect(countWithin(three, Infinity, 1, 3)).toBe(2)
-    expect(countWithin(three, each, 1, 3)).toBe(1)
-    expect(countWithin(three, 0, 2, 3)).toBe(1)
+    expect(countWithin(threeEntries, Infinity, 1, 3)).toBe(2)
+    expect(countWithin(threeEntries, entryBytes, 1, 3)).toBe(1)
+    expect(countWithin(threeEntries, 0, 2, 3)).toBe(1)
   })
 
   test('returns 0 for an empty range', () => {
     expect(countWithin([], 0, 0, 0)).toBe(0)
-    expect(countWithin(three, Infinity, 2, 2)).toBe(0)
-    for (const maxSize of [0, Infinity]) expect(countWithin(three, maxSize, 2, 0)).toBe(0)
+    expect(countWithin(threeEntries, Infinity, 2, 2)).toBe(0)
+    for (const maxSize of [0, Infinity]) expect(countWithin(threeEntries, maxSize, 2, 0)).toBe(0)
   })
 })

@@ -48,7 +48,7 @@ describe('every error', () => {
     },
   )
 
-  test('keeps its name when the class is minified', () => {
+  test('has the same name as its class', () => {
     expect(
       errors.map(([error, name]) => (error.constructor as typeof RaftError).name === name),
     ).not.toContain(false)

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { seededRandom } from 'quorate'
 import { describe, expect, test } from 'vitest'
 
-function draws(seed: number, count: number): number[] {
+function sequence(seed: number, count: number): number[] {
   const random = seededRandom(seed)
   return Array.from({ length: count }, () => random())
 }
@@ -11,37 +11,37 @@ describe('seededRandom', () => {
   test('returns a repeatable sequence in [0, 1)', () => {
     fc.assert(
       fc.property(fc.maxSafeInteger(), (seed) => {
-        const numbers = draws(seed, 20)
+        const numbers = sequence(seed, 20)
         expect(numbers.every((n) => n >= 0 && n < 1)).toBe(true)
-        expect(draws(seed, 20)).toEqual(numbers)
+        expect(sequence(seed, 20)).toEqual(numbers)
       }),
     )
   })
 
   test('returns a pinned sequence, so that recorded runs stay reproducible', () => {
-    expect(draws(1, 3).map((n) => n * 2 ** 32)).toEqual([3334161691, 1846344180, 2557548802])
+    expect(sequence(1, 3).map((n) => n * 2 ** 32)).toEqual([3334161691, 1846344180, 2557548802])
   })
 
   test('produces non-overlapping sequences for adjacent seeds', () => {
     const seen = new Set<number>()
-    for (let seed = 1; seed <= 100; seed++) for (const n of draws(seed, 20)) seen.add(n)
+    for (let seed = 1; seed <= 100; seed++) for (const n of sequence(seed, 20)) seen.add(n)
     expect(seen.size).toBe(2000)
   })
 
   test('uses the upper bits of the seed', () => {
-    expect(draws(1, 3)).not.toEqual(draws(1 + 2 ** 32, 3))
-    expect(draws(1, 3)).not.toEqual(draws(-1, 3))
+    expect(sequence(1, 3)).not.toEqual(sequence(1 + 2 ** 32, 3))
+    expect(sequence(1, 3)).not.toEqual(sequence(-1, 3))
   })
 
   test('is uniformly distributed', () => {
     const buckets = Array.from({ length: 10 }, () => 0)
-    for (const n of draws(7, 10_000)) buckets[Math.floor(n * 10)]!++
+    for (const n of sequence(7, 10_000)) buckets[Math.floor(n * 10)]!++
     for (const count of buckets) expect(Math.abs(count - 1000)).toBeLessThan(150)
   })
 
   test('gives adjacent node IDs different election timeouts (§5.2)', () => {
     const timeoutsFor = (id: number): string =>
-      draws(id, 4)
+      sequence(id, 4)
         .map((n) => Math.floor(n * 10))
         .join()
     expect(new Set([1, 2, 3, 4, 5, 6, 7].map(timeoutsFor)).size).toBe(7)

@@ -12,93 +12,94 @@ import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 const addNode = (nodeId: number): ConfChange => ({ version: 1, type: 'AddNode', nodeId, context: null })
 
 /** Returns a follower of node 2. */
-function follower(options = {}): Solo {
-  const solo = new Solo(options)
-  solo.step(message('MsgHeartbeat'))
-  solo.takeSent()
-  return solo
+function follower(options = {}): TestNode {
+  const testNode = new TestNode(options)
+  testNode.step(message('MsgHeartbeat'))
+  testNode.takeSent()
+  return testNode
 }
 
 describe('propose', () => {
   test('a leader appends and returns the first index and the term', () => {
-    const solo = new Solo().elect()
-    expect(solo.node.propose(bytes('a'))).toEqual({ index: 3, term: 1 })
-    expect(solo.node.proposeBatch([bytes('b'), bytes('c')])).toEqual({ index: 4, term: 1 })
-    expect(solo.node.status().lastIndex).toBe(5)
+    const testNode = new TestNode().elect()
+    expect(testNode.node.propose(bytes('a'))).toEqual({ index: 3, term: 1 })
+    expect(testNode.node.proposeBatch([bytes('b'), bytes('c')])).toEqual({ index: 4, term: 1 })
+    expect(testNode.node.status().lastIndex).toBe(5)
   })
 
   test('a follower forwards and returns the leader', () => {
-    const solo = follower()
-    expect(solo.node.propose(bytes('a'))).toEqual({ forwarded: 2 })
-    expect(solo.stabilize().takeSent()).toEqual([
+    const testNode = follower()
+    expect(testNode.node.propose(bytes('a'))).toEqual({ forwarded: 2 })
+    expect(testNode.stabilize().takeSent()).toEqual([
       { type: 'MsgProp', from: 1, to: 2, entries: [{ type: 'EntryNormal', data: bytes('a') }] },
     ])
   })
 
   test('a follower forwards a batch in one message', () => {
-    const solo = follower()
-    expect(solo.node.proposeBatch([bytes('a'), bytes('b')])).toEqual({ forwarded: 2 })
-    expect(solo.stabilize().takeSent()).toMatchObject([
+    const testNode = follower()
+    expect(testNode.node.proposeBatch([bytes('a'), bytes('b')])).toEqual({ forwarded: 2 })
+    expect(testNode.stabilize().takeSent()).toMatchObject([
       { type: 'MsgProp', to: 2, entries: [{ data: bytes('a') }, { data: bytes('b') }] },
     ])
-    expect(solo.node.status().lastIndex).toBe(1)
+    expect(testNode.node.status().lastIndex).toBe(1)
   })
 
   test('a leader appends a forwarded proposal', () => {
-    const solo = new Solo().elect()
-    expect(solo.step(message('MsgProp'))).toBeNull()
-    expect(solo.node.status().lastIndex).toBe(3)
+    const testNode = new TestNode().elect()
+    expect(testNode.step(message('MsgProp'))).toBeNull()
+    expect(testNode.node.status().lastIndex).toBe(3)
   })
 
   test('a follower drops proposals if forwarding is disabled', () => {
-    const solo = follower({ disableProposalForwarding: true })
-    expect(solo.node.propose(bytes('a'))).toEqual({ dropped: 'forwarding-disabled' })
-    expect(solo.step(message('MsgProp', { from: 3 }))).toEqual({ dropped: 'forwarding-disabled' })
-    expect(solo.takeSent()).toEqual([])
+    const testNode = follower({ disableProposalForwarding: true })
+    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'forwarding-disabled' })
+    expect(testNode.step(message('MsgProp', { from: 3 }))).toEqual({ dropped: 'forwarding-disabled' })
+    expect(testNode.takeSent()).toEqual([])
   })
 
   test('a leader drops proposals during a transfer (thesis §3.10)', () => {
-    const solo = new Solo().elect()
-    solo.node.transferLeadership(2)
-    expect(solo.node.propose(bytes('a'))).toEqual({ dropped: 'transferring' })
-    expect(solo.step(message('MsgProp'))).toEqual({ dropped: 'transferring' })
+    const testNode = new TestNode().elect()
+    testNode.node.transferLeadership(2)
+    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'transferring' })
+    expect(testNode.step(message('MsgProp'))).toEqual({ dropped: 'transferring' })
   })
 
   test('drops a proposal or a whole batch that exceeds maxUncommittedSize', () => {
-    const solo = new Solo({ maxUncommittedSize: 10 }).elect()
-    expect(solo.node.propose(bytes('much more than that'))).toMatchObject({ index: 3 })
-    expect(solo.node.propose(bytes('x'))).toEqual({ dropped: 'overloaded' })
-    expect(solo.node.propose(bytes(''))).toMatchObject({ index: 4 })
+    const testNode = new TestNode({ maxUncommittedSize: 10 }).elect()
+    expect(testNode.node.propose(bytes('much more than that'))).toMatchObject({ index: 3 })
+    expect(testNode.node.propose(bytes('x'))).toEqual({ dropped: 'overloaded' })
+    expect(testNode.node.propose(bytes(''))).toMatchObject({ index: 4 })
 
-    solo.stabilize().acknowledge()
-    expect(solo.node.status().uncommittedSize).toBe(0)
-    expect(solo.node.propose(bytes('12345'))).toMatchObject({ index: 5 })
-    expect(solo.node.proposeBatch([bytes('12345'), bytes('6')])).toEqual({ dropped: 'overloaded' })
-    expect(solo.node.status().lastIndex).toBe(5)
+    testNode.stabilize().acknowledge()
+    expect(testNode.node.status().uncommittedSize).toBe(0)
+    expect(testNode.node.propose(bytes('12345'))).toMatchObject({ index: 5 })
+    expect(testNode.node.proposeBatch([bytes('12345'), bytes('6')])).toEqual({ dropped: 'overloaded' })
+    expect(testNode.node.status().lastIndex).toBe(5)
   })
 
   test('entries from an earlier leader do not affect the uncommitted size', () => {
-    const solo = new Solo({ maxUncommittedSize: 10 })
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
-    solo.elect()
-    for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, term: 2, session: from, match: 5 }))
-    expect(solo.node.status()).toMatchObject({ applied: 5, uncommittedSize: 0 })
-    expect(solo.node.propose(bytes('1234567890'))).toMatchObject({ index: 6 })
-    expect(solo.node.propose(bytes('1'))).toEqual({ dropped: 'overloaded' })
+    const testNode = new TestNode({ maxUncommittedSize: 10 })
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
+    testNode.elect()
+    for (const from of [2, 3])
+      testNode.step(message('MsgAppResp', { from, term: 2, session: from, match: 5 }))
+    expect(testNode.node.status()).toMatchObject({ applied: 5, uncommittedSize: 0 })
+    expect(testNode.node.propose(bytes('1234567890'))).toMatchObject({ index: 6 })
+    expect(testNode.node.propose(bytes('1'))).toEqual({ dropped: 'overloaded' })
   })
 
   test('a removed leader drops proposals', () => {
-    const solo = new Solo({ stepDownOnRemoval: false }).elect()
-    solo.acknowledge()
-    solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
-    solo.stabilize().acknowledge()
-    expect(solo.node.status().role).toBe('leader')
-    expect(solo.node.propose(bytes('a'))).toEqual({ dropped: 'removed' })
+    const testNode = new TestNode({ stepDownOnRemoval: false }).elect()
+    testNode.acknowledge()
+    testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
+    testNode.stabilize().acknowledge()
+    expect(testNode.node.status().role).toBe('leader')
+    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'removed' })
   })
 
   test('drops local and forwarded proposals that would overflow the index', () => {
@@ -111,24 +112,24 @@ describe('propose', () => {
       snapshot,
       mustSync: true,
     })
-    const solo = new Solo({ storage }).elect()
-    expect(solo.node.status()).toMatchObject({ role: 'leader', lastIndex: Number.MAX_SAFE_INTEGER - 3 })
-    expect(solo.node.proposeBatch([bytes('a'), bytes('b')])).toEqual({ dropped: 'index-overflow' })
-    expect(solo.node.propose(bytes('a'))).toMatchObject({ index: Number.MAX_SAFE_INTEGER - 2 })
-    expect(solo.node.propose(bytes('a'))).toEqual({ dropped: 'index-overflow' })
+    const testNode = new TestNode({ storage }).elect()
+    expect(testNode.node.status()).toMatchObject({ role: 'leader', lastIndex: Number.MAX_SAFE_INTEGER - 3 })
+    expect(testNode.node.proposeBatch([bytes('a'), bytes('b')])).toEqual({ dropped: 'index-overflow' })
+    expect(testNode.node.propose(bytes('a'))).toMatchObject({ index: Number.MAX_SAFE_INTEGER - 2 })
+    expect(testNode.node.propose(bytes('a'))).toEqual({ dropped: 'index-overflow' })
     const forwarded = { ...message('MsgProp'), entries: [{ type: 'EntryNormal', data: null }] } as const
-    expect(solo.node.step(forwarded)).toEqual({ dropped: 'index-overflow' })
+    expect(testNode.node.step(forwarded)).toEqual({ dropped: 'index-overflow' })
   })
 })
 
 describe('configuration changes', () => {
   test('a change takes effect when it is applied (thesis §4.1)', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge()
-    expect(solo.node.proposeConfChange(addNode(4))).toEqual({ index: 3, term: 1 })
-    expect(solo.confState).toEqual(confState())
-    solo.stabilize().acknowledge()
-    expect(solo.confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
+    const testNode = new TestNode().elect()
+    testNode.acknowledge()
+    expect(testNode.node.proposeConfChange(addNode(4))).toEqual({ index: 3, term: 1 })
+    expect(testNode.confState).toEqual(confState())
+    testNode.stabilize().acknowledge()
+    expect(testNode.confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
   })
 
   test.each<[string, ConfChange, string]>([
@@ -148,81 +149,82 @@ describe('configuration changes', () => {
       'invalid-conf-change',
     ],
   ])('appends an empty entry in place of a change that %s', (_, change, refused) => {
-    const solo = new Solo().elect()
-    solo.acknowledge()
-    expect(solo.node.proposeConfChange(change)).toEqual({ refused, index: 3, term: 1 })
-    solo.stabilize().acknowledge()
-    expect(solo.applied.at(-1)).toEqual({ type: 'EntryNormal', term: 1, index: 3, data: null })
+    const testNode = new TestNode().elect()
+    testNode.acknowledge()
+    expect(testNode.node.proposeConfChange(change)).toEqual({ refused, index: 3, term: 1 })
+    testNode.stabilize().acknowledge()
+    expect(testNode.applied.at(-1)).toEqual({ type: 'EntryNormal', term: 1, index: 3, data: null })
   })
 
   test('rejects a change while another is pending', () => {
-    const solo = new Solo().elect().acknowledge()
-    expect(solo.node.proposeConfChange(addNode(4))).toMatchObject({ index: 3 })
-    expect(solo.node.proposeConfChange(addNode(5))).toMatchObject({
+    const testNode = new TestNode().elect().acknowledge()
+    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({ index: 3 })
+    expect(testNode.node.proposeConfChange(addNode(5))).toMatchObject({
       refused: 'conf-change-in-progress',
       index: 4,
     })
   })
 
   test('a new leader rejects changes until it has applied the entries it inherited', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1], 2) }))
-    solo.elect()
-    expect(solo.node.proposeConfChange(addNode(4))).toMatchObject({
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1], 2) }))
+    testNode.elect()
+    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({
       refused: 'conf-change-in-progress',
       index: 5,
     })
-    for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, term: 2, session: null, match: 5 }))
-    expect(solo.node.proposeConfChange(addNode(4))).toMatchObject({ index: 6 })
+    for (const from of [2, 3])
+      testNode.step(message('MsgAppResp', { from, term: 2, session: null, match: 5 }))
+    expect(testNode.node.proposeConfChange(addNode(4))).toMatchObject({ index: 6 })
   })
 
   test('a joint configuration accepts only the change that leaves it', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge()
+    const testNode = new TestNode().elect()
+    testNode.acknowledge()
     const joint: ConfChange = { version: 2, transition: 'explicit', changes: [], context: null }
-    solo.node.proposeConfChange({ ...joint, changes: [{ type: 'AddNode', nodeId: 4 }] })
-    solo.stabilize().acknowledge()
-    expect(solo.node.proposeConfChange(addNode(5))).toMatchObject({ refused: 'still-joint' })
-    expect(solo.node.proposeConfChange(joint)).toMatchObject({ refused: 'invalid-conf-change' })
-    expect(solo.node.proposeConfChange({ ...joint, transition: 'auto' })).toEqual({ index: 6, term: 1 })
+    testNode.node.proposeConfChange({ ...joint, changes: [{ type: 'AddNode', nodeId: 4 }] })
+    testNode.stabilize().acknowledge()
+    expect(testNode.node.proposeConfChange(addNode(5))).toMatchObject({ refused: 'still-joint' })
+    expect(testNode.node.proposeConfChange(joint)).toMatchObject({ refused: 'invalid-conf-change' })
+    expect(testNode.node.proposeConfChange({ ...joint, transition: 'auto' })).toEqual({ index: 6, term: 1 })
   })
 
   test('a follower forwards a change', () => {
-    const solo = follower()
-    expect(solo.node.proposeConfChange(addNode(4))).toEqual({ forwarded: 2 })
-    expect(solo.stabilize().takeSentOf('MsgProp')).toMatchObject([
+    const testNode = follower()
+    expect(testNode.node.proposeConfChange(addNode(4))).toEqual({ forwarded: 2 })
+    expect(testNode.stabilize().takeSentOf('MsgProp')).toMatchObject([
       { entries: [{ type: 'EntryConfChange', change: addNode(4) }] },
     ])
   })
 
   test('disableConfChangeValidation defers the error to apply time', () => {
-    const solo = new Solo({ disableConfChangeValidation: true }).elect()
-    solo.acknowledge()
+    const testNode = new TestNode({ disableConfChangeValidation: true }).elect()
+    testNode.acknowledge()
     const leave: ConfChange = { version: 2, transition: 'auto', changes: [], context: null }
-    expect(solo.node.proposeConfChange(leave)).toEqual({ index: 3, term: 1 })
-    solo.node.step(message('MsgAppResp', { session: null, match: 3 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
-    solo.node.advance(ready)
-    const { committedEntries } = solo.node.ready()
+    expect(testNode.node.proposeConfChange(leave)).toEqual({ index: 3, term: 1 })
+    testNode.node.step(message('MsgAppResp', { session: null, match: 3 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
+    testNode.node.advance(ready)
+    const { committedEntries } = testNode.node.ready()
     const invalid = committedEntries[0] as ConfChangeEntry
 
-    expect(() => solo.node.applyConfChange(invalid)).toThrow(ConfChangeError)
-    expect(solo.node.skipConfChange(invalid)).toEqual(confState())
+    expect(() => testNode.node.applyConfChange(invalid)).toThrow(ConfChangeError)
+    expect(testNode.node.skipConfChange(invalid)).toEqual(confState())
   })
 
   test('applying a change again has no effect', () => {
-    const solo = new Solo({ voters: [1] }).elect()
-    const index = solo.node.proposeConfChange(addNode(4)).index as number
-    solo.stabilize()
+    const testNode = new TestNode({ voters: [1] }).elect()
+    const index = testNode.node.proposeConfChange(addNode(4)).index as number
+    testNode.stabilize()
     const committed: ConfChangeEntry = {
       type: 'EntryConfChange',
       term: 1,
       index,
       change: addNode(4) as never,
     }
-    expect(solo.node.applyConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
-    expect(solo.node.skipConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
+    expect(testNode.node.applyConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
+    expect(testNode.node.skipConfChange(committed)).toEqual(confState({ voters: [1, 4] }))
   })
 })
 
@@ -233,11 +235,11 @@ describe('transferLeadership (thesis §3.10)', () => {
     ['rejects a learner', 4, { refused: 'not-a-voter' }],
     ['rejects a non-member', 9, { refused: 'not-a-voter' }],
   ])('%s', (_, target, result) => {
-    expect(new Solo({ learners: [4] }).elect().node.transferLeadership(target)).toEqual(result)
+    expect(new TestNode({ learners: [4] }).elect().node.transferLeadership(target)).toEqual(result)
   })
 
   test('rejects a repeated request, but switches to a new target', () => {
-    const { node } = new Solo().elect()
+    const { node } = new TestNode().elect()
     node.transferLeadership(2)
     expect(node.transferLeadership(2)).toEqual({ refused: 'in-progress' })
     expect(node.transferLeadership(3)).toEqual({ started: 3 })
@@ -245,50 +247,50 @@ describe('transferLeadership (thesis §3.10)', () => {
   })
 
   test('a follower forwards the request', () => {
-    const solo = follower()
-    expect(solo.node.transferLeadership(3)).toEqual({ forwarded: 2 })
-    expect(solo.stabilize().takeSent()).toEqual([{ type: 'MsgTransferLeader', from: 3, to: 2, term: 1 }])
+    const testNode = follower()
+    expect(testNode.node.transferLeadership(3)).toEqual({ forwarded: 2 })
+    expect(testNode.stabilize().takeSent()).toEqual([{ type: 'MsgTransferLeader', from: 3, to: 2, term: 1 }])
   })
 
   test('sends MsgTimeoutNow once the target has caught up', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge(2)
-    solo.node.transferLeadership(2)
-    expect(solo.stabilize().takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 2, term: 1 }])
+    const testNode = new TestNode().elect()
+    testNode.acknowledge(2)
+    testNode.node.transferLeadership(2)
+    expect(testNode.stabilize().takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 2, term: 1 }])
 
-    solo.node.transferLeadership(3)
-    expect(solo.stabilize().takeSentOf('MsgTimeoutNow')).toEqual([])
-    solo.step(message('MsgAppResp', { from: 3, session: null, match: 2 }))
-    expect(solo.takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 3 }])
+    testNode.node.transferLeadership(3)
+    expect(testNode.stabilize().takeSentOf('MsgTimeoutNow')).toEqual([])
+    testNode.step(message('MsgAppResp', { from: 3, session: null, match: 2 }))
+    expect(testNode.takeSentOf('MsgTimeoutNow')).toMatchObject([{ to: 3 }])
   })
 
   test('aborts after an election timeout or when the target is demoted', () => {
-    const solo = new Solo({ electionTick: 3 }).elect()
-    solo.acknowledge()
-    solo.node.transferLeadership(2)
-    for (let i = 0; i < 3; i++) solo.node.tick()
-    expect(solo.node.status().transferee).toBeNull()
-    expect(solo.node.propose(bytes('x'))).toMatchObject({ index: 3 })
+    const testNode = new TestNode({ electionTick: 3 }).elect()
+    testNode.acknowledge()
+    testNode.node.transferLeadership(2)
+    for (let i = 0; i < 3; i++) testNode.node.tick()
+    expect(testNode.node.status().transferee).toBeNull()
+    expect(testNode.node.propose(bytes('x'))).toMatchObject({ index: 3 })
 
-    solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 2, context: null })
-    solo.node.transferLeadership(2)
-    solo.stabilize().acknowledge(3)
-    expect(solo.confState.learners).toEqual([2])
-    expect(solo.node.status().transferee).toBeNull()
+    testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 2, context: null })
+    testNode.node.transferLeadership(2)
+    testNode.stabilize().acknowledge(3)
+    expect(testNode.confState.learners).toEqual([2])
+    expect(testNode.node.status().transferee).toBeNull()
   })
 })
 
 describe('readIndex (thesis §6.4)', () => {
   test('returns the leader that will confirm the read', () => {
-    expect(new Solo().elect().node.readIndex(bytes('r'))).toEqual({ leader: 1 })
+    expect(new TestNode().elect().node.readIndex(bytes('r'))).toEqual({ leader: 1 })
     expect(follower().node.readIndex(bytes('r'))).toEqual({ leader: 2 })
-    expect(new Solo().node.readIndex(bytes('r'))).toEqual({ dropped: 'no-leader' })
+    expect(new TestNode().node.readIndex(bytes('r'))).toEqual({ dropped: 'no-leader' })
   })
 
   test('forwards requireQuorum only when it is set', () => {
-    const solo = follower()
-    for (const requireQuorum of [true, false]) solo.node.readIndex(bytes('r'), requireQuorum)
-    const output = solo.stabilize().takeSentOf('MsgReadIndex')
+    const testNode = follower()
+    for (const requireQuorum of [true, false]) testNode.node.readIndex(bytes('r'), requireQuorum)
+    const output = testNode.stabilize().takeSentOf('MsgReadIndex')
     expect(output.map((m) => [m.from, m.to, m.requireQuorum])).toEqual([
       [1, 2, true],
       [1, 2, undefined],
@@ -296,19 +298,19 @@ describe('readIndex (thesis §6.4)', () => {
   })
 
   test('reports pending reads as dropped when leadership is lost', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge()
-    solo.node.readIndex(bytes('r'))
-    solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    expect(solo.node.ready().droppedReads).toEqual([bytes('r')])
+    const testNode = new TestNode().elect()
+    testNode.acknowledge()
+    testNode.node.readIndex(bytes('r'))
+    testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+    expect(testNode.node.ready().droppedReads).toEqual([bytes('r')])
   })
 })
 
 describe('with asynchronous writes (thesis §10.2.1)', () => {
   test('sends and applies nothing before the write is acknowledged', () => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(message('MsgApp', { entries: entriesOf([1, 1], 2), commit: 3 }))
-    const { storageAppend, storageApply, messages, persistedMessages } = solo.node.ready()
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(message('MsgApp', { entries: entriesOf([1, 1], 2), commit: 3 }))
+    const { storageAppend, storageApply, messages, persistedMessages } = testNode.node.ready()
     expect([messages, persistedMessages, storageApply]).toEqual([[], [], null])
     expect(storageAppend).toEqual({
       type: 'MsgStorageAppend',
@@ -334,22 +336,22 @@ describe('with asynchronous writes (thesis §10.2.1)', () => {
   })
 
   test('ignores a write acknowledgment from an earlier term (the append ABA race)', () => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(message('MsgApp'))
-    const first = solo.node.ready().storageAppend!
-    solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    solo.storage.append({ ...first, mustSync: true })
-    solo.node.step(first.responses.at(-1)!)
-    const second = solo.node.ready().storageAppend!
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(message('MsgApp'))
+    const first = testNode.node.ready().storageAppend!
+    testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+    testNode.storage.append({ ...first, mustSync: true })
+    testNode.node.step(first.responses.at(-1)!)
+    const second = testNode.node.ready().storageAppend!
 
     expect(second.entries).toEqual([])
     expect(second.responses.at(-1)).toMatchObject({ term: 2, lastEntry: { term: 1, index: 2 } })
   })
 
   test('a candidate requests votes after its write, unless requestVotesBeforePersist is set', () => {
-    const waiting = new Solo({ asyncStorageWrites: true })
-    waiting.node.campaign()
-    const output = waiting.node.ready()
+    const defaultNode = new TestNode({ asyncStorageWrites: true })
+    defaultNode.node.campaign()
+    const output = defaultNode.node.ready()
     expect(output.messages).toEqual([])
     expect(output.storageAppend?.responses.map(({ type }) => type)).toEqual([
       'MsgVoteResp',
@@ -357,30 +359,30 @@ describe('with asynchronous writes (thesis §10.2.1)', () => {
       'MsgVote',
     ])
 
-    const eager = new Solo({ asyncStorageWrites: true, requestVotesBeforePersist: true })
-    eager.node.campaign()
-    expect(eager.node.ready().messages.map(({ type }) => type)).toEqual(['MsgVote', 'MsgVote'])
+    const eagerNode = new TestNode({ asyncStorageWrites: true, requestVotesBeforePersist: true })
+    eagerNode.node.campaign()
+    expect(eagerNode.node.ready().messages.map(({ type }) => type)).toEqual(['MsgVote', 'MsgVote'])
   })
 
   test.each([true, false])(
     'a removed leader still accepts its own responses (stepDownOnRemoval %s)',
     (stepDownOnRemoval) => {
-      const solo = new Solo({ asyncStorageWrites: true, stepDownOnRemoval }).elect().acknowledge()
-      solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
-      solo.stabilize()
-      for (const from of [2, 3]) solo.node.step(message('MsgAppResp', { from, session: from, match: 3 }))
-      solo.node.propose(bytes('x'))
-      const { storageAppend } = solo.node.ready()
-      solo.storage.append({ ...storageAppend!, mustSync: true })
+      const testNode = new TestNode({ asyncStorageWrites: true, stepDownOnRemoval }).elect().acknowledge()
+      testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
+      testNode.stabilize()
+      for (const from of [2, 3]) testNode.node.step(message('MsgAppResp', { from, session: from, match: 3 }))
+      testNode.node.propose(bytes('x'))
+      const { storageAppend } = testNode.node.ready()
+      testNode.storage.append({ ...storageAppend!, mustSync: true })
       // The change is withheld until the write of its commit index is acknowledged.
-      solo.node.step(storageAppend!.responses.find(({ type }) => type === 'MsgStorageAppendResp')!)
-      const { committedEntries } = solo.node.ready()
-      solo.node.applyConfChange(committedEntries[0] as ConfChangeEntry)
+      testNode.node.step(storageAppend!.responses.find(({ type }) => type === 'MsgStorageAppendResp')!)
+      const { committedEntries } = testNode.node.ready()
+      testNode.node.applyConfChange(committedEntries[0] as ConfChangeEntry)
 
-      expect(solo.confState.voters).toEqual([2, 3])
-      const own = storageAppend!.responses.filter(({ to }) => to === 1)
-      expect(own.map(({ type }) => type)).toEqual(['MsgAppResp', 'MsgStorageAppendResp'])
-      for (const response of own) expect(() => solo.node.step(response)).not.toThrow()
+      expect(testNode.confState.voters).toEqual([2, 3])
+      const selfResponses = storageAppend!.responses.filter(({ to }) => to === 1)
+      expect(selfResponses.map(({ type }) => type)).toEqual(['MsgAppResp', 'MsgStorageAppendResp'])
+      for (const response of selfResponses) expect(() => testNode.node.step(response)).not.toThrow()
     },
   )
 })
@@ -421,27 +423,29 @@ describe('callbacks', () => {
 })
 
 test('id returns the node ID', () => {
-  expect(new Solo({ id: 3 }).node.id).toBe(3)
+  expect(new TestNode({ id: 3 }).node.id).toBe(3)
 })
 
 describe('campaign', () => {
   test('starts an election immediately', () => {
-    const solo = new Solo()
-    expect(solo.node.campaign()).toEqual({ started: true })
-    expect(solo.node.status()).toMatchObject({ role: 'candidate', term: 1 })
+    const testNode = new TestNode()
+    expect(testNode.node.campaign()).toEqual({ started: true })
+    expect(testNode.node.status()).toMatchObject({ role: 'candidate', term: 1 })
   })
 
   test('returns the reason if no election can start', () => {
     const change = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
-    const unapplied = new Solo()
+    const unapplied = new TestNode()
     unapplied.node.step(
       message('MsgApp', { entries: [{ type: 'EntryConfChange', term: 1, index: 2, change }], commit: 2 }),
     )
-    const inLease = new Solo({ checkQuorum: true, readOnly: 'lease-based' })
+    const inLease = new TestNode({ checkQuorum: true, readOnly: 'lease-based' })
     inLease.step(message('MsgHeartbeat', { context: 1 }))
 
-    expect(new Solo().elect().node.campaign()).toEqual({ refused: 'already-leader' })
-    expect(new Solo({ voters: [2, 3], learners: [1] }).node.campaign()).toEqual({ refused: 'not-promotable' })
+    expect(new TestNode().elect().node.campaign()).toEqual({ refused: 'already-leader' })
+    expect(new TestNode({ voters: [2, 3], learners: [1] }).node.campaign()).toEqual({
+      refused: 'not-promotable',
+    })
     expect(unapplied.node.campaign()).toEqual({ refused: 'unapplied-conf-change' })
     expect(inLease.node.campaign()).toEqual({ refused: 'in-lease' })
   })
@@ -449,80 +453,80 @@ describe('campaign', () => {
 
 describe('proposeConfChange defaults', () => {
   test('context and transition are optional', () => {
-    const solo = new Solo().elect().acknowledge()
+    const testNode = new TestNode().elect().acknowledge()
     expect(
-      solo.node.proposeConfChange({ version: 2, changes: [{ type: 'AddNode', nodeId: 4 }] }),
+      testNode.node.proposeConfChange({ version: 2, changes: [{ type: 'AddNode', nodeId: 4 }] }),
     ).toMatchObject({
       index: 3,
     })
-    solo.stabilize().acknowledge()
-    expect(solo.applied.at(-1)).toMatchObject({
+    testNode.stabilize().acknowledge()
+    expect(testNode.applied.at(-1)).toMatchObject({
       change: { version: 2, transition: 'auto', context: null, changes: [{ type: 'AddNode', nodeId: 4 }] },
     })
-    solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 4 })
-    solo.stabilize().acknowledge(2, 3)
-    expect(solo.confState.voters).toEqual([1, 2, 3])
+    testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 4 })
+    testNode.stabilize().acknowledge(2, 3)
+    expect(testNode.confState.voters).toEqual([1, 2, 3])
   })
 })
 
 test('readIndex rejects a non-boolean requireQuorum', () => {
   const lease = { checkQuorum: true, readOnly: 'lease-based' } as const
-  const solo = new Solo(lease).elect().acknowledge()
-  const twin = new Solo(lease).elect().acknowledge()
+  const testNode = new TestNode(lease).elect().acknowledge()
+  const control = new TestNode(lease).elect().acknowledge()
   for (const requireQuorum of [1, 'yes', {}, null, 0, '']) {
-    const error = catchError(() => solo.node.readIndex(new Uint8Array(1), requireQuorum as never))
+    const error = catchError(() => testNode.node.readIndex(new Uint8Array(1), requireQuorum as never))
     expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', value: requireQuorum })
   }
-  expect(solo.node.status()).toEqual(twin.node.status())
-  expect(solo.node.hasReady()).toBe(false)
+  expect(testNode.node.status()).toEqual(control.node.status())
+  expect(testNode.node.hasReady()).toBe(false)
 })
 
 test('accepts a Uint8Array from another realm', () => {
   const foreign = runInNewContext('new Uint8Array([1, 2])') as Uint8Array
   expect(foreign).not.toBeInstanceOf(Uint8Array)
-  const solo = new Solo().elect().acknowledge()
-  expect(solo.node.propose(foreign)).toMatchObject({ index: 3 })
-  expect(solo.node.readIndex(foreign)).toEqual({ leader: 1 })
-  solo.stabilize().acknowledge()
-  expect(solo.applied.at(-1)).toMatchObject({ data: foreign })
-  solo.storage.createSnapshot(3, solo.confState, foreign)
+  const testNode = new TestNode().elect().acknowledge()
+  expect(testNode.node.propose(foreign)).toMatchObject({ index: 3 })
+  expect(testNode.node.readIndex(foreign)).toEqual({ leader: 1 })
+  testNode.stabilize().acknowledge()
+  expect(testNode.applied.at(-1)).toMatchObject({ data: foreign })
+  testNode.storage.createSnapshot(3, testNode.confState, foreign)
 })
 
 // Buffer.prototype.slice returns a view, so a naive copy would alias the caller's memory.
 test('proposeConfChange and bootstrap copy a Buffer context', () => {
   const address = Buffer.from('10.0.0.4')
-  const solo = new Solo().elect().acknowledge()
-  solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4, context: address })
-  const fresh = new RawNode({ id: 1, storage: new MemStorage() })
-  fresh.bootstrap([{ id: 1, context: address }])
+  const testNode = new TestNode().elect().acknowledge()
+  testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4, context: address })
+  const emptyNode = new RawNode({ id: 1, storage: new MemStorage() })
+  emptyNode.bootstrap([{ id: 1, context: address }])
   address.fill(0)
 
-  const changes = [...solo.node.ready().entries, ...fresh.ready().entries].map((logged) =>
+  const changes = [...testNode.node.ready().entries, ...emptyNode.ready().entries].map((logged) =>
     logged.type === 'EntryConfChange' ? Buffer.from(logged.change.context ?? []).toString() : logged.type,
   )
   expect(changes).toEqual(['10.0.0.4', '10.0.0.4'])
 })
 
 test('propose rejects a detached buffer but accepts an empty one', () => {
-  const solo = new Solo().elect().acknowledge()
+  const testNode = new TestNode().elect().acknowledge()
   const data = new Uint8Array(4)
   structuredClone(data, { transfer: [data.buffer] })
-  expect(() => solo.node.propose(data)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }))
-  expect(solo.node.propose(new Uint8Array())).toMatchObject({ index: 3 })
+  expect(() => testNode.node.propose(data)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }))
+  expect(testNode.node.propose(new Uint8Array())).toMatchObject({ index: 3 })
 })
 
 test('starts even if `random` returns an invalid value', () => {
   for (const value of [NaN, Infinity, -1, '0.5', 1n, Symbol('x'), undefined, {}])
-    expect(() => new Solo({ random: () => value as number })).not.toThrow()
+    expect(() => new TestNode({ random: () => value as number })).not.toThrow()
 })
 
 test('any value thrown by `trace` stops the node', () => {
   const foreign: unknown = runInNewContext('new Error("from another realm")')
   for (const thrown of ['a string', Symbol('x'), {}, null, undefined, foreign]) {
-    const solo = new Solo({ trace: () => throwValue(thrown) })
-    const first = catchError(() => solo.node.campaign())
+    const testNode = new TestNode({ trace: () => throwValue(thrown) })
+    const first = catchError(() => testNode.node.campaign())
     expect([first.code, first.cause === thrown]).toEqual(['ERR_INVARIANT', true])
-    expect(catchError(() => solo.node.tick())).toBe(first)
+    expect(catchError(() => testNode.node.tick())).toBe(first)
   }
 })
 
@@ -531,8 +535,8 @@ function throwValue(value: unknown): never {
 }
 
 describe('a heartbeat with a commit index beyond the log', () => {
-  const beyond = message('MsgHeartbeat', { commit: 9 })
-  const calls: readonly (readonly [string, (solo: Solo) => unknown])[] = [
+  const heartbeatBeyondLog = message('MsgHeartbeat', { commit: 9 })
+  const calls: readonly (readonly [string, (testNode: TestNode) => unknown])[] = [
     ['tick', ({ node }) => node.tick()],
     ['step', ({ node }) => node.step(message('MsgHeartbeat'))],
     ['step with an invalid message', ({ node }) => node.step(undefined as never)],
@@ -549,69 +553,69 @@ describe('a heartbeat with a commit index beyond the log', () => {
   ]
 
   test.each(calls)('stops the node, and %s rethrows the error', (_, call) => {
-    const solo = new Solo()
-    solo.node.step(message('MsgApp'))
-    const before = solo.node.status()
-    const thrown = catchError(() => solo.node.step(beyond))
+    const testNode = new TestNode()
+    testNode.node.step(message('MsgApp'))
+    const before = testNode.node.status()
+    const thrown = catchError(() => testNode.node.step(heartbeatBeyondLog))
 
     expect(thrown).toBeInstanceOf(LogLostError)
     expect(thrown).toMatchObject({ code: 'ERR_LOG_LOST', commit: 9, lastIndex: 2 })
     expect(thrown.message).toMatch(/up to 9, but its log ends at 2.*Do not restart it/)
-    expect(catchError(() => call(solo))).toBe(thrown)
-    expect(solo.node.status()).toEqual(before)
+    expect(catchError(() => call(testNode))).toBe(thrown)
+    expect(testNode.node.status()).toEqual(before)
   })
 
   test('throws before the node adopts a higher term', () => {
-    const solo = new Solo()
-    expect(() => solo.node.step({ ...beyond, term: 7 })).toThrow(LogLostError)
-    expect(solo.node.status()).toMatchObject({ term: 0, leader: null })
+    const testNode = new TestNode()
+    expect(() => testNode.node.step({ ...heartbeatBeyondLog, term: 7 })).toThrow(LogLostError)
+    expect(testNode.node.status()).toMatchObject({ term: 0, leader: null })
   })
 
   test('is ignored if its term is stale', () => {
-    const later = new Solo()
-    later.step(message('MsgHeartbeat', { term: 5, from: 3 }))
-    expect(() => later.step(beyond)).not.toThrow()
+    const testNode = new TestNode()
+    testNode.step(message('MsgHeartbeat', { term: 5, from: 3 }))
+    expect(() => testNode.step(heartbeatBeyondLog)).not.toThrow()
   })
 })
 
 describe('unusual but valid MsgApps', () => {
   test('caps the commit index at the last entry of the message (§5.3)', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { commit: 99 }))
-    expect(solo.node.status()).toMatchObject({ commit: 2, lastIndex: 2 })
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { commit: 99 }))
+    expect(testNode.node.status()).toMatchObject({ commit: 2, lastIndex: 2 })
   })
 
   test('does not commit local entries beyond those of the message', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
-    solo.step(message('MsgApp', { entries: [], commit: 99 }))
-    expect(solo.node.status()).toMatchObject({ commit: 1, lastIndex: 4 })
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
+    testNode.step(message('MsgApp', { entries: [], commit: 99 }))
+    expect(testNode.node.status()).toMatchObject({ commit: 1, lastIndex: 4 })
   })
 
   test('acknowledges a duplicate or delayed MsgApp without truncating', () => {
-    const solo = new Solo()
-    const all = message('MsgApp', { entries: entriesOf([1, 1, 1], 2) })
-    solo.step(all)
-    solo.takeSent()
-    solo.step(message('MsgApp', { entries: [entry(2, 1)] }))
-    solo.step(all)
+    const testNode = new TestNode()
+    const fullAppend = message('MsgApp', { entries: entriesOf([1, 1, 1], 2) })
+    testNode.step(fullAppend)
+    testNode.takeSent()
+    testNode.step(message('MsgApp', { entries: [entry(2, 1)] }))
+    testNode.step(fullAppend)
 
-    expect(solo.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([2, 4])
-    expect(solo.node.status().lastIndex).toBe(4)
+    expect(testNode.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([2, 4])
+    expect(testNode.node.status().lastIndex).toBe(4)
   })
 
   test('responds with the commit index if prevLogIndex is below it', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 4 }))
-    solo.takeSent()
-    solo.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    expect(solo.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 4 }])
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 4 }))
+    testNode.takeSent()
+    testNode.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 4 }])
   })
 
   test('responds with a hint if prevLogIndex is beyond the log (§5.3)', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { prevLogIndex: 7, entries: [entry(8, 1)] }))
-    expect(solo.takeSentOf('MsgAppResp')).toMatchObject([
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { prevLogIndex: 7, entries: [entry(8, 1)] }))
+    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([
       { reject: true, rejected: 7, hint: { index: 1, term: 1 } },
     ])
   })
@@ -623,62 +627,62 @@ describe('redundant snapshots (§7)', () => {
     ['at the commit index', 3],
     ['at index 0', 0],
   ])('responds with the commit index to a snapshot %s', (_, index) => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1], 2), commit: 3 }))
-    solo.takeSent()
-    solo.step(message('MsgSnap', { snapshot: snapshotAt(index, 1) }))
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1], 2), commit: 3 }))
+    testNode.takeSent()
+    testNode.step(message('MsgSnap', { snapshot: snapshotAt(index, 1) }))
 
-    expect(solo.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
-    expect(solo.node.status()).toMatchObject({ lastIndex: 3, firstIndex: 2 })
+    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
+    expect(testNode.node.status()).toMatchObject({ lastIndex: 3, firstIndex: 2 })
   })
 
   test('only advances the commit index if the log already has the entries', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
-    solo.takeSent()
-    solo.step(message('MsgSnap', { snapshot: snapshotAt(3, 1) }))
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2) }))
+    testNode.takeSent()
+    testNode.step(message('MsgSnap', { snapshot: snapshotAt(3, 1) }))
 
-    expect(solo.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
-    expect(solo.node.status()).toMatchObject({ commit: 3, lastIndex: 4, firstIndex: 2 })
+    expect(testNode.takeSentOf('MsgAppResp')).toMatchObject([{ reject: false, match: 3 }])
+    expect(testNode.node.status()).toMatchObject({ commit: 3, lastIndex: 4, firstIndex: 2 })
   })
 
   test('installs a duplicate snapshot once', () => {
-    const solo = new Solo()
-    for (let i = 0; i < 2; i++) solo.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    expect(solo.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([9, 9])
-    expect(solo.node.status()).toMatchObject({ commit: 9, firstIndex: 10 })
+    const testNode = new TestNode()
+    for (let i = 0; i < 2; i++) testNode.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    expect(testNode.takeSentOf('MsgAppResp').map((m) => !m.reject && m.match)).toEqual([9, 9])
+    expect(testNode.node.status()).toMatchObject({ commit: 9, firstIndex: 10 })
   })
 
   test('ignores reports about snapshots that were never sent', () => {
-    for (const solo of [new Solo(), new Solo().elect()]) {
-      const before = solo.node.status()
-      solo.node.reportSnapshot(2, 'finish')
-      solo.node.reportSnapshot(9, 'failure')
-      solo.node.reportUnreachable(9)
-      expect(solo.node.status()).toEqual(before)
+    for (const testNode of [new TestNode(), new TestNode().elect()]) {
+      const before = testNode.node.status()
+      testNode.node.reportSnapshot(2, 'finish')
+      testNode.node.reportSnapshot(9, 'failure')
+      testNode.node.reportUnreachable(9)
+      expect(testNode.node.status()).toEqual(before)
     }
   })
 })
 
 describe('without a leader', () => {
   test('a follower returns no-leader for proposals, reads and transfers', () => {
-    const solo = new Solo()
-    expect(solo.node.propose(bytes('x'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.node.readIndex(bytes('x'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.node.transferLeadership(2)).toEqual({ refused: 'no-leader' })
-    expect(solo.step(message('MsgProp'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.step(message('MsgReadIndex'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.step(message('MsgTransferLeader'))).toBeNull()
-    expect(solo.takeSent()).toEqual([])
+    const testNode = new TestNode()
+    expect(testNode.node.propose(bytes('x'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.node.readIndex(bytes('x'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.node.transferLeadership(2)).toEqual({ refused: 'no-leader' })
+    expect(testNode.step(message('MsgProp'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.step(message('MsgReadIndex'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.step(message('MsgTransferLeader'))).toBeNull()
+    expect(testNode.takeSent()).toEqual([])
   })
 
   test('a candidate returns no-leader for proposals, reads and transfers', () => {
-    const solo = new Solo()
-    solo.node.campaign()
-    solo.stabilize()
-    expect(solo.node.propose(bytes('x'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.node.readIndex(bytes('x'))).toEqual({ dropped: 'no-leader' })
-    expect(solo.node.transferLeadership(2)).toEqual({ refused: 'no-leader' })
+    const testNode = new TestNode()
+    testNode.node.campaign()
+    testNode.stabilize()
+    expect(testNode.node.propose(bytes('x'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.node.readIndex(bytes('x'))).toEqual({ dropped: 'no-leader' })
+    expect(testNode.node.transferLeadership(2)).toEqual({ refused: 'no-leader' })
   })
 })
 
@@ -692,22 +696,22 @@ describe('duplicate messages', () => {
   ]
 
   test.each(cases)('a duplicate %s changes nothing', (_, m) => {
-    const solo = new Solo()
-    solo.node.campaign()
-    solo.stabilize()
-    solo.step(m)
-    const before = solo.node.status()
-    solo.step(m)
-    expect(solo.node.status()).toEqual(before)
+    const testNode = new TestNode()
+    testNode.node.campaign()
+    testNode.stabilize()
+    testNode.step(m)
+    const before = testNode.node.status()
+    testNode.step(m)
+    expect(testNode.node.status()).toEqual(before)
   })
 
   test('a duplicate append response changes nothing', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge(2)
-    const before = solo.node.status()
-    solo.step(message('MsgAppResp', { session: null, match: 2 }))
-    solo.step(message('MsgAppResp', { session: null, match: 1 }))
-    expect(solo.node.status()).toEqual(before)
+    const testNode = new TestNode().elect()
+    testNode.acknowledge(2)
+    const before = testNode.node.status()
+    testNode.step(message('MsgAppResp', { session: null, match: 2 }))
+    testNode.step(message('MsgAppResp', { session: null, match: 1 }))
+    expect(testNode.node.status()).toEqual(before)
   })
 })
 
@@ -725,24 +729,24 @@ describe('messages from a stale term (§5.1)', () => {
     'MsgTransferLeader',
     'MsgReadIndexResp',
   ] as const)('followers and leaders ignore %s', (type) => {
-    const inTermFive = (): Solo => {
-      const solo = new Solo()
-      solo.step(message('MsgHeartbeat', { term: 5, from: 3 }))
-      return solo
+    const followerInTerm5 = (): TestNode => {
+      const testNode = new TestNode()
+      testNode.step(message('MsgHeartbeat', { term: 5, from: 3 }))
+      return testNode
     }
-    const leader = new Solo({ storage: inTermFive().storage }).elect()
-    for (const solo of [inTermFive(), leader]) {
-      const before = solo.node.status()
-      solo.step(message(type, { term: 2 }))
-      expect(solo.node.status()).toEqual(before)
+    const leader = new TestNode({ storage: followerInTerm5().storage }).elect()
+    for (const testNode of [followerInTerm5(), leader]) {
+      const before = testNode.node.status()
+      testNode.step(message(type, { term: 2 }))
+      expect(testNode.node.status()).toEqual(before)
     }
   })
 })
 
 test('a leader ignores MsgTimeoutNow and MsgReadIndexResp', () => {
-  const solo = new Solo().elect()
-  const before = solo.node.status()
-  for (const type of ['MsgTimeoutNow', 'MsgReadIndexResp'] as const) solo.step(message(type))
-  expect(solo.node.status()).toEqual(before)
-  expect(solo.node.transferLeadership(1)).toEqual({ refused: 'already-leader' })
+  const testNode = new TestNode().elect()
+  const before = testNode.node.status()
+  for (const type of ['MsgTimeoutNow', 'MsgReadIndexResp'] as const) testNode.step(message(type))
+  expect(testNode.node.status()).toEqual(before)
+  expect(testNode.node.transferLeadership(1)).toEqual({ refused: 'already-leader' })
 })

@@ -17,7 +17,7 @@ import { bytes, confState, entriesOf, entry, snapshotAt } from '../support/entri
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 const addNode4 = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
 const changeEntry = (index: number): ConfChangeEntry => ({
@@ -28,29 +28,29 @@ const changeEntry = (index: number): ConfChangeEntry => ({
 })
 
 /** Returns a follower that has received one entry, and its pending Ready. */
-function withReady() {
-  const solo = new Solo()
-  solo.node.step(message('MsgApp'))
-  return { solo, ready: solo.node.ready() }
+function followerWithReady() {
+  const testNode = new TestNode()
+  testNode.node.step(message('MsgApp'))
+  return { testNode, ready: testNode.node.ready() }
 }
 
-function asyncNode(): Solo {
-  return new Solo({ asyncStorageWrites: true })
+function asyncNode(): TestNode {
+  return new TestNode({ asyncStorageWrites: true })
 }
 
 /** Returns the self-addressed responses of the next Ready without performing its write. */
-function takeResponses({ node }: Solo): readonly Message[] {
+function takeResponses({ node }: TestNode): readonly Message[] {
   return (node.ready().storageAppend?.responses ?? []).filter(({ to }) => to === node.id)
 }
 
 /** Performs a Ready's write and returns its self-addressed responses, undelivered. */
-function performWrite({ storage, node }: Solo, { storageAppend }: Ready): readonly Message[] {
+function performWrite({ storage, node }: TestNode, { storageAppend }: Ready): readonly Message[] {
   if (storageAppend === null) return []
   storage.append({ ...storageAppend, mustSync: true })
   return storageAppend.responses.filter(({ to }) => to === node.id)
 }
 
-function expectNoMisuse({ node }: Solo, responses: readonly Message[]): void {
+function expectNoMisuse({ node }: TestNode, responses: readonly Message[]): void {
   expect(responses).not.toEqual([])
   for (const response of responses) expect(() => node.step(response)).not.toThrow()
 }
@@ -58,138 +58,138 @@ function expectNoMisuse({ node }: Solo, responses: readonly Message[]): void {
 describe('misuse with synchronous writes', () => {
   /** Expects `act` to throw ReadyMisuseError and to leave the node unchanged and usable. */
   function expectMisuse(
-    { solo, ready }: { solo: Solo; ready: Ready },
+    { testNode, ready }: { testNode: TestNode; ready: Ready },
     act: () => void,
     summary: RegExp,
     fix: RegExp,
   ) {
-    const before = solo.node.status()
+    const before = testNode.node.status()
     expect(act).toThrow(ReadyMisuseError)
     expect(act).toThrow(expect.objectContaining({ code: 'ERR_READY_MISUSE' }))
     expect(act).toThrow(summary)
     expect(act).toThrow(fix)
-    expect(solo.node.status()).toEqual(before)
-    if (solo.storage.lastIndex() < 2) solo.storage.append(ready)
-    for (const each of ready.committedEntries)
-      if (each.type !== 'EntryNormal') solo.node.applyConfChange(each)
-    solo.node.advance(ready)
-    expect(solo.stabilize().node.hasReady()).toBe(false)
+    expect(testNode.node.status()).toEqual(before)
+    if (testNode.storage.lastIndex() < 2) testNode.storage.append(ready)
+    for (const committed of ready.committedEntries)
+      if (committed.type !== 'EntryNormal') testNode.node.applyConfChange(committed)
+    testNode.node.advance(ready)
+    expect(testNode.stabilize().node.hasReady()).toBe(false)
   }
 
   test('rejects ready() while a Ready is pending', () => {
-    const pending = withReady()
+    const pending = followerWithReady()
     expectMisuse(
       pending,
-      () => pending.solo.node.ready(),
+      () => pending.testNode.node.ready(),
       /ready\(\) was called while the previous Ready is pending/,
       /Call advance\(\)/,
     )
   })
 
   test('rejects advance() before the write', () => {
-    const pending = withReady()
+    const pending = followerWithReady()
     expectMisuse(
       pending,
-      () => pending.solo.node.advance(pending.ready),
+      () => pending.testNode.node.advance(pending.ready),
       /does not hold the entries up to index 2/,
       /storage\.append\(ready\)/,
     )
   })
 
   test('rejects advance() before the hard state is written', () => {
-    const pending = withReady()
-    pending.solo.storage.append({ ...pending.ready, hardState: null })
-    const act = (): void => pending.solo.node.advance(pending.ready)
+    const pending = followerWithReady()
+    pending.testNode.storage.append({ ...pending.ready, hardState: null })
+    const act = (): void => pending.testNode.node.advance(pending.ready)
     expect(act).toThrow(/does not hold the hard state of term 1/)
-    pending.solo.storage.append({ ...pending.ready, entries: [] })
+    pending.testNode.storage.append({ ...pending.ready, entries: [] })
     expect(act).not.toThrow()
   })
 
   test('rejects advance() before the snapshot is written (§7)', () => {
-    const solo = new Solo()
-    solo.node.step(message('MsgSnap'))
-    const ready = solo.node.ready()
-    const act = (): void => solo.node.advance(ready)
+    const testNode = new TestNode()
+    testNode.node.step(message('MsgSnap'))
+    const ready = testNode.node.ready()
+    const act = (): void => testNode.node.advance(ready)
     expect(act).toThrow(ReadyMisuseError)
     expect(act).toThrow(/does not hold the snapshot at index 5/)
 
-    solo.storage.append(ready)
+    testNode.storage.append(ready)
     expect(act).not.toThrow()
-    expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
+    expect(testNode.node.status()).toMatchObject({ applied: 5, commit: 5 })
   })
 
   test('rejects advance() with a copy of the pending Ready', () => {
-    const pending = withReady()
+    const pending = followerWithReady()
     expectMisuse(
       pending,
-      () => pending.solo.node.advance({ ...pending.ready }),
+      () => pending.testNode.node.advance({ ...pending.ready }),
       /not pending/,
       /once for each Ready/,
     )
   })
 
   test('rejects advance() with a value that is not a Ready', () => {
-    const { solo, ready } = withReady()
+    const { testNode, ready } = followerWithReady()
     for (const invalid of [undefined, null, 5, {}, [ready]])
-      expect(() => solo.node.advance(invalid as never)).toThrow(ReadyMisuseError)
+      expect(() => testNode.node.advance(invalid as never)).toThrow(ReadyMisuseError)
   })
 
   test("rejects advance() with another node's Ready", () => {
-    const one = withReady()
-    const other = withReady()
-    expect(() => one.solo.node.advance(other.ready)).toThrow(/not pending/)
+    const one = followerWithReady()
+    const other = followerWithReady()
+    expect(() => one.testNode.node.advance(other.ready)).toThrow(/not pending/)
   })
 
   test('rejects advance() when no Ready is pending', () => {
-    const { solo, ready } = withReady()
-    solo.storage.append(ready)
-    solo.node.advance(ready)
-    expect(() => solo.node.advance(ready)).toThrow(/not pending/)
-    expect(() => new Solo().node.advance(ready)).toThrow(ReadyMisuseError)
+    const { testNode, ready } = followerWithReady()
+    testNode.storage.append(ready)
+    testNode.node.advance(ready)
+    expect(() => testNode.node.advance(ready)).toThrow(/not pending/)
+    expect(() => new TestNode().node.advance(ready)).toThrow(ReadyMisuseError)
   })
 
   test('rejects advance() before a configuration change is applied', () => {
-    const solo = new Solo()
-    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
+    const testNode = new TestNode()
+    testNode.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
     expectMisuse(
-      { solo, ready },
-      () => solo.node.advance(ready),
+      { testNode, ready },
+      () => testNode.node.advance(ready),
       /change at index 2 was not applied/,
       /applyConfChange/,
     )
-    expect(solo.confState.voters).toEqual([1, 2, 3, 4])
+    expect(testNode.confState.voters).toEqual([1, 2, 3, 4])
   })
 
   test('rejects configuration changes applied out of order', () => {
-    const solo = new Solo()
+    const testNode = new TestNode()
     const second = { ...changeEntry(3), change: { ...addNode4, nodeId: 5 } } as ConfChangeEntry
-    solo.node.step(message('MsgApp', { entries: [changeEntry(2), second], commit: 3 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
+    testNode.node.step(message('MsgApp', { entries: [changeEntry(2), second], commit: 3 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
 
     expect(() => {
-      solo.node.applyConfChange(second)
-      solo.node.advance(ready)
+      testNode.node.applyConfChange(second)
+      testNode.node.advance(ready)
     }).toThrow(/configuration change at index 2/)
   })
 
   test('accepts advance() after skipConfChange', () => {
-    const solo = new Solo()
-    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
-    expect(solo.node.skipConfChange(changeEntry(2))).toEqual(confState())
+    const testNode = new TestNode()
+    testNode.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
+    expect(testNode.node.skipConfChange(changeEntry(2))).toEqual(confState())
 
-    expect(() => solo.node.advance(ready)).not.toThrow()
-    expect(solo.confState).toEqual(confState())
+    expect(() => testNode.node.advance(ready)).not.toThrow()
+    expect(testNode.confState).toEqual(confState())
   })
 })
 
 describe('misuse with asynchronous writes', () => {
   test('rejects advance()', () => {
-    const { node } = new Solo({ asyncStorageWrites: true })
+    const { node } = new TestNode({ asyncStorageWrites: true })
     node.step(message('MsgApp'))
     const ready = node.ready()
     expect(() => node.advance(ready)).toThrow(
@@ -198,7 +198,7 @@ describe('misuse with asynchronous writes', () => {
   })
 
   test('allows repeated ready() calls, each returning only new work', () => {
-    const { node } = new Solo({ asyncStorageWrites: true })
+    const { node } = new TestNode({ asyncStorageWrites: true })
     node.step(message('MsgApp'))
     expect(node.ready().entries).toHaveLength(1)
     node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
@@ -206,140 +206,140 @@ describe('misuse with asynchronous writes', () => {
   })
 
   test('rejects an apply acknowledgment before its configuration change is applied', () => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
-    const { storageAppend } = solo.node.ready()
-    solo.storage.append({ ...storageAppend!, mustSync: true })
-    for (const response of storageAppend!.responses) if (response.to === 1) solo.node.step(response)
-    const { storageApply } = solo.node.ready()
-    const done = storageApply!.responses[0]!
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(message('MsgApp', { entries: [changeEntry(2)], commit: 2 }))
+    const { storageAppend } = testNode.node.ready()
+    testNode.storage.append({ ...storageAppend!, mustSync: true })
+    for (const response of storageAppend!.responses) if (response.to === 1) testNode.node.step(response)
+    const { storageApply } = testNode.node.ready()
+    const applyResponse = storageApply!.responses[0]!
 
-    expect(() => solo.node.step(done)).toThrow(ReadyMisuseError)
-    solo.node.applyConfChange(storageApply!.entries[0] as ConfChangeEntry)
-    solo.node.step(done)
-    expect(solo.node.status().applied).toBe(2)
+    expect(() => testNode.node.step(applyResponse)).toThrow(ReadyMisuseError)
+    testNode.node.applyConfChange(storageApply!.entries[0] as ConfChangeEntry)
+    testNode.node.step(applyResponse)
+    expect(testNode.node.status().applied).toBe(2)
   })
 })
 
 describe('obsolete write acknowledgments', () => {
   test('are not verified after a term change', () => {
-    const solo = asyncNode()
-    solo.node.step(message('MsgApp'))
-    const responses = takeResponses(solo)
-    solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    expectNoMisuse(solo, responses)
+    const testNode = asyncNode()
+    testNode.node.step(message('MsgApp'))
+    const responses = takeResponses(testNode)
+    testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+    expectNoMisuse(testNode, responses)
   })
 
   test('are not verified after a snapshot replaces the entries (§7)', () => {
-    const solo = asyncNode()
-    solo.node.step(message('MsgApp'))
-    const responses = takeResponses(solo)
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    expectNoMisuse(solo, responses)
+    const testNode = asyncNode()
+    testNode.node.step(message('MsgApp'))
+    const responses = takeResponses(testNode)
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    expectNoMisuse(testNode, responses)
   })
 
   test('are not verified after a newer snapshot arrives', () => {
-    const solo = asyncNode()
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
-    const responses = takeResponses(solo)
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    expectNoMisuse(solo, responses)
+    const testNode = asyncNode()
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
+    const responses = takeResponses(testNode)
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    expectNoMisuse(testNode, responses)
   })
 
   test('are not verified after the leader steps down', () => {
-    const solo = asyncNode().elect()
-    solo.node.propose(bytes('x'))
-    const responses = takeResponses(solo)
+    const testNode = asyncNode().elect()
+    testNode.node.propose(bytes('x'))
+    const responses = takeResponses(testNode)
     expect(responses.map(({ type }) => type)).toContain('MsgAppResp')
-    solo.node.step(message('MsgHeartbeat', { term: 2 }))
-    expectNoMisuse(solo, responses)
+    testNode.node.step(message('MsgHeartbeat', { term: 2 }))
+    expectNoMisuse(testNode, responses)
   })
 })
 
 describe('snapshot acknowledgments', () => {
   test('accepts a duplicate snapshot acknowledgment', () => {
-    const solo = asyncNode()
-    solo.node.step(message('MsgSnap'))
-    const responses = performWrite(solo, solo.node.ready())
-    expectNoMisuse(solo, responses)
-    expectNoMisuse(solo, responses)
-    expect(solo.node.status()).toMatchObject({ applied: 5, commit: 5 })
+    const testNode = asyncNode()
+    testNode.node.step(message('MsgSnap'))
+    const responses = performWrite(testNode, testNode.node.ready())
+    expectNoMisuse(testNode, responses)
+    expectNoMisuse(testNode, responses)
+    expect(testNode.node.status()).toMatchObject({ applied: 5, commit: 5 })
   })
 
   test('accepts the acknowledgments of two consecutive snapshots', () => {
-    const solo = asyncNode()
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
-    const first = performWrite(solo, solo.node.ready())
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    const second = performWrite(solo, solo.node.ready())
-    expectNoMisuse(solo, first)
-    expectNoMisuse(solo, second)
-    expect(solo.node.status()).toMatchObject({ applied: 9, commit: 9 })
+    const testNode = asyncNode()
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(5, 1) }))
+    const first = performWrite(testNode, testNode.node.ready())
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    const second = performWrite(testNode, testNode.node.ready())
+    expectNoMisuse(testNode, first)
+    expectNoMisuse(testNode, second)
+    expect(testNode.node.status()).toMatchObject({ applied: 9, commit: 9 })
   })
 })
 
 describe('a configuration change waiting for a durable commit index', () => {
   test('does not block acknowledgments of earlier writes', () => {
     // The change commits while an unrelated write is in flight.
-    const solo = asyncNode()
-    solo.step(message('MsgApp', { entries: [changeEntry(2)] }))
-    solo.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    const early = performWrite(solo, solo.node.ready())
-    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
-    const late = solo.node.ready()
+    const testNode = asyncNode()
+    testNode.step(message('MsgApp', { entries: [changeEntry(2)] }))
+    testNode.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    const early = performWrite(testNode, testNode.node.ready())
+    testNode.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const late = testNode.node.ready()
     // That write's acknowledgment does not cover the new commit index.
-    expectNoMisuse(solo, early)
+    expectNoMisuse(testNode, early)
     // The next write's acknowledgment does, so it is checked against storage.
-    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
-    const next = [late, solo.node.ready()]
+    testNode.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const next = [late, testNode.node.ready()]
     const responses = next.flatMap(({ storageAppend }) => storageAppend?.responses ?? [])
     const commitAck = responses.find(({ type, to }) => type === 'MsgStorageAppendResp' && to === 1)
-    expect(() => solo.node.step(commitAck!)).toThrow(/the hard state of commit index 2/)
-    for (const ready of next) performWrite(solo, ready)
-    expect(() => solo.node.step(commitAck!)).not.toThrow()
+    expect(() => testNode.node.step(commitAck!)).toThrow(/the hard state of commit index 2/)
+    for (const ready of next) performWrite(testNode, ready)
+    expect(() => testNode.node.step(commitAck!)).not.toThrow()
   })
 
   test('does not block earlier entries from being applied', () => {
-    const solo = asyncNode()
+    const testNode = asyncNode()
     const applies: Ready['storageApply'][] = []
-    const work = (): void => {
-      while (solo.node.hasReady()) {
-        const ready = solo.node.ready()
-        for (const response of performWrite(solo, ready)) solo.node.step(response)
+    const processReadys = (): void => {
+      while (testNode.node.hasReady()) {
+        const ready = testNode.node.ready()
+        for (const response of performWrite(testNode, ready)) testNode.node.step(response)
         applies.push(ready.storageApply)
       }
     }
-    solo.node.step(message('MsgApp', { entries: [entry(2, 1), changeEntry(3)] }))
-    work()
+    testNode.node.step(message('MsgApp', { entries: [entry(2, 1), changeEntry(3)] }))
+    processReadys()
     for (const commit of [2, 3]) {
-      solo.node.step(message('MsgHeartbeat', { commit }))
-      work()
+      testNode.node.step(message('MsgHeartbeat', { commit }))
+      processReadys()
     }
     const [before, change] = applies.filter((apply) => apply !== null)
     expect(before?.entries.map(({ index }) => index)).toEqual([2])
-    expectNoMisuse(solo, before!.responses)
-    expect(() => solo.node.step(change!.responses[0]!)).toThrow(/change at index 3 was not applied/)
-    solo.node.applyConfChange(change!.entries[0] as ConfChangeEntry)
-    expectNoMisuse(solo, change!.responses)
+    expectNoMisuse(testNode, before!.responses)
+    expect(() => testNode.node.step(change!.responses[0]!)).toThrow(/change at index 3 was not applied/)
+    testNode.node.applyConfChange(change!.entries[0] as ConfChangeEntry)
+    expectNoMisuse(testNode, change!.responses)
   })
 })
 
-test('a waiting configuration change requests its synced write only once', () => {
-  const solo = asyncNode()
-  solo.step(message('MsgApp', { entries: [changeEntry(2)] }))
-  solo.node.step(message('MsgHeartbeat', { commit: 2 }))
-  const writes = [solo.node.ready(), solo.node.ready(), solo.node.ready(), solo.node.ready()]
+test('a configuration change that waits for a durable commit index requests only one sync', () => {
+  const testNode = asyncNode()
+  testNode.step(message('MsgApp', { entries: [changeEntry(2)] }))
+  testNode.node.step(message('MsgHeartbeat', { commit: 2 }))
+  const writes = [testNode.node.ready(), testNode.node.ready(), testNode.node.ready(), testNode.node.ready()]
   expect(writes.at(-1)).toMatchObject({ hardState: null, mustSync: false, storageAppend: null })
 })
 
 test('a candidate cannot count its own vote before the first hard state is stored', () => {
-  const solo = asyncNode()
-  solo.node.campaign()
-  const ready = solo.node.ready()
-  const own = ready.storageAppend!.responses.filter(({ type }) => type === 'MsgVoteResp')
-  expect(() => solo.node.step(own[0]!)).toThrow(/does not hold the hard state of term 1/)
-  performWrite(solo, ready)
-  expectNoMisuse(solo, own)
+  const testNode = asyncNode()
+  testNode.node.campaign()
+  const ready = testNode.node.ready()
+  const selfVote = ready.storageAppend!.responses.filter(({ type }) => type === 'MsgVoteResp')
+  expect(() => testNode.node.step(selfVote[0]!)).toThrow(/does not hold the hard state of term 1/)
+  performWrite(testNode, ready)
+  expectNoMisuse(testNode, selfVote)
 })
 
 /** Returns a follower whose writes and acknowledgments the test performs separately. */
@@ -462,29 +462,29 @@ describe('acknowledgments of skipped writes', () => {
       /does not hold the snapshot at index 9/,
     ],
   ])('rejects an acknowledgment of %s', (_, m, pattern) => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(m)
-    const [response] = takeResponses(solo)
-    const before = solo.node.status()
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(m)
+    const [response] = takeResponses(testNode)
+    const before = testNode.node.status()
     for (let i = 0; i < 2; i++) {
-      expect(() => solo.node.step(response!)).toThrow(ReadyMisuseError)
-      expect(() => solo.node.step(response!)).toThrow(pattern)
+      expect(() => testNode.node.step(response!)).toThrow(ReadyMisuseError)
+      expect(() => testNode.node.step(response!)).toThrow(pattern)
     }
-    expect(solo.node.status()).toEqual(before)
+    expect(testNode.node.status()).toEqual(before)
   })
 
   test('ignores an acknowledgment of entries that were since overwritten', () => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(message('MsgApp'))
-    const [response] = takeResponses(solo)
-    solo.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
-    expect(() => solo.node.step(response!)).not.toThrow()
-    solo.stabilize()
-    expect(solo.storage.term(2)).toBe(2)
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(message('MsgApp'))
+    const [response] = takeResponses(testNode)
+    testNode.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
+    expect(() => testNode.node.step(response!)).not.toThrow()
+    testNode.stabilize()
+    expect(testNode.storage.term(2)).toBe(2)
   })
 })
 
-/** Returns a storage with two unapplied entries from an earlier run. */
+/** Returns the storage of a restarted node: entries 2 to 5, of which 2 and 3 are committed but unapplied. */
 function restartedStorage(): MemStorage {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   storage.append({
@@ -496,7 +496,7 @@ function restartedStorage(): MemStorage {
   return storage
 }
 
-describe('a skipped write versus a faulty storage', () => {
+describe('distinguishing a skipped write from a faulty storage', () => {
   /** Makes a follower overwrite its last entry using `write`, overrides storage methods, and calls advance(). */
   function advanceAfter(
     write: (ready: Ready, storage: MemStorage) => void,
@@ -504,15 +504,15 @@ describe('a skipped write versus a faulty storage', () => {
   ): void {
     const storage = restartedStorage()
     const reader = readerOf(storage)
-    const solo = new Solo({ storage, reader }).stabilize()
-    solo.node.step(message('MsgApp', { term: 3, prevLogIndex: 4, entries: [entry(5, 3)], commit: 4 }))
-    const ready = solo.node.ready()
+    const testNode = new TestNode({ storage, reader }).stabilize()
+    testNode.node.step(message('MsgApp', { term: 3, prevLogIndex: 4, entries: [entry(5, 3)], commit: 4 }))
+    const ready = testNode.node.ready()
     write(ready, storage)
     Object.assign(reader, overrides)
     try {
-      solo.node.advance(ready)
+      testNode.node.advance(ready)
     } catch (error) {
-      if (error instanceof StorageError) expect(catchError(() => solo.node.ready())).toBe(error)
+      if (error instanceof StorageError) expect(catchError(() => testNode.node.ready())).toBe(error)
       throw error
     }
   }
@@ -572,8 +572,8 @@ describe('a skipped write versus a faulty storage', () => {
   })
 
   test('stops if the first index is between the applied index and the pending snapshot', () => {
-    const solo = new Solo()
-    const { storage } = solo
+    const testNode = new TestNode()
+    const { storage } = testNode
     const reader = readerOf(storage)
     const node = new RawNode({ id: 1, storage: reader })
     node.step(message('MsgSnap', { term: 3, snapshot: snapshotAt(9, 3) }))
@@ -596,18 +596,18 @@ describe('a skipped write versus a faulty storage', () => {
     expect(node.ready().committedEntries.map(({ index }) => index)).toEqual([2, 3])
     node.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: 1, entries: entriesOf([1, 1], 2) })
     node.campaign()
-    const own = node.ready().storageAppend?.responses.find(({ type }) => type === 'MsgVoteResp')
-    expect(() => node.step(own as never)).toThrow(ReadyMisuseError)
+    const selfVote = node.ready().storageAppend?.responses.find(({ type }) => type === 'MsgVoteResp')
+    expect(() => node.step(selfVote as never)).toThrow(ReadyMisuseError)
     Object.assign(reader, { hardState: () => null })
-    expect(() => node.step(own as never)).toThrow(StorageError)
+    expect(() => node.step(selfVote as never)).toThrow(StorageError)
   })
 })
 
 describe('the entry passed to applyConfChange', () => {
-  const single = (type: 'AddNode' | 'RemoveNode', nodeId: number) => ({ type, nodeId })
-  const changes = [single('AddNode', 4), single('RemoveNode', 3)]
+  const changeStep = (type: 'AddNode' | 'RemoveNode', nodeId: number) => ({ type, nodeId })
+  const changes = [changeStep('AddNode', 4), changeStep('RemoveNode', 3)]
   const changeV2 = { version: 2, transition: 'auto', changes, context: bytes('c') } as const
-  const changeV1 = { version: 1, ...single('AddNode', 4), context: null } as const
+  const changeV1 = { version: 1, ...changeStep('AddNode', 4), context: null } as const
   const entries = [
     { type: 'EntryConfChange', term: 1, index: 2, change: changeV1 },
     { type: 'EntryConfChangeV2', term: 1, index: 3, change: changeV2 },
@@ -615,30 +615,33 @@ describe('the entry passed to applyConfChange', () => {
   ] as const satisfies readonly ConfChangeEntry[]
   const [first, second] = entries
 
-  /** Checks `candidate` against a log of `entries` and two commands, committed and applied up to index 5. */
-  function check(candidate: unknown): ConfChangeEntry {
+  /** Checks `input` against a log of `entries` and two commands, committed and applied up to index 5. */
+  function check(input: unknown): ConfChangeEntry {
     const { raft } = raftFixture({ log: [...entries, ...entriesOf([2, 2], 5)], commit: 5 })
     raft.appliedConfigIndex = 5
-    return new ReadyVerifier(raft).checkConfChange(candidate as ConfChangeEntry)
+    return new ReadyVerifier(raft).checkConfChange(input as ConfChangeEntry)
   }
 
-  test.each(entries)('accepts the unmodified entry at index $index', (candidate) => {
-    expect(check(candidate)).toStrictEqual(candidate)
+  test.each(entries)('accepts the unmodified entry at index $index', (input) => {
+    expect(check(input)).toStrictEqual(input)
   })
 
   test.each([
     ['a vetoed V1 change', { ...first, change: { ...changeV1, nodeId: 0 } }],
     [
       'one vetoed step',
-      { ...second, change: { ...changeV2, changes: [changes[0], single('RemoveNode', 0)] } },
+      { ...second, change: { ...changeV2, changes: [changes[0], changeStep('RemoveNode', 0)] } },
     ],
     [
       'a veto of every step',
-      { ...second, change: { ...changeV2, changes: [single('AddNode', 0), single('RemoveNode', 0)] } },
+      {
+        ...second,
+        change: { ...changeV2, changes: [changeStep('AddNode', 0), changeStep('RemoveNode', 0)] },
+      },
     ],
     ['a different context', { ...second, change: { ...changeV2, context: null } }],
-  ])('accepts %s', (_, candidate) => {
-    expect(check(candidate)).toEqual(candidate)
+  ])('accepts %s', (_, input) => {
+    expect(check(input)).toEqual(input)
   })
 
   test.each([
@@ -654,7 +657,7 @@ describe('the entry passed to applyConfChange', () => {
     ['a different node', { ...first, change: { ...changeV1, nodeId: 5 } }, /differs/],
     [
       'a different node in one step',
-      { ...second, change: { ...changeV2, changes: [changes[0], single('RemoveNode', 2)] } },
+      { ...second, change: { ...changeV2, changes: [changes[0], changeStep('RemoveNode', 2)] } },
       /differs/,
     ],
     ['a different transition', { ...second, change: { ...changeV2, transition: 'implicit' } }, /differs/],
@@ -667,9 +670,9 @@ describe('the entry passed to applyConfChange', () => {
     ],
     ['a change in place of an auto-leave entry', { ...second, term: 2, index: 4 }, /differs/],
     ['an auto-leave entry in place of a change', { ...second, change: null }, /differs/],
-  ])('rejects %s', (_, candidate, pattern) => {
-    const error = catchError(() => check(candidate))
-    expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', value: candidate })
+  ])('rejects %s', (_, input, pattern) => {
+    const error = catchError(() => check(input))
+    expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', value: input })
     expect(error.message).toMatch(pattern)
   })
 
@@ -700,8 +703,8 @@ describe('the entry passed to applyConfChange', () => {
   })
 })
 
-/** Returns a verifier with configuration changes pending at indexes 3 and 5. The one at 6 is only committed. */
-function withPendingChanges() {
+/** Returns a verifier with configuration changes pending at indexes 3 and 5. A third, at 6, has not been in a Ready yet. */
+function verifierWithPendingChanges() {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const committed = [entry(2, 1), changeEntry(3), entry(4, 1), changeEntry(5)]
   const { raft } = raftFixture({ storage, log: [...committed, changeEntry(6)], commit: 6 })
@@ -712,7 +715,7 @@ function withPendingChanges() {
 
 describe('pending configuration changes', () => {
   test('must be applied in order', () => {
-    const { raft, verifier } = withPendingChanges()
+    const { raft, verifier } = verifierWithPendingChanges()
     expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(ReadyMisuseError)
     expect(() => verifier.checkConfChange(changeEntry(5))).toThrow(/change at index 3 was not applied/)
     verifier.checkConfChange(changeEntry(3))
@@ -721,19 +724,19 @@ describe('pending configuration changes', () => {
   })
 
   test('may be applied twice', () => {
-    const { raft, verifier } = withPendingChanges()
+    const { raft, verifier } = verifierWithPendingChanges()
     raft.appliedConfigIndex = 5
     for (const index of [3, 5]) expect(() => verifier.checkConfChange(changeEntry(index))).not.toThrow()
   })
 
   test('cannot be applied before ready() returns them', () => {
-    const { raft, verifier } = withPendingChanges()
+    const { raft, verifier } = verifierWithPendingChanges()
     raft.appliedConfigIndex = 5
     expect(() => verifier.checkConfChange(changeEntry(6))).toThrow(/change at index 6 has not been returned/)
   })
 
   test('block the applied index from passing them', () => {
-    const { raft, verifier } = withPendingChanges()
+    const { raft, verifier } = verifierWithPendingChanges()
     expect(() => verifier.checkConfChangesApplied(2)).not.toThrow()
     expect(() => verifier.checkConfChangesApplied(3)).toThrow(ReadyMisuseError)
     raft.appliedConfigIndex = 3
@@ -742,7 +745,7 @@ describe('pending configuration changes', () => {
   })
 
   test('are superseded by a stored snapshot that covers them', () => {
-    const { raft, verifier, storage } = withPendingChanges()
+    const { raft, verifier, storage } = verifierWithPendingChanges()
     const snapshot = snapshotAt(4, 1)
     raft.log.restore(snapshot)
     verifier.trackSnapshot(4)

@@ -4,18 +4,18 @@ import { storageAppend, storageApply } from '../../src/core/ready.ts'
 import { raftFixture } from '../support/raft-fixture.ts'
 import { bytes, entriesOf, entry, snapshotAt } from '../support/entries.ts'
 import { message } from '../support/messages.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 /** Returns a follower that has received one entry, and its pending Ready. */
-function withReady(): { solo: Solo; ready: Ready } {
-  const solo = new Solo()
-  solo.node.step(message('MsgApp'))
-  return { solo, ready: solo.node.ready() }
+function followerWithReady(): { testNode: TestNode; ready: Ready } {
+  const testNode = new TestNode()
+  testNode.node.step(message('MsgApp'))
+  return { testNode, ready: testNode.node.ready() }
 }
 
 describe('Ready contents', () => {
   test('an idle node returns an empty Ready', () => {
-    const { node } = new Solo()
+    const { node } = new TestNode()
     expect(node.hasReady()).toBe(false)
     expect(node.ready()).toEqual({
       softState: null,
@@ -34,7 +34,7 @@ describe('Ready contents', () => {
   })
 
   test('a follower sends messages only after its write (thesis §10.2.1)', () => {
-    const { ready } = withReady()
+    const { ready } = followerWithReady()
     expect(ready.messages).toEqual([])
     expect(ready.persistedMessages).toEqual([
       { type: 'MsgAppResp', from: 1, to: 2, term: 1, session: 1, reject: false, match: 2 },
@@ -48,7 +48,7 @@ describe('Ready contents', () => {
   })
 
   test('a candidate requests votes only after its write', () => {
-    const { node } = new Solo()
+    const { node } = new TestNode()
     node.campaign()
     const { messages, persistedMessages, hardState, softState, mustSync } = node.ready()
 
@@ -65,64 +65,64 @@ describe('Ready contents', () => {
   })
 
   test('a leader sends entries while it writes them, and counts itself only afterwards (thesis §10.2.1)', () => {
-    const solo = new Solo().elect()
-    solo.acknowledge()
-    solo.node.propose(bytes('x'))
-    const ready = solo.node.ready()
+    const testNode = new TestNode().elect()
+    testNode.acknowledge()
+    testNode.node.propose(bytes('x'))
+    const ready = testNode.node.ready()
     expect(ready.messages.map(({ type, to }) => [type, to])).toEqual([
       ['MsgApp', 2],
       ['MsgApp', 3],
     ])
     expect(ready.entries).toEqual([entry(3, 1, 'x')])
-    expect(solo.node.status().progress[0]?.match).toBe(2)
-    solo.handleReady(ready)
-    expect(solo.node.status().progress[0]?.match).toBe(3)
+    expect(testNode.node.status().progress[0]?.match).toBe(2)
+    testNode.handleReady(ready)
+    expect(testNode.node.status().progress[0]?.match).toBe(3)
   })
 
   test('a commit-only update needs no sync', () => {
-    const { solo, ready } = withReady()
-    solo.handleReady(ready)
-    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
-    const next = solo.node.ready()
+    const { testNode, ready } = followerWithReady()
+    testNode.handleReady(ready)
+    testNode.node.step(message('MsgHeartbeat', { commit: 2 }))
+    const next = testNode.node.ready()
 
     expect(next).toMatchObject({ hardState: { term: 1, vote: null, commit: 2 }, mustSync: false })
     expect(next.committedEntries).toEqual([entry(2, 1)])
   })
 
   test('a vote requires a sync', () => {
-    const solo = new Solo()
-    solo.step(message('MsgHeartbeat', { term: 1, from: 3 }))
-    solo.node.step(message('MsgVote', { term: 2 }))
-    expect(solo.node.ready()).toMatchObject({ hardState: { term: 2, vote: 2 }, mustSync: true })
+    const testNode = new TestNode()
+    testNode.step(message('MsgHeartbeat', { term: 1, from: 3 }))
+    testNode.node.step(message('MsgVote', { term: 2 }))
+    expect(testNode.node.ready()).toMatchObject({ hardState: { term: 2, vote: 2 }, mustSync: true })
   })
 
   test('new entries, a new term and a new vote each require a sync (figure 2)', () => {
-    const durable = (solo: Solo): boolean => {
-      const ready = solo.node.ready()
-      solo.handleReady(ready)
+    const nextReadyMustSync = (testNode: TestNode): boolean => {
+      const ready = testNode.node.ready()
+      testNode.handleReady(ready)
       return ready.mustSync
     }
-    const solo = new Solo()
-    solo.node.step(message('MsgHeartbeat', { term: 1 }))
-    expect(durable(solo)).toBe(true)
-    solo.node.step(message('MsgApp'))
-    expect(durable(solo)).toBe(true)
+    const testNode = new TestNode()
+    testNode.node.step(message('MsgHeartbeat', { term: 1 }))
+    expect(nextReadyMustSync(testNode)).toBe(true)
+    testNode.node.step(message('MsgApp'))
+    expect(nextReadyMustSync(testNode)).toBe(true)
     // The first request has a stale log and changes only the term. The second changes only the vote.
-    solo.node.step(message('MsgVote', { term: 2, lastLogIndex: 1 }))
-    expect(durable(solo)).toBe(true)
-    solo.node.step(message('MsgVote', { from: 3, term: 2, lastLogIndex: 2 }))
-    expect(durable(solo)).toBe(true)
-    expect(solo.node.status()).toMatchObject({ term: 2, vote: 3, lastIndex: 2 })
+    testNode.node.step(message('MsgVote', { term: 2, lastLogIndex: 1 }))
+    expect(nextReadyMustSync(testNode)).toBe(true)
+    testNode.node.step(message('MsgVote', { from: 3, term: 2, lastLogIndex: 2 }))
+    expect(nextReadyMustSync(testNode)).toBe(true)
+    expect(testNode.node.status()).toMatchObject({ term: 2, vote: 3, lastIndex: 2 })
     // A rejection in the same term changes nothing.
-    solo.node.step(message('MsgVote', { from: 2, term: 2, lastLogIndex: 2 }))
-    expect(durable(solo)).toBe(false)
+    testNode.node.step(message('MsgVote', { from: 2, term: 2, lastLogIndex: 2 }))
+    expect(nextReadyMustSync(testNode)).toBe(false)
   })
 
   test('work is returned only once', () => {
-    const { solo, ready } = withReady()
-    solo.handleReady(ready)
-    expect(solo.node.hasReady()).toBe(false)
-    expect(solo.node.ready()).toMatchObject({
+    const { testNode, ready } = followerWithReady()
+    testNode.handleReady(ready)
+    expect(testNode.node.hasReady()).toBe(false)
+    expect(testNode.node.ready()).toMatchObject({
       hardState: null,
       softState: null,
       entries: [],
@@ -131,44 +131,44 @@ describe('Ready contents', () => {
   })
 
   test('work that arrives while a Ready is pending goes into the next one (etcd#10920)', () => {
-    const { solo, ready } = withReady()
-    solo.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
-    expect(solo.node.hasReady()).toBe(true)
-    solo.handleReady(ready)
+    const { testNode, ready } = followerWithReady()
+    testNode.node.step(message('MsgApp', { prevLogIndex: 2, entries: [entry(3, 1)] }))
+    expect(testNode.node.hasReady()).toBe(true)
+    testNode.handleReady(ready)
 
-    const next = solo.node.ready()
+    const next = testNode.node.ready()
     expect(next.entries).toEqual([entry(3, 1)])
     expect(next.persistedMessages).toHaveLength(1)
   })
 
   test('entries overwritten during their write are written again', () => {
-    const { solo, ready } = withReady()
-    solo.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
-    solo.handleReady(ready)
-    const next = solo.node.ready()
+    const { testNode, ready } = followerWithReady()
+    testNode.node.step(message('MsgApp', { term: 2, from: 3, entries: [entry(2, 2)] }))
+    testNode.handleReady(ready)
+    const next = testNode.node.ready()
     expect(next.entries).toEqual([entry(2, 2)])
-    solo.handleReady(next)
-    expect(solo.storage.term(2)).toBe(2)
-    expect(solo.stabilize().node.hasReady()).toBe(false)
+    testNode.handleReady(next)
+    expect(testNode.storage.term(2)).toBe(2)
+    expect(testNode.stabilize().node.hasReady()).toBe(false)
   })
 
   test('hasReady() is idempotent', () => {
-    const solo = new Solo().elect().acknowledge()
-    solo.node.propose(bytes('x'))
-    expect([solo.node.hasReady(), solo.node.hasReady()]).toEqual([true, true])
-    expect(solo.node.ready().messages).toHaveLength(2)
+    const testNode = new TestNode().elect().acknowledge()
+    testNode.node.propose(bytes('x'))
+    expect([testNode.node.hasReady(), testNode.node.hasReady()]).toEqual([true, true])
+    expect(testNode.node.ready().messages).toHaveLength(2)
   })
 
   test('committed entries are withheld while a snapshot is pending', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp'))
-    solo.node.step(message('MsgHeartbeat', { commit: 2 }))
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
-    const ready = solo.node.ready()
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp'))
+    testNode.node.step(message('MsgHeartbeat', { commit: 2 }))
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(9, 1) }))
+    const ready = testNode.node.ready()
     expect(ready.snapshot?.index).toBe(9)
     expect(ready.committedEntries).toEqual([])
-    solo.handleReady(ready)
-    expect(solo.node.status()).toMatchObject({ applied: 9, firstIndex: 10 })
+    testNode.handleReady(ready)
+    expect(testNode.node.status()).toMatchObject({ applied: 9, firstIndex: 10 })
   })
 })
 
@@ -176,7 +176,7 @@ test('a single voter elects itself, commits and applies without any peer', () =>
   const storage = MemStorage.bootstrap({ voters: [1] })
   const node = new RawNode({ id: 1, storage })
   const applied: Entry[] = []
-  const work = (): void => {
+  const processReadys = (): void => {
     while (node.hasReady()) {
       const ready = node.ready()
       storage.append(ready)
@@ -185,65 +185,65 @@ test('a single voter elects itself, commits and applies without any peer', () =>
     }
   }
   node.campaign()
-  work()
+  processReadys()
   node.propose(bytes('x'))
-  work()
+  processReadys()
   expect(applied).toEqual([entry(2, 1, null), entry(3, 1, 'x')])
 })
 
 test('advance() works after the caller drains committedEntries', () => {
-  const solo = new Solo({ voters: [1] }).elect()
-  solo.node.propose(bytes('abc'))
-  solo.handleReady(solo.node.ready())
-  const ready = solo.node.ready()
-  solo.storage.append(ready)
+  const testNode = new TestNode({ voters: [1] }).elect()
+  testNode.node.propose(bytes('abc'))
+  testNode.handleReady(testNode.node.ready())
+  const ready = testNode.node.ready()
+  testNode.storage.append(ready)
   expect((ready.committedEntries as Entry[]).splice(0)).toEqual([entry(3, 1, 'abc')])
-  solo.node.advance(ready)
-  expect(solo.node.status()).toMatchObject({ applied: 3, uncommittedSize: 0 })
+  testNode.node.advance(ready)
+  expect(testNode.node.status()).toMatchObject({ applied: 3, uncommittedSize: 0 })
 })
 
 test('advance() does not acknowledge entries appended after ready() (etcd#14370)', () => {
-  const solo = new Solo({ voters: [1] }).elect()
-  solo.node.propose(bytes('first'))
-  const ready = solo.node.ready()
-  solo.node.propose(bytes('second'))
-  expect(solo.node.hasReady()).toBe(true)
-  solo.handleReady(ready)
-  expect(solo.node.status()).toMatchObject({ lastIndex: 4, commit: 3 })
-  expect(solo.stabilize().node.status()).toMatchObject({ commit: 4 })
+  const testNode = new TestNode({ voters: [1] }).elect()
+  testNode.node.propose(bytes('first'))
+  const ready = testNode.node.ready()
+  testNode.node.propose(bytes('second'))
+  expect(testNode.node.hasReady()).toBe(true)
+  testNode.handleReady(ready)
+  expect(testNode.node.status()).toMatchObject({ lastIndex: 4, commit: 3 })
+  expect(testNode.stabilize().node.status()).toMatchObject({ commit: 4 })
 })
 
 test('advance() does not acknowledge entries for a leader that has since been deposed', () => {
-  const solo = new Solo().elect().acknowledge()
-  solo.node.propose(bytes('x'))
-  const ready = solo.node.ready()
-  solo.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-  solo.handleReady(ready)
-  expect(solo.stabilize().node.status()).toMatchObject({ role: 'follower', term: 2, commit: 2 })
+  const testNode = new TestNode().elect().acknowledge()
+  testNode.node.propose(bytes('x'))
+  const ready = testNode.node.ready()
+  testNode.node.step(message('MsgHeartbeat', { term: 2, from: 3 }))
+  testNode.handleReady(ready)
+  expect(testNode.stabilize().node.status()).toMatchObject({ role: 'follower', term: 2, commit: 2 })
 })
 
 describe('hasReady', () => {
   test('returns true if only the term changed', () => {
-    const { node } = new Solo()
+    const { node } = new TestNode()
     node.step(message('MsgAppResp', { term: 5 }))
     expect([node.hasReady(), node.ready().hardState]).toEqual([true, { term: 5, vote: null, commit: 1 }])
   })
 
   test('returns true if only the role changed', () => {
-    const solo = new Solo()
-    solo.node.campaign()
-    solo.stabilize()
-    for (const from of [2, 3]) solo.node.step(message('MsgVoteResp', { from, reject: true }))
+    const testNode = new TestNode()
+    testNode.node.campaign()
+    testNode.stabilize()
+    for (const from of [2, 3]) testNode.node.step(message('MsgVoteResp', { from, reject: true }))
     const softState = { leader: null, role: 'follower' }
-    expect([solo.node.hasReady(), solo.node.ready().softState]).toEqual([true, softState])
+    expect([testNode.node.hasReady(), testNode.node.ready().softState]).toEqual([true, softState])
   })
 
   test('returns true if only the leader changed', () => {
-    const solo = new Solo()
-    solo.step(message('MsgHeartbeat'))
-    solo.node.forgetLeader()
+    const testNode = new TestNode()
+    testNode.step(message('MsgHeartbeat'))
+    testNode.node.forgetLeader()
     const softState = { leader: null, role: 'follower' }
-    expect([solo.node.hasReady(), solo.node.ready().softState]).toEqual([true, softState])
+    expect([testNode.node.hasReady(), testNode.node.ready().softState]).toEqual([true, softState])
   })
 })
 

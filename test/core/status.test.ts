@@ -2,12 +2,12 @@ import type { Message } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState } from '../support/entries.ts'
 import { message, rejection } from '../support/messages.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 describe('status', () => {
   test('describes a new node', () => {
-    const solo = new Solo({ random: () => 0.5 })
-    expect(solo.node.status()).toEqual({
+    const testNode = new TestNode({ random: () => 0.5 })
+    expect(testNode.node.status()).toEqual({
       id: 1,
       role: 'follower',
       term: 0,
@@ -29,12 +29,12 @@ describe('status', () => {
   })
 
   test("lists a candidate's votes", () => {
-    const solo = new Solo()
-    solo.node.campaign()
-    solo.stabilize()
-    solo.step(message('MsgVoteResp', { from: 3, reject: true }))
+    const testNode = new TestNode()
+    testNode.node.campaign()
+    testNode.stabilize()
+    testNode.step(message('MsgVoteResp', { from: 3, reject: true }))
 
-    expect(solo.node.status()).toMatchObject({
+    expect(testNode.node.status()).toMatchObject({
       role: 'candidate',
       term: 1,
       vote: 1,
@@ -47,11 +47,11 @@ describe('status', () => {
   })
 
   test("lists a leader's progress for each member", () => {
-    const solo = new Solo({ learners: [4], maxInflightMsgs: 1 }).elect()
-    solo.acknowledge(2)
-    solo.node.propose(bytes('12345'))
-    solo.stabilize()
-    const { progress, ...status } = solo.node.status()
+    const testNode = new TestNode({ learners: [4], maxInflightMsgs: 1 }).elect()
+    testNode.acknowledge(2)
+    testNode.node.propose(bytes('12345'))
+    testNode.stabilize()
+    const { progress, ...status } = testNode.node.status()
 
     expect(status).toMatchObject({
       role: 'leader',
@@ -84,11 +84,11 @@ describe('status', () => {
   })
 
   test('reports a snapshot in flight', () => {
-    const solo = new Solo().elect()
-    solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
+    const testNode = new TestNode().elect()
+    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    testNode.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
 
-    expect(solo.node.status().progress[2]).toMatchObject({
+    expect(testNode.node.status().progress[2]).toMatchObject({
       state: 'StateSnapshot',
       pendingSnapshot: 1,
       paused: true,
@@ -96,17 +96,17 @@ describe('status', () => {
   })
 
   test('reports the transferee', () => {
-    const solo = new Solo().elect()
-    solo.node.transferLeadership(3)
-    expect(solo.node.status().transferee).toBe(3)
+    const testNode = new TestNode().elect()
+    testNode.node.transferLeadership(3)
+    expect(testNode.node.status().transferee).toBe(3)
   })
 
   test('returns a JSON-serializable copy', () => {
-    const solo = new Solo().elect()
-    const before = solo.node.status()
+    const testNode = new TestNode().elect()
+    const before = testNode.node.status()
     const text = JSON.stringify(before)
-    solo.node.propose(bytes('x'))
-    solo.acknowledge()
+    testNode.node.propose(bytes('x'))
+    testNode.acknowledge()
 
     expect(JSON.parse(text)).toEqual(before)
     expect(JSON.stringify(before)).toBe(text)

@@ -7,42 +7,42 @@ import { emptyConfState } from '../../src/core/conf-state.ts'
 import { faultyReader, readerOf } from '../support/faulty-storage.ts'
 import { message, rejection } from '../support/messages.ts'
 import { catchError } from '../support/invalid-input.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 type Method = keyof LogReader
 
 const methods = ['hardState', 'confState', 'firstIndex', 'lastIndex', 'term', 'entries', 'snapshot'] as const
 
 /** Makes the node win an election, replicate, retransmit and send a snapshot. */
-function lead(solo: Solo, storage: MemStorage): void {
-  solo.elect().acknowledge()
-  solo.node.proposeBatch([bytes('a'), bytes('b')])
-  solo.stabilize().step(rejection(4, { term: 0, index: 0 }))
-  solo.stabilize().acknowledge(2)
+function runLeaderScenario(testNode: TestNode, storage: MemStorage): void {
+  testNode.elect().acknowledge()
+  testNode.node.proposeBatch([bytes('a'), bytes('b')])
+  testNode.stabilize().step(rejection(4, { term: 0, index: 0 }))
+  testNode.stabilize().acknowledge(2)
   storage.createSnapshot(3, confState(), bytes('state'))
   storage.compact(3)
-  solo.node.propose(bytes('c'))
-  solo.stabilize()
-  solo.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
-  expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
-  solo.node.readIndex(bytes('r'))
-  solo.node.tick()
-  solo.stabilize()
+  testNode.node.propose(bytes('c'))
+  testNode.stabilize()
+  testNode.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
+  expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
+  testNode.node.readIndex(bytes('r'))
+  testNode.node.tick()
+  testNode.stabilize()
 }
 
 /** Makes the node follow, fall behind, install a snapshot and campaign. */
-function follow(solo: Solo): void {
-  solo.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 3 }))
-  solo.step(message('MsgApp', { prevLogIndex: 9, entries: [entry(10, 1)] }))
-  solo.step(message('MsgHeartbeat', { commit: 4 }))
-  solo.step(message('MsgVote', { term: 2, lastLogIndex: 9 }))
-  solo.step(message('MsgApp', { term: 3, prevLogIndex: 4, entries: [entry(5, 3)], commit: 4 }))
-  solo.step(message('MsgSnap', { term: 3, snapshot: snapshotAt(9, 3) }))
-  solo.step(
+function runFollowerScenario(testNode: TestNode): void {
+  testNode.step(message('MsgApp', { entries: entriesOf([1, 1, 1], 2), commit: 3 }))
+  testNode.step(message('MsgApp', { prevLogIndex: 9, entries: [entry(10, 1)] }))
+  testNode.step(message('MsgHeartbeat', { commit: 4 }))
+  testNode.step(message('MsgVote', { term: 2, lastLogIndex: 9 }))
+  testNode.step(message('MsgApp', { term: 3, prevLogIndex: 4, entries: [entry(5, 3)], commit: 4 }))
+  testNode.step(message('MsgSnap', { term: 3, snapshot: snapshotAt(9, 3) }))
+  testNode.step(
     message('MsgApp', { term: 3, prevLogIndex: 9, prevLogTerm: 3, entries: [entry(10, 3)], commit: 10 }),
   )
-  solo.node.campaign()
-  solo.stabilize()
+  testNode.node.campaign()
+  testNode.stabilize()
 }
 
 /** Returns a storage with unapplied entries from an earlier run. */
@@ -57,15 +57,18 @@ function restartedStorage(): MemStorage {
   return storage
 }
 
-const scenarios: readonly (readonly [string, () => MemStorage, (solo: Solo, storage: MemStorage) => void])[] =
-  [
-    ['a leader', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), lead],
-    ['a follower', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), follow],
-    ['a restarted leader', restartedStorage, (solo) => solo.elect().acknowledge()],
-  ]
+const scenarios: readonly (readonly [
+  string,
+  () => MemStorage,
+  (testNode: TestNode, storage: MemStorage) => void,
+])[] = [
+  ['a leader', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), runLeaderScenario],
+  ['a follower', () => MemStorage.bootstrap({ voters: [1, 2, 3] }), runFollowerScenario],
+  ['a restarted leader', restartedStorage, (testNode) => testNode.elect().acknowledge()],
+]
 
 /** One call of every RawNode method, some with invalid arguments. */
-const calls: readonly ((solo: Solo) => unknown)[] = [
+const methodCalls: readonly ((testNode: TestNode) => unknown)[] = [
   ({ node }) => node.tick(),
   ({ node }) => node.step(message('MsgHeartbeat')),
   ({ node }) => node.step(undefined as never),
@@ -89,23 +92,23 @@ const calls: readonly ((solo: Solo) => unknown)[] = [
   ({ node }) => node.status(),
 ]
 
-/** Reruns the scenario with a fault at each call number that `next` selects. Returns the number of faults injected. */
+/** Reruns the scenario with a fault at each call number that `nextCall` selects. Returns the number of faults injected. */
 function injectFaults(
   scenario: (typeof scenarios)[number],
   method: Method,
   instead: () => unknown,
-  next: (call: number) => number,
+  nextCall: (call: number) => number,
 ): number {
-  const [, make, run] = scenario
+  const [, createStorage, run] = scenario
   let faults = 0
-  for (let call = 1; ; call = next(call)) {
-    const storage = make()
+  for (let call = 1; ; call = nextCall(call)) {
+    const storage = createStorage()
     const { state, reader } = faultyReader(storage, { method, call, instead })
-    let solo: Solo | null = null
+    let testNode: TestNode | null = null
     let thrown: unknown = null
     try {
-      solo = new Solo({ storage, reader, invariants: undefined })
-      run(solo, storage)
+      testNode = new TestNode({ storage, reader, invariants: undefined })
+      run(testNode, storage)
     } catch (error) {
       thrown = error
     }
@@ -117,18 +120,19 @@ function injectFaults(
     expect(thrown).toBeInstanceOf(StorageError)
     expect((thrown as StorageError).code).toBe('ERR_STORAGE')
     expect((thrown as StorageError).message).toMatch(new RegExp(`^Storage .*${method}\\(`))
-    const stopped = solo
-    if (stopped !== null) for (const each of calls) expect(catchError(() => each(stopped))).toBe(thrown)
+    const stopped = testNode
+    if (stopped !== null)
+      for (const callMethod of methodCalls) expect(catchError(() => callMethod(stopped))).toBe(thrown)
   }
 }
 
 describe.each(scenarios)('%s', (...scenario) => {
   test.each(methods)('stops if any call of %s() throws', (method) => {
     const fail = (): never => {
-      throw new Error('disk on fire')
+      throw new Error('disk failure')
     }
     const faults = injectFaults(scenario, method, fail, (call) => call + 1)
-    // The configuration is read once, at startup, and only a leader sends snapshots.
+    // The configuration is read once, at startup. Only the leader scenario must read a snapshot.
     if (method === 'confState') expect(faults).toBe(1)
     else if (method !== 'snapshot') expect(faults).toBeGreaterThan(0)
     else if (scenario[0] === 'a leader') expect(faults).toBeGreaterThan(0)
@@ -154,24 +158,24 @@ describe.each(scenarios)('%s', (...scenario) => {
 
 describe('results that contradict what was written', () => {
   /** Returns a leader with three entries, whose storage methods are then overridden. */
-  function leaderWith(overrides: Partial<LogReader>): Solo {
+  function leaderWith(overrides: Partial<LogReader>): TestNode {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage)
-    const solo = new Solo({ storage, reader }).elect().acknowledge()
-    solo.node.proposeBatch([bytes('a'), bytes('b')])
-    solo.stabilize().acknowledge()
+    const testNode = new TestNode({ storage, reader }).elect().acknowledge()
+    testNode.node.proposeBatch([bytes('a'), bytes('b')])
+    testNode.stabilize().acknowledge()
     Object.assign(reader, overrides)
-    return solo
+    return testNode
   }
 
-  function exerciseStorage(solo: Solo): void {
-    solo.node.propose(bytes('c'))
-    solo.stabilize().step(rejection(5, { term: 0, index: 0 }))
-    solo.stabilize().acknowledge()
-    solo.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
-    solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    solo.step(message('MsgVote', { term: 9, lastLogIndex: 9, lastLogTerm: 9 }))
-    solo.node.campaign()
+  function exerciseStorage(testNode: TestNode): void {
+    testNode.node.propose(bytes('c'))
+    testNode.stabilize().step(rejection(5, { term: 0, index: 0 }))
+    testNode.stabilize().acknowledge()
+    testNode.step({ ...rejection(4, { term: 0, index: 0 }), from: 3 } as never)
+    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    testNode.step(message('MsgVote', { term: 9, lastLogIndex: 9, lastLogTerm: 9 }))
+    testNode.node.campaign()
   }
 
   test('the scenario succeeds with a correct storage', () => {
@@ -189,20 +193,20 @@ describe('results that contradict what was written', () => {
     ['entries outside the requested range', { entries: () => [entry(1, 1)] }],
     ['unavailable entries within the log', { entries: () => 'unavailable' }],
   ])('stops on %s', (_, overrides) => {
-    const solo = leaderWith(overrides)
-    const thrown = catchError(() => exerciseStorage(solo))
+    const testNode = leaderWith(overrides)
+    const thrown = catchError(() => exerciseStorage(testNode))
     expect(thrown).toBeInstanceOf(StorageError)
-    for (const each of calls) expect(catchError(() => each(solo))).toBe(thrown)
+    for (const callMethod of methodCalls) expect(catchError(() => callMethod(testNode))).toBe(thrown)
   })
 
   test('stops on a snapshot older than the compacted prefix', () => {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage, { snapshot: () => snapshotAt(1, 1) })
-    const solo = new Solo({ storage, reader }).elect().acknowledge(2)
+    const testNode = new TestNode({ storage, reader }).elect().acknowledge(2)
     storage.createSnapshot(2, confState(), bytes(''))
     storage.compact(2)
 
-    expect(() => solo.step(message('MsgHeartbeatResp', { from: 3 }))).toThrow(StorageError)
+    expect(() => testNode.step(message('MsgHeartbeatResp', { from: 3 }))).toThrow(StorageError)
   })
 })
 
@@ -223,17 +227,17 @@ test('refuses to start from voters stored at index 0', () => {
 test('a storage failure in status() stops the node', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
   const reader = readerOf(storage)
-  const solo = new Solo({ storage, reader, invariants: undefined })
+  const testNode = new TestNode({ storage, reader, invariants: undefined })
   Object.assign(reader, {
     firstIndex: () => {
-      throw new Error('disk on fire')
+      throw new Error('disk failure')
     },
   })
-  const thrown = catchError(() => solo.node.status())
+  const thrown = catchError(() => testNode.node.status())
   expect(thrown).toBeInstanceOf(StorageError)
 
   Object.assign(reader, { firstIndex: () => storage.firstIndex() })
-  for (const each of calls) expect(catchError(() => each(solo))).toBe(thrown)
+  for (const callMethod of methodCalls) expect(catchError(() => callMethod(testNode))).toBe(thrown)
 })
 
 describe('results that the contract allows', () => {
@@ -241,26 +245,26 @@ describe('results that the contract allows', () => {
   function leader(overrides: Partial<LogReader>) {
     const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
     const reader = readerOf(storage)
-    const solo = new Solo({ storage, reader }).elect().acknowledge(2)
+    const testNode = new TestNode({ storage, reader }).elect().acknowledge(2)
     Object.assign(reader, overrides)
-    return { solo, reader, storage }
+    return { testNode, reader, storage }
   }
 
   test('retries a temporarily unavailable snapshot', () => {
-    const { solo, reader, storage } = leader({ snapshot: () => 'temporarily-unavailable' })
-    solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as never)
-    solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    expect(solo.takeSentOf('MsgSnap')).toEqual([])
+    const { testNode, reader, storage } = leader({ snapshot: () => 'temporarily-unavailable' })
+    testNode.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as never)
+    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    expect(testNode.takeSentOf('MsgSnap')).toEqual([])
 
     Object.assign(reader, { snapshot: () => storage.snapshot() })
-    solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 1 } }])
+    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    expect(testNode.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 1 } }])
   })
 
   test('sends a snapshot if the entries turn out to be compacted', () => {
-    const { solo } = leader({ entries: () => 'compacted' })
-    solo.step(message('MsgHeartbeatResp', { from: 3 }))
-    expect(solo.takeSent().map(({ type, to }) => [type, to])).toEqual([['MsgSnap', 3]])
+    const { testNode } = leader({ entries: () => 'compacted' })
+    testNode.step(message('MsgHeartbeatResp', { from: 3 }))
+    expect(testNode.takeSent().map(({ type, to }) => [type, to])).toEqual([['MsgSnap', 3]])
   })
 
   test('tolerates compacted and unavailable terms', () => {

@@ -4,20 +4,20 @@ import { describeValue } from '../../src/core/errors.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { message, messageTypes, rejection } from '../support/messages.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
 describe('valid messages', () => {
   test.each(messageTypes)('a follower accepts %s', (type) => {
-    const solo = new Solo({ asyncStorageWrites: type.startsWith('MsgStorage') })
-    expect(() => solo.node.step(message(type))).not.toThrow()
+    const testNode = new TestNode({ asyncStorageWrites: type.startsWith('MsgStorage') })
+    expect(() => testNode.node.step(message(type))).not.toThrow()
   })
 
   const fromLeaders: ReadonlySet<string> = new Set(['MsgApp', 'MsgHeartbeat', 'MsgSnap'])
   const toLeader = messageTypes.filter((type) => !type.startsWith('MsgStorage') && !fromLeaders.has(type))
   test.each(toLeader)('a leader accepts %s', (type) => {
-    const solo = new Solo().elect()
-    expect(() => solo.step(message(type))).not.toThrow()
-    expect(solo.node.status().lastIndex).toBeGreaterThanOrEqual(2)
+    const testNode = new TestNode().elect()
+    expect(() => testNode.step(message(type))).not.toThrow()
+    expect(testNode.node.status().lastIndex).toBeGreaterThanOrEqual(2)
   })
 
   test.each([
@@ -52,24 +52,32 @@ describe('valid messages', () => {
     ['an empty read context', message('MsgReadIndex', { context: new Uint8Array() })],
     ['a Buffer as context', message('MsgReadIndex', { context: Buffer.from('r') })],
   ])('accepts %s', (_, m) => {
-    expect(() => new Solo().step(m)).not.toThrow()
+    expect(() => new TestNode().step(m)).not.toThrow()
   })
 })
 
 describe('senders', () => {
   test('accepts requests from non-members (thesis §4.2.2)', () => {
-    const requests = ['MsgApp', 'MsgHeartbeat', 'MsgSnap', 'MsgVote', 'MsgPreVote', 'MsgTimeoutNow'] as const
-    for (const type of requests) expect(() => new Solo().step(message(type, { from: 9 }))).not.toThrow()
+    const requestTypes = [
+      'MsgApp',
+      'MsgHeartbeat',
+      'MsgSnap',
+      'MsgVote',
+      'MsgPreVote',
+      'MsgTimeoutNow',
+    ] as const
+    for (const type of requestTypes)
+      expect(() => new TestNode().step(message(type, { from: 9 }))).not.toThrow()
     for (const type of ['MsgProp', 'MsgReadIndex', 'MsgTransferLeader'] as const)
-      expect(() => new Solo().elect().step(message(type, { from: 9 }))).not.toThrow()
+      expect(() => new TestNode().elect().step(message(type, { from: 9 }))).not.toThrow()
   })
 
   test.each(['MsgAppResp', 'MsgHeartbeatResp', 'MsgVoteResp', 'MsgPreVoteResp', 'MsgReadIndexResp'] as const)(
     'accepts %s only from voters and learners',
     (type) => {
-      for (const solo of [new Solo({ learners: [4] }), new Solo({ learners: [4] }).elect()]) {
-        expect(() => solo.step(message(type, { from: 4 }))).not.toThrow()
-        expect(() => solo.step(message(type, { from: 9 }))).toThrow(
+      for (const testNode of [new TestNode({ learners: [4] }), new TestNode({ learners: [4] }).elect()]) {
+        expect(() => testNode.step(message(type, { from: 4 }))).not.toThrow()
+        expect(() => testNode.step(message(type, { from: 9 }))).toThrow(
           expect.objectContaining({ code: 'ERR_UNKNOWN_PEER', value: 9 }),
         )
       }
@@ -78,10 +86,10 @@ describe('senders', () => {
 
   test('accepts responses from outgoing voters (thesis §4.3)', () => {
     const joint = confState({ voters: [1, 2], votersOutgoing: [1, 5] })
-    const solo = new Solo()
-    solo.step(message('MsgSnap', { snapshot: { ...snapshotAt(5, 1), confState: joint } }))
-    expect(() => solo.step(message('MsgVoteResp', { from: 5 }))).not.toThrow()
-    expect(() => solo.step(message('MsgVoteResp', { from: 3 }))).toThrow(MessageError)
+    const testNode = new TestNode()
+    testNode.step(message('MsgSnap', { snapshot: { ...snapshotAt(5, 1), confState: joint } }))
+    expect(() => testNode.step(message('MsgVoteResp', { from: 5 }))).not.toThrow()
+    expect(() => testNode.step(message('MsgVoteResp', { from: 3 }))).toThrow(MessageError)
   })
 })
 
@@ -91,51 +99,53 @@ test.each(['MsgVote', 'MsgPreVote'] as const)('rejects a %s that describes an im
     { ...log, lastLogTerm: 3 },
     { ...log, committed: { index: 4, term: 1 } },
     { ...log, committed: { index: 3, term: 2 } },
-  ].map((overrides) => catchError(() => new Solo().step(message(type, overrides))).message)
+  ].map((overrides) => catchError(() => new TestNode().step(message(type, overrides))).message)
 
   expect(errors).toEqual([
     expect.stringMatching(/`lastLogTerm` of a .* from term 2 or earlier, got 3/),
     expect.stringMatching(/`committed` of a .* within the candidate's log/),
     expect.stringMatching(/`committed` of a .* within the candidate's log/),
   ])
-  expect(() => new Solo().step(message(type, { ...log, committed: { index: 3, term: 1 } }))).not.toThrow()
+  expect(() => new TestNode().step(message(type, { ...log, committed: { index: 3, term: 1 } }))).not.toThrow()
 })
 
 // With an empty configuration, the next AddNode could let the node elect itself.
 test('rejects a non-empty snapshot without voters', () => {
-  const solo = new Solo({ storage: new MemStorage() })
+  const testNode = new TestNode({ storage: new MemStorage() })
   const snapshot = snapshotAt(5, 1, [])
-  const { voters } = solo.confState
-  expect(catchError(() => solo.step(message('MsgSnap', { snapshot })))).toMatchObject({
+  const { voters } = testNode.confState
+  expect(catchError(() => testNode.step(message('MsgSnap', { snapshot })))).toMatchObject({
     code: 'ERR_INVALID_MESSAGE',
     message: expect.stringMatching(/a MsgSnap to be a snapshot with at least one voter/) as string,
     value: snapshot.confState,
   })
-  expect(solo.confState.voters).toEqual(voters)
-  expect(() => solo.step(message('MsgSnap', { snapshot: snapshotAt(0, 0, []) }))).not.toThrow()
+  expect(testNode.confState.voters).toEqual(voters)
+  expect(() => testNode.step(message('MsgSnap', { snapshot: snapshotAt(0, 0, []) }))).not.toThrow()
 })
 
 test.each([null, 0, 1, 'yes'])('rejects a MsgReadIndex whose requireQuorum is %o', (requireQuorum) => {
   const read = message('MsgReadIndex', { requireQuorum: requireQuorum as never })
-  expect(catchError(() => new Solo().elect().step(read)).message).toMatch(/`requireQuorum` of a MsgReadIndex/)
+  expect(catchError(() => new TestNode().elect().step(read)).message).toMatch(
+    /`requireQuorum` of a MsgReadIndex/,
+  )
 })
 
 test('accepts a MsgTransferLeader that names the leader itself', () => {
-  expect(() => new Solo().elect().step(message('MsgTransferLeader', { from: 1 }))).not.toThrow()
+  expect(() => new TestNode().elect().step(message('MsgTransferLeader', { from: 1 }))).not.toThrow()
 })
 
 describe('self-addressed responses with asynchronous writes', () => {
-  const candidate = (): Solo => {
-    const solo = new Solo({ asyncStorageWrites: true, preVote: true })
-    solo.node.campaign()
-    return solo
+  const candidate = (): TestNode => {
+    const testNode = new TestNode({ asyncStorageWrites: true, preVote: true })
+    testNode.node.campaign()
+    return testNode
   }
   const ownResponse = (overrides: object) => message('MsgPreVoteResp', { from: 1, ...overrides })
 
   test("counts the node's own pre-vote", () => {
-    const solo = candidate().stabilize()
-    expect(solo.takeSentOf('MsgPreVote').map(({ term }) => term)).toEqual([1, 1])
-    expect(solo.node.status().votes).toEqual([{ id: 1, granted: true }])
+    const testNode = candidate().stabilize()
+    expect(testNode.takeSentOf('MsgPreVote').map(({ term }) => term)).toEqual([1, 1])
+    expect(testNode.node.status().votes).toEqual([{ id: 1, granted: true }])
   })
 
   test('rejects responses that the node could not have sent', () => {
@@ -164,32 +174,32 @@ test.each(['MsgVote', 'MsgPreVote', 'MsgVoteResp', 'MsgPreVoteResp'] as const)(
     ]
     for (const committed of invalid) {
       const m = message(type, { committed: committed as never })
-      expect(catchError(() => new Solo().step(m)).message).toMatch(/to be an index and a term/)
+      expect(catchError(() => new TestNode().step(m)).message).toMatch(/to be an index and a term/)
     }
   },
 )
 
 test('does not range-check responses after the leader has stepped down', () => {
-  const solo = new Solo({ checkQuorum: true }).elect()
-  for (let i = 0; i < 20; i++) solo.node.tick()
-  solo.stabilize()
-  expect(solo.node.status()).toMatchObject({ role: 'follower', term: 1 })
-  expect(() => solo.step(message('MsgAppResp', { match: 99 }))).not.toThrow()
-  expect(() => solo.step(message('MsgHeartbeatResp', { context: 99 }))).not.toThrow()
+  const testNode = new TestNode({ checkQuorum: true }).elect()
+  for (let i = 0; i < 20; i++) testNode.node.tick()
+  testNode.stabilize()
+  expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 1 })
+  expect(() => testNode.step(message('MsgAppResp', { match: 99 }))).not.toThrow()
+  expect(() => testNode.step(message('MsgHeartbeatResp', { context: 99 }))).not.toThrow()
 })
 
 test('does not range-check responses from another term', () => {
-  const solo = new Solo().elect()
-  expect(() => solo.step(message('MsgAppResp', { term: 0, match: 99 }))).not.toThrow()
-  expect(() => solo.step(message('MsgHeartbeatResp', { term: 0, context: 99 }))).not.toThrow()
-  expect(solo.node.status()).toMatchObject({ role: 'leader', term: 1 })
-  expect(() => solo.step(message('MsgAppResp', { term: 5, match: 99 }))).not.toThrow()
-  expect(solo.node.status()).toMatchObject({ role: 'follower', term: 5 })
+  const testNode = new TestNode().elect()
+  expect(() => testNode.step(message('MsgAppResp', { term: 0, match: 99 }))).not.toThrow()
+  expect(() => testNode.step(message('MsgHeartbeatResp', { term: 0, context: 99 }))).not.toThrow()
+  expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 1 })
+  expect(() => testNode.step(message('MsgAppResp', { term: 5, match: 99 }))).not.toThrow()
+  expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 5 })
 })
 
 describe('storage responses with asynchronous writes', () => {
   const errorMessage = (m: Message): string =>
-    catchError(() => new Solo({ asyncStorageWrites: true }).node.step(m)).message
+    catchError(() => new TestNode({ asyncStorageWrites: true }).node.step(m)).message
 
   test('rejects a response addressed to another node', () => {
     for (const type of ['MsgStorageAppendResp', 'MsgStorageApplyResp'] as const)
@@ -214,7 +224,7 @@ const invalidNumbers = [NaN, -1, 1.5, 2 ** 53, Infinity, '1', {}, undefined, tru
 const invalidIds = [...invalidNumbers, 0, null]
 const invalidBytes = ['text', 5, null, undefined, [1], new ArrayBuffer(1)]
 const peerTypes = messageTypes.filter((type) => !type.startsWith('MsgStorage'))
-const requests = [
+const requestTypes = [
   'MsgApp',
   'MsgHeartbeat',
   'MsgVote',
@@ -222,7 +232,7 @@ const requests = [
   'MsgTimeoutNow',
   'MsgTransferLeader',
 ] as const
-const votes = ['MsgVote', 'MsgPreVote'] as const
+const voteTypes = ['MsgVote', 'MsgPreVote'] as const
 
 /** Returns a message with some fields overridden by invalid values. */
 function malformed(type: Message['type'], overrides: object): unknown {
@@ -230,7 +240,12 @@ function malformed(type: Message['type'], overrides: object): unknown {
 }
 
 /** Builds one table row per invalid value of a field. */
-function field(type: Message['type'], name: string, values: readonly unknown[], base: object = {}): Row[] {
+function fieldRows(
+  type: Message['type'],
+  name: string,
+  values: readonly unknown[],
+  base: object = {},
+): Row[] {
   return values.map((value) => [
     `${type} with ${name} ${describeValue(value)}`,
     malformed(type, { ...base, [name]: value }),
@@ -239,44 +254,48 @@ function field(type: Message['type'], name: string, values: readonly unknown[], 
   ])
 }
 
-const fields: readonly Row[] = [
-  ...peerTypes.flatMap((type) => field(type, 'from', invalidIds)),
+const invalidFields: readonly Row[] = [
+  ...peerTypes.flatMap((type) => fieldRows(type, 'from', invalidIds)),
   ...peerTypes
     .filter((type) => type !== 'MsgProp' && type !== 'MsgReadIndex')
-    .flatMap((type) => field(type, 'term', [...invalidNumbers, null])),
-  ...requests.flatMap((type) => field(type, 'term', [0])),
+    .flatMap((type) => fieldRows(type, 'term', [...invalidNumbers, null])),
+  ...requestTypes.flatMap((type) => fieldRows(type, 'term', [0])),
   ...['prevLogIndex', 'prevLogTerm', 'commit'].flatMap((name) =>
-    field('MsgApp', name, [...invalidNumbers, null]),
+    fieldRows('MsgApp', name, [...invalidNumbers, null]),
   ),
-  ...(['MsgApp', 'MsgAppResp', 'MsgSnap'] as const).flatMap((type) => field(type, 'session', invalidNumbers)),
-  ...field('MsgAppResp', 'match', [...invalidNumbers, null]),
-  ...field('MsgAppResp', 'reject', [undefined, null, 0, 'no']),
-  ...field('MsgAppResp', 'rejected', [...invalidNumbers, null], rejection(1, { term: 0, index: 0 })),
-  ...votes.flatMap((type) => field(type, 'lastLogIndex', [...invalidNumbers, null])),
-  ...votes.flatMap((type) => field(type, 'lastLogTerm', [...invalidNumbers, null])),
-  ...votes.flatMap((type) => field(type, 'transfer', [undefined, null, 0, 'no'])),
-  ...votes.flatMap((type) => field(type, 'priority', [NaN, 1.5, '1', undefined, null, Infinity])),
+  ...(['MsgApp', 'MsgAppResp', 'MsgSnap'] as const).flatMap((type) =>
+    fieldRows(type, 'session', invalidNumbers),
+  ),
+  ...fieldRows('MsgAppResp', 'match', [...invalidNumbers, null]),
+  ...fieldRows('MsgAppResp', 'reject', [undefined, null, 0, 'no']),
+  ...fieldRows('MsgAppResp', 'rejected', [...invalidNumbers, null], rejection(1, { term: 0, index: 0 })),
+  ...voteTypes.flatMap((type) => fieldRows(type, 'lastLogIndex', [...invalidNumbers, null])),
+  ...voteTypes.flatMap((type) => fieldRows(type, 'lastLogTerm', [...invalidNumbers, null])),
+  ...voteTypes.flatMap((type) => fieldRows(type, 'transfer', [undefined, null, 0, 'no'])),
+  ...voteTypes.flatMap((type) => fieldRows(type, 'priority', [NaN, 1.5, '1', undefined, null, Infinity])),
   ...(['MsgVoteResp', 'MsgPreVoteResp'] as const).flatMap((type) =>
-    field(type, 'reject', [undefined, null, 1, 'yes']),
+    fieldRows(type, 'reject', [undefined, null, 1, 'yes']),
   ),
-  ...field('MsgHeartbeat', 'commit', [...invalidNumbers, null]),
+  ...fieldRows('MsgHeartbeat', 'commit', [...invalidNumbers, null]),
   ...(['MsgHeartbeat', 'MsgHeartbeatResp'] as const).flatMap((type) =>
-    field(type, 'context', invalidNumbers),
+    fieldRows(type, 'context', invalidNumbers),
   ),
-  ...field('MsgReadIndexResp', 'index', [...invalidNumbers, null]),
-  ...(['MsgReadIndex', 'MsgReadIndexResp'] as const).flatMap((type) => field(type, 'context', invalidBytes)),
-  ...field('MsgApp', 'entries', [undefined, null, {}, 'x', 5]),
-  ...field('MsgProp', 'entries', [undefined, null, {}, 'x', 5]),
+  ...fieldRows('MsgReadIndexResp', 'index', [...invalidNumbers, null]),
+  ...(['MsgReadIndex', 'MsgReadIndexResp'] as const).flatMap((type) =>
+    fieldRows(type, 'context', invalidBytes),
+  ),
+  ...fieldRows('MsgApp', 'entries', [undefined, null, {}, 'x', 5]),
+  ...fieldRows('MsgProp', 'entries', [undefined, null, {}, 'x', 5]),
 ]
 
-const hints: readonly Row[] = [undefined, null, {}, 5, { term: 1 }, { index: 1 }].map((hint) => [
+const invalidHints: readonly Row[] = [undefined, null, {}, 5, { term: 1 }, { index: 1 }].map((hint) => [
   `MsgAppResp with the hint ${JSON.stringify(hint)}`,
   rejection(1, hint as never),
   /`hint` of a MsgAppResp to be an index and a term/,
 ])
 for (const value of invalidNumbers)
   for (const name of ['term', 'index'] as const)
-    (hints as Row[]).push([
+    (invalidHints as Row[]).push([
       `MsgAppResp with the ${name} ${describeValue(value)} in its hint`,
       rejection(1, { term: 1, index: 1, [name]: value }),
       /`hint` of a MsgAppResp/,
@@ -366,7 +385,7 @@ const entries: readonly Row[] = [
   ],
 ]
 
-const snapshots: readonly Row[] = [
+const invalidSnapshots: readonly Row[] = [
   ...[undefined, null, 5, 'x', {}, []].map((snapshot): Row => [
     `a snapshot that is ${describeValue(snapshot)}`,
     malformed('MsgSnap', { snapshot }),
@@ -426,7 +445,7 @@ const snapshots: readonly Row[] = [
   ],
 ]
 
-const kinds: readonly Row[] = [
+const invalidEnvelopes: readonly Row[] = [
   ...[undefined, null, 5, 'x', () => 1].map((invalid): Row => [
     describeValue(invalid),
     invalid,
@@ -500,18 +519,18 @@ const kinds: readonly Row[] = [
 ]
 
 describe.each([
-  ['fields', fields],
-  ['hints', hints],
+  ['fields', invalidFields],
+  ['hints', invalidHints],
   ['entries', entries],
-  ['snapshots', snapshots],
-  ['types and addressing', kinds],
+  ['snapshots', invalidSnapshots],
+  ['types and addressing', invalidEnvelopes],
 ] as const)('every role rejects a malformed message without changing state: %s', (_, rows) => {
   test.each(rows.map(([name, invalid, pattern, extra]) => [name, { invalid, pattern, extra }] as const))(
     '%s',
     (_name, { invalid, pattern, extra }) => {
-      const act = ({ node }: Solo): unknown => node.step(invalid as Message)
-      const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern, ...extra }
-      for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(refusal, role)
+      const act = ({ node }: TestNode): unknown => node.step(invalid as Message)
+      const invalidCall = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern, ...extra }
+      for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(invalidCall, role)
     },
   )
 })
@@ -539,7 +558,7 @@ describe('responses to a leader', () => {
       /a round up to \d, got an object/,
     ],
   ])('rejects %s', (_, invalid, pattern) => {
-    const act = ({ node }: Solo): unknown => node.step(invalid)
+    const act = ({ node }: TestNode): unknown => node.step(invalid)
     expectRejected({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern }, 'leader')
   })
 })
@@ -557,35 +576,38 @@ describe('malformed storage responses', () => {
   test.each(invalid.map(([name, overrides]) => [name, JSON.stringify(overrides), overrides] as const))(
     'rejects a MsgStorageAppendResp with an invalid %s: %s',
     (name, _, overrides) => {
-      const act = ({ node }: Solo): unknown =>
+      const act = ({ node }: TestNode): unknown =>
         node.step(malformed('MsgStorageAppendResp', overrides) as Message)
-      const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: new RegExp(name) }
+      const invalidCall = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: new RegExp(name) }
       for (const role of ['follower', 'candidate'] as const)
-        expectRejected(refusal, role, { asyncStorageWrites: true })
+        expectRejected(invalidCall, role, { asyncStorageWrites: true })
     },
   )
 
   // An infinite term would keep the size calculation from terminating.
-  const malformedEntries = [{ index: NaN }, { term: NaN }, { term: Infinity }].map((part) => [
-    { ...entry(1, 1), ...part },
+  const malformedEntries = [{ index: NaN }, { term: NaN }, { term: Infinity }].map((overrides) => [
+    { ...entry(1, 1), ...overrides },
   ])
   test.each(
     [undefined, null, {}, [null], [entry(99, 1)], ...malformedEntries].map(
       (input, row) => [row, input] as const,
     ),
-  )('rejects a MsgStorageApplyResp with entries that ready() did not return (case %i)', (_, x) => {
-    const act = ({ node }: Solo): unknown =>
-      node.step(malformed('MsgStorageApplyResp', { entries: x }) as never)
-    const refusal = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: /entries/ }
-    for (const role of ['follower', 'candidate'] as const)
-      expectRejected(refusal, role, { asyncStorageWrites: true })
-  })
+  )(
+    'rejects a MsgStorageApplyResp with entries that ready() did not return (case %i)',
+    (_, appliedEntries) => {
+      const act = ({ node }: TestNode): unknown =>
+        node.step(malformed('MsgStorageApplyResp', { entries: appliedEntries }) as never)
+      const invalidCall = { act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern: /entries/ }
+      for (const role of ['follower', 'candidate'] as const)
+        expectRejected(invalidCall, role, { asyncStorageWrites: true })
+    },
+  )
 
   test.each(['MsgStorageAppendResp', 'MsgStorageApplyResp'] as const)(
     'rejects %s without asyncStorageWrites',
     (type) => {
       const overrides = { lastEntry: { term: 1, index: 2 }, entries: [entry(2, 1)] }
-      const act = ({ node }: Solo): unknown => node.step(malformed(type, overrides) as Message)
+      const act = ({ node }: TestNode): unknown => node.step(malformed(type, overrides) as Message)
       const pattern = /asyncStorageWrites/
       expectRejected({ act, error: MessageError, code: 'ERR_LOCAL_MESSAGE', pattern }, 'follower')
     },
@@ -593,26 +615,31 @@ describe('malformed storage responses', () => {
 })
 
 describe('a second leader in one term (§5.2)', () => {
-  const second = (['MsgApp', 'MsgHeartbeat', 'MsgSnap'] as const).map((type) => message(type, { from: 3 }))
+  const fromSecondLeader = (['MsgApp', 'MsgHeartbeat', 'MsgSnap'] as const).map((type) =>
+    message(type, { from: 3 }),
+  )
 
-  test.each(second.map((m) => [m.type, m] as const))('rejects its %s', (_, invalid) => {
-    const act = ({ node }: Solo): unknown => node.step(invalid)
-    const pattern = /of term 1 from its leader, node [12], got one from node 3/
-    for (const role of ['follower', 'leader'] as const)
-      expectRejected({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern }, role)
-  })
+  test.each(fromSecondLeader.map((m) => [m.type, m] as const))(
+    'a %s from the second leader is rejected',
+    (_, invalid) => {
+      const act = ({ node }: TestNode): unknown => node.step(invalid)
+      const pattern = /of term 1 from its leader, node [12], got one from node 3/
+      for (const role of ['follower', 'leader'] as const)
+        expectRejected({ act, error: MessageError, code: 'ERR_INVALID_MESSAGE', pattern }, role)
+    },
+  )
 
   test('accepts a snapshot without a session from another node', () => {
-    const solo = new Solo()
-    solo.step(message('MsgHeartbeat'))
-    solo.step(message('MsgSnap', { from: 3, session: null, snapshot: snapshotAt(9, 1) }))
-    expect(solo.node.status()).toMatchObject({ leader: 2, commit: 9 })
+    const testNode = new TestNode()
+    testNode.step(message('MsgHeartbeat'))
+    testNode.step(message('MsgSnap', { from: 3, session: null, snapshot: snapshotAt(9, 1) }))
+    expect(testNode.node.status()).toMatchObject({ leader: 2, commit: 9 })
   })
 })
 
 test('a snapshot sent by the application does not establish a leader', () => {
-  const solo = new Solo()
-  solo.node.campaign()
-  solo.step(message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
-  expect(solo.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 9 })
+  const testNode = new TestNode()
+  testNode.node.campaign()
+  testNode.step(message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
+  expect(testNode.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 9 })
 })

@@ -39,16 +39,16 @@ import {
 } from '../../src/core/validate.ts'
 import { bytes, confState, entry, snapshotAt } from '../support/entries.ts'
 import { catchError, expectRejected, type InvalidCall } from '../support/invalid-input.ts'
-import { Solo } from '../support/solo.ts'
+import { TestNode } from '../support/test-node.ts'
 
-const largest = Number.MAX_SAFE_INTEGER
-const invalidNumbers = [-1, 0.5, NaN, Infinity, largest + 1, '1', 1n, null, undefined, {}, [1], true]
+const maxSafe = Number.MAX_SAFE_INTEGER
+const invalidNumbers = [-1, 0.5, NaN, Infinity, maxSafe + 1, '1', 1n, null, undefined, {}, [1], true]
 const nonObjects = [null, undefined, 5, 'x', true, () => 1]
 
 describe('isUint and isNodeId', () => {
   test('accept safe integers from 0 and 1 respectively', () => {
-    expect([0, 1, largest].map(isUint)).toEqual([true, true, true])
-    expect([0, 1, largest].map(isNodeId)).toEqual([false, true, true])
+    expect([0, 1, maxSafe].map(isUint)).toEqual([true, true, true])
+    expect([0, 1, maxSafe].map(isNodeId)).toEqual([false, true, true])
     for (const value of invalidNumbers)
       expect([value, isUint(value), isNodeId(value)]).toEqual([value, false, false])
   })
@@ -65,7 +65,7 @@ describe('isBytes', () => {
     ['a Uint8Array', new Uint8Array(2)],
     ['a Buffer', Buffer.from('x')],
     ['a Uint8Array from another realm', runInNewContext('new Uint8Array(2)')],
-    ['a subclass', new (class Own extends Uint8Array {})(2)],
+    ['a subclass', new (class Subclass extends Uint8Array {})(2)],
   ])('accepts %s', (_, value) => {
     expect(isBytes(value)).toBe(true)
   })
@@ -143,7 +143,7 @@ describe('validateConfState', () => {
 
     const valid = all.filter((config) => validateConfState(config) === null).map(keyOf)
     expect(valid.length).toBeGreaterThan(100)
-    expect(new Set(valid)).toEqual(new Set([...reachable(ids)].map(keyOf)))
+    expect(new Set(valid)).toEqual(new Set([...reachableConfigs(ids)].map(keyOf)))
   })
 
   test('accepts unsorted lists', () => {
@@ -157,7 +157,7 @@ describe('validateConfState', () => {
 })
 
 /** Returns every configuration of three nodes that is reachable from the empty one. */
-function reachable(ids: readonly number[]): Set<ConfState> {
+function reachableConfigs(ids: readonly number[]): Set<ConfState> {
   const found = new Map([[JSON.stringify(emptyConfState), emptyConfState]])
   const types = [null, 'AddNode', 'RemoveNode', 'AddLearnerNode'] as const
   const changes = types.flatMap((a) => types.flatMap((b) => types.map((c) => [a, b, c])))
@@ -180,10 +180,10 @@ describe('validateSnapshot', () => {
   test.each([
     ['accepts an ordinary snapshot', snapshotAt(5, 1), null],
     ['accepts the empty snapshot', { ...snapshotAt(0, 0) }, null],
-    ['accepts the largest index', snapshotAt(largest - 1, largest), null],
+    ['accepts the largest index', snapshotAt(maxSafe - 1, maxSafe), null],
     [
       'rejects an index without a successor',
-      snapshotAt(largest, 1),
+      snapshotAt(maxSafe, 1),
       'the index is not an integer from 0 to 2^53 - 2',
     ],
     ['rejects a negative index', snapshotAt(-1, 1), 'the index is not an integer from 0 to 2^53 - 2'],
@@ -206,17 +206,17 @@ describe('validateSnapshot', () => {
 })
 
 describe('validateHardState', () => {
-  const good = { term: 0, vote: null, commit: 0 }
+  const valid = { term: 0, vote: null, commit: 0 }
 
   test.each([
-    ['accepts the initial state', good, null],
-    ['accepts the largest values', { term: largest, vote: largest, commit: largest }, null],
-    ['rejects a negative term', { ...good, term: -1 }, 'the term is not a safe integer >= 0'],
-    ['rejects a vote for node 0', { ...good, vote: 0 }, 'the vote is neither null nor a node ID'],
-    ['rejects an undefined vote', { ...good, vote: undefined }, 'the vote is neither null nor a node ID'],
+    ['accepts the initial state', valid, null],
+    ['accepts the largest values', { term: maxSafe, vote: maxSafe, commit: maxSafe }, null],
+    ['rejects a negative term', { ...valid, term: -1 }, 'the term is not a safe integer >= 0'],
+    ['rejects a vote for node 0', { ...valid, vote: 0 }, 'the vote is neither null nor a node ID'],
+    ['rejects an undefined vote', { ...valid, vote: undefined }, 'the vote is neither null nor a node ID'],
     [
       'rejects a string commit index',
-      { ...good, commit: '1' },
+      { ...valid, commit: '1' },
       'the commit index is not a safe integer >= 0',
     ],
   ])('%s', (_, value, problem) => {
@@ -346,16 +346,16 @@ describe('argument checks', () => {
   })
 
   test('checkInteger enforces the minimum', () => {
-    const smallest = Number.MIN_SAFE_INTEGER
+    const minSafe = Number.MIN_SAFE_INTEGER
     for (const [value, min] of [
       [3, 3],
-      [smallest, smallest],
+      [minSafe, minSafe],
     ] as const)
       expect(() => checkInteger('n', value, min)).not.toThrow()
     expect(errorMessage(() => checkInteger('n', 2, 3))).toMatch(
       /^Expected `n` to be a safe integer >= 3, got 2/,
     )
-    expect(errorMessage(() => checkInteger('n', 0.5, smallest))).toMatch(
+    expect(errorMessage(() => checkInteger('n', 0.5, minSafe))).toMatch(
       /^Expected `n` to be a safe integer, got 0.5/,
     )
     expect(errorMessage(() => checkInteger('n', '3', 3))).toMatch(/got "3" \(string\)/)
@@ -568,16 +568,16 @@ const invalidArgument = { error: UsageError, code: 'ERR_INVALID_ARGUMENT' } as c
 function rowsFor(
   name: string,
   values: readonly unknown[],
-  rejection: (value: unknown) => Partial<InvalidCall>,
+  invalidCall: (value: unknown) => Partial<InvalidCall>,
 ): Row[] {
   return values.map((value) => [
     `${name} ${describeValue(value)}`,
-    { ...invalidArgument, value, pattern: /./, ...rejection(value) } as InvalidCall,
+    { ...invalidArgument, value, pattern: /./, ...invalidCall(value) } as InvalidCall,
   ])
 }
 
-const withHole: Uint8Array[] = []
-withHole.length = 1
+const sparseBatch: Uint8Array[] = []
+sparseBatch.length = 1
 
 const changeV1 = (overrides: object) =>
   ({ version: 1, type: 'AddNode', nodeId: 4, context: null, ...overrides }) as never
@@ -613,7 +613,7 @@ const ids: readonly Row[] = [
   })),
 ]
 
-const proposals: readonly Row[] = [
+const proposalRows: readonly Row[] = [
   ...rowsFor('propose', invalidBytes, (data) => ({
     act: ({ node }) => node.propose(data as Uint8Array),
     pattern: /`data` to be a Uint8Array/,
@@ -628,7 +628,7 @@ const proposals: readonly Row[] = [
   })),
   [
     'proposeBatch with a hole',
-    { ...invalidArgument, act: ({ node }) => node.proposeBatch(withHole), pattern: /`batch\[0\]` to be/ },
+    { ...invalidArgument, act: ({ node }) => node.proposeBatch(sparseBatch), pattern: /`batch\[0\]` to be/ },
   ],
   [
     'proposeBatch with an empty batch',
@@ -645,7 +645,7 @@ const proposals: readonly Row[] = [
   })),
 ]
 
-const membership: readonly Row[] = [
+const membershipRows: readonly Row[] = [
   ...rowsFor('proposeConfChange of', [null, undefined, 5, 'AddNode', {}, []], (input) => ({
     act: ({ node }) => node.proposeConfChange(input as never),
     pattern: /a valid configuration change, but/,
@@ -691,7 +691,7 @@ const membership: readonly Row[] = [
   ),
 ]
 
-const others: readonly Row[] = [
+const otherRows: readonly Row[] = [
   ...rowsFor('reportSnapshot with outcome', ['ok', undefined, null, true], (outcome) => ({
     act: ({ node }) => node.reportSnapshot(2, outcome as 'finish'),
     pattern: /`outcome` to be "finish" or "failure"/,
@@ -707,24 +707,24 @@ const others: readonly Row[] = [
 ]
 
 /** Drops the expectation that the error message quotes the value. */
-function withoutValue([name, rejection]: Row): Row {
-  const { act, error, code, pattern } = rejection
+function withoutValue([name, invalidCall]: Row): Row {
+  const { act, error, code, pattern } = invalidCall
   return [name, { act, error, code, pattern }]
 }
 
 describe.each([
   ['ids', ids],
-  ['proposals and reads', proposals],
-  ['membership', membership],
-  ['other methods', others],
+  ['proposals and reads', proposalRows],
+  ['membership', membershipRows],
+  ['other methods', otherRows],
 ] as const)('RawNode rejects invalid arguments without changing state: %s', (_, rows) => {
-  test.each(rows)('%s', (_name, rejection) => {
-    for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(rejection, role)
+  test.each(rows)('%s', (_name, invalidCall) => {
+    for (const role of ['follower', 'candidate', 'leader'] as const) expectRejected(invalidCall, role)
   })
 })
 
 describe('RawNode rejects invalid options', () => {
-  const good = (): object => ({ id: 1, storage: MemStorage.bootstrap({ voters: [1] }) })
+  const valid = (): object => ({ id: 1, storage: MemStorage.bootstrap({ voters: [1] }) })
   const integers = ['electionTick', 'heartbeatTick', 'maxInflightMsgs'] as const
   const sizes = [
     'maxSizePerMsg',
@@ -762,7 +762,7 @@ describe('RawNode rejects invalid options', () => {
   test.each(rows.map(([name, value]) => [name, describeValue(value), value] as const))(
     '%s: %s',
     (name, described, value) => {
-      const act = (): unknown => new RawNode({ ...good(), [name]: value } as unknown as RaftOptions)
+      const act = (): unknown => new RawNode({ ...valid(), [name]: value } as unknown as RaftOptions)
       const thrown = catchError(act)
 
       expect(thrown).toBeInstanceOf(OptionsError)
@@ -805,7 +805,7 @@ describe('bootstrap', () => {
     expect(() => MemStorage.bootstrap(members)).toThrow(pattern)
   })
 
-  const fresh = (): Solo => new Solo({ storage: new MemStorage() })
+  const emptyNode = (): TestNode => new TestNode({ storage: new MemStorage() })
   const invalidPeers: readonly (readonly [string, unknown, RegExp])[] = [
     ...invalidIds.map(
       (id) => [`the id ${describeValue(id)}`, [{ id: 1 }, { id }], /`peers\[\]\.id` to be/] as const,
@@ -821,16 +821,16 @@ describe('bootstrap', () => {
     ['a string context', [{ id: 1, context: 'x' }], /`peers\[\]\.context` to be a Uint8Array/],
   ]
   test.each(invalidPeers)('RawNode rejects %s', (_, peers, pattern) => {
-    const solo = fresh()
-    const before = solo.node.status()
-    const thrown = catchError(() => solo.node.bootstrap(peers as never))
+    const testNode = emptyNode()
+    const before = testNode.node.status()
+    const thrown = catchError(() => testNode.node.bootstrap(peers as never))
 
     expect(thrown).toBeInstanceOf(UsageError)
     expect(thrown.message).toMatch(pattern)
-    expect(solo.node.status()).toEqual(before)
-    expect(solo.node.hasReady()).toBe(false)
-    solo.node.bootstrap([{ id: 1 }])
-    expect(solo.stabilize().confState.voters).toEqual([1])
+    expect(testNode.node.status()).toEqual(before)
+    expect(testNode.node.hasReady()).toBe(false)
+    testNode.node.bootstrap([{ id: 1 }])
+    expect(testNode.stabilize().confState.voters).toEqual([1])
   })
 
   test('RawNode rejects a storage that has a log or a term', () => {

@@ -38,7 +38,7 @@ export interface ClusterOptions extends NodeOptions {
 type Filter<M = PeerMessage> = (message: M) => boolean
 type PeerMessageOf<T extends PeerMessage['type']> = Extract<PeerMessage, { type: T }>
 
-const all = () => true
+const matchAll = () => true
 const defaults = { preVote: false, checkQuorum: false, random: () => 0.99, invariants }
 
 export class Cluster {
@@ -141,7 +141,7 @@ export class Cluster {
   /** Returns the sent messages of one type. */
   sentOf<T extends PeerMessage['type']>(
     type: T,
-    filter: Filter<PeerMessageOf<T>> = all,
+    filter: Filter<PeerMessageOf<T>> = matchAll,
   ): readonly PeerMessageOf<T>[] {
     return this.sent.filter((m): m is PeerMessageOf<T> => m.type === type).filter((m) => filter(m))
   }
@@ -232,7 +232,7 @@ export class Cluster {
   hold(filter: Filter) {
     const messages: PeerMessage[] = []
     this.#holds.set(filter, messages)
-    const release = (select: Filter = all) => {
+    const release = (select: Filter = matchAll) => {
       this.#holds.delete(filter)
       this.inFlight.push(...messages.filter((m) => select(m)))
     }
@@ -258,7 +258,7 @@ export class Cluster {
   }
 
   /** Delivers the matching messages in flight and returns their number. */
-  deliver(filter: Filter = all): number {
+  deliver(filter: Filter = matchAll): number {
     const messages = this.take(filter)
     for (const message of messages) this.deliverMessage(message)
     return messages.length

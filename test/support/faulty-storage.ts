@@ -29,10 +29,10 @@ export function faultyReader(storage: LogReader, { method, call, instead }: Faul
   const state = { triggered: false }
   const original = storage[method].bind(storage) as (...args: unknown[]) => unknown
   let calls = 0
-  const broken = (...args: unknown[]): unknown => {
+  const faultyMethod = (...args: unknown[]): unknown => {
     if (++calls !== call) return original(...args)
     state.triggered = true
     return instead()
   }
-  return { state, reader: readerOf(storage, { [method]: broken }) }
+  return { state, reader: readerOf(storage, { [method]: faultyMethod }) }
 }

@@ -1,30 +1,30 @@
-/** Checks that invalid input throws and has no side effects, by comparing the node with a twin that never received it. */
+/** Checks that invalid input throws and has no side effects, by comparing the node with an identical control node. */
 
 import type { RaftError } from 'quorate'
 import { expect } from 'vitest'
 import { describeValue } from '../../src/core/errors.ts'
 import { bytes } from './entries.ts'
 import { message } from './messages.ts'
-import { Solo, type SoloOptions } from './solo.ts'
+import { TestNode, type TestNodeOptions } from './test-node.ts'
 
-/** Creates a node in each role, with a Ready pending. */
+/** Creates a node in each role, with work waiting for the next Ready. */
 const nodeInRole = {
-  follower: (options: SoloOptions = {}) => {
-    const solo = new Solo(options)
-    solo.step(message('MsgHeartbeat'))
-    solo.node.step(message('MsgApp'))
-    return solo
+  follower: (options: TestNodeOptions = {}) => {
+    const testNode = new TestNode(options)
+    testNode.step(message('MsgHeartbeat'))
+    testNode.node.step(message('MsgApp'))
+    return testNode
   },
-  candidate: (options: SoloOptions = {}) => {
-    const solo = new Solo(options)
-    solo.node.campaign()
-    return solo
+  candidate: (options: TestNodeOptions = {}) => {
+    const testNode = new TestNode(options)
+    testNode.node.campaign()
+    return testNode
   },
-  leader: (options: SoloOptions = {}) => {
-    const solo = new Solo({ learners: [4], ...options }).elect().acknowledge()
-    solo.node.propose(bytes('pending'))
-    solo.node.readIndex(bytes('pending'))
-    return solo
+  leader: (options: TestNodeOptions = {}) => {
+    const testNode = new TestNode({ learners: [4], ...options }).elect().acknowledge()
+    testNode.node.propose(bytes('pending'))
+    testNode.node.readIndex(bytes('pending'))
+    return testNode
   },
 } as const
 
@@ -32,7 +32,7 @@ export type TestRole = 'follower' | 'candidate' | 'leader'
 
 /** An invalid call and its expected error. */
 export interface InvalidCall {
-  readonly act: (solo: Solo) => unknown
+  readonly act: (testNode: TestNode) => unknown
   readonly error: new (...args: never[]) => RaftError
   readonly code: string
   /** A pattern that the error message must match. */
@@ -45,9 +45,9 @@ export interface InvalidCall {
 export function expectRejected(
   { act, error, code, pattern, ...rest }: InvalidCall,
   role: TestRole,
-  options?: SoloOptions,
+  options?: TestNodeOptions,
 ) {
-  const [subject, twin] = [nodeInRole[role](options), nodeInRole[role](options)]
+  const [subject, control] = [nodeInRole[role](options), nodeInRole[role](options)]
   const thrown = catchError(() => act(subject))
 
   expect(thrown).toBeInstanceOf(error)
@@ -57,9 +57,9 @@ export function expectRejected(
   expect(thrown.fix.length).toBeGreaterThan(10)
   expect(thrown.message.endsWith(thrown.fix)).toBe(true)
 
-  expect(stateOf(subject)).toEqual(stateOf(twin))
+  expect(stateOf(subject)).toEqual(stateOf(control))
   expect(catchError(() => act(subject)).message).toBe(thrown.message)
-  expect(resume(subject)).toEqual(resume(twin))
+  expect(runAfterRejection(subject)).toEqual(runAfterRejection(control))
 }
 
 /** Returns the error that `act` throws. */
@@ -73,7 +73,7 @@ export function catchError(act: () => unknown): RaftError {
 }
 
 /** Returns the observable state of a node. */
-function stateOf({ node, storage }: Solo) {
+function stateOf({ node, storage }: TestNode) {
   return {
     status: node.status(),
     hasReady: node.hasReady(),
@@ -82,11 +82,11 @@ function stateOf({ node, storage }: Solo) {
   }
 }
 
-/** Processes the pending Ready, ticks three times and returns the results. */
-function resume(solo: Solo) {
-  const ready = solo.node.ready()
-  solo.handleReady(ready)
-  for (let i = 0; i < 3; i++) solo.node.tick()
-  const next = solo.node.hasReady()
-  return { ready, next, state: stateOf(solo), applied: solo.applied }
+/** Processes the next Ready, ticks three times and returns the results. */
+function runAfterRejection(testNode: TestNode) {
+  const ready = testNode.node.ready()
+  testNode.handleReady(ready)
+  for (let i = 0; i < 3; i++) testNode.node.tick()
+  const hasReady = testNode.node.hasReady()
+  return { ready, hasReady, state: stateOf(testNode), applied: testNode.applied }
 }

@@ -3,11 +3,11 @@
 import type { LogIndex, Message, NodeId, Snapshot, Term } from 'quorate'
 import { bytes, entry, snapshotAt } from './entries.ts'
 
-type Type = Message['type']
-export type MessageOf<T extends Type> = Extract<Message, { type: T }>
+type MessageType = Message['type']
+export type MessageOf<T extends MessageType> = Extract<Message, { type: T }>
 
 const route = { from: 2, to: 1 } as const
-const vote = {
+const voteFields = {
   term: 1,
   lastLogIndex: 1,
   lastLogTerm: 1,
@@ -16,7 +16,7 @@ const vote = {
   committed: null,
 } as const
 
-const samples: { readonly [T in Type]: MessageOf<T> } = {
+const defaults: { readonly [T in MessageType]: MessageOf<T> } = {
   MsgProp: { type: 'MsgProp', ...route, entries: [{ type: 'EntryNormal', data: bytes('x') }] },
   MsgApp: {
     type: 'MsgApp',
@@ -29,9 +29,9 @@ const samples: { readonly [T in Type]: MessageOf<T> } = {
     commit: 1,
   },
   MsgAppResp: { type: 'MsgAppResp', ...route, term: 1, session: 1, reject: false, match: 1 },
-  MsgVote: { type: 'MsgVote', ...route, ...vote },
+  MsgVote: { type: 'MsgVote', ...route, ...voteFields },
   MsgVoteResp: { type: 'MsgVoteResp', ...route, term: 1, reject: false, committed: null },
-  MsgPreVote: { type: 'MsgPreVote', ...route, ...vote },
+  MsgPreVote: { type: 'MsgPreVote', ...route, ...voteFields },
   MsgPreVoteResp: { type: 'MsgPreVoteResp', ...route, term: 1, reject: false, committed: null },
   MsgHeartbeat: { type: 'MsgHeartbeat', ...route, term: 1, commit: 1, context: null },
   MsgHeartbeatResp: { type: 'MsgHeartbeatResp', ...route, term: 1, context: null },
@@ -53,11 +53,11 @@ const samples: { readonly [T in Type]: MessageOf<T> } = {
 }
 
 /** Every type that `RawNode.step` accepts. */
-export const messageTypes = Object.keys(samples) as readonly Type[]
+export const messageTypes = Object.keys(defaults) as readonly MessageType[]
 
 /** Returns a valid message from node 2 to node 1 in term 1, with `fields` overridden. */
-export function message<T extends Type>(type: T, fields: Partial<MessageOf<T>> = {}): MessageOf<T> {
-  return { ...samples[type], ...fields }
+export function message<T extends MessageType>(type: T, fields: Partial<MessageOf<T>> = {}): MessageOf<T> {
+  return { ...defaults[type], ...fields }
 }
 
 /** Returns a MsgAppResp from node 2 to node 1 that rejects index `rejected`. */

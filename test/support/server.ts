@@ -22,7 +22,7 @@ import { bytes, commands, text } from './entries.ts'
 /** The RawNode options that a test may set. */
 export type NodeOptions = Partial<Omit<RaftOptions, 'id' | 'storage' | 'trace'>>
 
-/** Hooks for checking a server from the outside. */
+/** Hooks through which a checker such as SafetyChecker observes the servers. */
 export interface Observer {
   started(server: Server): void
   traced(server: Server, event: TraceEvent): void
@@ -49,7 +49,7 @@ type QueueName = (typeof queueNames)[number]
 /** The remaining steps of a Ready or storage request. A crash, tick or message can occur between any two steps. */
 type Job = (() => void)[]
 
-/** When to crash: before taking the next Ready, after sending its `messages`, or after also persisting it. */
+/** When to crash: before the next Ready (`idle`), after sending its `messages` (`before-write`), or after persisting it. */
 export type CrashPoint = 'idle' | 'before-write' | 'after-write'
 
 /** Returns the commands in a snapshot. The bootstrap snapshot has no data. */

@@ -21,12 +21,12 @@ const update = (nodeId: number): ConfChangeSingle => ({ type: 'UpdateNode', node
 const joint = confState({ voters: [1, 2, 4], votersOutgoing: [1, 2, 3], learnersNext: [3], autoLeave: true })
 
 /** Formats a configuration as "incoming & outgoing learners ... next ... auto". */
-function show({ voters, votersOutgoing, learners, learnersNext, autoLeave }: ConfState): string {
+function formatConfig({ voters, votersOutgoing, learners, learnersNext, autoLeave }: ConfState): string {
   const outgoing = votersOutgoing.length > 0 ? ` & ${votersOutgoing.join(' ')}` : ''
-  const others = `${learners.length > 0 ? ` learners ${learners.join(' ')}` : ''}${
+  const learnerText = `${learners.length > 0 ? ` learners ${learners.join(' ')}` : ''}${
     learnersNext.length > 0 ? ` next ${learnersNext.join(' ')}` : ''
   }`
-  return `${voters.join(' ')}${outgoing}${others}${autoLeave ? ' auto' : ''}`
+  return `${voters.join(' ')}${outgoing}${learnerText}${autoLeave ? ' auto' : ''}`
 }
 
 describe('a simple change (thesis §4.1)', () => {
@@ -46,27 +46,29 @@ describe('a simple change (thesis §4.1)', () => {
       [4, 5],
     ],
     ['allows adding and removing the same node', [add(4), remove(4)], '1 2 3', []],
-    ['marks a removed and re-added voter as fresh', [remove(3), add(3)], '1 2 3', [3]],
+    ['resets the progress of a removed and re-added voter', [remove(3), add(3)], '1 2 3', [3]],
     [
-      'marks a voter that is removed and re-added as a learner as fresh',
+      'resets the progress of a voter that is removed and re-added as a learner',
       [remove(3), addLearner(3)],
       '1 2 learners 3',
       [3],
     ],
   ])('%s', (_, changes, config, fresh) => {
     const step = simple(confState(), changes)
-    expect(show(step.config)).toBe(config)
+    expect(formatConfig(step.config)).toBe(config)
     expect([...step.fresh]).toEqual(fresh)
   })
 
   test('promotes a learner and keeps its progress', () => {
     const step = simple(confState({ learners: [4] }), [add(4)])
-    expect(show(step.config)).toBe('1 2 3 4')
+    expect(formatConfig(step.config)).toBe('1 2 3 4')
     expect(step.fresh.size).toBe(0)
   })
 
   test('ignores adding an existing learner', () => {
-    expect(show(simple(confState({ learners: [4] }), [addLearner(4)]).config)).toBe('1 2 3 learners 4')
+    expect(formatConfig(simple(confState({ learners: [4] }), [addLearner(4)]).config)).toBe(
+      '1 2 3 learners 4',
+    )
   })
 
   test.each([
@@ -101,10 +103,10 @@ describe('entering a joint configuration (thesis §4.3)', () => {
     ['can promote a node from learnersNext', [addLearner(3), add(3)], '1 2 3 & 1 2 3', []],
     ['adds a new learner immediately', [addLearner(4)], '1 2 3 & 1 2 3 learners 4', [4]],
     ['accepts an empty list of changes', [], '1 2 3 & 1 2 3', []],
-    ['does not mark a re-added outgoing voter as fresh', [remove(3), add(3)], '1 2 3 & 1 2 3', []],
+    ['keeps the progress of a re-added outgoing voter', [remove(3), add(3)], '1 2 3 & 1 2 3', []],
   ])('%s', (_, changes, config, fresh) => {
     const step = enterJoint(confState(), changes, false)
-    expect(show(step.config)).toBe(config)
+    expect(formatConfig(step.config)).toBe(config)
     expect([...step.fresh]).toEqual(fresh)
   })
 
@@ -125,7 +127,7 @@ describe('entering a joint configuration (thesis §4.3)', () => {
 describe('leaving a joint configuration (thesis §4.3)', () => {
   test('drops the outgoing voters and turns learnersNext into learners', () => {
     const step = leaveJoint(confState({ ...joint, learners: [9] }))
-    expect(show(step.config)).toBe('1 2 4 learners 3 9')
+    expect(formatConfig(step.config)).toBe('1 2 4 learners 3 9')
     expect(step.fresh.size).toBe(0)
   })
 
@@ -147,14 +149,14 @@ describe('changeConfig', () => {
     ['enters joint for an empty explicit change', v2('explicit'), '1 2 3 & 1 2 3'],
     ['ignores a vetoed V1 change', { version: 1, type: 'AddNode', nodeId: 0, context: null }, '1 2 3'],
   ] as const)('%s', (_, change, config) => {
-    expect(show(changeConfig(confState(), change).config)).toBe(config)
+    expect(formatConfig(changeConfig(confState(), change).config)).toBe(config)
   })
 
   test.each([
     ['a null change', null],
     ['an empty auto change', v2('auto')],
   ])('%s leaves a joint configuration', (_, change) => {
-    expect(show(changeConfig(joint, change).config)).toBe('1 2 4 learners 3')
+    expect(formatConfig(changeConfig(joint, change).config)).toBe('1 2 4 learners 3')
     expect(() => changeConfig(confState(), change)).toThrow(expect.objectContaining({ rule: 'not-joint' }))
   })
 
@@ -197,23 +199,23 @@ function tryStep(config: ConfState, { kind, changes, autoLeave }: Step) {
 }
 
 /** Returns whether `voters` form a quorum. */
-function wins(config: ConfState, voters: readonly number[]): boolean {
+function isQuorum(config: ConfState, voters: readonly number[]): boolean {
   const votes = new Map(voters.map((id) => [id, true]))
   return jointVote({ incoming: config.voters, outgoing: config.votersOutgoing }, votes) === 'won'
 }
 
 /** Returns the minimal quorums. */
-function quorums(config: ConfState): number[][] {
+function minimalQuorums(config: ConfState): number[][] {
   const groups = Array.from({ length: 2 ** servers.length }, (_, bits) =>
     servers.filter((_id, i) => (bits >> i) & 1),
   )
-  const winning = groups.filter((ids) => wins(config, ids))
-  return winning.filter((ids) =>
+  const allQuorums = groups.filter((ids) => isQuorum(config, ids))
+  return allQuorums.filter((ids) =>
     ids.every(
-      (left) =>
-        !wins(
+      (omitted) =>
+        !isQuorum(
           config,
-          ids.filter((id) => id !== left),
+          ids.filter((id) => id !== omitted),
         ),
     ),
   )
@@ -246,9 +248,9 @@ test('quorums of consecutive configurations intersect (thesis §4.1, thesis §4.
       for (const step of steps) {
         const next = tryStep(config, step)?.config ?? config
         if (JSON.stringify(next) !== JSON.stringify(config)) changed++
-        const after = quorums(next)
-        for (const old of quorums(config))
-          expect(after.every((ids) => ids.some((id) => old.includes(id)))).toBe(true)
+        const newQuorums = minimalQuorums(next)
+        for (const oldQuorum of minimalQuorums(config))
+          expect(newQuorums.every((ids) => ids.some((id) => oldQuorum.includes(id)))).toBe(true)
         config = next
       }
     }),
@@ -257,7 +259,7 @@ test('quorums of consecutive configurations intersect (thesis §4.1, thesis §4.
   expect(changed).toBeGreaterThan(20)
 })
 
-test('enterJoint marks exactly the new members as fresh', () => {
+test('enterJoint creates progress for exactly the new members', () => {
   fc.assert(
     fc.property(anyStart, fc.array(anyChange, { maxLength: 4 }), (config, changes) => {
       const next = tryStep(config, { kind: 'enter', changes, autoLeave: false })
@@ -271,10 +273,10 @@ test('enterJoint marks exactly the new members as fresh', () => {
 test('any configuration can be reached from any other through a joint one (thesis §4.3)', () => {
   fc.assert(
     fc.property(anyStart, anyStart, (from, to) => {
-      const leaves = from.voters.filter((id) => !to.voters.includes(id))
+      const removed = from.voters.filter((id) => !to.voters.includes(id))
       const changes = [
         ...to.voters.map((nodeId) => ({ type: 'AddNode', nodeId }) as const),
-        ...leaves.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
+        ...removed.map((nodeId) => ({ type: 'RemoveNode', nodeId }) as const),
       ]
       expect(leaveJoint(enterJoint(from, changes, true).config).config).toEqual(to)
     }),

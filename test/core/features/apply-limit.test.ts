@@ -12,7 +12,7 @@ const entries = entriesOf(
   2,
 )
 const entryBytes = entrySize(entries[0] ?? expect.unreachable())
-const committed = msgApp([2, 1, 1], { entries, commit: 11 })
+const committedAppend = msgApp([2, 1, 1], { entries, commit: 11 })
 
 /** Processes the next Ready of node 1 and returns the indexes of its committed entries. */
 function nextBatch(c: Cluster): readonly number[] {
@@ -23,7 +23,7 @@ function nextBatch(c: Cluster): readonly number[] {
 
 test('committed entries are split across Readys by size', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 4 * entryBytes })
-  c.step(committed)
+  c.step(committedAppend)
 
   expect([nextBatch(c), nextBatch(c), nextBatch(c)]).toEqual([
     [2, 3, 4, 5],
@@ -35,7 +35,7 @@ test('committed entries are split across Readys by size', () => {
 
 test('an entry larger than the limit is delivered alone', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 1 })
-  c.step(committed)
+  c.step(committedAppend)
 
   const batches = []
   while (c.node(1).hasReady()) batches.push(nextBatch(c))
@@ -46,7 +46,7 @@ test('an entry larger than the limit is delivered alone', () => {
 test('with asynchronous writes, the limit covers all unapplied Readys', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 4 * entryBytes, asyncStorageWrites: true })
   c.stalled(1).add('applies')
-  c.step(committed)
+  c.step(committedAppend)
   c.stabilize(1)
 
   c.step(msgApp([2, 1, 1], { prevLogIndex: 11, entries: entriesOf([1], 12), commit: 12 }))
@@ -90,7 +90,7 @@ test('the limit delays applying but not committing', () => {
 test('a snapshot supersedes committed entries that have not been delivered', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 4 * entryBytes })
   const { confState } = c.status(1)
-  c.step(committed)
+  c.step(committedAppend)
   expect(nextBatch(c)).toEqual([2, 3, 4, 5])
 
   c.step({

@@ -11,12 +11,12 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message, msgApp, msgHeartbeat, msgSnap, msgVote } from '../../support/messages.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
-const async = { asyncStorageWrites: true } as const
+const asyncWrites = { asyncStorageWrites: true } as const
 
 test('the next Ready is available without advance()', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.elect(1)
   c.propose(1, 'a')
   const first = c.node(1).ready()
@@ -30,7 +30,7 @@ test('the next Ready is available without advance()', () => {
 })
 
 test('append and vote responses are attached to the storage write', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.step(msgApp([2, 1, 1], { entries: entriesOf([1], 2) }))
   c.step(msgVote([3, 1, 2], { lastLogIndex: 2 }))
 
@@ -45,7 +45,7 @@ test('append and vote responses are attached to the storage write', () => {
 })
 
 test('a follower responds to heartbeats while its disk is stalled', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.elect(1)
   c.stalled(2).add('appends')
   c.propose(1, 'x')
@@ -60,7 +60,7 @@ test('a follower responds to heartbeats while its disk is stalled', () => {
 })
 
 test('a candidate sends vote requests only after persisting its term and vote', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.stalled(1).add('appends')
   c.node(1).campaign()
   c.stabilize()
@@ -76,7 +76,7 @@ test('a candidate sends vote requests only after persisting its term and vote', 
 })
 
 test('requestVotesBeforePersist sends vote requests early, but the candidate’s own vote waits for the write', () => {
-  const c = new Cluster({ ...async, voters: 3, requestVotesBeforePersist: true })
+  const c = new Cluster({ ...asyncWrites, voters: 3, requestVotesBeforePersist: true })
   c.stalled(1).add('appends')
   c.node(1).campaign()
   c.partition([1, 2])
@@ -92,7 +92,7 @@ test('requestVotesBeforePersist sends vote requests early, but the candidate’s
 })
 
 test('pre-vote requests do not wait for the disk', () => {
-  const c = new Cluster({ ...async, preVote: true })
+  const c = new Cluster({ ...asyncWrites, preVote: true })
   c.stalled(1).add('appends')
 
   c.node(1).campaign()
@@ -102,7 +102,7 @@ test('pre-vote requests do not wait for the disk', () => {
 })
 
 test('a storage response from a previous term does not mark entries stable; the next response does', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.stalled(1).add('appends')
   c.step(msgApp([2, 1, 1], { entries: entriesOf([1, 1], 2), commit: 3 }))
   c.stabilize(1)
@@ -120,24 +120,24 @@ test('a storage response from a previous term does not mark entries stable; the 
 })
 
 test('ABA: an entry that is overwritten and appended again is stable only after its second write', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.stalled(1).add('appends')
-  const [first, other] = [entriesOf([1], 2), entriesOf([2], 2)]
+  const [first, conflicting] = [entriesOf([1], 2), entriesOf([2], 2)]
   c.step(msgApp([2, 1, 1], { entries: first }))
   c.stabilize(1)
-  c.step(msgApp([3, 1, 2], { entries: other }))
+  c.step(msgApp([3, 1, 2], { entries: conflicting }))
   c.stabilize(1)
   c.step(msgApp([2, 1, 3], { entries: [...first, ...entriesOf([3], 3)], commit: 2 }))
   c.stabilize(1)
 
-  const durable = []
+  const stateAfterWrites = []
   for (let i = 0; i < 3; i++) {
     c.processAppend(1)
     c.stabilize(1)
-    durable.push([c.terms(1).join(), c.applied(1).join()])
+    stateAfterWrites.push([c.terms(1).join(), c.applied(1).join()])
   }
 
-  expect(durable).toEqual([
+  expect(stateAfterWrites).toEqual([
     ['1', ''],
     ['2', ''],
     ['1,3', '2@1'],
@@ -145,7 +145,7 @@ test('ABA: an entry that is overwritten and appended again is stable only after 
 })
 
 test('a storage response for an entry that was replaced in the same term does not mark the replacement stable', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.stalled(1).add('appends')
   c.step(msgApp([2, 1, 1], { entries: entriesOf([1, 1], 2) }))
   c.stabilize(1)
@@ -169,7 +169,7 @@ test('a storage response for an entry that was replaced in the same term does no
 })
 
 test('no entries are applied until the append queue has installed a pending snapshot', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   const { confState } = c.status(1)
   c.stalled(1).add('appends')
   c.step(msgSnap([2, 1, 3], { index: 9, term: 3, confState, data: bytes('["state"]') }))
@@ -185,7 +185,7 @@ test('no entries are applied until the append queue has installed a pending snap
 })
 
 test('a storage response from a previous term still completes a snapshot', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   const { confState } = c.status(1)
   c.stalled(1).add('appends')
   c.step(msgSnap([2, 1, 3], { index: 9, term: 3, confState, data: bytes('["state"]') }))
@@ -198,7 +198,7 @@ test('a storage response from a previous term still completes a snapshot', () =>
 })
 
 test('committed entries are delivered once even if the apply queue is stalled', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.elect(1)
   c.stalled(1).add('applies')
   for (const command of 'abc') {
@@ -214,7 +214,7 @@ test('committed entries are delivered once even if the apply queue is stalled', 
 })
 
 test('a crash loses queued writes and keeps completed ones', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   c.elect(1)
   c.stalled(2).add('appends')
   for (const command of 'abc') {
@@ -233,7 +233,7 @@ test('a crash loses queued writes and keeps completed ones', () => {
 })
 
 test('a storage response from a peer is rejected', () => {
-  const c = new Cluster(async)
+  const c = new Cluster(asyncWrites)
   const forged = { type: 'MsgStorageAppendResp', to: 1, term: 0, lastEntry: null, snapshot: null, commit: 0 }
 
   expect(() => c.node(1).step({ ...forged, from: 2 } as never)).toThrow(/own AppendThread/)
@@ -258,8 +258,8 @@ test('a removed leader accepts its own acknowledgments', () => {
   c.processApply(1)
   expect(c.status(1).confState.voters).toEqual([2, 3])
 
-  const own = storageAppend?.responses.find((m) => m.type === 'MsgAppResp') ?? expect.unreachable()
-  expect(() => c.node(1).step(own)).not.toThrow()
+  const selfAck = storageAppend?.responses.find((m) => m.type === 'MsgAppResp') ?? expect.unreachable()
+  expect(() => c.node(1).step(selfAck)).not.toThrow()
 })
 
 // A node that won before persisting its term could send entries, crash, and win the same term again.
@@ -348,22 +348,22 @@ test('a storage response for a snapshot that was never in a Ready is rejected', 
 })
 
 test('a persisted snapshot supersedes unapplied configuration changes before its response is stepped', () => {
-  const solo = new Solo(async)
+  const testNode = new TestNode(asyncWrites)
   const change: Entry = { type: 'EntryConfChange', term: 1, index: 2, change: confChange('AddNode', 4) }
-  solo.node.step(message('MsgApp', { entries: [change], commit: 2 }))
-  const written = solo.node.ready().storageAppend as MsgStorageAppend
-  solo.storage.append(written)
-  for (const m of written.responses) if (m.type === 'MsgStorageAppendResp') solo.node.step(m)
-  const waiting = solo.node.ready().storageApply as MsgStorageApply
-  solo.node.step(message('MsgSnap', { snapshot: snapshotAt(10, 1) }))
-  const snapshot = solo.node.ready().storageAppend as MsgStorageAppend
-  expect(() => waiting.responses.forEach((m) => solo.node.step(m))).toThrow(
+  testNode.node.step(message('MsgApp', { entries: [change], commit: 2 }))
+  const entryWrite = testNode.node.ready().storageAppend as MsgStorageAppend
+  testNode.storage.append(entryWrite)
+  for (const m of entryWrite.responses) if (m.type === 'MsgStorageAppendResp') testNode.node.step(m)
+  const pendingApply = testNode.node.ready().storageApply as MsgStorageApply
+  testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(10, 1) }))
+  const snapshot = testNode.node.ready().storageAppend as MsgStorageAppend
+  expect(() => pendingApply.responses.forEach((m) => testNode.node.step(m))).toThrow(
     /change at index 2 was not applied/,
   )
 
-  solo.storage.append(snapshot)
+  testNode.storage.append(snapshot)
 
-  for (const m of waiting.responses) solo.node.step(m)
-  for (const m of snapshot.responses) if (m.type === 'MsgStorageAppendResp') solo.node.step(m)
-  expect(solo.node.status().applied).toBe(10)
+  for (const m of pendingApply.responses) testNode.node.step(m)
+  for (const m of snapshot.responses) if (m.type === 'MsgStorageAppendResp') testNode.node.step(m)
+  expect(testNode.node.status().applied).toBe(10)
 })

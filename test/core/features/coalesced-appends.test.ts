@@ -9,7 +9,7 @@ const sentTo = (c: Cluster, to: number) =>
   c.sentOf('MsgApp', (m) => m.to === to).map((m) => [commands(m.entries).join(''), m.commit])
 
 /** Commits one command per letter on node 1, and stops before the Ready that reports the commit. */
-function commit(c: Cluster, letters: string): void {
+function electAndCommit(c: Cluster, letters: string): void {
   c.elect(1)
   for (const command of letters) c.propose(1, command)
   c.process(1)
@@ -86,7 +86,7 @@ test('a new commit index without new entries is sent once, in an empty append', 
 
 test('the commit index is delayed by one Ready so that a follow-up proposal can carry it', () => {
   const c = new Cluster()
-  commit(c, 'a')
+  electAndCommit(c, 'a')
 
   // The application proposes again in response to the applied entry.
   c.process(1)
@@ -100,7 +100,7 @@ test('the commit index is delayed by one Ready so that a follow-up proposal can 
 
 test('the commit index is delayed by only one Ready, even if applying takes several', () => {
   const c = new Cluster({ maxCommittedSizePerReady: 1 })
-  commit(c, 'abcd')
+  electAndCommit(c, 'abcd')
 
   c.process(1)
   expect(sentTo(c, 2)).toEqual([])

@@ -9,7 +9,7 @@ const preVoteAndCheckQuorum = { preVote: true, checkQuorum: true } as const
 const oneEntryPerMessage = { maxSizePerMsg: 0, coalesceAppends: false } as const
 
 /** A vote request from node 2 in term 2, which reports entry 3 as committed. */
-const requestOfNode2 = {
+const voteRequestFields = {
   from: 2,
   term: 2,
   lastLogIndex: 3,
@@ -123,7 +123,7 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
       expect(c.term(3)).toBeGreaterThan(2)
 
       c.step({
-        ...requestOfNode2,
+        ...voteRequestFields,
         type,
         to: 3,
       })
@@ -160,7 +160,7 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
     },
   )
 
-  test('the reported commit is ignored unless it matches an uncommitted local entry', () => {
+  test('a commit index in a vote response is ignored unless it matches an uncommitted local entry', () => {
     const c = partiallyAppliedRemoval({})
     c.node(3).campaign()
     c.stabilize(3)
@@ -179,7 +179,7 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
     c.stabilize()
 
     c.step({
-      ...requestOfNode2,
+      ...voteRequestFields,
       type: 'MsgPreVote',
       to: 1,
     })

@@ -2,7 +2,7 @@ import { seededRandom } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { message } from '../../support/messages.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
 function newCluster(voters: number): Cluster {
   return new Cluster({
@@ -54,51 +54,51 @@ describe('an applied configuration survives power loss, so removed servers can b
 
 // A storage may skip an empty write, which would leave the commit index from the previous Ready unsynced.
 test('the Ready that delivers a configuration change repeats the hard state with mustSync', () => {
-  const solo = new Solo({ maxCommittedSizePerReady: 1 }).elect().acknowledge()
-  solo.node.propose(new Uint8Array(10))
-  solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 3 })
-  solo.stabilize()
-  solo.node.step(message('MsgAppResp', { match: 4, session: 2 }))
+  const testNode = new TestNode({ maxCommittedSizePerReady: 1 }).elect().acknowledge()
+  testNode.node.propose(new Uint8Array(10))
+  testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 3 })
+  testNode.stabilize()
+  testNode.node.step(message('MsgAppResp', { match: 4, session: 2 }))
 
-  const first = solo.node.ready()
+  const first = testNode.node.ready()
   expect(first).toMatchObject({ mustSync: false, hardState: { commit: 4 }, committedEntries: [{ index: 3 }] })
-  solo.handleReady(first)
-  const second = solo.node.ready()
+  testNode.handleReady(first)
+  const second = testNode.node.ready()
   expect(second).toMatchObject({ mustSync: true, hardState: { commit: 4 }, committedEntries: [{ index: 4 }] })
 })
 
 describe('with asynchronous writes', () => {
   test('a configuration change and later entries are delivered only after the commit index is persisted', () => {
-    const solo = new Solo({ asyncStorageWrites: true }).elect().acknowledge()
-    solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
-    solo.stabilize()
-    solo.node.propose(new Uint8Array(1))
-    solo.stabilize()
-    solo.node.step(message('MsgAppResp', { match: 4, session: 2 }))
+    const testNode = new TestNode({ asyncStorageWrites: true }).elect().acknowledge()
+    testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
+    testNode.stabilize()
+    testNode.node.propose(new Uint8Array(1))
+    testNode.stabilize()
+    testNode.node.step(message('MsgAppResp', { match: 4, session: 2 }))
 
-    const { storageAppend, storageApply } = solo.node.ready()
+    const { storageAppend, storageApply } = testNode.node.ready()
 
     expect(storageApply).toBeNull()
     expect(storageAppend).toMatchObject({ hardState: { commit: 4 }, mustSync: true })
-    const done = storageAppend?.responses.find(({ type }) => type === 'MsgStorageAppendResp')
-    expect(done).toMatchObject({ commit: 4 })
-    expect(solo.node.hasReady()).toBe(false)
+    const appendResponse = storageAppend?.responses.find(({ type }) => type === 'MsgStorageAppendResp')
+    expect(appendResponse).toMatchObject({ commit: 4 })
+    expect(testNode.node.hasReady()).toBe(false)
 
-    solo.storage.append(storageAppend ?? expect.unreachable())
-    solo.node.step(done ?? expect.unreachable())
-    expect(solo.node.ready().storageApply?.entries.map(({ index }) => index)).toEqual([3, 4])
+    testNode.storage.append(storageAppend ?? expect.unreachable())
+    testNode.node.step(appendResponse ?? expect.unreachable())
+    expect(testNode.node.ready().storageApply?.entries.map(({ index }) => index)).toEqual([3, 4])
   })
 
   test('a change whose commit index is already persisted is delivered immediately after a restart', () => {
-    const solo = new Solo({ asyncStorageWrites: true }).elect().acknowledge()
-    solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
-    solo.stabilize()
-    solo.node.step(message('MsgAppResp', { match: 3, session: 2 }))
-    solo.storage.append(solo.node.ready().storageAppend ?? expect.unreachable())
+    const testNode = new TestNode({ asyncStorageWrites: true }).elect().acknowledge()
+    testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
+    testNode.stabilize()
+    testNode.node.step(message('MsgAppResp', { match: 3, session: 2 }))
+    testNode.storage.append(testNode.node.ready().storageAppend ?? expect.unreachable())
 
-    const again = new Solo({ asyncStorageWrites: true, storage: solo.storage })
+    const restarted = new TestNode({ asyncStorageWrites: true, storage: testNode.storage })
 
-    expect(again.node.ready().storageApply?.entries.at(-1)).toMatchObject({
+    expect(restarted.node.ready().storageApply?.entries.at(-1)).toMatchObject({
       type: 'EntryConfChange',
       index: 3,
     })
@@ -106,15 +106,15 @@ describe('with asynchronous writes', () => {
 })
 
 test('a storage response is rejected if the commit index of a change was not persisted', () => {
-  const solo = new Solo({ asyncStorageWrites: true }).elect().acknowledge()
-  solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
-  solo.stabilize()
-  solo.node.step(message('MsgAppResp', { match: 3, session: 2 }))
-  const { storageAppend } = solo.node.ready()
-  const done = storageAppend?.responses.find(({ type }) => type === 'MsgStorageAppendResp')
+  const testNode = new TestNode({ asyncStorageWrites: true }).elect().acknowledge()
+  testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
+  testNode.stabilize()
+  testNode.node.step(message('MsgAppResp', { match: 3, session: 2 }))
+  const { storageAppend } = testNode.node.ready()
+  const appendResponse = storageAppend?.responses.find(({ type }) => type === 'MsgStorageAppendResp')
 
-  expect(() => solo.node.step(done ?? expect.unreachable())).toThrow(
+  expect(() => testNode.node.step(appendResponse ?? expect.unreachable())).toThrow(
     expect.objectContaining({ code: 'ERR_READY_MISUSE' }),
   )
-  expect(solo.node.hasReady()).toBe(false)
+  expect(testNode.node.hasReady()).toBe(false)
 })

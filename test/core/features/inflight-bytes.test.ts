@@ -16,7 +16,7 @@ function electedCluster(maxInflightBytes: number, options = {}): Cluster {
 }
 
 const inflight = (c: Cluster) => c.progress(1, 2)?.inflight
-const sentTo2 = (c: Cluster) =>
+const indexesSentToNode2 = (c: Cluster) =>
   c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0).map(({ prevLogIndex }) => prevLogIndex + 1)
 
 test('maxInflightBytes limits the payload bytes in flight', () => {
@@ -25,7 +25,7 @@ test('maxInflightBytes limits the payload bytes in flight', () => {
   for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
   c.stabilize()
 
-  expect(sentTo2(c)).toEqual([3, 4, 5])
+  expect(indexesSentToNode2(c)).toEqual([3, 4, 5])
   expect(inflight(c)).toEqual({ count: 3, bytes: 300, full: true })
 })
 
@@ -35,7 +35,7 @@ test('the last message in the window may exceed the limit', () => {
   for (let i = 0; i < 10; i++) c.propose(1, hundredBytes)
   c.stabilize()
 
-  expect(sentTo2(c)).toEqual([3, 4, 5])
+  expect(indexesSentToNode2(c)).toEqual([3, 4, 5])
   expect(inflight(c)).toEqual({ count: 3, bytes: 300, full: true })
 })
 
@@ -47,7 +47,7 @@ test('an acknowledgment frees the bytes that it covers', () => {
   c.step(msgAppResp([2, 1, 1], 4))
   c.stabilize()
 
-  expect(sentTo2(c)).toEqual([3, 4, 5, 6, 7])
+  expect(indexesSentToNode2(c)).toEqual([3, 4, 5, 6, 7])
   expect(inflight(c)).toEqual({ count: 3, bytes: 300, full: true })
 })
 
@@ -57,20 +57,20 @@ test('empty entries are limited only by maxInflightMsgs', () => {
   for (let i = 0; i < 20; i++) c.propose(1, '')
   c.stabilize()
 
-  expect(sentTo2(c).length).toBe(8)
+  expect(indexesSentToNode2(c).length).toBe(8)
   expect(inflight(c)).toEqual({ count: 8, bytes: 0, full: true })
 })
 
 test('the window is full when either the message limit or the byte limit is reached', () => {
-  const byNumber = electedCluster(1000, { maxInflightMsgs: 2 })
-  const byBytes = electedCluster(100, { maxInflightMsgs: 8 })
-  for (const c of [byNumber, byBytes]) {
+  const countLimited = electedCluster(1000, { maxInflightMsgs: 2 })
+  const byteLimited = electedCluster(100, { maxInflightMsgs: 8 })
+  for (const c of [countLimited, byteLimited]) {
     for (let i = 0; i < 5; i++) c.propose(1, hundredBytes)
     c.stabilize()
   }
 
-  expect(inflight(byNumber)).toEqual({ count: 2, bytes: 200, full: true })
-  expect(inflight(byBytes)).toEqual({ count: 1, bytes: 100, full: true })
+  expect(inflight(countLimited)).toEqual({ count: 2, bytes: 200, full: true })
+  expect(inflight(byteLimited)).toEqual({ count: 1, bytes: 100, full: true })
 })
 
 test('with a full window, each heartbeat response triggers one empty append to detect loss', () => {

@@ -27,21 +27,21 @@ test('entries are split into messages of at most maxSizePerMsg bytes', () => {
 })
 
 test('maxSizePerMsg is an inclusive limit on the encoded size', () => {
-  const measure = electedCluster(1 << 20)
-  measure.propose(1, kilobyte)
-  measure.stabilize()
-  const [message] = measure.sentOf('MsgApp', (m) => m.entries.length === 1)
-  const two = 2 * sizeOf(message?.entries ?? [])
+  const sampleCluster = electedCluster(1 << 20)
+  sampleCluster.propose(1, kilobyte)
+  sampleCluster.stabilize()
+  const [message] = sampleCluster.sentOf('MsgApp', (m) => m.entries.length === 1)
+  const twoEntriesSize = 2 * sizeOf(message?.entries ?? [])
 
-  for (const [limit, sizes] of [
-    [two, [2, 2]],
-    [two - 1, [1, 1, 1, 1]],
+  for (const [limit, entryCounts] of [
+    [twoEntriesSize, [2, 2]],
+    [twoEntriesSize - 1, [1, 1, 1, 1]],
   ] as const) {
     const c = electedCluster(limit)
     for (let i = 0; i < 4; i++) c.propose(1, kilobyte)
     c.stabilize()
     const messages = c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0)
-    expect(messages.map(({ entries }) => entries.length)).toEqual(sizes)
+    expect(messages.map(({ entries }) => entries.length)).toEqual(entryCounts)
   }
 })
 
@@ -75,8 +75,8 @@ test('maxSizePerMsg Infinity sends the whole backlog in one message', () => {
   c.tick(1)
   c.stabilize()
 
-  const catchingUp = c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0)
-  expect(catchingUp.at(-1)?.entries.length).toBe(500)
+  const appends = c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0)
+  expect(appends.at(-1)?.entries.length).toBe(500)
   expect(c.applied(2).length).toBe(500)
 })
 

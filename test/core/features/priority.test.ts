@@ -28,14 +28,14 @@ test('a voter rejects a lower-priority candidate with an equal log', () => {
 })
 
 test.each([
-  { own: 5, candidate: 5, granted: true },
-  { own: 5, candidate: 6, granted: true },
-  { own: -1, candidate: 0, granted: true },
-  { own: 0, candidate: -1, granted: false },
+  { voterPriority: 5, candidate: 5, granted: true },
+  { voterPriority: 5, candidate: 6, granted: true },
+  { voterPriority: -1, candidate: 0, granted: true },
+  { voterPriority: 0, candidate: -1, granted: false },
 ])(
-  'with equal logs, voter priority $own and candidate priority $candidate, granted is $granted',
-  ({ own, candidate, granted }) => {
-    const c = new Cluster(withPriorities(own))
+  'priority decides between equal logs: voter $voterPriority, candidate $candidate, granted: $granted',
+  ({ voterPriority, candidate, granted }) => {
+    const c = new Cluster(withPriorities(voterPriority))
 
     c.step(msgVote([2, 1, 1], { priority: candidate }))
     c.stabilize(1)

@@ -57,12 +57,12 @@ test('with disableProposalForwarding, a follower drops proposals and reports the
 test('a former leader forwards a proposal again and keeps the original sender', () => {
   const c = new Cluster()
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgProp')
+  const delayed = c.hold((m) => m.type === 'MsgProp')
   c.propose(3, 'x')
   c.process(3)
   c.elect(2)
 
-  late.release()
+  delayed.release()
   c.stabilize()
 
   expect(c.sentOf('MsgProp').map(({ from, to }) => [from, to])).toEqual([
@@ -83,13 +83,13 @@ test('step() reports a forwarded proposal as dropped if there is no leader', () 
 test('a delayed proposal is appended in the term in which it arrives', () => {
   const c = new Cluster()
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgProp')
+  const delayed = c.hold((m) => m.type === 'MsgProp')
   c.propose(3, 'x')
   c.process(3)
   c.elect(2)
   c.elect(1)
 
-  late.release()
+  delayed.release()
   c.stabilize()
 
   expect(c.entries(1).at(-1)).toMatchObject({ term: 3, data: bytes('x') })

@@ -4,10 +4,10 @@ import { Cluster } from '../../support/cluster.ts'
 import { confChangeV2 } from '../../support/entries.ts'
 import { msgPreVote, msgVote } from '../../support/messages.ts'
 
-const lease = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
+const leaseOptions = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
 
 test('each heartbeat round has a sequence number that the responses echo', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.sent = []
 
@@ -18,24 +18,24 @@ test('each heartbeat round has a sequence number that the responses echo', () =>
 })
 
 test('a delayed heartbeat response does not extend the lease', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgHeartbeatResp')
+  const delayed = c.hold((m) => m.type === 'MsgHeartbeatResp')
   c.tick(1)
   c.stabilize()
 
   // The responses to the heartbeat of tick 1 arrive at tick 10, when the followers may vote again.
   c.tick(1, 9)
-  for (const m of late.messages) c.step(m)
+  for (const m of delayed.messages) c.step(m)
   c.read(1, 'r')
   c.process(1)
 
-  expect(late.messages.length).toBe(2)
+  expect(delayed.messages.length).toBe(2)
   expect(c.reads(1)).toEqual([])
 })
 
 test('the lease starts at the newest round acknowledged by a majority', () => {
-  const c = new Cluster({ ...lease, voters: 5 })
+  const c = new Cluster({ ...leaseOptions, voters: 5 })
   c.elect(1)
   c.drop((m) => m.from === 4 || m.from === 5)
   c.tick(1)
@@ -57,7 +57,7 @@ test('the lease starts at the newest round acknowledged by a majority', () => {
 })
 
 test('a new leader has no lease until its first heartbeat round is acknowledged', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   const held = c.hold((m) => m.type === 'MsgHeartbeatResp')
 
@@ -71,7 +71,7 @@ test('a new leader has no lease until its first heartbeat round is acknowledged'
 })
 
 test('a lease read waits until the leader has committed an entry in its term', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   const held = c.hold((m) => m.type === 'MsgAppResp')
   c.elect(2)
@@ -88,7 +88,7 @@ test('a lease read waits until the leader has committed an entry in its term', (
 })
 
 test('after sending MsgTimeoutNow a leader confirms reads by quorum, even if the transfer is aborted', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.tick(1)
   c.stabilize()
@@ -108,7 +108,7 @@ test('after sending MsgTimeoutNow a leader confirms reads by quorum, even if the
 })
 
 test('a transfer keeps the lease until MsgTimeoutNow is sent', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.partition([1, 2], [3])
   c.propose(1, 'x')
@@ -125,7 +125,7 @@ test('a transfer keeps the lease until MsgTimeoutNow is sent', () => {
 })
 
 test('a lease in a joint configuration needs both majorities', () => {
-  const c = new Cluster({ ...lease, voters: 3, learners: [4, 5, 6] })
+  const c = new Cluster({ ...leaseOptions, voters: 3, learners: [4, 5, 6] })
   c.elect(1)
   const added = [4, 5, 6].map((id) => ['AddNode', id] as const)
   c.proposeChange(1, confChangeV2('explicit', ...added, ['RemoveNode', 2], ['RemoveNode', 3]))
@@ -133,7 +133,7 @@ test('a lease in a joint configuration needs both majorities', () => {
   c.stabilize()
   c.tick(1)
   c.stabilize()
-  c.read(1, 'old half')
+  c.read(1, 'old majority only')
   c.process(1)
   expect(c.reads(1)).toEqual([])
 
@@ -142,11 +142,11 @@ test('a lease in a joint configuration needs both majorities', () => {
   c.stabilize()
   c.read(1, 'both')
   c.process(1)
-  expect(c.reads(1)).toEqual(['old half@3', 'both@3'])
+  expect(c.reads(1)).toEqual(['old majority only@3', 'both@3'])
 })
 
 test('a restarted node ignores vote and pre-vote requests for an election timeout', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.crash(2)
   c.restart(2)
@@ -171,7 +171,7 @@ test('a restarted node ignores vote and pre-vote requests for an election timeou
 })
 
 test('a restarted node still votes in a transfer election', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.crash(2)
   c.restart(2)
@@ -183,7 +183,7 @@ test('a restarted node still votes in a transfer election', () => {
 })
 
 test('a single voter reads immediately, but needs heartbeats once a second voter joins', () => {
-  const c = new Cluster({ ...lease, voters: 1 })
+  const c = new Cluster({ ...leaseOptions, voters: 1 })
   c.elect(1)
   c.read(1, 'alone')
   c.process(1)
@@ -200,7 +200,7 @@ test('a single voter reads immediately, but needs heartbeats once a second voter
 
 // A message with a higher term (here a delayed pre-vote rejection) clears `leader`, so the lease cannot depend on that field.
 test('a follower honors a lease that it confirmed, even after seeing a higher term', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.drop((m) => Math.min(m.from, m.to) === 1 && Math.max(m.from, m.to) === 3)
   const stopDropping = c.drop((m) => m.from === 1)
@@ -232,7 +232,7 @@ test('a follower honors a lease that it confirmed, even after seeing a higher te
 })
 
 test('campaign() does not break the lease that this node has confirmed', () => {
-  const c = new Cluster(lease)
+  const c = new Cluster(leaseOptions)
   c.elect(1)
   c.partition([1, 2], [3])
   c.tick(3, 10)

@@ -144,7 +144,7 @@ test('promotion and demotion keep the session and progress', () => {
 test('removing and re-adding a member in one change starts a new session unless it is an outgoing voter', () => {
   const c = new Cluster({ voters: 3, learners: [4] })
   c.elect(1)
-  const [voter, learner] = [sessionOf(c, 3), sessionOf(c, 4)]
+  const [voterSession, learnerSession] = [sessionOf(c, 3), sessionOf(c, 4)]
   c.drop((m) => m.to === 4)
 
   c.proposeChange(
@@ -153,8 +153,8 @@ test('removing and re-adding a member in one change starts a new session unless 
   )
   c.stabilize()
 
-  expect(sessionOf(c, 3)).toBe(voter)
-  expect(sessionOf(c, 4)).toBeGreaterThan(learner)
+  expect(sessionOf(c, 3)).toBe(voterSession)
+  expect(sessionOf(c, 4)).toBeGreaterThan(learnerSession)
   expect(c.progress(1, 4)).toMatchObject({ match: 0 })
 })
 

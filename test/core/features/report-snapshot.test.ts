@@ -5,7 +5,7 @@ import { confChange } from '../../support/entries.ts'
 import { msgAppResp, msgSnap } from '../../support/messages.ts'
 
 /** Returns a cluster in which node 1 has sent node 3 a snapshot at index 7, and the message was lost. */
-function snapshotLost(): Cluster {
+function clusterWithLostSnapshot(): Cluster {
   const c = new Cluster()
   c.elect(1)
   c.partition([1, 2], [3])
@@ -23,7 +23,7 @@ function snapshotLost(): Cluster {
 }
 
 test('a leader sends only heartbeats while a snapshot is in flight', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
 
   c.propose(1, 'x')
   c.run(5, [1])
@@ -32,7 +32,7 @@ test('a leader sends only heartbeats while a snapshot is in flight', () => {
 })
 
 test('after a reported failure the leader resends the snapshot on the next heartbeat response', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
 
   c.node(1).reportSnapshot(3, 'failure')
   expect(c.progress(1, 3)).toMatchObject({ state: 'StateProbe', match: 2, next: 3, paused: true })
@@ -46,7 +46,7 @@ test('after a reported failure the leader resends the snapshot on the next heart
 })
 
 test('after a reported success the leader probes from the index after the snapshot', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
 
   c.node(1).reportSnapshot(3, 'finish')
 
@@ -54,7 +54,7 @@ test('after a reported success the leader probes from the index after the snapsh
 })
 
 test('the leader resends a snapshot that was wrongly reported as delivered', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
   c.node(1).reportSnapshot(3, 'finish')
 
   c.tick(1)
@@ -66,7 +66,7 @@ test('the leader resends a snapshot that was wrongly reported as delivered', () 
 })
 
 test('replication resumes when the follower acknowledges a snapshot from another source', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
   c.propose(1, 'f')
   c.stabilize()
 
@@ -87,7 +87,7 @@ test('replication resumes when the follower acknowledges a snapshot from another
 })
 
 test('an acknowledgment of a compacted index does not end StateSnapshot', () => {
-  const c = snapshotLost()
+  const c = clusterWithLostSnapshot()
 
   c.step(msgAppResp([3, 1, 1], 4, c.progress(1, 3)?.session))
 

@@ -118,14 +118,14 @@ test('replaying a change that the stored configuration already includes has no e
 
   // The state machine is older than the snapshot, so entries 3 and 4 are delivered again.
   c.restart(1, { applied: 2 })
-  const seen: number[] = []
+  const replayedIndexes: number[] = []
   c.onConfChange = (node, entry) => {
-    seen.push(entry.index)
+    replayedIndexes.push(entry.index)
     expect(node.applyConfChange(entry).voters).toEqual([1, 2, 3])
   }
   c.stabilize(1)
 
-  expect(seen).toEqual([3, 4])
+  expect(replayedIndexes).toEqual([3, 4])
 })
 
 test('a restarted node does not campaign until it has applied a committed change', () => {
@@ -184,11 +184,11 @@ test('startup rejects a gap between the snapshot and the first log entry', () =>
   const storage = MemStorage.bootstrap({ voters: [1] })
   const entries = [2, 3, 4, 5].map((index) => ({ type: 'EntryNormal', term: 1, index, data: null }) as const)
   storage.append({ hardState: { term: 1, vote: 1, commit: 5 }, entries, snapshot: null, mustSync: true })
-  const old = storage.snapshot()
+  const staleSnapshot = storage.snapshot()
   storage.createSnapshot(4, storage.confState().confState, new Uint8Array())
   storage.compact(4)
 
-  const staleReader = readerOf(storage, { snapshot: () => old })
+  const staleReader = readerOf(storage, { snapshot: () => staleSnapshot })
 
   expect(() => new RawNode({ id: 1, storage: staleReader })).toThrow(
     /returned 1 .* from snapshot\(\)\.index, but the log covers indexes 5/,

@@ -34,7 +34,7 @@ test('a leader demoted to learner steps down and keeps receiving entries', () =>
   expect(c.status(1).confState).toMatchObject({ voters: [2, 3], learners: [1] })
 })
 
-test('a removed leader stays while it is an outgoing voter of a joint configuration', () => {
+test('a removed leader remains leader while it is an outgoing voter of a joint configuration', () => {
   const c = new Cluster({ learners: [4] })
   c.elect(1)
   c.proposeChange(1, confChangeV2('explicit', ['RemoveNode', 1], ['AddNode', 4]))
@@ -60,23 +60,23 @@ test('a removed leader sends the commit index of its removal before stepping dow
   expect([2, 3].map((id) => c.status(id).commit)).toEqual([3, 3])
 })
 
-test('a removed leader drops proposals and stays until a majority knows that the removal is committed', () => {
+test('a removed leader drops proposals and steps down once a majority knows that the removal is committed', () => {
   const c = new Cluster({ voters: 5 })
   c.elect(1)
-  const isLast = (m: PeerMessage): boolean => m.type === 'MsgAppResp' && !m.reject && m.match === 4
-  const late = c.hold((m) => isLast(m) && m.from > 3)
-  const stopDropping = c.drop((m) => isLast(m) && m.from === 3)
+  const isFinalAck = (m: PeerMessage): boolean => m.type === 'MsgAppResp' && !m.reject && m.match === 4
+  const delayed = c.hold((m) => isFinalAck(m) && m.from > 3)
+  const stopDropping = c.drop((m) => isFinalAck(m) && m.from === 3)
   c.proposeChange(1, confChange('RemoveNode', 1))
   c.stabilize()
   expect([2, 3, 4, 5].map((id) => c.status(id).confState.voters.length)).toEqual([4, 4, 4, 4])
   expect([c.role(1), c.propose(1, 'x')]).toEqual(['leader', { dropped: 'removed' }])
 
   stopDropping()
-  for (const m of late.messages) c.step(m)
+  for (const m of delayed.messages) c.step(m)
   expect(c.role(1)).toBe('follower')
 })
 
-test('a removed leader stays while its final append is not delivered', () => {
+test('a removed leader does not step down until its final append is delivered', () => {
   const c = new Cluster()
   c.elect(1)
   const stopDropping = c.drop((m) => m.type === 'MsgApp' && m.commit >= 3)

@@ -131,12 +131,12 @@ test('a transfer times out if the target has an unapplied configuration change',
 test('MsgTimeoutNow from a previous term is ignored', () => {
   const c = new Cluster()
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgTimeoutNow')
+  const delayed = c.hold((m) => m.type === 'MsgTimeoutNow')
   c.node(1).transferLeadership(2)
   c.stabilize()
   c.elect(3)
 
-  late.release()
+  delayed.release()
   c.stabilize()
 
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'follower', 'leader'])

@@ -6,7 +6,7 @@ import { bytes, confChange } from '../../support/entries.ts'
 const hundredBytes = 'x'.repeat(100)
 
 /** Elects node 1, then drops all acknowledgments until `resume` is called. */
-function withoutAcks(maxUncommittedSize: number): { c: Cluster; resume: () => void } {
+function clusterWithoutAcks(maxUncommittedSize: number): { c: Cluster; resume: () => void } {
   const c = new Cluster({ maxUncommittedSize })
   c.elect(1)
   const stopDropping = c.drop((m) => m.type === 'MsgAppResp')
@@ -19,7 +19,7 @@ function withoutAcks(maxUncommittedSize: number): { c: Cluster; resume: () => vo
 }
 
 test('a leader drops proposals that would exceed maxUncommittedSize', () => {
-  const { c } = withoutAcks(250)
+  const { c } = clusterWithoutAcks(250)
 
   expect(c.propose(1, hundredBytes)).toEqual({ index: 3, term: 1 })
   expect(c.propose(1, hundredBytes)).toEqual({ index: 4, term: 1 })
@@ -29,7 +29,7 @@ test('a leader drops proposals that would exceed maxUncommittedSize', () => {
 })
 
 test('applying entries frees their quota', () => {
-  const { c, resume } = withoutAcks(250)
+  const { c, resume } = clusterWithoutAcks(250)
   for (let i = 0; i < 3; i++) c.propose(1, hundredBytes)
   c.stabilize()
 
@@ -55,14 +55,14 @@ test('committed but unapplied entries count toward the limit, so a slow state ma
 })
 
 test('a proposal of any size is accepted when nothing is uncommitted', () => {
-  const { c } = withoutAcks(10)
+  const { c } = clusterWithoutAcks(10)
 
   expect(c.propose(1, hundredBytes)).toEqual({ index: 3, term: 1 })
   expect(c.propose(1, 'x')).toEqual({ dropped: 'overloaded' })
 })
 
 test('an empty proposal is always accepted', () => {
-  const { c } = withoutAcks(10)
+  const { c } = clusterWithoutAcks(10)
   c.propose(1, hundredBytes)
 
   expect(c.propose(1, '')).toEqual({ index: 4, term: 1 })
@@ -70,7 +70,7 @@ test('an empty proposal is always accepted', () => {
 })
 
 test('a batch is accepted or dropped atomically', () => {
-  const { c } = withoutAcks(250)
+  const { c } = clusterWithoutAcks(250)
   c.propose(1, hundredBytes)
 
   expect(c.node(1).proposeBatch([bytes(hundredBytes), bytes(hundredBytes)])).toEqual({
@@ -82,14 +82,14 @@ test('a batch is accepted or dropped atomically', () => {
 })
 
 test('configuration changes count toward the limit', () => {
-  const { c } = withoutAcks(100)
+  const { c } = clusterWithoutAcks(100)
   c.propose(1, hundredBytes)
 
   expect(c.proposeChange(1, confChange('RemoveNode', 3))).toEqual({ dropped: 'overloaded' })
 })
 
 test('a new leader starts with an uncommitted size of 0', () => {
-  const { c, resume } = withoutAcks(250)
+  const { c, resume } = clusterWithoutAcks(250)
   for (let i = 0; i < 2; i++) c.propose(1, hundredBytes)
   c.stabilize()
   resume()
@@ -103,7 +103,7 @@ test('a new leader starts with an uncommitted size of 0', () => {
 })
 
 test('the leader drops a forwarded proposal that exceeds the limit', () => {
-  const { c, resume } = withoutAcks(250)
+  const { c, resume } = clusterWithoutAcks(250)
   for (let i = 0; i < 2; i++) c.propose(1, hundredBytes)
 
   expect(c.propose(2, hundredBytes)).toEqual({ forwarded: 1 })

@@ -6,8 +6,8 @@ import { Cluster } from '../../support/cluster.ts'
 import { entriesOf } from '../../support/entries.ts'
 import { msgApp, msgVote } from '../../support/messages.ts'
 
-// Bug (hashicorp/raft#661): term and vote are written separately. A crash in between pairs the new term with the old vote, so node 1 votes for
-// both node 3 and node 2 in term 2.
+// Bug (hashicorp/raft#661): term and vote are written separately. A crash in between pairs the new term with the old
+// vote, so node 1 votes for both node 3 and node 2 in term 2.
 test('term and vote are persisted atomically', () => {
   const c = new Cluster()
   c.step(msgVote([2, 1, 1]))

@@ -67,7 +67,7 @@ test('a pre-candidate keeps its vote in the current term', () => {
 // node 2, so term 1 can have two leaders.
 test('a delayed pre-vote is not counted as a vote', () => {
   const c = new Cluster({ preVote: true, voters: 5 })
-  const late = c.hold((m) => m.type === 'MsgPreVoteResp' && m.from >= 4 && m.to === 1)
+  const delayed = c.hold((m) => m.type === 'MsgPreVoteResp' && m.from >= 4 && m.to === 1)
   const stopDropping = c.drop((m) => m.type === 'MsgVote' && m.from === 1)
   c.node(1).campaign()
   c.stabilize()
@@ -75,10 +75,10 @@ test('a delayed pre-vote is not counted as a vote', () => {
   stopDropping()
 
   for (const peer of [4, 5]) c.step(msgVote([2, peer, 1]))
-  late.release()
+  delayed.release()
   c.stabilize()
 
-  expect(late.messages).toMatchObject([
+  expect(delayed.messages).toMatchObject([
     { type: 'MsgPreVoteResp', from: 4, term: 1, reject: false },
     { type: 'MsgPreVoteResp', from: 5, term: 1, reject: false },
   ])

@@ -9,10 +9,10 @@ import { Cluster } from '../../support/cluster.ts'
 test('delayed heartbeat responses do not confirm a retried read with the same context', () => {
   const c = new Cluster()
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgHeartbeatResp' && m.to === 1)
+  const delayed = c.hold((m) => m.type === 'MsgHeartbeatResp' && m.to === 1)
   c.read(1, 'balance')
   c.stabilize()
-  expect(late.messages.length).toBe(2)
+  expect(delayed.messages.length).toBe(2)
 
   c.partition([1], [2, 3])
   c.elect(2)
@@ -22,7 +22,7 @@ test('delayed heartbeat responses do not confirm a retried read with the same co
   c.read(1, 'balance')
   c.process(1)
   c.heal()
-  for (const m of late.messages) c.step(m)
+  for (const m of delayed.messages) c.step(m)
   c.process(1)
 
   // Only the first attempt is confirmed. It was requested before node 2 became leader.

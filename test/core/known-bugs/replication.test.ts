@@ -24,7 +24,7 @@ test('an entry from a previous term is not committed by counting replicas', () =
 
   c.restart(1)
   c.partition([1, 2, 3, 4])
-  // Keep the new term's no-op from every follower that could accept it.
+  // Let the followers receive "old", but drop the appends that would give them the new term's no-op.
   c.drop((m) => m.type === 'MsgApp' && m.from === 1 && m.prevLogIndex === 3 && c.terms(m.to).length === 2)
   c.node(1).campaign()
   c.stabilize()
@@ -51,12 +51,12 @@ test('a duplicate append does not truncate acknowledged entries', () => {
   c.drop((m) => m.type === 'MsgApp' && m.commit > 2)
   c.propose(1, 'a')
   c.process(1)
-  const [first] = c.sentOf('MsgApp', (m) => m.to === 2 && commands(m.entries).includes('a'))
+  const [firstAppend] = c.sentOf('MsgApp', (m) => m.to === 2 && commands(m.entries).includes('a'))
   c.propose(1, 'b')
   c.stabilize()
   expect([c.applied(1), c.status(2).commit]).toEqual([['a', 'b'], 2])
 
-  c.step(first ?? expect.unreachable())
+  c.step(firstAppend ?? expect.unreachable())
   c.stabilize()
   c.crash(1)
   c.crash(2)
@@ -93,7 +93,7 @@ test('replication resumes after a follower compacts entries whose acknowledgment
 test('an acknowledgment from before a removal does not set the match of a re-added server', () => {
   const c = new Cluster({ voters: 3 })
   c.elect(1)
-  const late = c.hold((m) => m.type === 'MsgAppResp' && m.from === 3)
+  const delayed = c.hold((m) => m.type === 'MsgAppResp' && m.from === 3)
   for (const command of ['a', 'b', 'c']) c.propose(1, command)
   c.stabilize()
   c.proposeChange(1, confChange('RemoveNode', 3))
@@ -105,7 +105,7 @@ test('an acknowledgment from before a removal does not set the match of a re-add
   const held = c.hold((m) => m.to === 3)
   c.proposeChange(1, confChange('AddLearnerNode', 3))
   c.stabilize()
-  late.release()
+  delayed.release()
   c.stabilize()
   expect(c.progress(1, 3)).toMatchObject({ match: 0, state: 'StateProbe' })
 

@@ -48,7 +48,7 @@ test('accepts "compacted" for index 0', () => {
 })
 
 describe('invalid results', () => {
-  const faulty: readonly (readonly [Method, unknown])[] = [
+  const invalidResults: readonly (readonly [Method, unknown])[] = [
     ...methods.flatMap((method) =>
       [undefined, NaN, -1, 1.5, 2 ** 53, '1', {}, true, Promise.resolve(1), Symbol('x'), () => 1].map(
         (result) => [method, result] as const,
@@ -86,7 +86,7 @@ describe('invalid results', () => {
     ['snapshot', { ...snapshotAt(5, 1), confState: undefined }],
   ]
 
-  test.each(faulty.map(([method, result], i) => [i, method, result] as const))(
+  test.each(invalidResults.map(([method, result], i) => [i, method, result] as const))(
     'throws a StorageError that names the call and the result (%i: %s)',
     (_, method, result) => {
       const act = (): unknown => call(readerReturning(method, result), method)
@@ -100,7 +100,7 @@ describe('invalid results', () => {
 
 describe('exceptions', () => {
   test.each(methods)('wraps an exception from %s() in a StorageError', (method) => {
-    const cause = new Error('disk on fire')
+    const cause = new Error('disk failure')
     const reader = new CheckedReader(
       Object.assign(new MemStorage(), {
         [method]: () => {
@@ -110,7 +110,7 @@ describe('exceptions', () => {
     )
 
     expect(() => call(reader, method)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', cause }))
-    expect(() => call(reader, method)).toThrow(new RegExp(`Storage failed in ${method}\\(.*disk on fire`))
+    expect(() => call(reader, method)).toThrow(new RegExp(`Storage failed in ${method}\\(.*disk failure`))
   })
 
   test('describes a thrown value that is not an Error', () => {

@@ -7,10 +7,10 @@ import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
 
 /** Returns a storage with a snapshot at index 3, term 1, and entries 4 to 6 with terms 1, 2, 2. */
 function exampleStorage(): MemStorage {
-  const stored = new MemStorage()
-  stored.append({ hardState: null, entries: [], snapshot: snapshotAt(3, 1), mustSync: true })
-  stored.append({ hardState: null, entries: entriesOf([1, 2, 2], 4), snapshot: null, mustSync: true })
-  return stored
+  const storage = new MemStorage()
+  storage.append({ hardState: null, entries: [], snapshot: snapshotAt(3, 1), mustSync: true })
+  storage.append({ hardState: null, entries: entriesOf([1, 2, 2], 4), snapshot: null, mustSync: true })
+  return storage
 }
 
 /** Returns a log over `exampleStorage()` with unstable entries 7 and 8 of term 3. */
@@ -22,13 +22,13 @@ function exampleLog(maxApplyingSize = Infinity): RaftLog {
 
 describe('a new log', () => {
   test('starts after the snapshot, with only the snapshot committed', () => {
-    const fresh = new RaftLog(exampleStorage(), Infinity)
+    const raftLog = new RaftLog(exampleStorage(), Infinity)
 
-    expect(fresh.firstIndex).toBe(4)
-    expect(fresh.lastIndex).toBe(6)
-    expect(fresh.lastTerm).toBe(2)
-    expect([fresh.applied, fresh.applying, fresh.committed]).toEqual([3, 3, 3])
-    expect(fresh.unstable.offset).toBe(7)
+    expect(raftLog.firstIndex).toBe(4)
+    expect(raftLog.lastIndex).toBe(6)
+    expect(raftLog.lastTerm).toBe(2)
+    expect([raftLog.applied, raftLog.applying, raftLog.committed]).toEqual([3, 3, 3])
+    expect(raftLog.unstable.offset).toBe(7)
   })
 
   test('rejects a storage whose last index is below firstIndex - 1', () => {
@@ -85,9 +85,9 @@ describe('reading entries', () => {
   })
 
   test('leaves no gap after a short read from storage', () => {
-    const shortReading = exampleStorage()
-    const raftLog = new RaftLog(shortReading, Infinity)
-    shortReading.entries = (lo: number) => [entry(lo, 1)]
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
+    storage.entries = (lo: number) => [entry(lo, 1)]
     raftLog.append(entriesOf([3, 3], 7))
     expect(raftLog.slice(4, 9, Infinity)).toEqual([entry(4, 1)])
   })
@@ -103,9 +103,9 @@ describe('reading entries', () => {
   })
 
   test('returns "compacted" if storage was compacted since the last read', () => {
-    const racing = exampleStorage()
-    const raftLog = new RaftLog(racing, Infinity)
-    racing.entries = () => 'compacted'
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
+    storage.entries = () => 'compacted'
     expect(raftLog.slice(4, 6, Infinity)).toBe('compacted')
   })
 
@@ -289,17 +289,17 @@ describe('applying', () => {
   })
 
   test('throws if storage has compacted unapplied entries', () => {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
     raftLog.commitTo(6)
-    stored.append({
+    storage.append({
       hardState: { term: 2, vote: null, commit: 6 },
       entries: [],
       snapshot: null,
       mustSync: true,
     })
-    stored.createSnapshot(5, snapshotAt(5, 2).confState, new Uint8Array())
-    stored.compact(5)
+    storage.createSnapshot(5, snapshotAt(5, 2).confState, new Uint8Array())
+    storage.compact(5)
 
     expect(() => raftLog.nextCommitted(true)).toThrow(StorageError)
   })
@@ -328,10 +328,10 @@ describe('hasUnappliedConfChange', () => {
   })
 
   test('throws if storage has compacted unapplied entries', () => {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
     raftLog.commitTo(6)
-    stored.entries = () => 'compacted'
+    storage.entries = () => 'compacted'
     expect(() => raftLog.hasUnappliedConfChange()).toThrow(
       /returned "compacted" .* from entries\(4, 7\).* not applied yet/,
     )
@@ -340,26 +340,26 @@ describe('hasUnappliedConfChange', () => {
 
 describe('the configuration change barrier', () => {
   /** Returns a fully stable log with a change at index 9 and a command at 10. No commit index is persisted. */
-  function written() {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
+  function logWithConfChange() {
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
     const change = { type: 'EntryConfChangeV2', term: 3, index: 9, change: null } as const
     const entries = [...entriesOf([3, 3], 7), change, entry(10, 3)]
     raftLog.append(entries)
-    stored.append({ hardState: null, entries, snapshot: null, mustSync: true })
+    storage.append({ hardState: null, entries, snapshot: null, mustSync: true })
     raftLog.unstable.stableTo({ index: 10, term: 3 })
     return raftLog
   }
 
-  function next(raftLog: RaftLog) {
+  function nextCommittedIndexes(raftLog: RaftLog) {
     return raftLog.nextCommitted(false).map(({ index }) => index)
   }
 
   test('withholds a change, but not earlier entries, until its commit index is durable', () => {
-    const raftLog = written()
+    const raftLog = logWithConfChange()
     raftLog.commitTo(10)
     expect(raftLog.barrier).toBeNull()
-    expect(next(raftLog)).toEqual([4, 5, 6, 7, 8])
+    expect(nextCommittedIndexes(raftLog)).toEqual([4, 5, 6, 7, 8])
     expect(raftLog.barrier).toBe(9)
     raftLog.acceptApplying(8, 0, false)
     raftLog.appliedTo(8, 0)
@@ -369,22 +369,22 @@ describe('the configuration change barrier', () => {
     raftLog.commitStableTo(9)
     raftLog.commitStableTo(8)
     expect(raftLog.barrier).toBeNull()
-    expect(next(raftLog)).toEqual([9, 10])
+    expect(nextCommittedIndexes(raftLog)).toEqual([9, 10])
   })
 
   test('withholds a change at the start of a batch', () => {
-    const raftLog = written()
+    const raftLog = logWithConfChange()
     raftLog.commitTo(8)
     raftLog.acceptApplying(8, 0, false)
     raftLog.appliedTo(8, 0)
     raftLog.commitTo(9)
 
-    expect(next(raftLog)).toEqual([])
+    expect(nextCommittedIndexes(raftLog)).toEqual([])
     expect(raftLog.barrier).toBe(9)
   })
 
   test('is cleared when a snapshot replaces the log', () => {
-    const raftLog = written()
+    const raftLog = logWithConfChange()
     raftLog.commitTo(10)
     raftLog.nextCommitted(false)
     raftLog.restore(snapshotAt(20, 4))
@@ -399,11 +399,13 @@ describe('an inconsistent storage', () => {
     method: K,
     corrupt: (actual: ReturnType<MemStorage[K]>) => unknown,
   ) {
-    const stored = exampleStorage()
-    const call = stored[method].bind(stored) as (...args: never[]) => ReturnType<MemStorage[K]>
+    const storage = exampleStorage()
+    const original = storage[method].bind(storage) as (...args: never[]) => ReturnType<MemStorage[K]>
     let isCorrupting = false
-    const faulty = { [method]: (...args: never[]) => (isCorrupting ? corrupt(call(...args)) : call(...args)) }
-    const raftLog = new RaftLog(Object.assign(stored, faulty), Infinity)
+    const faulty = {
+      [method]: (...args: never[]) => (isCorrupting ? corrupt(original(...args)) : original(...args)),
+    }
+    const raftLog = new RaftLog(Object.assign(storage, faulty), Infinity)
     isCorrupting = true
     return raftLog
   }
@@ -419,17 +421,17 @@ describe('an inconsistent storage', () => {
     expect(() => corruptedLog('term', () => 3).term(4)).toThrow(
       /returned 3 .* from term\(4\).* a term of at most 2/,
     )
-    const cut = corruptedLog('term', () => 3)
-    cut.append([entry(5, 2)])
-    expect(() => cut.term(4)).toThrow(/a term of at most 2/)
+    const truncated = corruptedLog('term', () => 3)
+    truncated.append([entry(5, 2)])
+    expect(() => truncated.term(4)).toThrow(/a term of at most 2/)
   })
 
   test('checks the last term after an overwrite', () => {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
     raftLog.append([entry(5, 3)])
     expect(raftLog.term(4)).toBe(1)
-    stored.append({ hardState: null, entries: [entry(5, 2)], snapshot: null, mustSync: true })
+    storage.append({ hardState: null, entries: [entry(5, 2)], snapshot: null, mustSync: true })
     raftLog.unstable.stableTo({ index: 5, term: 3 })
     expect(() => raftLog.lastTerm).toThrow(/returned 2 .* but 3 was written/)
   })
@@ -442,25 +444,25 @@ describe('an inconsistent storage', () => {
   })
 
   test('rejects entries that disagree with term()', () => {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
-    stored.entries = () => entriesOf([1, 1], 4)
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
+    storage.entries = () => entriesOf([1, 1], 4)
     expect(() => raftLog.slice(4, 6, Infinity)).toThrow(/their terms disagree/)
   })
 
   test('rejects entries with a term below the preceding one', () => {
-    const stored = exampleStorage()
-    const raftLog = new RaftLog(stored, Infinity)
-    stored.entries = () => entriesOf([1, 2], 6)
+    const storage = exampleStorage()
+    const raftLog = new RaftLog(storage, Infinity)
+    storage.entries = () => entriesOf([1, 2], 6)
     raftLog.append(entriesOf([2, 2], 7))
     raftLog.unstable.stableTo({ index: 7, term: 2 })
-    stored.append({ hardState: null, entries: entriesOf([2, 2], 7), snapshot: null, mustSync: true })
+    storage.append({ hardState: null, entries: entriesOf([2, 2], 7), snapshot: null, mustSync: true })
     expect(() => raftLog.slice(6, 8, Infinity)).toThrow(/their terms disagree/)
   })
 
   test('rejects at startup a last entry that disagrees with term()', () => {
-    const stored = Object.assign(exampleStorage(), { term: () => 3 })
-    expect(() => new RaftLog(stored, Infinity)).toThrow(
+    const storage = Object.assign(exampleStorage(), { term: () => 3 })
+    expect(() => new RaftLog(storage, Infinity)).toThrow(
       /returned 3 .* from term\(6\).* but entries\(\) reports 2/,
     )
   })
@@ -504,10 +506,10 @@ describe('an inconsistent storage', () => {
   })
 
   test('tolerates a missing term at firstIndex - 1', () => {
-    const stored = exampleStorage()
-    const call = stored.term.bind(stored)
-    stored.term = (index) => (index === 3 ? 'compacted' : call(index))
-    expect(termsOf(new RaftLog(stored, Infinity).slice(4, 6, Infinity) as never)).toEqual([1, 2])
+    const storage = exampleStorage()
+    const original = storage.term.bind(storage)
+    storage.term = (index) => (index === 3 ? 'compacted' : original(index))
+    expect(termsOf(new RaftLog(storage, Infinity).slice(4, 6, Infinity) as never)).toEqual([1, 2])
   })
 
   test('storedTerm reads storage only from firstIndex - 1 onward', () => {
@@ -524,9 +526,9 @@ describe('an inconsistent storage', () => {
   })
 
   test('rejects at startup a sole entry that disagrees with term()', () => {
-    const stored = new MemStorage()
-    stored.append({ hardState: null, entries: [entry(1, 2)], snapshot: null, mustSync: true })
-    const faulty = Object.assign(stored, { term: () => 3 })
+    const storage = new MemStorage()
+    storage.append({ hardState: null, entries: [entry(1, 2)], snapshot: null, mustSync: true })
+    const faulty = Object.assign(storage, { term: () => 3 })
     expect(() => new RaftLog(faulty, Infinity)).toThrow(
       /returned 3 .* from term\(1\).* but entries\(\) reports 2/,
     )
@@ -540,27 +542,30 @@ describe('an inconsistent storage', () => {
   })
 
   test('accepts a snapshot whose entry is compacted', () => {
-    const old = snapshotAt(2, 1)
-    expect(corruptedLog('snapshot', () => old).snapshot()).toBe(old)
+    const oldSnapshot = snapshotAt(2, 1)
+    expect(corruptedLog('snapshot', () => oldSnapshot).snapshot()).toBe(oldSnapshot)
   })
 })
 
 type Command =
-  | { readonly do: 'append'; readonly at: number; readonly count: number; readonly newTerm: boolean }
-  | { readonly do: 'write' | 'confirm' | 'compact' }
-  | { readonly do: 'commit' | 'apply'; readonly by: number }
-  | { readonly do: 'restore'; readonly by: number }
+  | { readonly type: 'append'; readonly at: number; readonly count: number; readonly newTerm: boolean }
+  | { readonly type: 'write' | 'confirm' | 'compact' }
+  | { readonly type: 'commit' | 'apply'; readonly delta: number }
+  | { readonly type: 'restore'; readonly delta: number }
 
 const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
-    do: fc.constant('append' as const),
+    type: fc.constant('append' as const),
     at: fc.nat(9),
     count: fc.integer({ min: 1, max: 4 }),
     newTerm: fc.boolean(),
   }),
-  fc.record({ do: fc.constantFrom('write' as const, 'confirm' as const, 'compact' as const) }),
-  fc.record({ do: fc.constantFrom('commit' as const, 'apply' as const), by: fc.integer({ min: 1, max: 4 }) }),
-  { weight: 1, arbitrary: fc.record({ do: fc.constant('restore' as const), by: fc.nat(4) }) },
+  fc.record({ type: fc.constantFrom('write' as const, 'confirm' as const, 'compact' as const) }),
+  fc.record({
+    type: fc.constantFrom('commit' as const, 'apply' as const),
+    delta: fc.integer({ min: 1, max: 4 }),
+  }),
+  { weight: 1, arbitrary: fc.record({ type: fc.constant('restore' as const), delta: fc.nat(4) }) },
 )
 
 /** Applies each command both to a RaftLog and to a plain array that serves as the reference. */
@@ -572,7 +577,7 @@ class Model {
   committed = 0
   applied = 0
   term = 1
-  written: { entries: readonly Entry[]; snapshot: ReturnType<typeof snapshotAt> | null }[] = []
+  unconfirmedWrites: { entries: readonly Entry[]; snapshot: ReturnType<typeof snapshotAt> | null }[] = []
 
   get last(): number {
     return this.base.index + this.entries.length
@@ -585,7 +590,7 @@ class Model {
   }
 
   run(command: Command): void {
-    switch (command.do) {
+    switch (command.type) {
       case 'append':
         return this.append(command)
       case 'write':
@@ -593,19 +598,19 @@ class Model {
       case 'confirm':
         return this.confirm()
       case 'commit':
-        this.committed = Math.min(this.committed + command.by, this.last)
+        this.committed = Math.min(this.committed + command.delta, this.last)
         this.log.commitTo(this.committed)
         return
       case 'apply':
-        return this.apply(command.by)
+        return this.apply(command.delta)
       case 'restore':
-        return this.restore(command.by)
+        return this.restore(command.delta)
       case 'compact':
         return this.compact()
     }
   }
 
-  append({ at, count, newTerm }: Extract<Command, { do: 'append' }>): void {
+  append({ at, count, newTerm }: Extract<Command, { type: 'append' }>): void {
     if (newTerm) this.term++
     const first = this.committed + 1 + (at % (this.last - this.committed + 1))
     // Replacement entries need a higher term, because index and term identify an entry.
@@ -620,30 +625,30 @@ class Model {
     const batch = { entries: unstable.nextEntries(), snapshot: unstable.nextSnapshot() }
     this.storage.append({ hardState: null, ...batch, mustSync: true })
     unstable.acceptInProgress()
-    this.written.push(batch)
+    this.unconfirmedWrites.push(batch)
   }
 
   confirm(): void {
-    const done = this.written.shift()
-    if (done === undefined) return
-    const last = done.entries.at(-1)
+    const write = this.unconfirmedWrites.shift()
+    if (write === undefined) return
+    const last = write.entries.at(-1)
     if (last !== undefined) this.log.unstable.stableTo(last)
-    if (done.snapshot === null) return
-    this.log.unstable.stableSnapTo(done.snapshot.index)
-    this.applied = Math.max(this.applied, done.snapshot.index)
+    if (write.snapshot === null) return
+    this.log.unstable.stableSnapTo(write.snapshot.index)
+    this.applied = Math.max(this.applied, write.snapshot.index)
     this.log.appliedTo(this.applied, 0)
   }
 
-  apply(by: number): void {
+  apply(delta: number): void {
     if (this.log.unstable.snapshot !== null) return expect(this.log.nextCommitted(true)).toEqual([])
-    this.applied = Math.max(this.applied, Math.min(this.applied + by, this.committed))
+    this.applied = Math.max(this.applied, Math.min(this.applied + delta, this.committed))
     const returned = this.log.nextCommitted(true)
-    expect(returned).toEqual(this.between(this.log.applying + 1, this.committed))
+    expect(returned).toEqual(this.entriesBetween(this.log.applying + 1, this.committed))
     this.log.appliedTo(this.applied, 0)
   }
 
-  restore(by: number): void {
-    const index = this.committed + 1 + by
+  restore(delta: number): void {
+    const index = this.committed + 1 + delta
     this.term++
     this.log.restore(snapshotAt(index, this.term))
     this.base = { index, term: this.term }
@@ -654,7 +659,12 @@ class Model {
   compact(): void {
     const { storage, log } = this
     const index = Math.min(this.applied, storage.lastIndex())
-    if (log.unstable.snapshot !== null || this.written.length > 0 || log.unstable.lastEntry !== null) return
+    if (
+      log.unstable.snapshot !== null ||
+      this.unconfirmedWrites.length > 0 ||
+      log.unstable.lastEntry !== null
+    )
+      return
     if (index <= storage.confState().index) return
     storage.append({
       hardState: { term: this.term, vote: null, commit: this.committed },
@@ -668,7 +678,7 @@ class Model {
     this.base = { index, term }
   }
 
-  between(lo: number, hi: number): Entry[] {
+  entriesBetween(lo: number, hi: number): Entry[] {
     return this.entries.slice(lo - this.base.index - 1, hi - this.base.index)
   }
 
@@ -687,7 +697,7 @@ class Model {
   /** Flushes all writes, then checks that storage alone holds the whole log. */
   checkStorage(): void {
     this.write()
-    while (this.written.length > 0) this.confirm()
+    while (this.unconfirmedWrites.length > 0) this.confirm()
     const { storage, base, last } = this
     expect([storage.firstIndex(), storage.lastIndex()]).toEqual([base.index + 1, last])
     expect(storage.entries(base.index + 1, last + 1, Infinity)).toEqual(this.entries)

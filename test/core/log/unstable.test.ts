@@ -5,14 +5,14 @@ import { entriesOf, entry, snapshotAt, termsOf } from '../../support/entries.ts'
 import { countRetained } from '../../support/gc.ts'
 import { message } from '../../support/messages.ts'
 
-/** Storage ends at 4; 5 and 6 of term 1 are unstable. */
+/** Returns a log that is stable up to index 4, with unstable entries 5 and 6 of term 1. */
 function twoEntries(): Unstable {
   const unstable = new Unstable(5, 1)
   unstable.truncateAndAppend(entriesOf([1, 1], 5))
   return unstable
 }
 
-function all(unstable: Unstable) {
+function entriesIn(unstable: Unstable) {
   return unstable.slice(unstable.offset, (unstable.lastIndex() ?? unstable.offset - 1) + 1, Infinity)
 }
 
@@ -42,7 +42,7 @@ describe('appending (§5.3)', () => {
     const unstable = twoEntries()
     unstable.truncateAndAppend([entry(7, 2)])
 
-    expect(termsOf(all(unstable))).toEqual([1, 1, 2])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 1, 2])
     expect(unstable.lastIndex()).toBe(7)
     expect(unstable.term(7)).toBe(2)
   })
@@ -52,7 +52,7 @@ describe('appending (§5.3)', () => {
     unstable.truncateAndAppend([entry(5, 2)])
 
     expect(unstable.offset).toBe(5)
-    expect(termsOf(all(unstable))).toEqual([2])
+    expect(termsOf(entriesIn(unstable))).toEqual([2])
     expect(unstable.stableTerm).toBe(1)
   })
 
@@ -61,17 +61,17 @@ describe('appending (§5.3)', () => {
     unstable.truncateAndAppend(entriesOf([2, 2], 4))
 
     expect(unstable.offset).toBe(4)
-    expect(termsOf(all(unstable))).toEqual([2, 2])
+    expect(termsOf(entriesIn(unstable))).toEqual([2, 2])
     expect(unstable.stableTerm).toBeNull()
   })
 
   test('truncates the tail when appending in the middle', () => {
     const unstable = twoEntries()
     unstable.truncateAndAppend([entry(6, 2)])
-    expect(termsOf(all(unstable))).toEqual([1, 2])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 2])
 
     unstable.truncateAndAppend([entry(6, 3)])
-    expect(termsOf(all(unstable))).toEqual([1, 3])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 3])
   })
 
   test('rejects a gap', () => {
@@ -83,7 +83,7 @@ describe('appending (§5.3)', () => {
     unstable.push(entry(5, 1))
     unstable.push(entry(6, 2))
 
-    expect(termsOf(all(unstable))).toEqual([1, 2])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 2])
     expect(unstable.nextEntries()).toHaveLength(2)
     for (const index of [5, 6, 8]) expect(() => unstable.push(entry(index, 2))).toThrow(/without a gap/)
   })
@@ -150,7 +150,7 @@ describe('stableTo', () => {
     unstable.stableTo({ term: 1, index: 5 })
 
     expect(unstable.offset).toBe(6)
-    expect(termsOf(all(unstable))).toEqual([1])
+    expect(termsOf(entriesIn(unstable))).toEqual([1])
     expect(unstable.hasNextEntries).toBe(false)
   })
 
@@ -177,7 +177,7 @@ describe('stableTo', () => {
     unstable.stableTo({ term: 1, index: 5 })
 
     expect([unstable.offset, unstable.lastIndex()]).toEqual([6, 8])
-    expect(termsOf(all(unstable))).toEqual([1, 2, 3])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 2, 3])
     expect(termsOf(unstable.nextEntries())).toEqual([1, 2, 3])
   })
 
@@ -199,7 +199,7 @@ describe('stableTo', () => {
     const unstable = twoEntries()
     unstable.stableTo(id)
     expect(unstable.offset).toBe(5)
-    expect(termsOf(all(unstable))).toEqual([1, 1])
+    expect(termsOf(entriesIn(unstable))).toEqual([1, 1])
   })
 
   test('ignores the index of a pending snapshot', () => {
@@ -219,7 +219,7 @@ describe('stableTo', () => {
     unstable.stableTo({ term: 3, index: 9 })
 
     expect(unstable.offset).toBe(11)
-    expect(termsOf(all(unstable))).toEqual([4])
+    expect(termsOf(entriesIn(unstable))).toEqual([4])
   })
 })
 
@@ -275,17 +275,17 @@ describe('an unstable snapshot (§7)', () => {
 })
 
 describe('cachedBatch', () => {
-  /** Returns a log that has written entries 5 and 6 and is stable up to `durable`. */
-  function written(durable: number): Unstable {
+  /** Returns a log that has written entries 5 and 6 and is stable up to `stableIndex`. */
+  function logStableUpTo(stableIndex: number): Unstable {
     const unstable = twoEntries()
     unstable.nextEntries()
     unstable.acceptInProgress()
-    unstable.stableTo({ index: durable, term: 1 })
+    unstable.stableTo({ index: stableIndex, term: 1 })
     return unstable
   }
 
   test('returns the last written batch until all of it is being applied', () => {
-    const unstable = written(6)
+    const unstable = logStableUpTo(6)
     unstable.acceptApplying(5)
     expect(termsOf(unstable.cachedBatch(5, 7, Infinity) ?? [])).toEqual([1, 1])
     unstable.acceptApplying(6)
@@ -298,12 +298,12 @@ describe('cachedBatch', () => {
     ['a larger range', 6, [4, 7, Infinity]],
     ['a batch above maxSize', 6, [5, 7, 1]],
     ['a batch that is partly unstable', 5, [5, 7, Infinity]],
-  ] as const)('returns null for %s', (_, durable, [lo, hi, maxSize]) => {
-    expect(written(durable).cachedBatch(lo, hi, maxSize)).toBeNull()
+  ] as const)('returns null for %s', (_, stableIndex, [lo, hi, maxSize]) => {
+    expect(logStableUpTo(stableIndex).cachedBatch(lo, hi, maxSize)).toBeNull()
   })
 
   test('does not return overwritten entries', () => {
-    const unstable = written(6)
+    const unstable = logStableUpTo(6)
     unstable.truncateAndAppend(entriesOf([2, 2], 5))
     expect(unstable.cachedBatch(5, 7, Infinity)).toBeNull()
     unstable.nextEntries()
@@ -331,7 +331,7 @@ describe('an idle node releases the cached batch', () => {
     ['after applying it in the same Ready', 2, []],
     ['after applying it in several batches', 0, [message('MsgHeartbeat', { commit: 2 })]],
     ['after a snapshot replaces it', 0, [message('MsgSnap', { snapshot: snapshotAt(9, 1) })]],
-  ])('%s', async (_, commit, later) => {
+  ])('%s', async (_, commit, laterMessages) => {
     const storage = new CopyingStorage()
     const node = new RawNode({ id: 1, storage, maxCommittedSizePerReady: 1 })
     const deliver = (m: Message): void => {
@@ -342,14 +342,14 @@ describe('an idle node releases the cached batch', () => {
         node.advance(ready)
       }
     }
-    const written = ((): WeakRef<Entry>[] => {
+    const entryRefs = ((): WeakRef<Entry>[] => {
       const entries = entriesOf([1, 1])
       deliver(message('MsgApp', { prevLogIndex: 0, prevLogTerm: 0, entries, commit }))
       return entries.map((each) => new WeakRef(each))
     })()
-    for (const m of later) deliver(m)
+    for (const m of laterMessages) deliver(m)
 
     expect(node.status().applied).toBe(node.status().lastIndex)
-    expect(await countRetained(written)).toBe(0)
+    expect(await countRetained(entryRefs)).toBe(0)
   })
 })

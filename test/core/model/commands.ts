@@ -10,7 +10,7 @@ import type { ModelConfig } from './config.ts'
 export type Command =
   | { readonly type: 'tick'; readonly server: number; readonly times: number }
   | { readonly type: 'tickAll' | 'run'; readonly times: number }
-  | { readonly type: 'work'; readonly server: number; readonly queue: number; readonly times: number }
+  | { readonly type: 'process'; readonly server: number; readonly queue: number; readonly times: number }
   | { readonly type: 'deliver' | 'drop' | 'duplicate'; readonly message: number }
   | { readonly type: 'settle'; readonly rounds: number }
   | { readonly type: 'propose'; readonly server: number; readonly count: number }
@@ -52,7 +52,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     times: fc.integer({ min: 1, max: 8 }),
   }),
   weighted(14, {
-    type: fc.constant('work' as const),
+    type: fc.constant('process' as const),
     server: anyServer,
     queue: fc.nat(2),
     times: fc.integer({ min: 1, max: 8 }),
@@ -121,7 +121,7 @@ export function restart(
 ): void {
   if (isUp) return
   const resumes =
-    config.servers[id - 1]!.durableMachine &&
+    config.servers[id - 1]!.durableStateMachine &&
     appliedIndex >= storage.firstIndex() - 1 &&
     appliedIndex <= (storage.hardState()?.commit ?? 0)
   cluster.restart(id, resumes ? { applied: appliedIndex } : {})
@@ -160,10 +160,10 @@ function performOnCluster(
       handleMessage(cluster, command.type, command.message)
       break
     case 'partition':
-      splitOff(cluster, masked(cluster, command.mask))
+      isolate(cluster, idsInMask(cluster, command.mask))
       break
     case 'replace':
-      replaceVoters(cluster, masked(cluster, command.mask), command.transition)
+      replaceVoters(cluster, idsInMask(cluster, command.mask), command.transition)
       break
     case 'diverge':
       diverge(cluster, command, serial)
@@ -185,26 +185,26 @@ function performOnServer(
     if (down.length > 0) restart(cluster, config, down[command.server % down.length]!)
     return
   }
-  const server = pick(cluster, command.server)
+  const server = selectServer(cluster, command.server)
   if (!server.isUp) return
   switch (command.type) {
     case 'tick':
       if (!config.leaseReads) cluster.tick(server.id, command.times)
       return
-    case 'work':
+    case 'process':
       for (let i = 0; i < command.times; i++) server.processStep(command.queue)
       return
     case 'propose':
       for (let i = 0; i < command.count; i++) cluster.propose(server.id, `${serial}.${i}`)
       return
     case 'change':
-      cluster.proposeChange(server.id, changeOf(cluster, command))
+      cluster.proposeChange(server.id, toConfChange(cluster, command))
       return
     case 'transfer':
-      server.call((node) => node.transferLeadership(pick(cluster, command.to).id))
+      server.call((node) => node.transferLeadership(selectServer(cluster, command.to).id))
       return
     case 'unreachable':
-      server.call((node) => node.reportUnreachable(pick(cluster, command.to).id))
+      server.call((node) => node.reportUnreachable(selectServer(cluster, command.to).id))
       return
     case 'read':
       cluster.read(server.id, `read ${serial}`)
@@ -217,7 +217,7 @@ function performOnServer(
       return
     case 'crash':
       server.crash()
-      if (command.powerLoss && !config.servers[server.id - 1]!.durableMachine) server.discardUnsynced()
+      if (command.powerLoss && !config.servers[server.id - 1]!.durableStateMachine) server.discardUnsynced()
       return
     case 'compact':
       compact(server, command.trailing)
@@ -234,12 +234,12 @@ function compact(server: Server, trailing: number): void {
   if (compactTo >= storage.firstIndex()) storage.compact(compactTo)
 }
 
-function splitOff(cluster: Cluster, ids: readonly NodeId[]): void {
+function isolate(cluster: Cluster, ids: readonly NodeId[]): void {
   const others = cluster.servers.map(({ id }) => id).filter((id) => !ids.includes(id))
   cluster.partition(ids, others)
 }
 
-function masked({ servers }: Cluster, mask: number): NodeId[] {
+function idsInMask({ servers }: Cluster, mask: number): NodeId[] {
   return servers.map(({ id }) => id).filter((id) => (mask >> (id - 1)) & 1)
 }
 
@@ -257,11 +257,11 @@ function replaceVoters(cluster: Cluster, voters: readonly NodeId[], transition: 
 function diverge(cluster: Cluster, command: Extract<Command, { type: 'diverge' }>, serial: number): void {
   const leader = cluster.leader()
   if (leader === undefined) return
-  splitOff(cluster, [leader.id, ...masked(cluster, command.mask)])
+  isolate(cluster, [leader.id, ...idsInMask(cluster, command.mask)])
   for (let i = 0; i < command.count; i++) cluster.propose(leader.id, `${serial}.${i}`)
   tickAll(cluster, command.times, 4)
-  const other = cluster.leader()
-  if (other !== undefined && other !== leader) cluster.propose(other.id, `${serial}.other`)
+  const newLeader = cluster.leader()
+  if (newLeader !== undefined && newLeader !== leader) cluster.propose(newLeader.id, `${serial}.other`)
   settle(cluster, 4)
   // A read on the old leader must not miss entries that the other side has committed.
   if (leader.isUp) cluster.read(leader.id, `read ${serial}`)
@@ -269,7 +269,7 @@ function diverge(cluster: Cluster, command: Extract<Command, { type: 'diverge' }
   cluster.heal()
 }
 
-function pick(cluster: Cluster, selector: number): Server {
+function selectServer(cluster: Cluster, selector: number): Server {
   const leader = selector > 9 ? cluster.leader() : undefined
   return leader ?? cluster.servers[selector % cluster.servers.length]!
 }
@@ -288,11 +288,11 @@ function handleMessage(cluster: Cluster, action: 'deliver' | 'drop' | 'duplicate
   else cluster.deliverMessage(message)
 }
 
-function changeOf(
+function toConfChange(
   cluster: Cluster,
   { changes, transition }: Extract<Command, { type: 'change' }>,
 ): ConfChange {
-  const steps = changes.map(({ type, node }) => ({ type, nodeId: pick(cluster, node).id }))
+  const steps = changes.map(({ type, node }) => ({ type, nodeId: selectServer(cluster, node).id }))
   const first = steps[0]
   if (transition === 'v1' && first !== undefined) return { version: 1, ...first, context: null }
   return { version: 2, transition: transition === 'v1' ? 'auto' : transition, changes: steps, context: null }

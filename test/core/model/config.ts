@@ -11,8 +11,8 @@ const maxServers = 7
 interface ServerConfig {
   readonly options: NodeOptions
   /** The state machine survives crashes, so the node restarts with the `applied` option. */
-  readonly durableMachine: boolean
-  /** The apply queue advances only on `work` commands, so this server's configuration can lag. */
+  readonly durableStateMachine: boolean
+  /** The apply queue advances only on `process` commands, so this server's configuration can lag. */
   readonly slowApply: boolean
 }
 
@@ -42,7 +42,7 @@ const anyServerConfig: fc.Arbitrary<ServerConfig> = fc.record({
     maxInflightBytes: fc.constantFrom(Infinity, Infinity, 40),
     priority: fc.constantFrom(0, 0, 0, 1, -1),
   }),
-  durableMachine: fc.boolean(),
+  durableStateMachine: fc.boolean(),
   slowApply: fc.boolean(),
 })
 

@@ -106,20 +106,20 @@ test('a read reflects every entry committed before it was requested (§8)', () =
   expect(c.applied(2)).toEqual(['a'])
 })
 
-const changeOf = (type: ConfChangeType, nodeId: NodeId, address: string) =>
+const changeWithAddress = (type: ConfChangeType, nodeId: NodeId, address: string) =>
   ({ version: 1, type, nodeId, context: bytes(address) }) as const
 
 /** Grows a cluster to three servers. Each builds an address directory from the contexts of the changes that it applies. */
-function withDirectories(): { c: Cluster; directories: Map<NodeId, Map<NodeId, string>> } {
+function clusterWithDirectories(): { c: Cluster; directories: Map<NodeId, Map<NodeId, string>> } {
   const c = new Cluster({ voters: 1, storages: new Map([[1, new MemStorage()]]) })
   const directories = new Map<NodeId, Map<NodeId, string>>()
   c.onConfChange = (node, entry: ConfChangeEntry) => {
-    const own = directories.get(node.id) ?? new Map<NodeId, string>()
-    directories.set(node.id, own)
+    const directory = directories.get(node.id) ?? new Map<NodeId, string>()
+    directories.set(node.id, directory)
     if (entry.change?.version === 1) {
       const { type, nodeId, context } = entry.change
-      if (type === 'RemoveNode') own.delete(nodeId)
-      else if (context !== null) own.set(nodeId, text(context))
+      if (type === 'RemoveNode') directory.delete(nodeId)
+      else if (context !== null) directory.set(nodeId, text(context))
     }
     return node.applyConfChange(entry)
   }
@@ -131,7 +131,7 @@ function withDirectories(): { c: Cluster; directories: Map<NodeId, Map<NodeId, s
     [3, 'three:1'],
   ] as const) {
     c.add(id)
-    c.proposeChange(1, changeOf('AddNode', id, address))
+    c.proposeChange(1, changeWithAddress('AddNode', id, address))
     c.stabilize()
   }
   return { c, directories }
@@ -149,7 +149,7 @@ function tryServers(c: Cluster, directory: readonly NodeId[], command: string): 
 }
 
 test('every server learns all addresses from the contexts of configuration changes (thesis §6.1)', () => {
-  const { directories } = withDirectories()
+  const { directories } = clusterWithDirectories()
 
   for (const id of [1, 2, 3])
     expect([id, [...directories.get(id)!]]).toEqual([
@@ -163,7 +163,7 @@ test('every server learns all addresses from the contexts of configuration chang
 })
 
 test('a restarted server recovers the addresses from its log (thesis §6.1)', () => {
-  const { c, directories } = withDirectories()
+  const { c, directories } = clusterWithDirectories()
   for (const id of [1, 2, 3]) c.crash(id)
   const before = [...directories.get(2)!]
   directories.clear()
@@ -176,10 +176,10 @@ test('a restarted server recovers the addresses from its log (thesis §6.1)', ()
 })
 
 test('UpdateNode changes an address without changing the configuration (thesis §6.1)', () => {
-  const { c, directories } = withDirectories()
+  const { c, directories } = clusterWithDirectories()
   const before = c.status(1).confState
 
-  c.proposeChange(1, changeOf('UpdateNode', 3, 'elsewhere:9'))
+  c.proposeChange(1, changeWithAddress('UpdateNode', 3, 'elsewhere:9'))
   c.stabilize()
 
   for (const id of [1, 2, 3]) {
@@ -202,34 +202,34 @@ test('nonmembers in a directory drop proposals without disrupting the cluster (t
   expect([c.term(1), c.role(1)]).toEqual([1, 'leader'])
 })
 
-test('an inclusive directory always finds the cluster; a stale directory does not (thesis §6.1)', () => {
+test('a client reaches the cluster if its directory lists every member, but not if it lists only removed servers (thesis §6.1)', () => {
   const c = new Cluster()
   c.elect(1)
   const old = [1, 2, 3]
   const directory = new Set(old)
-  let served = 0
-  const serves = () => {
-    const request = `${++served}`
+  let requestCount = 0
+  const requestSucceeds = () => {
+    const request = `${++requestCount}`
     tryServers(c, [...directory], request)
     return c.applied(1).includes(request)
   }
   for (const id of [4, 5, 6]) {
     directory.add(id)
     c.add(id)
-    expect(serves()).toBe(true)
+    expect(requestSucceeds()).toBe(true)
     c.proposeChange(1, confChange('AddNode', id))
     c.stabilize()
-    expect(serves()).toBe(true)
+    expect(requestSucceeds()).toBe(true)
   }
   for (const id of [2, 3]) {
     c.proposeChange(1, confChange('RemoveNode', id))
     c.stabilize()
-    expect(serves()).toBe(true)
+    expect(requestSucceeds()).toBe(true)
     directory.delete(id)
   }
   c.node(1).transferLeadership(4)
   c.stabilize()
-  expect(serves()).toBe(true)
+  expect(requestSucceeds()).toBe(true)
   c.proposeChange(4, confChange('RemoveNode', 1))
   c.stabilize()
   directory.delete(1)
@@ -239,7 +239,7 @@ test('an inclusive directory always finds the cluster; a stale directory does no
   for (const id of old) c.node(id).forgetLeader()
   expect(tryServers(c, old, 'lost')).toEqual(old)
   expect(tryServers(c, [...directory], 'found')).toEqual([4])
-  expect(c.applied(6).slice(-2)).toEqual([`${served}`, 'found'])
+  expect(c.applied(6).slice(-2)).toEqual([`${requestCount}`, 'found'])
 })
 
 test('with forwarding disabled, a follower drops proposals and reports the leader (thesis §6.2)', () => {
@@ -269,7 +269,7 @@ test('a leader steps down after an election timeout without responses from a maj
   expect(c.trace(1)).toContainEqual({ node: 1, term: 1, type: 'steppedDown', reason: 'no-quorum' })
 })
 
-test('a leader stays while a majority responds (thesis §6.2)', () => {
+test('a leader does not step down while a majority responds (thesis §6.2)', () => {
   const c = new Cluster({ voters: 5, checkQuorum: true, electionTick: 10 })
   c.elect(1)
   c.partition([1, 2, 3], [4, 5])
@@ -315,11 +315,11 @@ class Counter {
   /** Cached responses by client and serial number, least recently used client first. */
   readonly sessions = new Map<number, Map<number, string>>()
   readonly responses: string[] = []
-  readonly #limit: number
-  #clients = 0
+  readonly #maxSessions: number
+  #lastClientId = 0
 
-  constructor(commands: readonly string[], limit = Infinity) {
-    this.#limit = limit
+  constructor(commands: readonly string[], maxSessions = Infinity) {
+    this.#maxSessions = maxSessions
     for (const command of commands) this.responses.push(this.#apply(command))
   }
 
@@ -339,15 +339,16 @@ class Counter {
   }
 
   #register(): string {
-    const id = ++this.#clients
+    const id = ++this.#lastClientId
     this.sessions.set(id, new Map())
     for (const oldest of this.sessions.keys())
-      if (this.sessions.size > this.#limit) this.sessions.delete(oldest)
+      if (this.sessions.size > this.#maxSessions) this.sessions.delete(oldest)
     return `client ${id}`
   }
 }
 
-const machines = (c: Cluster, limit?: number) => servers.map((id) => new Counter(c.applied(id), limit))
+const replayCounters = (c: Cluster, maxSessions?: number) =>
+  servers.map((id) => new Counter(c.applied(id), maxSessions))
 
 function clusterWithLeader(): Cluster {
   const c = new Cluster()
@@ -361,7 +362,7 @@ function commit(c: Cluster, leader: number, ...commands: readonly string[]): voi
 }
 
 describe('a client retries a committed command after the leader crashes (thesis §6.3)', () => {
-  function retried(): Cluster {
+  function clusterAfterRetry(): Cluster {
     const c = clusterWithLeader()
     commit(c, 1, 'register', '1 1 5')
     c.crash(1)
@@ -374,12 +375,12 @@ describe('a client retries a committed command after the leader crashes (thesis 
   }
 
   test('the log contains the command twice', () => {
-    const c = retried()
+    const c = clusterAfterRetry()
     for (const id of servers) expect(c.applied(id)).toEqual(['register', '1 1 5', '1 1 5'])
   })
 
   test('the state machine returns the cached response instead of executing the duplicate', () => {
-    for (const counter of machines(retried())) {
+    for (const counter of replayCounters(clusterAfterRetry())) {
       expect(counter.value).toBe(5)
       expect(counter.responses).toEqual(['client 1', 'now 5', 'now 5'])
     }
@@ -397,7 +398,7 @@ test('a retried command takes effect once if the first attempt never committed (
   c.tick(2)
   c.stabilize()
 
-  for (const { value, responses } of machines(c))
+  for (const { value, responses } of replayCounters(c))
     expect([value, responses]).toEqual([5, ['client 1', 'now 5']])
 })
 
@@ -409,14 +410,14 @@ test('a command sent to several servers commits several times but executes once 
   c.stabilize()
 
   for (const id of servers) expect(c.applied(id)).toEqual(['register', '1 1 5', '1 1 5', '1 1 5'])
-  for (const { value } of machines(c)) expect(value).toBe(5)
+  for (const { value } of replayCounters(c)) expect(value).toBe(5)
 })
 
 test('a session caches the responses to concurrent requests until the client acknowledges them (thesis §6.3)', () => {
   const c = clusterWithLeader()
   commit(c, 1, 'register', '1 2 20', '1 1 1', '1 2 20', '1 1 1', '1 3 300 3')
 
-  for (const { value, responses, sessions } of machines(c)) {
+  for (const { value, responses, sessions } of replayCounters(c)) {
     expect(value).toBe(321)
     expect(responses.slice(1)).toEqual(['now 20', 'now 21', 'now 20', 'now 21', 'now 321'])
     expect([...sessions.get(1)!.keys()]).toEqual([3])
@@ -434,7 +435,7 @@ test('all servers expire the same session and reject its later commands (thesis 
   c.tick(3)
   c.stabilize()
 
-  for (const { value, responses, sessions } of machines(c, 2)) {
+  for (const { value, responses, sessions } of replayCounters(c, 2)) {
     expect([...sessions.keys()]).toEqual([3, 1])
     expect(responses.slice(-2)).toEqual(['session expired', 'now 20'])
     expect(value).toBe(20)
@@ -455,6 +456,6 @@ test('a server restored from a snapshot detects duplicate commands (thesis §6.3
   c.elect(3)
   commit(c, 3, '1 1 5')
 
-  for (const { value, responses } of machines(c))
+  for (const { value, responses } of replayCounters(c))
     expect([value, responses.slice(1)]).toEqual([5, ['now 5', 'now 5']])
 })

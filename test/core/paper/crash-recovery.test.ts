@@ -105,24 +105,24 @@ describe('requests are idempotent (thesis §3.7)', () => {
   )
 
   test('duplicating every message does not change the outcome of a run', () => {
-    const outcomes = [false, true].map((doubled) => {
+    const outcomes = [false, true].map((duplicate) => {
       const c = new Cluster({ voters: 5 })
-      const settle = () => {
+      const stabilize = () => {
         for (let progressed = true; progressed;) {
           progressed = false
           for (const id of [1, 2, 3, 4, 5]) while (c.process(id)) progressed = true
-          if (doubled) c.inFlight = c.inFlight.flatMap((m) => [m, m])
+          if (duplicate) c.inFlight = c.inFlight.flatMap((m) => [m, m])
           progressed = c.deliver() > 0 || progressed
         }
       }
       c.node(1).campaign()
-      settle()
+      stabilize()
       for (const command of ['a', 'b', 'c']) c.propose(1, command)
-      settle()
+      stabilize()
       c.node(2).campaign()
-      settle()
+      stabilize()
       c.propose(2, 'd')
-      settle()
+      stabilize()
       return [1, 2, 3, 4, 5].map((id) => [c.role(id), c.term(id), c.terms(id), c.applied(id)])
     })
 

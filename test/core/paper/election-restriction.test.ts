@@ -16,7 +16,7 @@ const requests = [
 ]
 
 test.each(requests)(
-  'a voter compares last entries, and granted is $granted for $reason (§5.4.1)',
+  'a voter compares the candidate’s last entry with its own: $reason, granted: $granted (§5.4.1)',
   ({ lastLogIndex, lastLogTerm, granted }) => {
     const c = new Cluster({ storages: new Map([[1, storageOf([1, 2, 3], [1, 2])]]) })
 
@@ -51,10 +51,10 @@ test('a candidate that lacks a committed entry cannot win (§5.4.1)', () => {
 
   c.crash(1)
   c.heal()
-  for (const behind of [4, 5]) {
-    c.node(behind).campaign()
+  for (const candidate of [4, 5]) {
+    c.node(candidate).campaign()
     c.stabilize()
-    expect(c.role(behind)).not.toBe('leader')
+    expect(c.role(candidate)).not.toBe('leader')
   }
   c.elect(3)
 
@@ -98,7 +98,7 @@ test('logs are compared by last entry, not by commit index (thesis §3.6.1)', ()
 
 test('a voter rejects a candidate that lacks an entry, even if no other server has that entry (thesis §3.6.1)', () => {
   const longest = storageOf(voters, [1, 1, 1])
-  const c = new Cluster({ storages: new Map([[1, longest], ...withLog([2, 3], [1, 1])]) })
+  const c = new Cluster({ storages: new Map([[1, longest], ...storagesWithLog([2, 3], [1, 1])]) })
 
   c.step(msgVote([2, 1, 2], { lastLogIndex: 3, lastLogTerm: 1 }))
   c.step(msgVote([2, 3, 2], { lastLogIndex: 3, lastLogTerm: 1 }))
@@ -111,7 +111,7 @@ test('a voter rejects a candidate that lacks an entry, even if no other server h
 })
 
 test('a fully compacted log is compared by the index and term of its snapshot (thesis §3.6.1)', () => {
-  const c = new Cluster({ storages: new Map(withLog([1, 2], [1, 3])) })
+  const c = new Cluster({ storages: new Map(storagesWithLog([1, 2], [1, 3])) })
   c.elect(1)
   c.snapshot(2)
   c.crash(2)
@@ -148,6 +148,6 @@ test('a voter includes unpersisted entries in the comparison and responds after 
   ])
 })
 
-function withLog(ids: readonly number[], terms: readonly number[]) {
+function storagesWithLog(ids: readonly number[], terms: readonly number[]) {
   return ids.map((id) => [id, storageOf(voters, terms)] as const)
 }

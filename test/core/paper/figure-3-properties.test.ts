@@ -35,16 +35,16 @@ class PropertyChecker {
       this.committed[i] ??= log[i] ?? ''
       if (this.committed[i] !== log[i]) this.violations[role === 'leader' ? 'completeness' : 'stateMachine']++
     }
-    const isNewest = role === 'leader' && term === Math.max(...this.leaders.keys())
-    if (isNewest && this.committed.some((key, i) => log[i] !== key)) this.violations.completeness++
+    const isLatestLeader = role === 'leader' && term === Math.max(...this.leaders.keys())
+    if (isLatestLeader && this.committed.some((key, i) => log[i] !== key)) this.violations.completeness++
   }
 
   #compare(c: Cluster, a: number, b: number): void {
-    const [one, other] = [entryKeys(c.entries(a)), entryKeys(c.entries(b))]
-    const sameTerm = one.findLastIndex((key, i) => key.split(':')[0] === other[i]?.split(':')[0])
-    if (one.slice(0, sameTerm + 1).some((key, i) => key !== other[i])) this.violations.matching++
-    const [applied, more] = [c.applied(a), c.applied(b)].sort((x, y) => x.length - y.length)
-    if (applied?.some((command, i) => more?.[i] !== command)) this.violations.stateMachine++
+    const [logA, logB] = [entryKeys(c.entries(a)), entryKeys(c.entries(b))]
+    const lastMatch = logA.findLastIndex((key, i) => key.split(':')[0] === logB[i]?.split(':')[0])
+    if (logA.slice(0, lastMatch + 1).some((key, i) => key !== logB[i])) this.violations.matching++
+    const [applied, longer] = [c.applied(a), c.applied(b)].sort((x, y) => x.length - y.length)
+    if (applied?.some((command, i) => longer?.[i] !== command)) this.violations.stateMachine++
   }
 }
 
@@ -78,9 +78,9 @@ function run(seed: number): PropertyChecker {
     else if (roll < 0.38) c.heal()
     else {
       // Deliver a random subset, which reorders messages, and sometimes duplicate it.
-      const due = new Set(c.inFlight.filter(() => random() < 0.4))
-      if (random() < 0.1) c.inFlight.push(...due)
-      c.deliver((m) => due.has(m))
+      const selected = new Set(c.inFlight.filter(() => random() < 0.4))
+      if (random() < 0.1) c.inFlight.push(...selected)
+      c.deliver((m) => selected.has(m))
     }
     for (const other of up) c.process(other)
   }
@@ -103,28 +103,28 @@ describe('in 16 random runs', () => {
   beforeAll(() => {
     runs = Array.from({ length: 16 }, (_, i) => run(i + 1))
   })
-  const total = (property: keyof PropertyChecker['violations']) =>
+  const totalViolations = (property: keyof PropertyChecker['violations']) =>
     runs.reduce((sum, { violations }) => sum + violations[property], 0)
 
   test('Election Safety: at most one leader is elected in a term (figure 3)', () => {
     expect(runs.reduce((sum, { leaders }) => sum + leaders.size, 0)).toBeGreaterThan(32)
-    expect(total('election')).toBe(0)
+    expect(totalViolations('election')).toBe(0)
   })
 
   test('Leader Append-Only: a leader never overwrites or deletes entries of its log (figure 3)', () => {
-    expect(total('appendOnly')).toBe(0)
+    expect(totalViolations('appendOnly')).toBe(0)
   })
 
   test('Log Matching: logs that share an index and term are identical up to that entry (figure 3)', () => {
-    expect(total('matching')).toBe(0)
+    expect(totalViolations('matching')).toBe(0)
   })
 
   test('Leader Completeness: every later leader has every committed entry (figure 3)', () => {
-    expect(total('completeness')).toBe(0)
+    expect(totalViolations('completeness')).toBe(0)
   })
 
   test('State Machine Safety: no two servers apply different commands at the same index (figure 3)', () => {
-    expect(total('stateMachine')).toBe(0)
+    expect(totalViolations('stateMachine')).toBe(0)
   })
 
   test('every run commits commands despite the faults (§5.6)', () => {

@@ -4,8 +4,8 @@ import { Cluster } from '../../support/cluster.ts'
 import { storageOf } from '../../support/mem-storage.ts'
 
 // Entry terms starting at index 1, as in the figure. Here index 1 is the bootstrap snapshot.
-const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]
-const followers = {
+const leaderLog = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6]
+const followerLogs = {
   a: [1, 1, 1, 4, 4, 5, 5, 6, 6],
   b: [1, 1, 1, 4],
   c: [1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
@@ -15,10 +15,10 @@ const followers = {
 }
 
 /** Elects node 1 in term 8 with the vote of node 3. Node 2 has `log` and is still partitioned. */
-function clusterWith(log: readonly number[]): Cluster {
+function clusterWithFollowerLog(log: readonly number[]): Cluster {
   const voters = [1, 2, 3]
   const storages = new Map([
-    [1, storageOf(voters, leader.slice(1), { term: 7 })],
+    [1, storageOf(voters, leaderLog.slice(1), { term: 7 })],
     [2, storageOf(voters, log.slice(1), { term: 7 })],
     [3, storageOf(voters, [], { term: 7 })],
   ])
@@ -30,26 +30,26 @@ function clusterWith(log: readonly number[]): Cluster {
   return c
 }
 
-test.each(Object.entries(followers))(
+test.each(Object.entries(followerLogs))(
   'the log of follower (%s) converges to the leader’s (figure 7)',
   (_, log) => {
-    const c = clusterWith(log)
+    const c = clusterWithFollowerLog(log)
 
     c.heal()
     c.tick(1)
     c.stabilize()
 
-    expect([1, ...c.terms(2)]).toEqual([...leader, 8])
+    expect([1, ...c.terms(2)]).toEqual([...leaderLog, 8])
     expect(c.applied(2)).toEqual(c.applied(1))
     expect(c.applied(2).length).toBe(9)
   },
 )
 
-test.each(Object.entries(followers))(
+test.each(Object.entries(followerLogs))(
   'follower (%s) rejects at most one probe per conflicting term, plus one (figure 7)',
   (_, log) => {
-    const c = clusterWith(log)
-    const conflicting = new Set(log.filter((term, i) => leader[i] !== term))
+    const c = clusterWithFollowerLog(log)
+    const conflicting = new Set(log.filter((term, i) => leaderLog[i] !== term))
 
     c.heal()
     c.tick(1)
@@ -62,7 +62,7 @@ test.each(Object.entries(followers))(
 
 test('followers (a), (b), (e) and (f) elect the leader, and all seven logs converge (figure 7)', () => {
   const voters = [1, 2, 3, 4, 5, 6, 7]
-  const logs = [leader, ...Object.values(followers)]
+  const logs = [leaderLog, ...Object.values(followerLogs)]
   const storages = new Map(
     voters.map((id) => [id, storageOf(voters, (logs[id - 1] ?? []).slice(1), { term: 7 })]),
   )
@@ -72,5 +72,5 @@ test('followers (a), (b), (e) and (f) elect the leader, and all seven logs conve
 
   const granted = c.sentOf('MsgVoteResp', (m) => !m.reject && m.to === 1).map(({ from }) => from)
   expect(granted).toEqual([2, 3, 6, 7])
-  for (const id of voters) expect([1, ...c.terms(id)]).toEqual([...leader, 8])
+  for (const id of voters) expect([1, ...c.terms(id)]).toEqual([...leaderLog, 8])
 })

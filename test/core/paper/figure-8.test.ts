@@ -11,11 +11,11 @@ let c: Cluster
 // The state at the start of (c). S1 led term 2 and replicated entry 2 to S2. S5 won term 3 with votes from S3 and S4 and
 // did not replicate its own entry 2. S1 has restarted and has seen term 3.
 beforeEach(() => {
-  const entry2 = [2, 2, null, null, 3]
+  const termsOfEntry2 = [2, 2, null, null, 3]
   const term = [3, 2, 3, 3, 3]
   const storages = new Map(
     voters.map((id) => {
-      const entryTerm = entry2[id - 1] ?? null
+      const entryTerm = termsOfEntry2[id - 1] ?? null
       return [id, storageOf(voters, entryTerm === null ? [] : [entryTerm], { term: term[id - 1] ?? 0 })]
     }),
   )

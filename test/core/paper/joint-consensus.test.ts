@@ -4,7 +4,7 @@ import { confChange, confChangeV2 } from '../../support/entries.ts'
 import { msgVote } from '../../support/messages.ts'
 
 /** Returns a cluster led by node 1 in the joint configuration of C(old) = {1,2,3} and C(new) = {3,4,5}. */
-function inTransition(): Cluster {
+function jointCluster(): Cluster {
   const c = new Cluster({ voters: [1, 2, 3], learners: [4, 5] })
   c.elect(1)
   c.proposeChange(
@@ -18,7 +18,7 @@ function inTransition(): Cluster {
 }
 
 test('in C(old,new) entries are replicated to all servers of both configurations (§6)', () => {
-  const c = inTransition()
+  const c = jointCluster()
 
   c.propose(1, 'x')
   c.stabilize()
@@ -29,7 +29,7 @@ test('in C(old,new) entries are replicated to all servers of both configurations
 test.each([2, 3, 4])(
   'in C(old,new) a server from either configuration can lead: node %i (§6)',
   (candidate) => {
-    const c = inTransition()
+    const c = jointCluster()
 
     c.elect(candidate)
     c.propose(candidate, 'x')
@@ -46,9 +46,9 @@ test.each([
   { up: [1, 3, 4], committed: true, reason: 'overlapping majorities' },
   { up: [1, 2, 4, 5], committed: true, reason: 'disjoint majorities' },
 ])(
-  'in C(old,new) a commit needs both majorities: committed is $committed with $reason (§6)',
+  'in C(old,new) a commit needs both majorities: $reason, committed: $committed (§6)',
   ({ up, committed }) => {
-    const c = inTransition()
+    const c = jointCluster()
     c.partition(up)
 
     c.propose(1, 'x')
@@ -65,9 +65,9 @@ test.each([
   { up: [2, 3, 5], elected: true },
   { up: [2, 1, 4, 5], elected: true },
 ])(
-  'in C(old,new) an election needs both majorities: elected is $elected with votes from $up (§6)',
+  'in C(old,new) an election needs both majorities: votes from $up, elected: $elected (§6)',
   ({ up, elected }) => {
-    const c = inTransition()
+    const c = jointCluster()
     c.partition(up)
 
     c.node(2).campaign()
@@ -96,7 +96,7 @@ test('the servers of C(new) cannot elect a leader before C(old,new) is committed
 })
 
 test('after leaving C(old,new) only the new configuration makes decisions (§6)', () => {
-  const c = inTransition()
+  const c = jointCluster()
   c.proposeChange(1, confChangeV2('auto'))
   c.stabilize()
   expect(c.role(1)).toBe('follower')
@@ -128,7 +128,7 @@ test('a learner receives the log but does not count toward the quorum (§6)', ()
 })
 
 test('a leader outside C(new) steps down once C(new) is committed (§6)', () => {
-  const c = inTransition()
+  const c = jointCluster()
   const held = c.hold((m) => m.type === 'MsgAppResp' && m.from >= 4)
 
   c.proposeChange(1, confChangeV2('auto'))
@@ -162,7 +162,7 @@ test('servers with a current leader ignore vote requests from a removed server (
   expect([1, 2, 3].map(c.term)).toEqual([1, 1, 1])
 })
 
-const replaceAll = [
+const replaceAllVoters = [
   ['AddNode', 4],
   ['AddNode', 5],
   ['AddNode', 6],
@@ -179,7 +179,7 @@ function electedCluster(): Cluster {
 
 test('one change can replace all voters while proposals keep committing (thesis §4.3)', () => {
   const c = electedCluster()
-  c.proposeChange(1, confChangeV2('explicit', ...replaceAll))
+  c.proposeChange(1, confChangeV2('explicit', ...replaceAllVoters))
   c.stabilize()
   expect(c.status(1).confState).toMatchObject({ voters: [4, 5, 6], votersOutgoing: [1, 2, 3] })
   c.propose(1, 'meanwhile')
@@ -196,7 +196,7 @@ test('one change can replace all voters while proposals keep committing (thesis 
 test('with an implicit transition, the leader proposes C(new) once C(old,new) commits (thesis §4.3)', () => {
   const c = electedCluster()
 
-  c.proposeChange(1, confChangeV2('implicit', ...replaceAll))
+  c.proposeChange(1, confChangeV2('implicit', ...replaceAllVoters))
   c.stabilize()
 
   expect(c.entries(1)).toContainEqual({ type: 'EntryConfChangeV2', index: 4, term: 1, change: null })
@@ -206,7 +206,7 @@ test('with an implicit transition, the leader proposes C(new) once C(old,new) co
 test('a new leader completes a transition that its predecessor started (thesis §4.3)', () => {
   const c = electedCluster()
   const stopDropping = c.drop((m) => m.type === 'MsgApp' && m.entries.some(({ index }) => index === 4))
-  c.proposeChange(1, confChangeV2('implicit', ...replaceAll))
+  c.proposeChange(1, confChangeV2('implicit', ...replaceAllVoters))
   c.stabilize()
   expect(c.status(5).confState).toMatchObject({ votersOutgoing: [1, 2, 3], autoLeave: true })
 
@@ -261,11 +261,11 @@ test('a demoted voter still votes in C(old) until the transition ends (thesis §
 
 test('in C(old,new) a read needs both majorities (thesis §4.3)', () => {
   const c = electedCluster()
-  c.proposeChange(1, confChangeV2('explicit', ...replaceAll))
+  c.proposeChange(1, confChangeV2('explicit', ...replaceAllVoters))
   c.stabilize()
 
   c.partition([1, 2, 3, 4])
-  c.read(1, 'old half only')
+  c.read(1, 'old majority only')
   c.tick(1, 3)
   c.stabilize()
   expect(c.reads(1)).toEqual([])
@@ -273,17 +273,17 @@ test('in C(old,new) a read needs both majorities (thesis §4.3)', () => {
   c.partition([1, 2, 4, 5])
   c.tick(1)
   c.stabilize()
-  expect(c.reads(1)).toEqual(['old half only@3'])
+  expect(c.reads(1)).toEqual(['old majority only@3'])
 })
 
-test.each([{ silent: [4, 5, 6] }, { silent: [2, 3] }])(
-  'in C(old,new) a leader steps down when it loses either majority: $silent unreachable (thesis §4.3)',
-  ({ silent }) => {
+test.each([{ unreachable: [4, 5, 6] }, { unreachable: [2, 3] }])(
+  'in C(old,new) a leader steps down when it loses either majority: $unreachable unreachable (thesis §4.3)',
+  ({ unreachable }) => {
     const c = new Cluster({ voters: 3, learners: [4, 5, 6], checkQuorum: true, electionTick: 10 })
     c.elect(1)
-    c.proposeChange(1, confChangeV2('explicit', ...replaceAll))
+    c.proposeChange(1, confChangeV2('explicit', ...replaceAllVoters))
     c.stabilize()
-    c.partition([1, 2, 3, 4, 5, 6].filter((id) => !silent.includes(id)))
+    c.partition([1, 2, 3, 4, 5, 6].filter((id) => !unreachable.includes(id)))
 
     c.run(20, [1])
 

@@ -10,7 +10,7 @@ const majorities = [0, 1, 2].flatMap((a) =>
 )
 
 /** Returns a cluster in which node 1 has committed "x" in term 1, and only `holders` have the entry. */
-function committedOn(holders: readonly number[]): Cluster {
+function clusterCommittedOn(holders: readonly number[]): Cluster {
   const c = new Cluster({ voters: 5 })
   c.elect(1)
   c.partition(
@@ -37,7 +37,7 @@ test('step 2: every majority includes a server that has the committed entry and 
   for (const holders of majorities.filter((ids) => ids.includes(1)))
     for (const voters of majorities)
       for (const candidate of voters.filter((id) => !holders.includes(id))) {
-        const c = committedOn(holders)
+        const c = clusterCommittedOn(holders)
 
         expect(winsElection(c, candidate, voters)).toBe(false)
 
@@ -49,7 +49,7 @@ test('step 2: every majority includes a server that has the committed entry and 
 test('any majority can elect a candidate that has the committed entry (§5.4.3)', () => {
   for (const voters of majorities)
     for (const candidate of voters.filter((id) => id <= 3)) {
-      const c = committedOn([1, 2, 3])
+      const c = clusterCommittedOn([1, 2, 3])
       if (candidate === 1) {
         c.crash(1)
         c.restart(1)
@@ -63,14 +63,14 @@ test('any majority can elect a candidate that has the committed entry (§5.4.3)'
 test('step 3: a server that has voted in a later term no longer accepts entries from the old leader (§5.4.3)', () => {
   const c = new Cluster({ voters: 5 })
   c.elect(1)
-  const late = c.hold((m) => m.from === 1 && m.type === 'MsgApp')
+  const delayed = c.hold((m) => m.from === 1 && m.type === 'MsgApp')
   c.propose(1, 'x')
   c.stabilize()
   c.partition([1, 4], [2, 3, 5])
   c.elect(5)
 
   c.heal()
-  late.release()
+  delayed.release()
   c.stabilize()
 
   expect([2, 3, 4, 5].map((id) => c.log(id))).toEqual([[], [], ['x'], []])
@@ -78,7 +78,7 @@ test('step 3: a server that has voted in a later term no longer accepts entries 
 })
 
 test('step 4: a server keeps a committed entry under every later leader (§5.4.3)', () => {
-  const c = committedOn([1, 2, 3])
+  const c = clusterCommittedOn([1, 2, 3])
   const holders = new Set([1, 2, 3])
   const leaders = [
     [3, [3, 4, 5]],
@@ -112,13 +112,13 @@ test('steps 5 to 7: with equal last terms, the candidate has every entry of a se
     const logs = new Map(servers.map((id) => [id, storageOf(servers, Array(lengths[id - 1]).fill(1))]))
     const c = new Cluster({ voters: 5, storages: logs })
     c.drop((m) => m.type === 'MsgApp')
-    const own = c.log(candidate)
+    const candidateLog = c.log(candidate)
 
     c.node(candidate).campaign()
     c.stabilize()
 
     for (const { from } of c.sentOf('MsgVoteResp', (m) => !m.reject))
-      expect(own.slice(0, c.log(from).length)).toEqual(c.log(from))
+      expect(candidateLog.slice(0, c.log(from).length)).toEqual(c.log(from))
     if (c.role(candidate) === 'leader') elected.push(candidate)
   }
   expect(elected).toEqual([1, 2, 4])
@@ -126,30 +126,30 @@ test('steps 5 to 7: with equal last terms, the candidate has every entry of a se
 
 test('step 8: a candidate with a higher last term has the committed entry even if its log is shorter (§5.4.3)', () => {
   // Entry 3 (term 1) is committed. Node 1 has more, unreplicated entries; node 3 led term 2.
-  const make = () => {
+  const createCluster = () => {
     const terms = [[1, 1, 1, 1, 1], [1, 1], [1, 1, 2], [1], [1]]
     const logs = new Map(
       servers.map((id) => [id, storageOf(servers, terms[id - 1]!, { term: 2, commit: 1 })]),
     )
     return new Cluster({ voters: 5, storages: logs })
   }
-  const early = make()
-  expect(winsElection(early, 1, [1, 2, 3])).toBe(false)
-  expect(early.sentOf('MsgVoteResp', (m) => m.reject).map(({ from }) => from)).toContain(3)
+  const longerLogCluster = createCluster()
+  expect(winsElection(longerLogCluster, 1, [1, 2, 3])).toBe(false)
+  expect(longerLogCluster.sentOf('MsgVoteResp', (m) => m.reject).map(({ from }) => from)).toContain(3)
 
-  const late = make()
-  expect(winsElection(late, 3, [1, 3, 4])).toBe(true)
-  expect(late.terms(1).slice(0, 3)).toEqual([1, 1, 2])
-  expect(late.applied(4)).toEqual(['2@1', '3@1', '4@2'])
+  const higherTermCluster = createCluster()
+  expect(winsElection(higherTermCluster, 3, [1, 3, 4])).toBe(true)
+  expect(higherTermCluster.terms(1).slice(0, 3)).toEqual([1, 1, 2])
+  expect(higherTermCluster.applied(4)).toEqual(['2@1', '3@1', '4@2'])
 })
 
-function clusterOf(logs: readonly (readonly number[])[], term: number): Cluster {
+function clusterWithLogs(logs: readonly (readonly number[])[], term: number): Cluster {
   const storages = new Map(servers.map((id) => [id, storageOf(servers, logs[id - 1] ?? [], { term })]))
   return new Cluster({ voters: 5, storages })
 }
 
 test('future leaders have indirectly committed entries, such as index 2 in thesis figure 3.7 (d) (thesis §3.6.3)', () => {
-  const c = clusterOf([[2], [2], [], [], []], 3)
+  const c = clusterWithLogs([[2], [2], [], [], []], 3)
   c.partition([1, 2, 3], [4, 5])
   c.elect(1)
   expect(c.applied(1)).toEqual(['2@2'])
@@ -167,15 +167,15 @@ test('future leaders have indirectly committed entries, such as index 2 in thesi
 })
 
 test('a server applies an entry only if it is committed and the log matches the leader’s up to it (thesis §3.6.3)', () => {
-  const c = clusterOf([[1, 1, 3, 3, 5], [1, 1, 2, 2, 2, 2], [1], [1, 1, 3, 4, 4], [1, 1, 3, 3]], 5)
+  const c = clusterWithLogs([[1, 1, 3, 3, 5], [1, 1, 2, 2, 2, 2], [1], [1, 1, 3, 4, 4], [1, 1, 3, 3]], 5)
   c.node(1).campaign()
-  let applied = 0
+  let applyCount = 0
   for (let round = 0; round < 60; round++) {
     for (const id of servers) {
       const before = c.status(id).applied
       if (!c.process(id) || c.status(id).applied === before) continue
       const upTo = c.status(id).applied
-      applied++
+      applyCount++
       expect(c.status(1).commit).toBeGreaterThanOrEqual(upTo)
       expect(c.terms(id).slice(0, upTo - 1)).toEqual(c.terms(1).slice(0, upTo - 1))
     }
@@ -184,22 +184,22 @@ test('a server applies an entry only if it is committed and the log matches the 
   }
   c.stabilize()
 
-  expect(applied).toBeGreaterThanOrEqual(3)
+  expect(applyCount).toBeGreaterThanOrEqual(3)
   expect(servers.map((id) => c.applied(id))).toEqual(servers.map(() => ['2@1', '3@1', '4@3', '5@3', '6@5']))
 })
 
 test('state machines apply the same sequence of commands, each at its own pace (thesis §3.6.3)', () => {
   const c = new Cluster({ voters: 5, asyncStorageWrites: true })
-  const all: string[] = []
+  const proposed: string[] = []
   c.elect(1)
   c.stalled(2).add('applies')
   for (let i = 0; i < 6; i++) {
     if (i === 2) c.partition([1, 2, 3], [4], [5])
     if (i === 4) c.snapshot(1)
     c.propose(1, `${i}`)
-    all.push(`${i}`)
+    proposed.push(`${i}`)
     c.stabilize()
-    for (const id of servers) expect(c.applied(id)).toEqual(all.slice(0, c.applied(id).length))
+    for (const id of servers) expect(c.applied(id)).toEqual(proposed.slice(0, c.applied(id).length))
   }
   expect(servers.map((id) => c.applied(id).length)).toEqual([6, 0, 6, 2, 2])
 
@@ -208,5 +208,5 @@ test('state machines apply the same sequence of commands, each at its own pace (
   c.tick(1)
   c.stabilize()
 
-  expect(servers.map(c.applied)).toEqual(servers.map(() => all))
+  expect(servers.map(c.applied)).toEqual(servers.map(() => proposed))
 })

@@ -4,7 +4,7 @@ import { Cluster } from '../../support/cluster.ts'
 import { msgApp, msgHeartbeat, msgVote, msgVoteResp } from '../../support/messages.ts'
 
 /** Returns a cluster in which node 1 is a candidate in term 1 and has received no responses. */
-function candidate(voters = 3): Cluster {
+function clusterWithCandidate(voters = 3): Cluster {
   const c = new Cluster({ voters })
   c.node(1).campaign()
   c.stabilize(1)
@@ -74,7 +74,7 @@ test.each([
 )
 
 test('a duplicate vote counts once, and a later rejection does not revoke it (§5.2)', () => {
-  const c = candidate(5)
+  const c = clusterWithCandidate(5)
 
   c.step(msgVoteResp([2, 1, 1]))
   c.step(msgVoteResp([2, 1, 1]))
@@ -86,7 +86,7 @@ test('a duplicate vote counts once, and a later rejection does not revoke it (§
 })
 
 test('a vote that follows a rejection from the same voter is ignored (§5.2)', () => {
-  const c = candidate(5)
+  const c = clusterWithCandidate(5)
 
   c.step(msgVoteResp([2, 1, 1], { reject: true }))
   c.step(msgVoteResp([2, 1, 1]))
@@ -162,7 +162,7 @@ test('a server that votes and restarts rejects other candidates in that term (§
 })
 
 test('a new leader immediately sends appends to all peers, which prevents new elections (§5.2)', () => {
-  const c = candidate()
+  const c = clusterWithCandidate()
   c.tick(3, 18)
 
   c.step(msgVoteResp([2, 1, 1]))
@@ -180,19 +180,19 @@ test('a leader sends heartbeats to all followers every heartbeatTick ticks (§5.
   const c = new Cluster({ heartbeatTick: 3, electionTick: 10 })
   c.elect(1)
 
-  const ticksOfHeartbeats = []
+  const heartbeatTicks = []
   for (let tick = 1; tick <= 12; tick++) {
     const before = c.sentOf('MsgHeartbeat').length
     c.tick(1)
     c.stabilize()
-    if (c.sentOf('MsgHeartbeat').length === before + 2) ticksOfHeartbeats.push(tick)
+    if (c.sentOf('MsgHeartbeat').length === before + 2) heartbeatTicks.push(tick)
   }
 
-  expect(ticksOfHeartbeats).toEqual([3, 6, 9, 12])
+  expect(heartbeatTicks).toEqual([3, 6, 9, 12])
 })
 
 test.each([1, 2, 7])('a candidate in term 1 becomes a follower of a leader in term %i (§5.2)', (term) => {
-  const c = candidate()
+  const c = clusterWithCandidate()
 
   c.step(msgApp([2, 1, term]))
 
@@ -200,7 +200,7 @@ test.each([1, 2, 7])('a candidate in term 1 becomes a follower of a leader in te
 })
 
 test('a candidate ignores a leader with a stale term (§5.2)', () => {
-  const c = candidate()
+  const c = clusterWithCandidate()
   c.node(1).campaign()
   expect(c.term(1)).toBe(2)
 
@@ -228,16 +228,16 @@ test('after a split vote a candidate times out and wins the next term (§5.2)', 
 
 test('election timeouts are uniformly distributed over [electionTick, 2 * electionTick) (§5.2)', () => {
   const c = new Cluster({ electionTick: 10, random: seededRandom(7) })
-  const drawn = new Map<number, number>()
+  const histogram = new Map<number, number>()
   for (let term = 1; term <= 1000; term++) {
     c.step(msgHeartbeat([2, 1, term]))
     const { randomizedElectionTimeout } = c.status(1)
-    drawn.set(randomizedElectionTimeout, (drawn.get(randomizedElectionTimeout) ?? 0) + 1)
+    histogram.set(randomizedElectionTimeout, (histogram.get(randomizedElectionTimeout) ?? 0) + 1)
   }
 
-  expect([...drawn.keys()].sort((a, b) => a - b)).toEqual([10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
+  expect([...histogram.keys()].sort((a, b) => a - b)).toEqual([10, 11, 12, 13, 14, 15, 16, 17, 18, 19])
   // Each of the ten is drawn about a hundred times.
-  for (const times of drawn.values()) expect(Math.abs(times - 100)).toBeLessThan(50)
+  for (const times of histogram.values()) expect(Math.abs(times - 100)).toBeLessThan(50)
 })
 
 test('randomized timeouts make split votes rare and short (§5.2)', () => {
@@ -277,22 +277,22 @@ test('a candidate that times out starts a new election in the next term (thesis 
 })
 
 test('a candidate draws a new timeout for each election (thesis §3.4)', () => {
-  const draws = [0, 0.5, 0.2]
-  const c = new Cluster({ electionTick: 10, random: () => draws.shift() ?? 0 })
-  const node = () => [c.role(1), c.term(1)]
+  const randomValues = [0, 0.5, 0.2]
+  const c = new Cluster({ electionTick: 10, random: () => randomValues.shift() ?? 0 })
+  const roleAndTerm = () => [c.role(1), c.term(1)]
   // Each of the three servers consumed one value at startup.
-  draws.push(0.5, 0.2)
+  randomValues.push(0.5, 0.2)
 
   c.tick(1, 10)
-  expect(node()).toEqual(['candidate', 1])
+  expect(roleAndTerm()).toEqual(['candidate', 1])
   c.tick(1, 14)
-  expect(node()).toEqual(['candidate', 1])
+  expect(roleAndTerm()).toEqual(['candidate', 1])
   c.tick(1)
-  expect(node()).toEqual(['candidate', 2])
+  expect(roleAndTerm()).toEqual(['candidate', 2])
   c.tick(1, 11)
-  expect(node()).toEqual(['candidate', 2])
+  expect(roleAndTerm()).toEqual(['candidate', 2])
   c.tick(1)
-  expect(node()).toEqual(['candidate', 3])
+  expect(roleAndTerm()).toEqual(['candidate', 3])
 })
 
 test('a candidate is unaffected by a minority of rejections or a stale heartbeat (thesis §3.4)', () => {
@@ -336,8 +336,8 @@ test('split votes repeat forever with equal timeouts, but not with different one
   equal.run(200)
   varied.run(200)
 
-  const elected = (c: Cluster) =>
+  const electionsWon = (c: Cluster) =>
     ids.flatMap((id) => c.trace(id)).filter(({ type }) => type === 'leaderElected').length
-  expect([ids.map(equal.term), elected(equal)]).toEqual([[20, 20, 20, 20], 0])
-  expect([ids.map(varied.term), elected(varied)]).toEqual([[1, 1, 1, 1], 1])
+  expect([ids.map(equal.term), electionsWon(equal)]).toEqual([[20, 20, 20, 20], 0])
+  expect([ids.map(varied.term), electionsWon(varied)]).toEqual([[1, 1, 1, 1], 1])
 })

@@ -28,12 +28,12 @@ test('step 2: the leader brings the target’s log up to date before sending Msg
   expect(c.sentOf('MsgTimeoutNow')).toEqual([])
   c.stabilize()
 
-  const upToDate = c.sent.findIndex(
+  const ackPosition = c.sent.findIndex(
     (m) => m.type === 'MsgAppResp' && m.from === 2 && !m.reject && m.match === 4,
   )
-  const triggered = c.sent.findIndex((m) => m.type === 'MsgTimeoutNow')
-  expect(upToDate).toBeGreaterThan(-1)
-  expect(triggered).toBeGreaterThan(upToDate)
+  const timeoutNowPosition = c.sent.findIndex((m) => m.type === 'MsgTimeoutNow')
+  expect(ackPosition).toBeGreaterThan(-1)
+  expect(timeoutNowPosition).toBeGreaterThan(ackPosition)
   expect([c.role(1), c.role(2)]).toEqual(['follower', 'leader'])
   expect(c.log(2)).toEqual(['a', 'b'])
 })

@@ -193,11 +193,11 @@ test('a new leader starts probing at the end of its own log (§5.3)', () => {
 })
 
 test('a leader skips a whole conflicting term in one round trip (§5.3)', () => {
-  const conflict = Array.from({ length: 100 }, () => 2)
-  const own = Array.from({ length: 100 }, () => 3)
+  const followerTerms = Array.from({ length: 100 }, () => 2)
+  const leaderTerms = Array.from({ length: 100 }, () => 3)
   const storages = new Map([
-    [1, storageOf([1, 2, 3], [1, ...own])],
-    [2, storageOf([1, 2, 3], [1, ...conflict], { term: 3 })],
+    [1, storageOf([1, 2, 3], [1, ...leaderTerms])],
+    [2, storageOf([1, 2, 3], [1, ...followerTerms], { term: 3 })],
   ])
   const c = new Cluster({ storages })
   c.partition([1, 2])
@@ -205,7 +205,7 @@ test('a leader skips a whole conflicting term in one round trip (§5.3)', () => 
   c.elect(1)
 
   expect(c.sentOf('MsgAppResp', (m) => m.from === 2 && m.reject).length).toBe(1)
-  expect(c.terms(2)).toEqual([1, ...own, 4])
+  expect(c.terms(2)).toEqual([1, ...leaderTerms, 4])
 })
 
 test.each([
@@ -302,14 +302,14 @@ function randomLogs(seed: number): number[][] {
     const log = logs[leader]!
     const count = 1 + Math.floor(random() * 3)
     for (let i = 0; i < count; i++) log.push(term)
-    const other = Math.floor(random() * 5)
+    const follower = Math.floor(random() * 5)
     // Two of five is not a majority, so nothing commits and any server may lead next.
-    if (other !== leader) logs[other] = log.slice(0, log.length - Math.floor(random() * count))
+    if (follower !== leader) logs[follower] = log.slice(0, log.length - Math.floor(random() * count))
   }
   return logs
 }
 
-function clusterOf(logs: readonly (readonly number[])[], options: ClusterOptions = {}): Cluster {
+function clusterWithLogs(logs: readonly (readonly number[])[], options: ClusterOptions = {}): Cluster {
   const ids = logs.map((_, i) => i + 1)
   const storages = new Map(ids.map((id) => [id, storageOf(ids, logs[id - 1] ?? [], { term: 7 })]))
   return new Cluster({ voters: ids, storages, ...options })
@@ -334,16 +334,16 @@ test('a successful append implies that the follower’s log matches the leader�
   let accepted = 0
   for (let seed = 1; seed <= 30; seed++) {
     // Odd seeds send one entry per message.
-    const c = clusterOf(randomLogs(seed), seed % 2 === 0 ? {} : { maxSizePerMsg: 0 })
-    let seen = 0
+    const c = clusterWithLogs(randomLogs(seed), seed % 2 === 0 ? {} : { maxSizePerMsg: 0 })
+    let checkedCount = 0
     const leader = converge(c, (leaderId) => {
-      for (const m of c.sent.slice(seen)) {
+      for (const m of c.sent.slice(checkedCount)) {
         if (m.type !== 'MsgAppResp' || m.reject) continue
         const upTo = m.match - 1
         expect(c.terms(m.from).slice(0, upTo)).toEqual(c.terms(leaderId).slice(0, upTo))
         if (m.match > 1) accepted++
       }
-      seen = c.sent.length
+      checkedCount = c.sent.length
     })
     expect(c.role(leader)).toBe('leader')
     for (const id of servers) expect(c.terms(id)).toEqual(c.terms(leader))
@@ -354,7 +354,7 @@ test('a successful append implies that the follower’s log matches the leader�
 test('a leader backtracks at most once per conflicting term (thesis §3.5)', () => {
   const leader = [1, 3, 3, 3, 5, 5, 5, 7, 7]
   const follower = [1, 2, 2, 2, 4, 4, 4, 6, 6, 6, 6]
-  const c = clusterOf([leader, follower, leader])
+  const c = clusterWithLogs([leader, follower, leader])
 
   c.elect(1)
 
@@ -366,7 +366,7 @@ test('a leader backtracks at most once per conflicting term (thesis §3.5)', () 
 
 test('a leader backtracks to the start of the log if no entry matches (thesis §3.5)', () => {
   const leader = [3, 3, 5, 7]
-  const c = clusterOf([leader, [2, 2, 2, 2, 4, 6], leader])
+  const c = clusterWithLogs([leader, [2, 2, 2, 2, 4, 6], leader])
 
   c.elect(1)
 
@@ -377,7 +377,7 @@ test('a leader backtracks to the start of the log if no entry matches (thesis §
 test('logs converge through ordinary appends, without a separate repair protocol (thesis §3.5)', () => {
   const types = new Set<string>()
   for (let seed = 1; seed <= 10; seed++) {
-    const c = clusterOf(randomLogs(seed))
+    const c = clusterWithLogs(randomLogs(seed))
     const leader = converge(c, () => undefined)
     expect(c.role(leader)).toBe('leader')
     for (const id of servers) expect(c.terms(id)).toEqual(c.terms(leader))

@@ -18,7 +18,7 @@ test('a new learner receives the whole log (thesis §4.2.1)', () => {
 })
 
 test('adding an unavailable voter reduces fault tolerance; adding a learner does not (thesis §4.2.1)', () => {
-  const commits = (type: 'AddNode' | 'AddLearnerNode') => {
+  const commitsAfterAdding = (type: 'AddNode' | 'AddLearnerNode') => {
     const c = new Cluster()
     c.elect(1)
     c.proposeChange(1, confChange(type, 4))
@@ -30,8 +30,8 @@ test('adding an unavailable voter reduces fault tolerance; adding a learner does
   }
 
   // Node 4 is never started.
-  expect(commits('AddNode')).toBe(false)
-  expect(commits('AddLearnerNode')).toBe(true)
+  expect(commitsAfterAdding('AddNode')).toBe(false)
+  expect(commitsAfterAdding('AddLearnerNode')).toBe(true)
 })
 
 test('the leader’s progress shows when a learner has caught up (thesis §4.2.1)', () => {
@@ -171,7 +171,7 @@ test('a server accepts entries from a leader that is not in its configuration (t
 })
 
 /** Returns a cluster from which node 4 was removed without receiving the entry that removes it. */
-function withRemoved(options = {}): Cluster {
+function clusterWithRemovedServer(options = {}): Cluster {
   const c = new Cluster({ voters: 4, electionTick: 10, ...options })
   c.elect(1)
   c.drop((m) => m.to === 4 && m.from === 1)
@@ -182,7 +182,7 @@ function withRemoved(options = {}): Cluster {
 }
 
 test('without checkQuorum, a removed server that times out deposes the leader (thesis §4.2.3)', () => {
-  const c = withRemoved()
+  const c = clusterWithRemovedServer()
 
   c.tick(4, 19)
   c.stabilize()
@@ -192,7 +192,7 @@ test('without checkQuorum, a removed server that times out deposes the leader (t
 })
 
 test('with checkQuorum, vote requests from a removed server do not increase the cluster’s term (thesis §4.2.3)', () => {
-  const c = withRemoved({ checkQuorum: true })
+  const c = clusterWithRemovedServer({ checkQuorum: true })
   c.tick(1)
   c.stabilize()
 
@@ -213,7 +213,7 @@ test.each([
   { elapsed: 9, responds: false },
   { elapsed: 10, responds: true },
 ])(
-  'a follower ignores vote requests for electionTick ticks: after $elapsed of 10, responds is $responds (thesis §4.2.3)',
+  'a follower ignores vote requests for 10 ticks after leader contact: tick $elapsed, responds: $responds (thesis §4.2.3)',
   ({ elapsed, responds }) => {
     const c = new Cluster({ checkQuorum: true, electionTick: 10 })
     c.elect(1)
@@ -265,7 +265,7 @@ function electedCluster(options: ClusterOptions): Cluster {
 }
 
 /** Proposes `change` and delivers `steps` messages. Returns false if the change needed fewer. */
-function advance(c: Cluster, members: readonly number[], change: Change, steps: number): boolean {
+function runChangePartially(c: Cluster, members: readonly number[], change: Change, steps: number): boolean {
   c.proposeChange(1, change)
   for (let i = 0; ; i++) {
     while (members.some((id) => c.process(id)));
@@ -296,7 +296,7 @@ describe.each([
     let steps = 0
     for (; ; steps++) {
       const c = electedCluster(members)
-      if (!advance(c, [1, ...others], change, steps)) break
+      if (!runChangePartially(c, [1, ...others], change, steps)) break
       c.crash(1)
       c.run(60)
 

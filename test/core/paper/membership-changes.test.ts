@@ -92,8 +92,8 @@ test('the old and new configurations cannot make decisions independently (thesis
     c.propose(1, 'x')
     c.stabilize()
 
-    const decides = [c.applied(1).length > 0, c.role(candidate) === 'leader']
-    expect(decides).not.toEqual([true, true])
+    const madeProgress = [c.applied(1).length > 0, c.role(candidate) === 'leader']
+    expect(madeProgress).not.toEqual([true, true])
   }
 })
 
@@ -174,22 +174,22 @@ function removeServer(c: Cluster, leader: number, id: number): void {
 }
 
 /** Returns a three-node cluster after running `steps` on it. */
-function after(...steps: readonly ((c: Cluster) => void)[]): Cluster {
+function clusterAfter(...steps: readonly ((c: Cluster) => void)[]): Cluster {
   const c = new Cluster()
   c.elect(1)
   for (const step of steps) step(c)
   return c
 }
 
-const add4 = (c: Cluster) => addServer(c, 1, 4)
-const remove3 = (c: Cluster) => removeServer(c, 1, 3)
+const addNode4 = (c: Cluster) => addServer(c, 1, 4)
+const removeNode3 = (c: Cluster) => removeServer(c, 1, 3)
 
 /** Returns each voter whose crash leaves the cluster able to commit. */
-function toleratedFailures(make: () => Cluster): readonly number[] {
-  return make()
+function toleratedFailures(createCluster: () => Cluster): readonly number[] {
+  return createCluster()
     .status(1)
     .confState.voters.filter((failed) => {
-      const c = make()
+      const c = createCluster()
       const leader = c.status(1).confState.voters.find((id) => id !== failed)!
       c.crash(failed)
       c.node(leader).campaign()
@@ -221,31 +221,31 @@ test('a series of single-server changes can replace all voters (thesis §4.4)', 
 
 describe('replacing a server in a three-node cluster (thesis §4.4)', () => {
   test('adding before removing tolerates any single failure at every step', () => {
-    expect(toleratedFailures(() => after())).toEqual([1, 2, 3])
-    expect(toleratedFailures(() => after(add4))).toEqual([1, 2, 3, 4])
-    expect(toleratedFailures(() => after(add4, remove3))).toEqual([1, 2, 4])
+    expect(toleratedFailures(() => clusterAfter())).toEqual([1, 2, 3])
+    expect(toleratedFailures(() => clusterAfter(addNode4))).toEqual([1, 2, 3, 4])
+    expect(toleratedFailures(() => clusterAfter(addNode4, removeNode3))).toEqual([1, 2, 4])
   })
 
   test('removing before adding tolerates no failure in between', () => {
-    expect(toleratedFailures(() => after(remove3))).toEqual([])
-    expect(toleratedFailures(() => after(remove3, add4))).toEqual([1, 2, 4])
+    expect(toleratedFailures(() => clusterAfter(removeNode3))).toEqual([])
+    expect(toleratedFailures(() => clusterAfter(removeNode3, addNode4))).toEqual([1, 2, 4])
   })
 })
 
 describe('a cluster bootstrapped with a single server (thesis §4.4)', () => {
   /** Bootstraps node 1 with `MemStorage.bootstrap` or `RawNode.bootstrap`. */
-  function bootstrap(how: 'storage' | 'node'): Cluster {
+  function bootstrap(method: 'storage' | 'node'): Cluster {
     const storages = new Map([
-      [1, how === 'storage' ? MemStorage.bootstrap({ voters: [1] }) : new MemStorage()],
+      [1, method === 'storage' ? MemStorage.bootstrap({ voters: [1] }) : new MemStorage()],
     ])
     const c = new Cluster({ voters: 1, storages })
-    if (how === 'node') c.node(1).bootstrap([{ id: 1 }])
+    if (method === 'node') c.node(1).bootstrap([{ id: 1 }])
     c.stabilize()
     return c
   }
 
-  test.each(['storage', 'node'] as const)('commits without peers (%s bootstrap)', (how) => {
-    const c = bootstrap(how)
+  test.each(['storage', 'node'] as const)('commits without peers (%s bootstrap)', (method) => {
+    const c = bootstrap(method)
     c.tick(1, 19)
     c.stabilize()
     c.propose(1, 'x')
@@ -257,8 +257,8 @@ describe('a cluster bootstrapped with a single server (thesis §4.4)', () => {
 
   test.each(['storage', 'node'] as const)(
     'replicates its configuration to servers that join with empty logs (%s bootstrap)',
-    (how) => {
-      const c = bootstrap(how)
+    (method) => {
+      const c = bootstrap(method)
       c.elect(1)
       c.propose(1, 'x')
       for (const id of [2, 3]) {

@@ -4,7 +4,7 @@ import { storageOf } from '../../support/mem-storage.ts'
 import { msgAppResp, msgVoteResp } from '../../support/messages.ts'
 
 /** Elects node 1 in term 3. Its log has entry 2 (term 1), entry 3 (term 2) and its own no-op at index 4. */
-function newLeader(): Cluster {
+function clusterWithNewLeader(): Cluster {
   const c = new Cluster({ storages: new Map([[1, storageOf([1, 2, 3], [1, 2])]]) })
   c.node(1).campaign()
   c.stabilize(1)
@@ -21,7 +21,7 @@ test.each([
 ])(
   'a leader in term 3 with entry $match on a majority commits index $commit: $reason (§5.4.2)',
   ({ match, commit }) => {
-    const c = newLeader()
+    const c = clusterWithNewLeader()
 
     c.step(msgAppResp([2, 1, 3], match))
 
@@ -55,7 +55,7 @@ test('a new leader appends a no-op to commit entries from previous terms (§5.4.
 const voters = [1, 2, 3]
 
 /** Returns three servers with the given entry terms, all in the highest of those terms. */
-function clusterOf(...logs: readonly (readonly number[])[]): Cluster {
+function clusterWithLogs(...logs: readonly (readonly number[])[]): Cluster {
   const term = Math.max(...logs.flat())
   return new Cluster({
     storages: new Map(logs.map((log, i) => [i + 1, storageOf(voters, log, { term })])),
@@ -63,7 +63,7 @@ function clusterOf(...logs: readonly (readonly number[])[]): Cluster {
 }
 
 test('an entry from a previous term is not committed by counting replicas, even if every server has it (thesis §3.6.2)', () => {
-  const c = clusterOf([1, 2], [1, 2], [1, 2])
+  const c = clusterWithLogs([1, 2], [1, 2], [1, 2])
   const held = c.hold((m) => m.type === 'MsgApp')
   c.elect(1)
 
@@ -78,7 +78,7 @@ test('an entry from a previous term is not committed by counting replicas, even 
 
 test('committing one entry from the current term commits the entries of all previous terms (thesis §3.6.2)', () => {
   const log = [1, 1, 2, 4, 4, 7]
-  const c = clusterOf(log, [1], [])
+  const c = clusterWithLogs(log, [1], [])
   c.partition([1, 2])
 
   c.elect(1)
@@ -88,7 +88,7 @@ test('committing one entry from the current term commits the entries of all prev
 })
 
 test('a new leader does not resend old entries that a follower already has (thesis §3.6.2)', () => {
-  const c = clusterOf([1, 1, 2, 2], [1, 1, 2, 2], [1, 1])
+  const c = clusterWithLogs([1, 1, 2, 2], [1, 1, 2, 2], [1, 1])
 
   c.elect(1)
 
@@ -100,7 +100,7 @@ test('a new leader does not resend old entries that a follower already has (thes
 })
 
 test('a leader deposed before committing in its own term has committed no older entries (thesis §3.6.2)', () => {
-  const c = clusterOf([1, 2], [1, 2], [])
+  const c = clusterWithLogs([1, 2], [1, 2], [])
   c.drop((m) => m.type === 'MsgApp' && m.term === 3)
   c.elect(1)
   c.tick(1)

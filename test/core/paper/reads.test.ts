@@ -48,11 +48,11 @@ test('step 3: heartbeats sent before a read do not confirm it (thesis §6.4)', (
   c.process(1)
   c.tick(1)
   c.process(1)
-  const early = held.messages.length
+  const earlierHeartbeats = held.messages.length
 
   c.read(1, 'second')
   c.process(1)
-  held.release((m) => held.messages.indexOf(m) < early)
+  held.release((m) => held.messages.indexOf(m) < earlierHeartbeats)
   c.stabilize()
 
   expect(c.reads(1)).toEqual(['first@2'])
@@ -131,11 +131,11 @@ test('a read appends no entry (thesis §6.4)', () => {
   expect(c.status(1).lastIndex).toBe(2)
 })
 
-const lease = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
+const leaseOptions = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
 
 /** Returns a cluster whose leader, node 1, has just renewed its lease. */
-function leased(voters = 3): Cluster {
-  const c = new Cluster({ ...lease, voters })
+function clusterWithLease(voters = 3): Cluster {
+  const c = new Cluster({ ...leaseOptions, voters })
   c.elect(1)
   c.tick(1)
   c.stabilize()
@@ -144,7 +144,7 @@ function leased(voters = 3): Cluster {
 }
 
 test('a read within the lease sends no messages (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
 
   c.read(1, 'r')
   c.process(1)
@@ -154,7 +154,7 @@ test('a read within the lease sends no messages (thesis §6.4.1)', () => {
 })
 
 test('the lease starts when the heartbeat is sent and expires before another leader can be elected (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
   c.partition([1], [2, 3])
   const served = []
   for (let ticks = 0; ticks <= 9; ticks++) {
@@ -171,7 +171,7 @@ test('the lease starts when the heartbeat is sent and expires before another lea
 })
 
 test('no leader is elected during the lease (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
   c.partition([1], [2, 3])
 
   for (let ticks = 0; ticks < 9; ticks++) {
@@ -190,24 +190,24 @@ test('no leader is elected during the lease (thesis §6.4.1)', () => {
 })
 
 test('a read after the lease expires falls back to a heartbeat round, which renews the lease (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
   const stopDropping = c.drop((m) => m.type === 'MsgHeartbeatResp')
   c.tick(1, 9)
   c.stabilize()
   stopDropping()
 
-  c.read(1, 'waits')
+  c.read(1, 'pending')
   expect(c.reads(1)).toEqual([])
   c.stabilize()
-  expect(c.reads(1)).toEqual(['waits@2'])
+  expect(c.reads(1)).toEqual(['pending@2'])
 
-  c.read(1, 'at once')
+  c.read(1, 'immediate')
   c.process(1)
-  expect(c.reads(1)).toEqual(['waits@2', 'at once@2'])
+  expect(c.reads(1)).toEqual(['pending@2', 'immediate@2'])
 })
 
 test('responses from a minority do not establish a lease (thesis §6.4.1)', () => {
-  const c = new Cluster({ ...lease, voters: 5 })
+  const c = new Cluster({ ...leaseOptions, voters: 5 })
   c.elect(1)
   c.drop((m) => m.type === 'MsgHeartbeatResp' && m.from > 2)
 
@@ -220,7 +220,7 @@ test('responses from a minority do not establish a lease (thesis §6.4.1)', () =
 })
 
 test('a leadership transfer revokes the lease (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
   c.hold((m) => m.from === 1)
 
   c.node(1).transferLeadership(2)
@@ -231,7 +231,7 @@ test('a leadership transfer revokes the lease (thesis §6.4.1)', () => {
 })
 
 test('a restarted server does not vote for an election timeout, because it may have confirmed a lease (thesis §6.4.1)', () => {
-  const c = leased()
+  const c = clusterWithLease()
   c.partition([1], [2, 3])
   c.tick(3, 10)
   c.crash(2)
@@ -250,7 +250,7 @@ test('a restarted server does not vote for an election timeout, because it may h
 test('lease reads require checkQuorum and disable forgetLeader() (thesis §6.4.1)', () => {
   expect(() => new Cluster({ readOnly: 'lease-based', checkQuorum: false })).toThrow(OptionsError)
 
-  const c = leased()
+  const c = clusterWithLease()
   c.node(2).forgetLeader()
   expect(c.status(2).leader).toBe(1)
 })

@@ -7,7 +7,7 @@ const confState = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learner
 const snapshot = { index: 9, term: 4, confState, data: bytes('[]') }
 
 /** Returns a cluster in which node 1 has `role` in term 1. */
-function clusterWith(role: 'follower' | 'candidate' | 'leader'): Cluster {
+function clusterWithRole(role: 'follower' | 'candidate' | 'leader'): Cluster {
   const c = new Cluster()
   if (role === 'leader') c.elect(1)
   else if (role === 'follower') c.elect(2)
@@ -63,7 +63,7 @@ test.each([
 ] as const)(
   'a %s that receives a higher term adopts it and becomes a follower (§5.1) %#',
   (role, message) => {
-    const c = clusterWith(role)
+    const c = clusterWithRole(role)
 
     c.step(message)
 
@@ -80,7 +80,7 @@ test('an append, heartbeat or snapshot with a higher term identifies the leader;
     msgVote([3, 1, 4]),
   ]
   const leaders = messages.map((message) => {
-    const c = clusterWith('follower')
+    const c = clusterWithRole('follower')
     c.step(message)
     return c.status(1).leader
   })
@@ -92,18 +92,18 @@ test('a server ignores entries from a stale leader and responds with its current
   const c = new Cluster({ checkQuorum: true })
   c.elect(1)
   c.step(msgHeartbeat([3, 1, 4]))
-  const log = c.status(1).lastIndex
+  const lastIndex = c.status(1).lastIndex
 
   c.step(msgApp([2, 1, 1], { entries: [{ type: 'EntryNormal', term: 1, index: 2, data: bytes('late') }] }))
   c.stabilize(1)
 
-  expect(c.status(1).lastIndex).toBe(log)
+  expect(c.status(1).lastIndex).toBe(lastIndex)
   expect(c.status(1).leader).toBe(3)
   expect(c.sentOf('MsgAppResp', (m) => m.to === 2).at(-1)).toMatchObject({ term: 4, match: 0 })
 })
 
 test('a server rejects a vote request with a stale term (§5.1)', () => {
-  const c = clusterWith('follower')
+  const c = clusterWithRole('follower')
   c.step(msgHeartbeat([3, 1, 4]))
 
   c.step(msgVote([2, 1, 3], { lastLogIndex: 99, lastLogTerm: 3 }))
@@ -167,7 +167,7 @@ test('terms never decrease across partitions and elections (§5.1)', () => {
 })
 
 /** Returns a four-node cluster in which nodes 1 and 2 each have two votes in term 1. */
-function split(): Cluster {
+function clusterWithSplitVote(): Cluster {
   const c = new Cluster({ voters: 4 })
   c.partition([1, 3], [2, 4])
   for (const id of [1, 2]) c.node(id).campaign()
@@ -189,7 +189,7 @@ test('in normal operation there is exactly one leader, and all other servers are
 })
 
 test('a term in which the vote is split ends without a leader, and a new term begins (thesis §3.3)', () => {
-  const c = split()
+  const c = clusterWithSplitVote()
   expect([1, 2, 3, 4].map((id) => [c.role(id), c.term(id), c.status(id).vote])).toEqual([
     ['candidate', 1, 1],
     ['candidate', 1, 2],

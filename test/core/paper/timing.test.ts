@@ -7,16 +7,19 @@ import { Cluster } from '../../support/cluster.ts'
 /** Returns the number of elections won in 300 ticks when each message takes `delay` ticks. */
 function electionsWithMessageDelay(delay: number): number {
   const c = new Cluster({ electionTick: 10, perNode: (id) => ({ random: () => (id - 1) / 3 }) })
-  const due: { at: number; count: number }[] = []
+  const deliveries: { at: number; count: number }[] = []
   for (let tick = 0; tick < 300; tick++) {
     for (const id of [1, 2, 3]) {
       c.tick(id)
       while (c.process(id));
     }
-    due.push({ at: tick + delay, count: c.inFlight.length - due.reduce((sum, { count }) => sum + count, 0) })
-    while ((due[0]?.at ?? Infinity) <= tick) {
-      const now = new Set(c.inFlight.slice(0, due.shift()?.count))
-      c.deliver((m) => now.has(m))
+    deliveries.push({
+      at: tick + delay,
+      count: c.inFlight.length - deliveries.reduce((sum, { count }) => sum + count, 0),
+    })
+    while ((deliveries[0]?.at ?? Infinity) <= tick) {
+      const arriving = new Set(c.inFlight.slice(0, deliveries.shift()?.count))
+      c.deliver((m) => arriving.has(m))
     }
   }
   const events = [1, 2, 3].flatMap((id) => c.trace(id))
@@ -41,15 +44,15 @@ test('electionTick must be greater than heartbeatTick (§5.6)', () => {
 
 const servers = [1, 2, 3, 4, 5]
 const electionTick = 10
-const seeded = (seed: number) => (id: number) => ({ random: seededRandom(seed * 10 + id) })
+const seededOptions = (seed: number) => (id: number) => ({ random: seededRandom(seed * 10 + id) })
 
 const leaders = (c: Cluster, up: readonly number[]) => up.filter((id) => c.role(id) === 'leader')
 
 test('safety does not depend on clock rates or message delays (thesis §3.9)', () => {
-  let [changes, applied] = [0, 0]
+  let [elections, applied] = [0, 0]
   for (let seed = 1; seed <= 20; seed++) {
     const random = seededRandom(seed)
-    const c = new Cluster({ voters: 5, electionTick: 6, perNode: seeded(seed) })
+    const c = new Cluster({ voters: 5, electionTick: 6, perNode: seededOptions(seed) })
     const rates = servers.map(() => Math.ceil(random() * 4))
     for (let i = 0; i < 300; i++) {
       const id = 1 + Math.floor(random() * 5)
@@ -64,15 +67,15 @@ test('safety does not depend on clock rates or message delays (thesis §3.9)', (
     const longest = servers.map(c.applied).reduce((a, b) => (b.length > a.length ? b : a))
     for (const id of servers) expect(c.applied(id)).toEqual(longest.slice(0, c.applied(id).length))
     applied += longest.length
-    changes += terms.length
+    elections += terms.length
   }
-  expect(changes).toBeGreaterThan(40)
+  expect(elections).toBeGreaterThan(40)
   expect(applied).toBeGreaterThan(100)
 })
 
 test('when the leader crashes the cluster is unavailable for roughly an election timeout (thesis §3.9)', () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const c = new Cluster({ voters: 5, electionTick, perNode: seeded(seed) })
+    const c = new Cluster({ voters: 5, electionTick, perNode: seededOptions(seed) })
     c.elect(1)
     const up = servers.slice(1)
     c.crash(1)
@@ -87,18 +90,18 @@ test('when the leader crashes the cluster is unavailable for roughly an election
 })
 
 test.each([
-  { between: 8, share: 'none', atLeast: 0, atMost: 0 },
-  { between: 25, share: 'some', atLeast: 0.2, atMost: 0.8 },
-  { between: 400, share: 'nearly all', atLeast: 0.95, atMost: 1 },
+  { crashInterval: 8, share: 'none', atLeast: 0, atMost: 0 },
+  { crashInterval: 25, share: 'some', atLeast: 0.2, atMost: 0.8 },
+  { crashInterval: 400, share: 'nearly all', atLeast: 0.95, atMost: 1 },
 ])(
-  'with $between ticks between cluster-wide crashes, there is a leader $share of the time (thesis §3.9)',
-  ({ between, atLeast, atMost }) => {
-    const c = new Cluster({ voters: 5, electionTick, perNode: seeded(between) })
+  'with $crashInterval ticks between cluster-wide crashes, there is a leader $share of the time (thesis §3.9)',
+  ({ crashInterval, atLeast, atMost }) => {
+    const c = new Cluster({ voters: 5, electionTick, perNode: seededOptions(crashInterval) })
     let ticksWithLeader = 0
     for (let tick = 1; tick <= 2000; tick++) {
       c.run(1)
       if (leaders(c, servers).length > 0) ticksWithLeader++
-      if (tick % between === 0)
+      if (tick % crashInterval === 0)
         for (const id of servers) {
           c.crash(id)
           c.restart(id)
@@ -111,7 +114,7 @@ test.each([
 
 /** Returns the number of elections won in 400 ticks when each write takes `ticks` ticks. */
 function electionsWithWriteDelay(ticks: number): number {
-  const c = new Cluster({ electionTick, asyncStorageWrites: true, perNode: seeded(7) })
+  const c = new Cluster({ electionTick, asyncStorageWrites: true, perNode: seededOptions(7) })
   for (const id of [1, 2, 3]) c.stalled(id).add('appends')
   for (let tick = 1; tick <= 400; tick++) {
     c.run(1)

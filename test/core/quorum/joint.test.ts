@@ -97,8 +97,8 @@ describe('jointVote (thesis §4.3)', () => {
   test('combines the two majority results for any votes', () => {
     fc.assert(
       fc.property(anyConfig, anyVotes, (config, votes) => {
-        const halves = new Set([majorityVote(config.incoming, votes), majorityVote(config.outgoing, votes)])
-        const expected = halves.has('lost') ? 'lost' : halves.has('pending') ? 'pending' : 'won'
+        const results = new Set([majorityVote(config.incoming, votes), majorityVote(config.outgoing, votes)])
+        const expected = results.has('lost') ? 'lost' : results.has('pending') ? 'pending' : 'won'
 
         expect(jointVote(config, votes)).toBe(expected)
       }),
@@ -109,12 +109,14 @@ describe('jointVote (thesis §4.3)', () => {
     const groups = subsetsOf([1, 2, 3, 4])
     for (const incoming of groups.filter((ids) => ids.length > 0)) {
       for (const outgoing of groups) {
-        const winners = groups.filter((ids) => jointVote({ incoming, outgoing }, granted(ids)) === 'won')
-        for (const half of [incoming, outgoing].filter((ids) => ids.length > 0)) {
-          for (const other of groups.filter((ids) => majorityVote(half, granted(ids)) === 'won'))
-            expect(winners.every((ids) => half.some((id) => ids.includes(id) && other.includes(id)))).toBe(
-              true,
-            )
+        const jointQuorums = groups.filter(
+          (ids) => jointVote({ incoming, outgoing }, votesFrom(ids)) === 'won',
+        )
+        for (const voters of [incoming, outgoing].filter((ids) => ids.length > 0)) {
+          for (const majority of groups.filter((ids) => majorityVote(voters, votesFrom(ids)) === 'won'))
+            expect(
+              jointQuorums.every((ids) => voters.some((id) => ids.includes(id) && majority.includes(id))),
+            ).toBe(true)
         }
       }
     }
@@ -125,6 +127,6 @@ function subsetsOf(ids: readonly number[]): number[][] {
   return Array.from({ length: 2 ** ids.length }, (_, bits) => ids.filter((_id, i) => (bits >> i) % 2 === 1))
 }
 
-function granted(ids: readonly number[]): ReadonlyMap<number, boolean> {
+function votesFrom(ids: readonly number[]): ReadonlyMap<number, boolean> {
   return new Map(ids.map((id) => [id, true]))
 }

@@ -63,7 +63,7 @@ describe('majorityIndex (§5.3)', () => {
     fc.assert(
       fc.property(anyIndexes, (indexes) => {
         const index = majorityIndex([...indexes])
-        const countAtLeast = (min: number): number => indexes.filter((h) => h >= min).length
+        const countAtLeast = (min: number): number => indexes.filter((match) => match >= min).length
 
         expect(2 * countAtLeast(index)).toBeGreaterThan(indexes.length)
         expect(2 * countAtLeast(index + 1)).toBeLessThanOrEqual(indexes.length)
@@ -136,7 +136,7 @@ describe('majorityVote (§5.2)', () => {
 
 test('any two majorities of the same voters intersect (thesis §4.1)', () => {
   for (let voters = 1; voters <= 7; voters++) {
-    const majorities = subsets(voters).filter((set) => size(set) >= majoritySize(voters))
+    const majorities = subsets(voters).filter((set) => bitCount(set) >= majoritySize(voters))
     for (const a of majorities) for (const b of majorities) expect(a & b).not.toBe(0)
   }
 })
@@ -146,6 +146,6 @@ function subsets(voters: number): number[] {
   return Array.from({ length: 2 ** voters }, (_, bits) => bits)
 }
 
-function size(bits: number): number {
+function bitCount(bits: number): number {
   return bits.toString(2).replaceAll('0', '').length
 }

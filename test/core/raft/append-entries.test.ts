@@ -24,11 +24,11 @@ const append = (prevLogIndex: number, prevLogTerm: number, terms: readonly numbe
     commit,
   })
 
-const logOf = ({ log }: Raft) => {
+const logTerms = ({ log }: Raft) => {
   const entries = log.entriesFrom(2, Infinity)
   return entries === 'compacted' ? [] : termsOf(entries)
 }
-const accepted = (match: number) => ({
+const successResponse = (match: number) => ({
   type: 'MsgAppResp',
   from: 1,
   to: 2,
@@ -84,8 +84,8 @@ describe('handleAppend', () => {
     const { raft, events } = follower(terms)
     handleAppend(raft, m)
 
-    expect(logOf(raft)).toEqual(log)
-    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [accepted(match)] })
+    expect(logTerms(raft)).toEqual(log)
+    expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [successResponse(match)] })
     const truncations = events.flatMap((event) =>
       event.type === 'entriesAppended' ? [event.truncatedFrom] : [],
     )
@@ -104,15 +104,15 @@ describe('handleAppend', () => {
     const { raft } = follower([1, 1, 1], 4)
     // The mismatched prevLogTerm shows that the consistency check is skipped.
     handleAppend(raft, append(3, 5, [5, 5], 9))
-    expect(drainOutbox(raft).afterPersist).toEqual([accepted(4)])
-    expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 1], 4])
+    expect(drainOutbox(raft).afterPersist).toEqual([successResponse(4)])
+    expect([logTerms(raft), raft.log.committed]).toEqual([[1, 1, 1], 4])
   })
 
   test('processes a message whose prevLogIndex equals the commit index', () => {
     const { raft } = follower([1, 1, 1], 3)
     handleAppend(raft, append(3, 1, [2], 4))
-    expect(drainOutbox(raft).afterPersist).toEqual([accepted(4)])
-    expect([logOf(raft), raft.log.committed]).toEqual([[1, 1, 2], 4])
+    expect(drainOutbox(raft).afterPersist).toEqual([successResponse(4)])
+    expect([logTerms(raft), raft.log.committed]).toEqual([[1, 1, 2], 4])
   })
 })
 
@@ -138,12 +138,12 @@ describe('a failed consistency check', () => {
     const { raft, events } = follower(terms)
     handleAppend(raft, m)
 
-    const { match: _match, ...envelope } = accepted(0)
+    const { match: _match, ...envelope } = successResponse(0)
     expect(drainOutbox(raft)).toEqual({
       immediate: [],
       afterPersist: [{ ...envelope, reject: true, rejected, hint }],
     })
-    expect([logOf(raft), raft.log.committed]).toEqual([terms, 1])
+    expect([logTerms(raft), raft.log.committed]).toEqual([terms, 1])
     expect(events).toEqual([{ node: 1, term: 9, type: 'appendRejected', leader: 2, prevLogIndex: rejected }])
   })
 })
@@ -159,7 +159,7 @@ describe('for arbitrary divergent logs', () => {
     committed: fc.nat(4),
     leaderCommit: fc.nat(12),
   })
-  const ordered = (terms: readonly number[]) => [...terms].sort((a, b) => a - b)
+  const sorted = (terms: readonly number[]) => [...terms].sort((a, b) => a - b)
 
   test('acknowledged entries match the leader’s, and committed entries never change', () => {
     let acceptedRuns = 0
@@ -167,11 +167,11 @@ describe('for arbitrary divergent logs', () => {
       fc.property(
         anyLogs,
         ({ shared, leaderSuffix, followerSuffix, from, count, committed, leaderCommit }) => {
-          const common = ordered(shared)
-          const log = [...common, ...ordered(followerSuffix)]
-          const leader = [1, ...common, ...ordered(leaderSuffix)]
-          const before = 1 + Math.min(committed, common.length)
-          const { raft } = follower(log, before)
+          const common = sorted(shared)
+          const log = [...common, ...sorted(followerSuffix)]
+          const leader = [1, ...common, ...sorted(leaderSuffix)]
+          const commitBefore = 1 + Math.min(committed, common.length)
+          const { raft } = follower(log, commitBefore)
           const prev = 1 + Math.min(from, leader.length - 1)
           const sent = leader.slice(prev, prev + count)
 
@@ -179,28 +179,31 @@ describe('for arbitrary divergent logs', () => {
 
           const [response] = drainOutbox(raft).afterPersist
           if (response?.type !== 'MsgAppResp') throw new Error('expected a MsgAppResp')
-          const after = [1, ...logOf(raft)]
-          expect(after.slice(0, before)).toEqual(leader.slice(0, before))
+          const logAfter = [1, ...logTerms(raft)]
+          expect(logAfter.slice(0, commitBefore)).toEqual(leader.slice(0, commitBefore))
           if (response.reject) {
-            expect(after).toEqual([1, ...log])
-            expect(raft.log.committed).toBe(before)
+            expect(logAfter).toEqual([1, ...log])
+            expect(raft.log.committed).toBe(commitBefore)
             // The hint is a local entry between the end of the shared prefix and prevLogIndex, with term <= prevLogTerm.
             const { index, term } = response.hint
-            expect(after[index - 1]).toBe(term)
+            expect(logAfter[index - 1]).toBe(term)
             expect([index <= prev, term <= leader[prev - 1]!]).toEqual([true, true])
             expect(index).toBeGreaterThanOrEqual(1 + common.length)
             return
           }
           acceptedRuns++
-          const last = prev < before ? before : prev + sent.length
+          const last = prev < commitBefore ? commitBefore : prev + sent.length
           expect(response.match).toBe(last)
-          expect(after.slice(0, last)).toEqual(leader.slice(0, last))
+          expect(logAfter.slice(0, last)).toEqual(leader.slice(0, last))
           expect(raft.log.committed).toBe(
-            prev < before ? before : Math.max(before, Math.min(leaderCommit, last)),
+            prev < commitBefore ? commitBefore : Math.max(commitBefore, Math.min(leaderCommit, last)),
           )
           // Only a conflict truncates the log.
-          const same = sent.every((term, i) => log[prev - 1 + i] === term || prev - 1 + i >= log.length)
-          if (prev < before || same) expect(after.slice(0, 1 + log.length)).toEqual([1, ...log])
+          const hasNoConflict = sent.every(
+            (term, i) => log[prev - 1 + i] === term || prev - 1 + i >= log.length,
+          )
+          if (prev < commitBefore || hasNoConflict)
+            expect(logAfter.slice(0, 1 + log.length)).toEqual([1, ...log])
         },
       ),
       { numRuns: 500 },
@@ -212,5 +215,8 @@ describe('for arbitrary divergent logs', () => {
 test('the response to a stale leader has the current term, match 0 and session 0', () => {
   const { raft } = follower([1])
   respondToStaleLeader(raft, 3)
-  expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [{ ...accepted(0), to: 3, session: 0 }] })
+  expect(drainOutbox(raft)).toEqual({
+    immediate: [],
+    afterPersist: [{ ...successResponse(0), to: 3, session: 0 }],
+  })
 })

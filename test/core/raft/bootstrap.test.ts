@@ -1,16 +1,16 @@
 import { MemStorage, type TraceEvent } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { bytes, confState } from '../../support/entries.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
 const change = (nodeId: number, context: Uint8Array | null = null) =>
   ({ version: 1, type: 'AddNode', nodeId, context }) as const
 
 describe('bootstrap', () => {
   test('writes one membership change per peer, committed in term 1', () => {
-    const solo = new Solo({ storage: new MemStorage() })
-    solo.node.bootstrap([{ id: 1, context: bytes('here') }, { id: 2 }, { id: 3 }])
-    const ready = solo.node.ready()
+    const testNode = new TestNode({ storage: new MemStorage() })
+    testNode.node.bootstrap([{ id: 1, context: bytes('here') }, { id: 2 }, { id: 3 }])
+    const ready = testNode.node.ready()
 
     expect(ready.hardState).toEqual({ term: 1, vote: null, commit: 3 })
     expect(ready.entries).toEqual([
@@ -19,25 +19,25 @@ describe('bootstrap', () => {
       { type: 'EntryConfChange', term: 1, index: 3, change: change(3) },
     ])
     expect(ready.committedEntries).toEqual(ready.entries)
-    solo.handleReady(ready)
-    expect(solo.confState).toEqual(confState())
-    expect(solo.node.status()).toMatchObject({ role: 'follower', applied: 3 })
+    testNode.handleReady(ready)
+    expect(testNode.confState).toEqual(confState())
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', applied: 3 })
   })
 
   test('applies the configuration immediately, and a single voter elects itself', () => {
-    const solo = new Solo({ storage: new MemStorage() })
-    solo.node.bootstrap([{ id: 1 }])
-    expect(solo.confState.voters).toEqual([1])
-    solo.stabilize().node.campaign()
-    solo.stabilize()
-    expect(solo.node.status()).toMatchObject({ role: 'leader', term: 2, commit: 2 })
+    const testNode = new TestNode({ storage: new MemStorage() })
+    testNode.node.bootstrap([{ id: 1 }])
+    expect(testNode.confState.voters).toEqual([1])
+    testNode.stabilize().node.campaign()
+    testNode.stabilize()
+    expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 2, commit: 2 })
   })
 
   test('traces the appended entries and the commit index', () => {
     const events: TraceEvent[] = []
-    const solo = new Solo({ storage: new MemStorage(), trace: (event) => events.push(event) })
-    solo.node.bootstrap([{ id: 1 }, { id: 2 }])
-    const { entries } = solo.node.ready()
+    const testNode = new TestNode({ storage: new MemStorage(), trace: (event) => events.push(event) })
+    testNode.node.bootstrap([{ id: 1 }, { id: 2 }])
+    const { entries } = testNode.node.ready()
     const traced = events.filter(({ type }) => type === 'entriesAppended' || type === 'committed')
     expect(traced).toMatchObject([
       { type: 'entriesAppended', term: 1, entries, truncatedFrom: null },
@@ -47,28 +47,28 @@ describe('bootstrap', () => {
 
   test('yields the same configuration after a restart', () => {
     const storage = new MemStorage()
-    const first = new Solo({ storage })
+    const first = new TestNode({ storage })
     first.node.bootstrap([{ id: 1 }, { id: 2 }])
     first.stabilize()
 
-    const second = new Solo({ storage })
+    const second = new TestNode({ storage })
     expect(second.confState).toEqual(confState({ voters: [] }))
     expect(second.stabilize().confState).toEqual(confState({ voters: [1, 2] }))
-    expect(new Solo({ storage, applied: 2 }).confState).toEqual(confState({ voters: [1, 2] }))
+    expect(new TestNode({ storage, applied: 2 }).confState).toEqual(confState({ voters: [1, 2] }))
   })
 
   test.each([
     ['a snapshot', MemStorage.bootstrap({ voters: [1] })],
-    ['a term', termOnly()],
+    ['a term', storageWithTermOnly()],
   ])('throws if storage already has %s', (_, storage) => {
-    const solo = new Solo({ storage })
-    expect(() => solo.node.bootstrap([{ id: 1 }])).toThrow(
+    const testNode = new TestNode({ storage })
+    expect(() => testNode.node.bootstrap([{ id: 1 }])).toThrow(
       expect.objectContaining({ code: 'ERR_ALREADY_BOOTSTRAPPED' }),
     )
   })
 })
 
-function termOnly(): MemStorage {
+function storageWithTermOnly(): MemStorage {
   const storage = new MemStorage()
   const hardState = { term: 1, vote: null, commit: 0 }
   storage.append({ hardState, entries: [], snapshot: null, mustSync: true })

@@ -133,15 +133,15 @@ describe('a pre-candidate (thesis §9.6)', () => {
 describe.each([
   ['candidate', candidate],
   ['pre-candidate', preCandidate],
-] as const)('a %s', (_, make) => {
+] as const)('a %s', (_, createFixture) => {
   test('drops a proposal and traces it', () => {
-    const { raft, events } = make()
+    const { raft, events } = createFixture()
     expect(stepAll(raft, message('MsgProp'))).toEqual(['no-leader'])
     expect(events).toMatchObject([{ type: 'proposalDropped', reason: 'no-leader' }])
   })
 
   test('drops a read', () => {
-    expect(stepAll(make().raft, message('MsgReadIndex'))).toEqual(['no-leader'])
+    expect(stepAll(createFixture().raft, message('MsgReadIndex'))).toEqual(['no-leader'])
   })
 
   test.each([
@@ -154,10 +154,10 @@ describe.each([
     'MsgHeartbeatResp',
     'MsgReadIndexResp',
   ] as const)('ignores %s', (type) => {
-    const { raft, events } = make()
-    const { role, term, vote: own } = raft
+    const { raft, events } = createFixture()
+    const { role, term, vote: voteBefore } = raft
     expect(stepAll(raft, message(type))).toEqual([null])
-    expect([raft.role, raft.term, raft.vote, raft.log.lastIndex]).toEqual([role, term, own, 1])
+    expect([raft.role, raft.term, raft.vote, raft.log.lastIndex]).toEqual([role, term, voteBefore, 1])
     expect([events, drainOutbox(raft), raft.readStates]).toEqual([
       [],
       { immediate: [], afterPersist: [] },

@@ -13,7 +13,7 @@ import { becomeLeader } from '../../../src/core/raft/transitions.ts'
 import { raftFixture } from '../../support/raft-fixture.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
 /** A request from node 2 in the voter's term 5, with an equal log. The voter has no vote and no leader. */
 const baseline = {
@@ -35,18 +35,18 @@ type Overrides = Partial<Omit<MsgVote, 'type'> & VoterState>
 
 test('MsgTimeoutNow starts an election even during a lease (thesis §3.10)', () => {
   const lease = { readOnly: 'lease-based', checkQuorum: true } as const
-  const solo = new Solo(lease)
-  solo.step(message('MsgHeartbeat', { context: 1 }))
-  expect(solo.node.campaign()).toEqual({ refused: 'in-lease' })
-  solo.step(message('MsgTimeoutNow'))
-  expect(solo.node.status()).toMatchObject({ role: 'candidate', term: 2 })
+  const testNode = new TestNode(lease)
+  testNode.step(message('MsgHeartbeat', { context: 1 }))
+  expect(testNode.node.campaign()).toEqual({ refused: 'in-lease' })
+  testNode.step(message('MsgTimeoutNow'))
+  expect(testNode.node.status()).toMatchObject({ role: 'candidate', term: 2 })
 })
 
 describe('decideVote', () => {
   test.each<[string, Overrides, string | null]>([
-    ['grants the first candidate (§5.2)', {}, null],
+    ['votes for the first candidate (§5.2)', {}, null],
     ['rejects a second candidate in the term (§5.2)', { vote: 3 }, 'already-voted'],
-    ['grants the same candidate again (§5.2)', { vote: 2 }, null],
+    ['votes for the same candidate again (§5.2)', { vote: 2 }, null],
     ['rejects a candidate if the term has a leader', { leader: 3 }, 'leader-known'],
     ['repeats a grant even if the term has a leader', { leader: 2, vote: 2 }, null],
     ['rejects a shorter log (§5.4.1)', { lastLogTerm: 4, lastLogIndex: 9 }, 'stale-log'],
@@ -55,15 +55,19 @@ describe('decideVote', () => {
       { lastLogTerm: 3, lastLogIndex: 99 },
       'stale-log',
     ],
-    ['grants a shorter log with a higher last term (§5.4.1)', { lastLogTerm: 5, lastLogIndex: 1 }, null],
+    ['accepts a shorter log with a higher last term (§5.4.1)', { lastLogTerm: 5, lastLogIndex: 1 }, null],
     [
       'rejects a repeated request whose log has become stale',
       { vote: 2, lastLogTerm: 4, lastLogIndex: 1 },
       'stale-log',
     ],
     ['rejects a lower priority', { ownPriority: 1 }, 'lower-priority'],
-    ['grants a lower priority with a longer log', { ownPriority: 1, lastLogTerm: 4, lastLogIndex: 11 }, null],
-    ['grants an equal priority', { ownPriority: 1, priority: 1 }, null],
+    [
+      'accepts a lower priority with a longer log',
+      { ownPriority: 1, lastLogTerm: 4, lastLogIndex: 11 },
+      null,
+    ],
+    ['accepts an equal priority', { ownPriority: 1, priority: 1 }, null],
     [
       'reports a stale log before a lower priority',
       { ownPriority: 1, lastLogTerm: 4, lastLogIndex: 9 },
@@ -108,8 +112,10 @@ describe('election trace events', () => {
 
   test('report why a vote was rejected', () => {
     const events: unknown[] = []
-    const solo = new Solo({ trace: (event) => void (event.type.startsWith('vote') && events.push(event)) })
-    solo.step(message('MsgVote', { from: 2, term: 1, lastLogIndex: 0, lastLogTerm: 0 }))
+    const testNode = new TestNode({
+      trace: (event) => void (event.type.startsWith('vote') && events.push(event)),
+    })
+    testNode.step(message('MsgVote', { from: 2, term: 1, lastLogIndex: 0, lastLogTerm: 0 }))
     expect(events).toMatchObject([
       { type: 'voteRejected', candidate: 2, preVote: false, voteTerm: 1, reason: 'stale-log' },
     ])
@@ -146,39 +152,39 @@ describe('isUpToDate (§5.4.1)', () => {
 })
 
 describe('a voter', () => {
-  test('grants one candidate per term (§5.2)', () => {
-    const solo = new Solo()
-    solo.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
-    solo.step(message('MsgVote', { term: 3, lastLogTerm: 1, from: 3 }))
-    solo.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
+  test('votes for one candidate per term (§5.2)', () => {
+    const testNode = new TestNode()
+    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
+    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1, from: 3 }))
+    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
 
-    expect(solo.takeSentOf('MsgVoteResp').map(({ to, reject }) => [to, reject])).toEqual([
+    expect(testNode.takeSentOf('MsgVoteResp').map(({ to, reject }) => [to, reject])).toEqual([
       [2, false],
       [3, true],
       [2, false],
     ])
-    expect(solo.storage.hardState()).toEqual({ term: 3, vote: 2, commit: 1 })
+    expect(testNode.storage.hardState()).toEqual({ term: 3, vote: 2, commit: 1 })
   })
 
   test('resets its election timer for a vote but not for a pre-vote (thesis §9.6)', () => {
-    const solo = new Solo()
-    for (let i = 0; i < 5; i++) solo.node.tick()
-    solo.step(message('MsgPreVote', { term: 3 }))
-    expect(solo.node.status()).toMatchObject({ electionElapsed: 5, term: 0, vote: null })
+    const testNode = new TestNode()
+    for (let i = 0; i < 5; i++) testNode.node.tick()
+    testNode.step(message('MsgPreVote', { term: 3 }))
+    expect(testNode.node.status()).toMatchObject({ electionElapsed: 5, term: 0, vote: null })
 
-    solo.step(message('MsgVote', { term: 3 }))
-    expect(solo.node.status()).toMatchObject({ electionElapsed: 0, term: 3, vote: 2 })
+    testNode.step(message('MsgVote', { term: 3 }))
+    expect(testNode.node.status()).toMatchObject({ electionElapsed: 0, term: 3, vote: 2 })
   })
 
   test('grants a pre-vote with the requested term and rejects it with its own (thesis §9.6)', () => {
-    const solo = new Solo()
-    solo.step(message('MsgHeartbeat', { term: 4, from: 3 }))
-    solo.takeSent()
-    solo.step(message('MsgPreVote', { term: 9 }))
-    solo.step(message('MsgPreVote', { term: 9, lastLogTerm: 0, lastLogIndex: 0 }))
-    solo.step(message('MsgPreVote', { term: 2 }))
+    const testNode = new TestNode()
+    testNode.step(message('MsgHeartbeat', { term: 4, from: 3 }))
+    testNode.takeSent()
+    testNode.step(message('MsgPreVote', { term: 9 }))
+    testNode.step(message('MsgPreVote', { term: 9, lastLogTerm: 0, lastLogIndex: 0 }))
+    testNode.step(message('MsgPreVote', { term: 2 }))
 
-    expect(solo.takeSentOf('MsgPreVoteResp').map(({ term, reject }) => [term, reject])).toEqual([
+    expect(testNode.takeSentOf('MsgPreVoteResp').map(({ term, reject }) => [term, reject])).toEqual([
       [9, false],
       [4, true],
       [4, true],
@@ -186,16 +192,16 @@ describe('a voter', () => {
   })
 
   test('ignores requests during the leader lease, except for a transfer (thesis §4.2.3)', () => {
-    const solo = new Solo({ checkQuorum: true, electionTick: 3 })
-    solo.step(message('MsgHeartbeat', { term: 4, from: 3 }))
-    solo.takeSent()
-    solo.step(message('MsgVote', { term: 9 }))
-    solo.step(message('MsgPreVote', { term: 9 }))
-    expect(solo.takeSent()).toEqual([])
-    expect(solo.node.status().term).toBe(4)
+    const testNode = new TestNode({ checkQuorum: true, electionTick: 3 })
+    testNode.step(message('MsgHeartbeat', { term: 4, from: 3 }))
+    testNode.takeSent()
+    testNode.step(message('MsgVote', { term: 9 }))
+    testNode.step(message('MsgPreVote', { term: 9 }))
+    expect(testNode.takeSent()).toEqual([])
+    expect(testNode.node.status().term).toBe(4)
 
-    solo.step(message('MsgVote', { term: 9, transfer: true }))
-    expect(solo.takeSentOf('MsgVoteResp')).toMatchObject([{ term: 9, reject: false }])
+    testNode.step(message('MsgVote', { term: 9, transfer: true }))
+    expect(testNode.takeSentOf('MsgVoteResp')).toMatchObject([{ term: 9, reject: false }])
   })
 })
 
@@ -204,70 +210,72 @@ describe('a campaign', () => {
     ['a learner', { voters: [2, 3], learners: [1] }],
     ['a nonmember', { voters: [2, 3] }],
   ])('is not started by %s', (_, members) => {
-    const solo = new Solo(members)
-    solo.node.campaign()
-    for (let i = 0; i < 100; i++) solo.node.tick()
-    expect(solo.node.status()).toMatchObject({ role: 'follower', term: 0 })
-    expect(solo.stabilize().takeSent()).toEqual([])
+    const testNode = new TestNode(members)
+    testNode.node.campaign()
+    for (let i = 0; i < 100; i++) testNode.node.tick()
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 0 })
+    expect(testNode.stabilize().takeSent()).toEqual([])
   })
 
   test('is not started by a leader', () => {
-    const solo = new Solo().elect()
-    solo.node.campaign()
-    expect(solo.node.status()).toMatchObject({ role: 'leader', term: 1 })
+    const testNode = new TestNode().elect()
+    testNode.node.campaign()
+    expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 1 })
   })
 
   test('waits for committed membership changes to be applied (etcd-io/raft#456)', () => {
-    const reason: unknown[] = []
-    const solo = new Solo({ trace: (event) => event.type === 'electionSkipped' && reason.push(event.reason) })
+    const reasons: unknown[] = []
+    const testNode = new TestNode({
+      trace: (event) => event.type === 'electionSkipped' && reasons.push(event.reason),
+    })
     const change = { version: 1, type: 'AddNode', nodeId: 4, context: null } as const
-    solo.node.step(
+    testNode.node.step(
       message('MsgApp', { entries: [{ type: 'EntryConfChange', term: 1, index: 2, change }], commit: 2 }),
     )
-    solo.node.campaign()
-    expect(solo.node.status().role).toBe('follower')
-    expect(reason).toEqual(['unapplied-conf-change'])
+    testNode.node.campaign()
+    expect(testNode.node.status().role).toBe('follower')
+    expect(reasons).toEqual(['unapplied-conf-change'])
 
-    solo.stabilize()
-    solo.node.campaign()
-    expect(solo.node.status().role).toBe('candidate')
+    testNode.stabilize()
+    testNode.node.campaign()
+    expect(testNode.node.status().role).toBe('candidate')
   })
 
   test('does not throw if entries were compacted before their apply response was stepped', () => {
-    const solo = new Solo({ asyncStorageWrites: true })
-    solo.node.step(message('MsgApp', { commit: 2 }))
-    const { storageAppend } = solo.node.ready()
-    solo.storage.append({ ...storageAppend!, mustSync: true })
-    for (const response of storageAppend!.responses) if (response.to === 1) solo.node.step(response)
-    const { storageApply } = solo.node.ready()
-    solo.storage.createSnapshot(2, solo.confState, new Uint8Array())
-    solo.storage.compact(2)
+    const testNode = new TestNode({ asyncStorageWrites: true })
+    testNode.node.step(message('MsgApp', { commit: 2 }))
+    const { storageAppend } = testNode.node.ready()
+    testNode.storage.append({ ...storageAppend!, mustSync: true })
+    for (const response of storageAppend!.responses) if (response.to === 1) testNode.node.step(response)
+    const { storageApply } = testNode.node.ready()
+    testNode.storage.createSnapshot(2, testNode.confState, new Uint8Array())
+    testNode.storage.compact(2)
 
-    expect(() => solo.node.campaign()).not.toThrow()
-    solo.node.step(storageApply!.responses[0]!)
-    expect(solo.node.status().applied).toBe(2)
+    expect(() => testNode.node.campaign()).not.toThrow()
+    testNode.node.step(storageApply!.responses[0]!)
+    expect(testNode.node.status().applied).toBe(2)
   })
 
   test('skips pre-vote after MsgTimeoutNow (thesis §3.10)', () => {
-    const solo = new Solo({ preVote: true })
-    solo.step(message('MsgTimeoutNow'))
-    expect(solo.takeSent()).toMatchObject([
+    const testNode = new TestNode({ preVote: true })
+    testNode.step(message('MsgTimeoutNow'))
+    expect(testNode.takeSent()).toMatchObject([
       { type: 'MsgVote', term: 2, transfer: true },
       { type: 'MsgVote', term: 2, transfer: true },
     ])
   })
 
   test('is not started if the term would overflow', () => {
-    const storage = new Solo().storage
+    const storage = new TestNode().storage
     storage.append({
       hardState: { term: Number.MAX_SAFE_INTEGER - 1, vote: null, commit: 1 },
       entries: [],
       snapshot: null,
       mustSync: true,
     })
-    const solo = new Solo({ storage })
-    solo.node.campaign()
-    expect(solo.node.status()).toMatchObject({ role: 'follower', term: Number.MAX_SAFE_INTEGER - 1 })
+    const testNode = new TestNode({ storage })
+    testNode.node.campaign()
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: Number.MAX_SAFE_INTEGER - 1 })
   })
 
   test('is not started if the index of the no-op would overflow (§8)', () => {
@@ -276,19 +284,19 @@ describe('a campaign', () => {
     const snapshot = { ...snapshotAt(index, 1), confState: confState({ voters: [1] }) }
     const hardState = { term: 1, vote: null, commit: index }
     storage.append({ hardState, entries: [], snapshot, mustSync: true })
-    const solo = new Solo({ storage })
-    expect(solo.node.campaign()).toEqual({ refused: 'index-overflow' })
-    expect(solo.node.status()).toMatchObject({ role: 'follower', term: 1 })
+    const testNode = new TestNode({ storage })
+    expect(testNode.node.campaign()).toEqual({ refused: 'index-overflow' })
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 1 })
   })
 
   test('sends the last entry, the priority and the committed entry', () => {
-    const solo = new Solo({ priority: 3 })
-    solo.step(message('MsgApp', { term: 2 }))
-    solo.takeSent()
-    solo.node.setPriority(7)
-    solo.node.campaign()
-    solo.stabilize()
-    expect(solo.takeSentOf('MsgVote')).toEqual(
+    const testNode = new TestNode({ priority: 3 })
+    testNode.step(message('MsgApp', { term: 2 }))
+    testNode.takeSent()
+    testNode.node.setPriority(7)
+    testNode.node.campaign()
+    testNode.stabilize()
+    expect(testNode.takeSentOf('MsgVote')).toEqual(
       [2, 3].map((to) => ({
         type: 'MsgVote',
         from: 1,
@@ -306,17 +314,17 @@ describe('a campaign', () => {
 
 describe('counting votes', () => {
   test('only the first response from each voter counts', () => {
-    const solo = new Solo({ voters: [1, 2, 3, 4, 5] })
-    solo.node.campaign()
-    solo.stabilize()
+    const testNode = new TestNode({ voters: [1, 2, 3, 4, 5] })
+    testNode.node.campaign()
+    testNode.stabilize()
     for (const [from, reject] of [
       [2, true],
       [2, false],
       [3, false],
       [3, true],
     ] as const)
-      solo.step(message('MsgVoteResp', { from, reject }))
-    expect(solo.node.status()).toMatchObject({
+      testNode.step(message('MsgVoteResp', { from, reject }))
+    expect(testNode.node.status()).toMatchObject({
       role: 'candidate',
       votes: [
         { id: 1, granted: true },
@@ -327,13 +335,13 @@ describe('counting votes', () => {
   })
 
   test('votes and pre-votes are not interchangeable (thesis §9.6)', () => {
-    const preCandidate = new Solo({ preVote: true })
+    const preCandidate = new TestNode({ preVote: true })
     preCandidate.node.campaign()
     preCandidate.stabilize()
     preCandidate.step(message('MsgVoteResp', { term: 0 }))
     expect(preCandidate.node.status().role).toBe('pre-candidate')
 
-    const candidate = new Solo()
+    const candidate = new TestNode()
     candidate.node.campaign()
     candidate.stabilize()
     candidate.step(message('MsgPreVoteResp', { term: 1 }))
@@ -341,21 +349,21 @@ describe('counting votes', () => {
   })
 
   test('a pre-vote for a previous term does not count (thesis §9.6)', () => {
-    const solo = new Solo({ preVote: true, voters: [1, 2, 3, 4, 5] })
-    solo.node.campaign()
-    solo.stabilize()
-    solo.step(message('MsgHeartbeat', { term: 1, from: 5 }))
-    solo.node.campaign()
-    solo.stabilize()
-    for (const from of [2, 3]) solo.step(message('MsgPreVoteResp', { from, term: 1 }))
-    expect(solo.node.status()).toMatchObject({ role: 'pre-candidate', term: 1 })
+    const testNode = new TestNode({ preVote: true, voters: [1, 2, 3, 4, 5] })
+    testNode.node.campaign()
+    testNode.stabilize()
+    testNode.step(message('MsgHeartbeat', { term: 1, from: 5 }))
+    testNode.node.campaign()
+    testNode.stabilize()
+    for (const from of [2, 3]) testNode.step(message('MsgPreVoteResp', { from, term: 1 }))
+    expect(testNode.node.status()).toMatchObject({ role: 'pre-candidate', term: 1 })
   })
 
   test('a majority of rejections ends the campaign in the same term', () => {
-    const solo = new Solo()
-    solo.node.campaign()
-    solo.stabilize()
-    for (const from of [2, 3]) solo.step(message('MsgVoteResp', { from, reject: true }))
-    expect(solo.node.status()).toMatchObject({ role: 'follower', term: 1, vote: 1, leader: null })
+    const testNode = new TestNode()
+    testNode.node.campaign()
+    testNode.stabilize()
+    for (const from of [2, 3]) testNode.step(message('MsgVoteResp', { from, reject: true }))
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 1, vote: 1, leader: null })
   })
 })

@@ -9,9 +9,9 @@ import { message } from '../../support/messages.ts'
 function receive(m: RoleMessage, leader: number | null = null, options: FixtureOptions = {}) {
   const { raft, events } = raftFixture(options)
   Object.assign(raft, { term: 1, electionElapsed: 7 })
-  const self = { name: 'follower' as const, leader }
-  raft.role = self
-  const dropped = stepFollower(raft, self, m)
+  const role = { name: 'follower' as const, leader }
+  raft.role = role
+  const dropped = stepFollower(raft, role, m)
   return { raft, events, dropped, ...drainOutbox(raft) }
 }
 

@@ -50,9 +50,9 @@ describe('broadcastHeartbeat', () => {
       [3, 4, null],
     ])
     // The heartbeat makes a separate commit notification unnecessary.
-    const [, , third] = fixture.leader.progress.all
-    third?.becomeReplicate()
-    expect(third?.canBumpCommit(4)).toBe(false)
+    const [, , progressOf3] = fixture.leader.progress.all
+    progressOf3?.becomeReplicate()
+    expect(progressOf3?.canBumpCommit(4)).toBe(false)
   })
 
   test('repeats the latest round while a read is pending', () => {
@@ -138,11 +138,11 @@ describe('identifying the leader (§5.2)', () => {
 
   test('each contact resets the election timer, but only the first is traced', () => {
     const { raft: node, events } = raftFixture()
-    const self = node.role as Follower
+    const role = node.role as Follower
     for (let i = 0; i < 2; i++) {
       node.electionElapsed = 7
-      recordLeaderContact(node, self, message('MsgHeartbeat'))
-      expect([node.electionElapsed, self.leader]).toEqual([0, 2])
+      recordLeaderContact(node, role, message('MsgHeartbeat'))
+      expect([node.electionElapsed, role.leader]).toEqual([0, 2])
     }
     expect(typesOf(events)).toEqual(['leaderChanged'])
   })
@@ -150,8 +150,8 @@ describe('identifying the leader (§5.2)', () => {
   test('a snapshot without a session does not change the known leader', () => {
     const { raft: node, events } = raftFixture()
     node.electionElapsed = 7
-    const self: Follower = { name: 'follower', leader: 3 }
-    recordLeaderContact(node, self, message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
-    expect([self.leader, node.electionElapsed, events]).toEqual([3, 0, []])
+    const role: Follower = { name: 'follower', leader: 3 }
+    recordLeaderContact(node, role, message('MsgSnap', { session: null, snapshot: snapshotAt(9, 1) }))
+    expect([role.leader, node.electionElapsed, events]).toEqual([3, 0, []])
   })
 })

@@ -14,7 +14,7 @@ function receive(snapshot: Snapshot, session: number | null = 7, options: Fixtur
   return { raft, events, ...drainOutbox(raft) }
 }
 
-const accepted = (match: number, session: number | null = 7) => ({
+const successResponse = (match: number, session: number | null = 7) => ({
   type: 'MsgAppResp',
   from: 1,
   to: 2,
@@ -31,7 +31,7 @@ const excludingNode1 = (index: number): Snapshot => ({
 describe('a snapshot that the log does not contain (§7)', () => {
   test('replaces the log, is committed, and is acknowledged after it is persisted', () => {
     const { raft, events, immediate, afterPersist } = receive(snapshotAt(9, 2, [1, 2]))
-    expect([immediate, afterPersist]).toEqual([[], [accepted(9)]])
+    expect([immediate, afterPersist]).toEqual([[], [successResponse(9)]])
     expect([raft.log.firstIndex, raft.log.lastIndex, raft.log.committed]).toEqual([10, 9, 9])
     expect(raft.log.unstable.snapshot?.index).toBe(9)
     expect(events.map(({ type }) => type)).toEqual(['configChanged', 'snapshotRestored'])
@@ -50,7 +50,7 @@ describe('a snapshot that the log does not contain (§7)', () => {
     ['ends one index past the log', 7],
   ])('replaces the log if it %s', (_, index) => {
     const { raft, afterPersist } = receive(snapshotAt(index, 2))
-    expect(afterPersist).toEqual([accepted(index)])
+    expect(afterPersist).toEqual([successResponse(index)])
     expect([raft.log.firstIndex, raft.log.lastIndex]).toEqual([index + 1, index])
   })
 })
@@ -63,7 +63,7 @@ describe('a snapshot sent by the application', () => {
   ])('%s', (_, term, options, expectedTerm) => {
     const { raft, afterPersist } = receive(snapshotAt(9, term), null, options)
     expect(raft).toMatchObject({ term: expectedTerm, role: { name: 'follower', leader: null } })
-    expect(afterPersist).toEqual([{ ...accepted(9, null), term: expectedTerm }])
+    expect(afterPersist).toEqual([{ ...successResponse(9, null), term: expectedTerm }])
   })
 })
 
@@ -74,14 +74,14 @@ describe('ignored snapshots', () => {
     ['at index 0', 0],
   ])('ignores a snapshot %s and responds with the commit index', (_, index) => {
     const { raft, events, afterPersist } = receive(snapshotAt(index, 2))
-    expect(afterPersist).toEqual([accepted(4)])
+    expect(afterPersist).toEqual([successResponse(4)])
     expect([raft.log.committed, raft.log.lastIndex]).toEqual([4, 6])
     expect(events).toEqual([{ node: 1, term: 3, type: 'snapshotIgnored', index, reason: 'stale' }])
   })
 
   test.each([5, 6])('only advances the commit index to %i if the log contains the snapshot', (index) => {
     const { raft, events, afterPersist } = receive(snapshotAt(index, 1))
-    expect(afterPersist).toEqual([accepted(index)])
+    expect(afterPersist).toEqual([successResponse(index)])
     expect([raft.log.committed, raft.log.lastIndex, raft.log.unstable.snapshot]).toEqual([index, 6, null])
     expect(raft.config).toEqual(confState())
     expect(events).toEqual([
@@ -92,7 +92,7 @@ describe('ignored snapshots', () => {
 
   test('ignores a snapshot that has no session and excludes this node', () => {
     const { raft, events, afterPersist } = receive(excludingNode1(9), null)
-    expect(afterPersist).toEqual([accepted(4, null)])
+    expect(afterPersist).toEqual([successResponse(4, null)])
     expect([raft.log.lastIndex, raft.config]).toEqual([6, confState()])
     expect(events).toEqual([{ node: 1, term: 3, type: 'snapshotIgnored', index: 9, reason: 'not-a-member' }])
   })
@@ -107,7 +107,7 @@ describe('ignored snapshots', () => {
 describe('accepted snapshots', () => {
   test('accepts a snapshot with a session even if it predates this node’s membership', () => {
     const { raft, afterPersist } = receive(excludingNode1(9))
-    expect(afterPersist).toEqual([accepted(9)])
+    expect(afterPersist).toEqual([successResponse(9)])
     expect(raft.config.voters).toEqual([2, 3])
   })
 
@@ -117,6 +117,6 @@ describe('accepted snapshots', () => {
     ['as learner', { voters: [2], learners: [1] }],
   ])('accepts a snapshot without a session if it includes this node %s', (_, overrides) => {
     const { afterPersist } = receive({ ...snapshotAt(9, 2), confState: confState(overrides) }, null)
-    expect(afterPersist).toEqual([accepted(9, null)])
+    expect(afterPersist).toEqual([successResponse(9, null)])
   })
 })

@@ -21,21 +21,22 @@ function leader(): Raft {
   return raft
 }
 
-function violationOf(raft: Raft, before: Observed = observe(raft)): string {
+/** Returns the message of the violated invariant, or null if all invariants hold. */
+function violationOf(raft: Raft, before: Observed = observe(raft)): string | null {
   try {
     checkInvariants(raft, before)
   } catch (error) {
     expect(error).toBeInstanceOf(InvariantError)
     return (error as Error).message
   }
-  return 'nothing'
+  return null
 }
 
 describe('state invariants', () => {
   test('a valid node passes in each role', () => {
     const candidate = follower()
     becomeCandidate(candidate)
-    for (const raft of [follower(), candidate, leader()]) expect(violationOf(raft)).toBe('nothing')
+    for (const raft of [follower(), candidate, leader()]) expect(violationOf(raft)).toBeNull()
   })
 
   test('a candidate and a leader have voted for themselves (§5.2)', () => {
@@ -93,7 +94,7 @@ describe('monotonicity invariants', () => {
     const raft = follower()
     const before = { ...observe(raft), lastIndex: 9, vote: 3 }
     becomeFollower(raft, 5, 2)
-    expect(violationOf(raft, before)).toBe('nothing')
+    expect(violationOf(raft, before)).toBeNull()
   })
 })
 

@@ -24,31 +24,31 @@ function setup(options: FixtureOptions = {}) {
   return { ...fixture, receive }
 }
 
-const accept = (match: number, from = 2) => message('MsgAppResp', { from, session: null, match })
+const ack = (match: number, from = 2) => message('MsgAppResp', { from, session: null, match })
 
 describe('MsgAppResp (§5.3)', () => {
   test('advances the follower’s match and the commit index', () => {
     const { raft, leader, receive } = setup()
-    receive(accept(4))
+    receive(ack(4))
     expect(leader.progress.get(2)?.match).toBe(4)
     expect(raft.log.committed).toBe(4)
   })
 
   test('is ignored from a nonmember', () => {
     const { leader, receive, events } = setup()
-    expect(receive(accept(4, 9))).toEqual({ dropped: null, immediate: [], afterPersist: [] })
+    expect(receive(ack(4, 9))).toEqual({ dropped: null, immediate: [], afterPersist: [] })
     expect([leader.progress.all.map(({ match }) => match), events]).toEqual([[4, 3, 3], []])
   })
 
   test('triggers MsgTimeoutNow once the transferee has caught up (thesis §3.10)', () => {
     const { leader, receive } = setup()
     leader.transferee = 2
-    expect(receive(accept(4)).immediate.map(({ type }) => type)).toContain('MsgTimeoutNow')
+    expect(receive(ack(4)).immediate.map(({ type }) => type)).toContain('MsgTimeoutNow')
   })
 
   test.each([
     ['a rejection', rejection(4, { term: 1, index: 4 })],
-    ['a duplicate', accept(4)],
+    ['a duplicate', ack(4)],
   ])('does not trigger MsgTimeoutNow again if it is %s', (_, m) => {
     const { leader, receive } = setup()
     leader.progress.get(2)?.maybeUpdate(4)
@@ -59,9 +59,9 @@ describe('MsgAppResp (§5.3)', () => {
   test('makes a removed leader step down when stepDownIndex commits (thesis §4.2.2)', () => {
     const { raft, leader, receive } = setup()
     leader.stepDownIndex = 4
-    receive(accept(3))
+    receive(ack(3))
     expect(raft.role).toBe(leader)
-    receive(accept(4))
+    receive(ack(4))
     expect(raft.role.name).toBe('follower')
   })
 })

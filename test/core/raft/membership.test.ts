@@ -7,7 +7,7 @@ import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { bytes, confChange, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
 import { SafetyChecker } from '../../support/safety.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
 function electedCluster(options: ClusterOptions): Cluster {
   const c = new Cluster({
@@ -23,85 +23,90 @@ function electedCluster(options: ClusterOptions): Cluster {
   return c
 }
 
-function soloLeader(options = {}): Solo {
-  return new Solo(options).elect().acknowledge()
+function electedLeader(options = {}): TestNode {
+  return new TestNode(options).elect().acknowledge()
 }
 
 describe('applying a configuration change', () => {
   test('probes a new member immediately', () => {
-    const solo = soloLeader()
-    solo.node.proposeConfChange(confChange('AddNode', 4))
-    solo.stabilize()
-    solo.takeSent()
-    solo.step(message('MsgAppResp', { session: 2, match: 3 }))
+    const testNode = electedLeader()
+    testNode.node.proposeConfChange(confChange('AddNode', 4))
+    testNode.stabilize()
+    testNode.takeSent()
+    testNode.step(message('MsgAppResp', { session: 2, match: 3 }))
 
-    const added = solo.node.status().progress.find(({ id }) => id === 4)
+    const added = testNode.node.status().progress.find(({ id }) => id === 4)
     expect(added).toMatchObject({ state: 'StateProbe', match: 0, recentActive: true, isLearner: false })
-    expect(solo.takeSent().some(({ to }) => to === 4)).toBe(true)
+    expect(testNode.takeSent().some(({ to }) => to === 4)).toBe(true)
   })
 
   test('commits pending entries if the quorum shrinks', () => {
-    const solo = soloLeader({ voters: [1, 2] })
-    solo.node.proposeConfChange(confChange('RemoveNode', 2))
-    solo.node.propose(bytes('waits'))
-    solo.stabilize()
-    solo.step(message('MsgAppResp', { session: 2, match: 3 }))
-    expect(solo.node.status().commit).toBe(4)
+    const testNode = electedLeader({ voters: [1, 2] })
+    testNode.node.proposeConfChange(confChange('RemoveNode', 2))
+    testNode.node.propose(bytes('pending'))
+    testNode.stabilize()
+    testNode.step(message('MsgAppResp', { session: 2, match: 3 }))
+    expect(testNode.node.status().commit).toBe(4)
   })
 
   test('makes a removed leader step down once a majority knows of the removal (thesis §4.2.2)', () => {
-    const solo = soloLeader()
-    solo.node.proposeConfChange(confChange('RemoveNode', 1))
-    for (const from of [2, 3]) solo.stabilize().step(message('MsgAppResp', { from, session: from, match: 3 }))
+    const testNode = electedLeader()
+    testNode.node.proposeConfChange(confChange('RemoveNode', 1))
+    for (const from of [2, 3])
+      testNode.stabilize().step(message('MsgAppResp', { from, session: from, match: 3 }))
     // The no-op at index 4 carries the commit index of the removal.
-    expect(solo.node.status()).toMatchObject({ role: 'leader', lastIndex: 4, confState: { voters: [2, 3] } })
-    solo.step(message('MsgAppResp', { from: 2, session: 2, match: 4 }))
-    expect(solo.node.status().role).toBe('leader')
-    solo.step(message('MsgAppResp', { from: 3, session: 3, match: 4 }))
-    expect(solo.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 4 })
+    expect(testNode.node.status()).toMatchObject({
+      role: 'leader',
+      lastIndex: 4,
+      confState: { voters: [2, 3] },
+    })
+    testNode.step(message('MsgAppResp', { from: 2, session: 2, match: 4 }))
+    expect(testNode.node.status().role).toBe('leader')
+    testNode.step(message('MsgAppResp', { from: 3, session: 3, match: 4 }))
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 4 })
   })
 
   test('makes a demoted leader step down', () => {
-    const solo = soloLeader()
-    solo.node.proposeConfChange(confChange('AddLearnerNode', 1))
-    solo.stabilize().acknowledge(2, 3)
-    expect(solo.node.status()).toMatchObject({ role: 'follower', confState: { learners: [1] } })
+    const testNode = electedLeader()
+    testNode.node.proposeConfChange(confChange('AddLearnerNode', 1))
+    testNode.stabilize().acknowledge(2, 3)
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', confState: { learners: [1] } })
   })
 
   test('leaves a joint configuration automatically with autoLeave (thesis §4.3)', () => {
-    const solo = soloLeader()
+    const testNode = electedLeader()
     const changes = [
       { type: 'AddNode', nodeId: 4 },
       { type: 'RemoveNode', nodeId: 3 },
     ] as const
-    solo.node.proposeConfChange({ version: 2, transition: 'auto', changes, context: null })
-    solo.stabilize()
-    solo.step(message('MsgAppResp', { session: 2, match: 3 }))
-    expect(solo.confState).toEqual(
+    testNode.node.proposeConfChange({ version: 2, transition: 'auto', changes, context: null })
+    testNode.stabilize()
+    testNode.step(message('MsgAppResp', { session: 2, match: 3 }))
+    expect(testNode.confState).toEqual(
       confState({ voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true }),
     )
-    expect(solo.node.status().lastIndex).toBe(4)
-    solo.step(message('MsgAppResp', { session: 2, match: 4 }))
-    expect(solo.confState).toEqual(confState({ voters: [1, 2, 4] }))
+    expect(testNode.node.status().lastIndex).toBe(4)
+    testNode.step(message('MsgAppResp', { session: 2, match: 4 }))
+    expect(testNode.confState).toEqual(confState({ voters: [1, 2, 4] }))
   })
 
   test('throws for an invalid change, which can then be skipped', () => {
-    const solo = new Solo()
+    const testNode = new TestNode()
     const leave: ConfChangeEntry = { type: 'EntryConfChangeV2', term: 1, index: 2, change: null }
-    solo.node.step(message('MsgApp', { entries: [leave], commit: 2 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
-    expect(() => solo.node.applyConfChange(leave)).toThrow(expect.objectContaining({ rule: 'not-joint' }))
-    expect(solo.node.skipConfChange(leave)).toEqual(confState())
-    solo.node.advance(ready)
-    expect(solo.node.status().applied).toBe(2)
+    testNode.node.step(message('MsgApp', { entries: [leave], commit: 2 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
+    expect(() => testNode.node.applyConfChange(leave)).toThrow(expect.objectContaining({ rule: 'not-joint' }))
+    expect(testNode.node.skipConfChange(leave)).toEqual(confState())
+    testNode.node.advance(ready)
+    expect(testNode.node.status().applied).toBe(2)
   })
 
   test.each([
-    ['required with autoLeave', 'implicit' as const, true],
-    ['optional without autoLeave', 'explicit' as const, false],
-  ])('that leaves a joint configuration is %s', (_, transition, mustApply) => {
-    const solo = new Solo()
+    ['cannot be skipped with autoLeave', 'implicit' as const, true],
+    ['can be skipped without autoLeave', 'explicit' as const, false],
+  ])('that leaves a joint configuration %s', (_, transition, mustApply) => {
+    const testNode = new TestNode()
     const changes = [{ type: 'AddNode', nodeId: 4 }] as const
     const enter: ConfChangeEntry = {
       type: 'EntryConfChangeV2',
@@ -110,27 +115,27 @@ describe('applying a configuration change', () => {
       change: { version: 2, transition, changes, context: null },
     }
     const leave: ConfChangeEntry = { type: 'EntryConfChangeV2', term: 1, index: 3, change: null }
-    solo.node.step(message('MsgApp', { entries: [enter, leave], commit: 3 }))
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
-    const joint = solo.node.applyConfChange(enter)
-    if (mustApply) expect(() => solo.node.skipConfChange(leave)).toThrow(/Cannot skip the automatic exit/)
-    else expect(solo.node.skipConfChange(leave)).toEqual(joint)
+    testNode.node.step(message('MsgApp', { entries: [enter, leave], commit: 3 }))
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
+    const joint = testNode.node.applyConfChange(enter)
+    if (mustApply) expect(() => testNode.node.skipConfChange(leave)).toThrow(/Cannot skip the automatic exit/)
+    else expect(testNode.node.skipConfChange(leave)).toEqual(joint)
   })
 })
 
 describe('a commit caused by a smaller quorum', () => {
   test('is broadcast to the followers', () => {
-    const solo = soloLeader({ voters: [1, 2, 3, 4] })
-    solo.node.proposeConfChange(confChange('RemoveNode', 4))
-    solo.node.propose(bytes('waits'))
-    solo.stabilize().takeSent()
-    solo.step(message('MsgAppResp', { from: 3, session: null, match: 3 }))
-    solo.step(message('MsgAppResp', { from: 2, session: null, match: 4 }))
-    expect(solo.confState.voters).toEqual([1, 2, 3])
-    expect(solo.node.status().commit).toBe(4)
+    const testNode = electedLeader({ voters: [1, 2, 3, 4] })
+    testNode.node.proposeConfChange(confChange('RemoveNode', 4))
+    testNode.node.propose(bytes('pending'))
+    testNode.stabilize().takeSent()
+    testNode.step(message('MsgAppResp', { from: 3, session: null, match: 3 }))
+    testNode.step(message('MsgAppResp', { from: 2, session: null, match: 4 }))
+    expect(testNode.confState.voters).toEqual([1, 2, 3])
+    expect(testNode.node.status().commit).toBe(4)
     expect(
-      solo
+      testNode
         .takeSentOf('MsgApp')
         .filter(({ commit }) => commit === 4)
         .map(({ to }) => to),
@@ -139,60 +144,64 @@ describe('a commit caused by a smaller quorum', () => {
 })
 
 test('auto-leave is proposed only once', () => {
-  const solo = new Solo({ maxCommittedSizePerReady: 1 }).elect().acknowledge()
+  const testNode = new TestNode({ maxCommittedSizePerReady: 1 }).elect().acknowledge()
   const changes = [
     { type: 'AddNode', nodeId: 4 },
     { type: 'RemoveNode', nodeId: 3 },
   ] as const
-  solo.node.proposeConfChange({ version: 2, transition: 'implicit', changes, context: null })
-  solo.node.propose(bytes('x'))
-  solo.stabilize()
-  for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, session: null, match: 4 }))
-  expect(solo.confState.autoLeave).toBe(true)
-  expect(solo.node.status()).toMatchObject({ applied: 4, commit: 4, lastIndex: 5 })
+  testNode.node.proposeConfChange({ version: 2, transition: 'implicit', changes, context: null })
+  testNode.node.propose(bytes('x'))
+  testNode.stabilize()
+  for (const from of [2, 3]) testNode.step(message('MsgAppResp', { from, session: null, match: 4 }))
+  expect(testNode.confState.autoLeave).toBe(true)
+  expect(testNode.node.status()).toMatchObject({ applied: 4, commit: 4, lastIndex: 5 })
 })
 
 test('a duplicate storage response for a snapshot does not restore its old configuration', () => {
-  const solo = new Solo({ asyncStorageWrites: true })
-  solo.node.step(message('MsgSnap'))
-  const { storageAppend } = solo.node.ready()
-  solo.storage.append({ ...storageAppend!, mustSync: true })
-  const written = storageAppend!.responses.filter(({ to }) => to === 1)
-  for (const response of written) solo.node.step(response)
-  const changed = (index: number, type: 'AddNode' | 'RemoveNode', nodeId: number): readonly number[] => {
+  const testNode = new TestNode({ asyncStorageWrites: true })
+  testNode.node.step(message('MsgSnap'))
+  const { storageAppend } = testNode.node.ready()
+  testNode.storage.append({ ...storageAppend!, mustSync: true })
+  const responses = storageAppend!.responses.filter(({ to }) => to === 1)
+  for (const response of responses) testNode.node.step(response)
+  const votersAfterChange = (
+    index: number,
+    type: 'AddNode' | 'RemoveNode',
+    nodeId: number,
+  ): readonly number[] => {
     const change = { version: 1, type, nodeId, context: null } as const
     const entries = [{ type: 'EntryConfChange', term: 1, index, change }] as const
-    solo.step(message('MsgApp', { prevLogIndex: index - 1, entries, commit: index }))
-    return solo.confState.voters
+    testNode.step(message('MsgApp', { prevLogIndex: index - 1, entries, commit: index }))
+    return testNode.confState.voters
   }
-  expect(changed(6, 'RemoveNode', 3)).toEqual([1, 2])
-  for (const response of written) solo.node.step(response)
-  expect(changed(7, 'AddNode', 5)).toEqual([1, 2, 5])
+  expect(votersAfterChange(6, 'RemoveNode', 3)).toEqual([1, 2])
+  for (const response of responses) testNode.node.step(response)
+  expect(votersAfterChange(7, 'AddNode', 5)).toEqual([1, 2, 5])
 })
 
 describe('replication sessions (etcd-io/raft#349)', () => {
   test('a leader ignores a response sent before a member was removed and re-added', () => {
-    const solo = soloLeader({ voters: [1, 2, 3, 4, 5] })
-    const session = solo.node.status().progress[1]!.session
+    const testNode = electedLeader({ voters: [1, 2, 3, 4, 5] })
+    const session = testNode.node.status().progress[1]!.session
     for (const change of [confChange('RemoveNode', 2), confChange('AddNode', 2)]) {
-      solo.node.proposeConfChange(change)
-      solo.stabilize().acknowledge(3, 4, 5)
+      testNode.node.proposeConfChange(change)
+      testNode.stabilize().acknowledge(3, 4, 5)
     }
-    const late: Message = message('MsgAppResp', { session, match: 3 })
-    solo.step(late)
-    expect(solo.node.status().progress[1]).toMatchObject({ id: 2, match: 0 })
-    expect(solo.node.status().progress[1]!.session).not.toBe(session)
+    const staleAck: Message = message('MsgAppResp', { session, match: 3 })
+    testNode.step(staleAck)
+    expect(testNode.node.status().progress[1]).toMatchObject({ id: 2, match: 0 })
+    expect(testNode.node.status().progress[1]!.session).not.toBe(session)
 
-    solo.step({ ...late, session: solo.node.status().progress[1]!.session })
-    expect(solo.node.status().progress[1]).toMatchObject({ match: 3 })
+    testNode.step({ ...staleAck, session: testNode.node.status().progress[1]!.session })
+    expect(testNode.node.status().progress[1]).toMatchObject({ match: 3 })
   })
 
   test('a follower echoes the session in every response', () => {
-    const solo = new Solo()
-    solo.step(message('MsgApp', { session: 7 }))
-    solo.step(message('MsgApp', { session: 8, prevLogIndex: 9, entries: [] }))
-    solo.step(message('MsgSnap', { session: 9 }))
-    expect(solo.takeSentOf('MsgAppResp').map(({ session }) => session)).toEqual([7, 8, 9])
+    const testNode = new TestNode()
+    testNode.step(message('MsgApp', { session: 7 }))
+    testNode.step(message('MsgApp', { session: 8, prevLogIndex: 9, entries: [] }))
+    testNode.step(message('MsgSnap', { session: 9 }))
+    expect(testNode.takeSentOf('MsgAppResp').map(({ session }) => session)).toEqual([7, 8, 9])
   })
 })
 
@@ -205,41 +214,44 @@ describe('a snapshot that supersedes a pending configuration change', () => {
   }
 
   /** Steps a newer snapshot after a Ready has committed `entry` but before it is applied. */
-  function superseded(options = {}): { solo: Solo; ready: Ready } {
-    const solo = new Solo(options)
-    solo.node.step(message('MsgApp', { entries: [entry], commit: 2 }))
-    const ready = solo.node.ready()
-    solo.node.step(message('MsgSnap', { snapshot: snapshotAt(7, 1, [1, 2]) }))
-    return { solo, ready }
+  function followerWithSupersededChange(options = {}): { testNode: TestNode; ready: Ready } {
+    const testNode = new TestNode(options)
+    testNode.node.step(message('MsgApp', { entries: [entry], commit: 2 }))
+    const ready = testNode.node.ready()
+    testNode.node.step(message('MsgSnap', { snapshot: snapshotAt(7, 1, [1, 2]) }))
+    return { testNode, ready }
   }
 
   test('determines the final configuration (etcd#11510)', () => {
-    const { solo, ready } = superseded()
-    solo.handleReady(ready)
-    solo.stabilize()
-    expect(solo.confState).toEqual(confState({ voters: [1, 2] }))
+    const { testNode, ready } = followerWithSupersededChange()
+    testNode.handleReady(ready)
+    testNode.stabilize()
+    expect(testNode.confState).toEqual(confState({ voters: [1, 2] }))
   })
 
   // Otherwise the application could store the future configuration in an older snapshot of its own, and replay the
   // changes in between on top of it after a restart.
   test('does not affect the reported configuration until it is installed', () => {
-    const { solo, ready } = superseded()
-    solo.storage.append(ready)
-    expect(solo.confState).toEqual(confState())
-    expect(solo.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 2, 3, 9] }))
-    solo.node.advance(ready)
-    expect(solo.node.status()).toMatchObject({ applied: 2, confState: confState({ voters: [1, 2, 3, 9] }) })
+    const { testNode, ready } = followerWithSupersededChange()
+    testNode.storage.append(ready)
+    expect(testNode.confState).toEqual(confState())
+    expect(testNode.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 2, 3, 9] }))
+    testNode.node.advance(ready)
+    expect(testNode.node.status()).toMatchObject({
+      applied: 2,
+      confState: confState({ voters: [1, 2, 3, 9] }),
+    })
   })
 
   test('makes applying the change a no-op once it is installed', () => {
-    const { solo, ready } = superseded({ asyncStorageWrites: true })
-    const next = solo.node.ready()
-    for (const work of [ready.storageAppend!, next.storageAppend!]) {
-      solo.storage.append(work)
-      for (const response of work.responses) if (response.to === 1) solo.node.step(response)
+    const { testNode, ready } = followerWithSupersededChange({ asyncStorageWrites: true })
+    const next = testNode.node.ready()
+    for (const write of [ready.storageAppend!, next.storageAppend!]) {
+      testNode.storage.append(write)
+      for (const response of write.responses) if (response.to === 1) testNode.node.step(response)
     }
-    expect(solo.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 2] }))
-    expect(solo.node.status()).toMatchObject({ applied: 7, confState: confState({ voters: [1, 2] }) })
+    expect(testNode.node.applyConfChange(entry)).toEqual(confState({ voters: [1, 2] }))
+    expect(testNode.node.status()).toMatchObject({ applied: 7, confState: confState({ voters: [1, 2] }) })
   })
 })
 
@@ -264,7 +276,7 @@ test('a learner with a higher term rejoins even without pre-vote or checkQuorum 
 
 describe('a leader that removes itself (thesis §4.2.2)', () => {
   /** Node 1 has applied its removal. Node 2 has a shorter log and does not know that the removal is committed. */
-  function removed(): Cluster {
+  function clusterWithRemovedLeader(): Cluster {
     const c = electedCluster({ voters: 2 })
     c.proposeChange(1, confChange('RemoveNode', 1))
     c.stabilize(1)
@@ -278,14 +290,14 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
   }
 
   test('steps down only when the remaining voter can be elected', () => {
-    const c = removed()
+    const c = clusterWithRemovedLeader()
     c.run(100)
     expect(c.leader()?.id).toBe(2)
     expect(c.role(1)).toBe('follower')
   })
 
   test('is replaced even after a partition longer than the election timeout', () => {
-    const c = removed()
+    const c = clusterWithRemovedLeader()
     c.partition([1], [2])
     c.run(30)
     c.heal()
@@ -294,37 +306,37 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
   })
 
   test('drops proposals while waiting to step down', () => {
-    expect(removed().propose(1, 'x')).toEqual({ dropped: 'removed' })
+    expect(clusterWithRemovedLeader().propose(1, 'x')).toEqual({ dropped: 'removed' })
   })
 
   test('steps down even if it is re-added first, and can be elected again', () => {
-    const solo = soloLeader()
-    solo.node.proposeConfChange(confChange('AddLearnerNode', 1))
-    solo.stabilize()
-    for (const from of [2, 3]) solo.step(message('MsgAppResp', { from, session: from, match: 3 }))
+    const testNode = electedLeader()
+    testNode.node.proposeConfChange(confChange('AddLearnerNode', 1))
+    testNode.stabilize()
+    for (const from of [2, 3]) testNode.step(message('MsgAppResp', { from, session: from, match: 3 }))
     // Index 4 is the no-op whose commit makes the leader step down.
-    expect(solo.node.proposeConfChange(confChange('AddNode', 1))).toMatchObject({ index: 5 })
-    solo.stabilize()
-    solo.step(message('MsgAppResp', { from: 2, session: 2, match: 5 }))
-    solo.step(message('MsgAppResp', { from: 3, session: 3, match: 5 }))
-    expect(solo.confState).toEqual(confState())
-    expect(solo.node.status()).toMatchObject({ role: 'follower', commit: 5 })
-    expect(solo.elect().node.status()).toMatchObject({ role: 'leader', term: 2 })
+    expect(testNode.node.proposeConfChange(confChange('AddNode', 1))).toMatchObject({ index: 5 })
+    testNode.stabilize()
+    testNode.step(message('MsgAppResp', { from: 2, session: 2, match: 5 }))
+    testNode.step(message('MsgAppResp', { from: 3, session: 3, match: 5 }))
+    expect(testNode.confState).toEqual(confState())
+    expect(testNode.node.status()).toMatchObject({ role: 'follower', commit: 5 })
+    expect(testNode.elect().node.status()).toMatchObject({ role: 'leader', term: 2 })
   })
 })
 
 test('a leader sends a snapshot to a lagging member only after it responds', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
-  const solo = new Solo({ storage }).elect().acknowledge(2)
-  solo.node.proposeBatch(entriesOf([1, 1]).map(({ data }) => data!))
-  solo.stabilize().acknowledge(2)
+  const testNode = new TestNode({ storage }).elect().acknowledge(2)
+  testNode.node.proposeBatch(entriesOf([1, 1]).map(({ data }) => data!))
+  testNode.stabilize().acknowledge(2)
   storage.createSnapshot(3, confState(), bytes(''))
   storage.compact(3)
-  solo.takeSent()
-  solo.node.tick()
-  expect(solo.stabilize().takeSentOf('MsgSnap')).toEqual([])
-  solo.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
-  expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 3 } }])
+  testNode.takeSent()
+  testNode.node.tick()
+  expect(testNode.stabilize().takeSentOf('MsgSnap')).toEqual([])
+  testNode.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
+  expect(testNode.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 3 } }])
 })
 
 describe('the entry passed to applyConfChange', () => {
@@ -336,15 +348,15 @@ describe('the entry passed to applyConfChange', () => {
   } as const
 
   /** Returns a leader and the committed change from its pending Ready. */
-  function committedChange(): { solo: Solo; entry: ConfChangeEntry } {
-    const solo = soloLeader()
-    solo.node.proposeConfChange(change)
-    const ready = solo.node.ready()
-    solo.storage.append(ready)
-    solo.node.advance(ready)
-    for (const from of [2, 3]) solo.node.step(message('MsgAppResp', { from, session: null, match: 3 }))
-    const [entry] = solo.node.ready().committedEntries
-    return { solo, entry: entry as ConfChangeEntry }
+  function committedChange(): { testNode: TestNode; entry: ConfChangeEntry } {
+    const testNode = electedLeader()
+    testNode.node.proposeConfChange(change)
+    const ready = testNode.node.ready()
+    testNode.storage.append(ready)
+    testNode.node.advance(ready)
+    for (const from of [2, 3]) testNode.node.step(message('MsgAppResp', { from, session: null, match: 3 }))
+    const [entry] = testNode.node.ready().committedEntries
+    return { testNode, entry: entry as ConfChangeEntry }
   }
 
   test.each([
@@ -353,22 +365,22 @@ describe('the entry passed to applyConfChange', () => {
     ['an extra step', { changes: [...change.changes, { type: 'RemoveNode', nodeId: 3 }] }],
     ['another transition', { transition: 'explicit' }],
   ] as const)('is rejected if it differs from the log: %s', (_, overrides) => {
-    const { solo, entry } = committedChange()
+    const { testNode, entry } = committedChange()
     const forged = { ...entry, change: { ...change, ...overrides } } as ConfChangeEntry
-    expect(() => solo.node.applyConfChange(forged)).toThrow(/differs from the entry in the log/)
-    expect(() => solo.node.skipConfChange({ ...entry, change: null } as never)).toThrow(
+    expect(() => testNode.node.applyConfChange(forged)).toThrow(/differs from the entry in the log/)
+    expect(() => testNode.node.skipConfChange({ ...entry, change: null } as never)).toThrow(
       /differs from the entry in the log/,
     )
-    expect(solo.node.applyConfChange(entry).voters).toEqual([1, 2, 3, 4])
+    expect(testNode.node.applyConfChange(entry).voters).toEqual([1, 2, 3, 4])
   })
 
   test('may be a copy with a step canceled by the application', () => {
-    const { solo, entry } = committedChange()
+    const { testNode, entry } = committedChange()
     const vetoed = {
       ...entry,
       change: { ...change, changes: [{ type: 'AddNode', nodeId: 0 }] },
     } as ConfChangeEntry
-    expect(solo.node.applyConfChange(structuredClone(vetoed)).voters).toEqual([1, 2, 3])
+    expect(testNode.node.applyConfChange(structuredClone(vetoed)).voters).toEqual([1, 2, 3])
   })
 })
 
@@ -392,7 +404,7 @@ function staysLeader({ raft, leader }: ReturnType<typeof removedLeader>, commit:
 }
 
 describe('a leader that has applied its removal (thesis §4.2.2)', () => {
-  test('appends a no-op and stays leader until it commits', () => {
+  test('appends a no-op and remains leader until the no-op commits', () => {
     const fixture = removedLeader()
     expect(fixture.leader.stepDownIndex).toBe(5)
     expect(fixture.raft.log.entriesFrom(5, Infinity)).toEqual([
@@ -434,18 +446,18 @@ test('a leader that was not removed does not step down on a commit', () => {
 
 test('with etcdCompat, a removed leader recomputes the commit index only on the next acknowledgment', () => {
   const compat = { ...etcdCompat, coalesceAppends: false, stepDownOnRemoval: false }
-  const solo = new Solo({ voters: [1, 2], learners: [3], ...compat }).elect()
+  const testNode = new TestNode({ voters: [1, 2], learners: [3], ...compat }).elect()
   const ack = (from: number, match: number): Message =>
     message('MsgAppResp', { from, to: 1, term: 1, session: null, match })
-  solo.step(ack(2, 2))
-  solo.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
-  solo.stabilize().node.step(ack(2, 3))
-  solo.node.propose(bytes('held by 2'))
-  const ready = solo.node.ready()
-  solo.node.step(ack(2, 4))
-  solo.handleReady(ready)
-  solo.stabilize()
-  expect(solo.node.status().commit).toBe(3)
-  solo.step(ack(3, 2))
-  expect(solo.node.status().commit).toBe(4)
+  testNode.step(ack(2, 2))
+  testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
+  testNode.stabilize().node.step(ack(2, 3))
+  testNode.node.propose(bytes('held by 2'))
+  const ready = testNode.node.ready()
+  testNode.node.step(ack(2, 4))
+  testNode.handleReady(ready)
+  testNode.stabilize()
+  expect(testNode.node.status().commit).toBe(3)
+  testNode.step(ack(3, 2))
+  expect(testNode.node.status().commit).toBe(4)
 })

@@ -20,12 +20,12 @@ test('each queue is drained once, in send order', () => {
 
 test('a self-addressed response goes into its own queue', () => {
   const outbox = new Outbox(false)
-  const own = message('MsgVoteResp', { from: 1, to: 1 })
-  outbox.sendAfterPersist(own)
+  const selfVote = message('MsgVoteResp', { from: 1, to: 1 })
+  outbox.sendAfterPersist(selfVote)
 
   expect(outbox.isEmpty).toBe(false)
   expect([outbox.takeNow(), outbox.takeAfterPersist()]).toEqual([[], []])
-  expect(outbox.takeToSelf()).toEqual([own])
+  expect(outbox.takeToSelf()).toEqual([selfVote])
   expect(outbox.isEmpty).toBe(true)
 })
 

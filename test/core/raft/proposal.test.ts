@@ -14,7 +14,7 @@ const v2 = (change: ConfChange | null): ProposedEntry => ({
   type: 'EntryConfChangeV2',
   change: change as never,
 })
-const empty = (transition: 'auto' | 'explicit' = 'auto') =>
+const emptyChange = (transition: 'auto' | 'explicit' = 'auto') =>
   v2({ version: 2, transition, changes: [], context: null })
 
 const joint = confState({ voters: [1, 2, 3], votersOutgoing: [1, 2] })
@@ -57,12 +57,12 @@ describe('a leader (§5.3)', () => {
 })
 
 describe('a proposal', () => {
-  const dropped = (
-    change: (fixture: ReturnType<typeof leaderFixture>) => void,
+  const dropReason = (
+    prepare: (fixture: ReturnType<typeof leaderFixture>) => void,
     proposed: readonly ProposedEntry[] = [command('0123456789')],
   ) => {
     const fixture = leaderFixture({ maxUncommittedSize: 20 })
-    change(fixture)
+    prepare(fixture)
     const result = proposeOnLeader(fixture.raft, fixture.leader, proposed)
     const reason = typeof result === 'string' ? result : null
     // A proposal is appended entirely or not at all.
@@ -74,13 +74,13 @@ describe('a proposal', () => {
   }
 
   test('is dropped by a removed leader', () => {
-    const removed = ({ leader }: ReturnType<typeof leaderFixture>) =>
+    const removeLeader = ({ leader }: ReturnType<typeof leaderFixture>) =>
       leader.progress.reconfigure(confState({ voters: [2, 3] }), new Set(), 2, true)
-    expect(dropped(removed)).toBe('removed')
+    expect(dropReason(removeLeader)).toBe('removed')
   })
 
   test('is dropped during a leadership transfer', () => {
-    expect(dropped(({ leader }) => void (leader.transferee = 2))).toBe('transferring')
+    expect(dropReason(({ leader }) => void (leader.transferee = 2))).toBe('transferring')
   })
 
   test.each([
@@ -89,10 +89,10 @@ describe('a proposal', () => {
     ['is dropped if the whole batch exceeds the size limit', 10, ['01234', '012345'], 'overloaded'],
     ['is accepted above the size limit if it is empty', 1000, [''], null],
     ['is accepted at any size if nothing is uncommitted', 0, ['x'.repeat(1000)], null],
-  ] as const)('%s', (_, before, commands, reason) => {
-    expect(dropped(({ leader }) => void (leader.uncommittedSize = before), commands.map(command))).toBe(
-      reason,
-    )
+  ] as const)('%s', (_, uncommittedSize, commands, reason) => {
+    expect(
+      dropReason(({ leader }) => void (leader.uncommittedSize = uncommittedSize), commands.map(command)),
+    ).toBe(reason)
   })
 
   test('adds its payload to the uncommitted size', () => {
@@ -104,7 +104,7 @@ describe('a proposal', () => {
 
 describe('a membership change', () => {
   /** Proposes on a leader with the given configuration and pendingConfIndex, and returns the effects. */
-  function appended(
+  function propose(
     proposed: readonly ProposedEntry[],
     { options = {}, config = confState(), pending = 1 } = {},
   ) {
@@ -119,19 +119,19 @@ describe('a membership change', () => {
   }
 
   test('is appended and sets pendingConfIndex', () => {
-    const { types, refused, leader } = appended([v1('AddNode', 4)])
+    const { types, refused, leader } = propose([v1('AddNode', 4)])
     expect([types, refused, leader.pendingConfIndex]).toEqual([['EntryConfChange'], [], 3])
   })
 
   test.each([
     ['while another is unapplied', [v1('AddNode', 4)], { pending: 2 }, 'conf-change-in-progress'],
     ['in a joint configuration', [v1('AddNode', 4)], { config: joint }, 'still-joint'],
-    ['if it leaves a configuration that is not joint', [empty()], {}, 'not-joint'],
+    ['if it leaves a configuration that is not joint', [emptyChange()], {}, 'not-joint'],
     ['if it auto-leaves a configuration that is not joint', [v2(null)], {}, 'not-joint'],
-    ['if it is empty and explicit', [empty('explicit')], {}, 'not-joint'],
+    ['if it is empty and explicit', [emptyChange('explicit')], {}, 'not-joint'],
     [
       'if it is empty and explicit in a joint configuration',
-      [empty('explicit')],
+      [emptyChange('explicit')],
       { config: joint },
       'invalid-conf-change',
     ],
@@ -141,23 +141,23 @@ describe('a membership change', () => {
       { config: confState({ voters: [1] }) },
       'invalid-conf-change',
     ],
-  ] as const)('is replaced by a no-op %s', (_, proposed, fixture, reason) => {
-    const { refused, entries, leader, events } = appended(proposed, fixture)
+  ] as const)('is replaced by a no-op %s', (_, proposed, state, reason) => {
+    const { refused, entries, leader, events } = propose(proposed, state)
     expect(refused).toEqual([{ index: 3, reason }])
     expect(entries).toEqual([entry(3, 1, null)])
-    expect(leader.pendingConfIndex).toBe('pending' in fixture ? fixture.pending : 1)
+    expect(leader.pendingConfIndex).toBe('pending' in state ? state.pending : 1)
     expect(typesOf(events)).toEqual(['confChangeRefused', 'entriesAppended'])
   })
 
   test.each([
-    ['with an empty change', [empty()]],
+    ['with an empty change', [emptyChange()]],
     ['with the null change that auto-leave uses', [v2(null)]],
   ])('can leave a joint configuration %s', (_, proposed) => {
-    expect(appended(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
+    expect(propose(proposed, { config: joint })).toMatchObject({ types: ['EntryConfChangeV2'], refused: [] })
   })
 
   test('is limited to one per batch, without affecting the commands in it', () => {
-    const { types, refused, leader } = appended([
+    const { types, refused, leader } = propose([
       command('a'),
       v1('AddNode', 4),
       v1('AddNode', 5),
@@ -170,20 +170,20 @@ describe('a membership change', () => {
 
   test('is not validated with disableConfChangeValidation', () => {
     const options = { disableConfChangeValidation: true }
-    const { types, refused, leader } = appended([v1('AddNode', 4), empty()], { options, pending: 2 })
+    const { types, refused, leader } = propose([v1('AddNode', 4), emptyChange()], { options, pending: 2 })
     expect([types, refused]).toEqual([['EntryConfChange', 'EntryConfChangeV2'], []])
     expect(leader.pendingConfIndex).toBe(4)
   })
 
   test('throws without changing state if it is malformed', () => {
     const { raft, leader } = leaderFixture()
-    const wrong = v2({ version: 2, transition: 'auto', changes: [null, null] as never, context: null })
-    expect(() => proposeOnLeader(raft, leader, [command('a'), wrong])).toThrow(TypeError)
+    const malformed = v2({ version: 2, transition: 'auto', changes: [null, null] as never, context: null })
+    expect(() => proposeOnLeader(raft, leader, [command('a'), malformed])).toThrow(TypeError)
     expect([raft.log.lastIndex, leader.uncommittedSize, leader.pendingConfIndex]).toEqual([2, 0, 1])
   })
 
   // Guards against quadratic copying of the rejections.
-  test('is accepted once in a batch of 40,000', () => {
+  test('is rejected after the first in a batch of 40,000 changes', () => {
     const { raft, leader } = leaderFixture()
     const changes = Array.from({ length: 40_000 }, (_, i) => v1('AddNode', i + 4))
     const refused = proposeOnLeader(raft, leader, changes)

@@ -4,7 +4,7 @@ import { bytes } from '../../support/entries.ts'
 
 const read = (text: string) => ({ from: 1, context: bytes(text) })
 
-test('a round is forgotten once its send time is before the horizon', () => {
+test('recordSent discards the send times of rounds that are too old to support a lease', () => {
   const reads = new ReadOnly()
   reads.nextRound()
   reads.recordSent(5, 0)

@@ -3,112 +3,114 @@ import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { bytes, confState } from '../../support/entries.ts'
 import { message, rejection } from '../../support/messages.ts'
-import { Solo, type SoloOptions } from '../../support/solo.ts'
+import { TestNode, type TestNodeOptions } from '../../support/test-node.ts'
 
 /** Returns a leader with last index 4, compacted up to 3. Node 3 has never responded. */
-function leader(options: SoloOptions = {}): Solo {
+function leader(options: TestNodeOptions = {}): TestNode {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
-  const solo = new Solo({ ...options, storage }).elect().acknowledge(2)
-  solo.node.proposeBatch([bytes('a'), bytes('b')])
-  solo.stabilize().acknowledge(2)
+  const testNode = new TestNode({ ...options, storage }).elect().acknowledge(2)
+  testNode.node.proposeBatch([bytes('a'), bytes('b')])
+  testNode.stabilize().acknowledge(2)
   storage.createSnapshot(3, confState(), bytes('state'))
   storage.compact(3)
-  solo.takeSent()
-  return solo
+  testNode.takeSent()
+  return testNode
 }
 
 /** Returns a leader with a snapshot in flight to node 3. */
-function leaderSendingSnapshot(): Solo {
-  const solo = leader()
-  solo.step(from3(rejection(1, { term: 0, index: 0 })))
-  expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, term: 1, session: 3, snapshot: { index: 3 } }])
-  return solo
+function leaderSendingSnapshot(): TestNode {
+  const testNode = leader()
+  testNode.step(fromNode3(rejection(1, { term: 0, index: 0 })))
+  expect(testNode.takeSentOf('MsgSnap')).toMatchObject([
+    { to: 3, term: 1, session: 3, snapshot: { index: 3 } },
+  ])
+  return testNode
 }
 
-const from3 = (m: Message): Message => ({ ...m, from: 3 }) as Message
-const progressOf3 = (solo: Solo) => solo.node.status().progress[2]
+const fromNode3 = (m: Message): Message => ({ ...m, from: 3 }) as Message
+const progressOf3 = (testNode: TestNode) => testNode.node.status().progress[2]
 
 describe('a snapshot', () => {
   test('is sent to a follower that needs compacted entries once it is active (§7)', () => {
-    const solo = leader()
-    for (let i = 0; i < 5; i++) solo.node.tick()
-    expect(solo.stabilize().takeSentOf('MsgSnap')).toEqual([])
-    solo.step(from3(message('MsgHeartbeatResp')))
-    expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 3, next: 4 })
+    const testNode = leader()
+    for (let i = 0; i < 5; i++) testNode.node.tick()
+    expect(testNode.stabilize().takeSentOf('MsgSnap')).toEqual([])
+    testNode.step(fromNode3(message('MsgHeartbeatResp')))
+    expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 3, next: 4 })
   })
 
   test('pauses appends while it is in flight', () => {
-    const solo = leaderSendingSnapshot()
-    solo.node.propose(bytes('c'))
-    solo.stabilize()
-    solo.step(from3(message('MsgHeartbeatResp')))
-    expect(solo.takeSent().filter(({ to, type }) => to === 3 && type !== 'MsgHeartbeat')).toEqual([])
+    const testNode = leaderSendingSnapshot()
+    testNode.node.propose(bytes('c'))
+    testNode.stabilize()
+    testNode.step(fromNode3(message('MsgHeartbeatResp')))
+    expect(testNode.takeSent().filter(({ to, type }) => to === 3 && type !== 'MsgHeartbeat')).toEqual([])
   })
 
   test('is followed by the remaining entries once acknowledged', () => {
-    const solo = leaderSendingSnapshot()
-    solo.step(from3(message('MsgAppResp', { session: 3, match: 3 })))
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateReplicate', match: 3, next: 5 })
-    expect(solo.takeSentOf('MsgApp')).toMatchObject([{ to: 3, prevLogIndex: 3, entries: [{ index: 4 }] }])
+    const testNode = leaderSendingSnapshot()
+    testNode.step(fromNode3(message('MsgAppResp', { session: 3, match: 3 })))
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateReplicate', match: 3, next: 5 })
+    expect(testNode.takeSentOf('MsgApp')).toMatchObject([{ to: 3, prevLogIndex: 3, entries: [{ index: 4 }] }])
   })
 
   test('is superseded by an acknowledgment of a later index', () => {
-    const solo = leaderSendingSnapshot()
-    solo.step(from3(message('MsgAppResp', { session: null, match: 4 })))
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateReplicate', match: 4 })
+    const testNode = leaderSendingSnapshot()
+    testNode.step(fromNode3(message('MsgAppResp', { session: null, match: 4 })))
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateReplicate', match: 4 })
   })
 
   describe('that predates a new member', () => {
     /** Adds node 4 as a learner after the leader's latest snapshot. */
-    function leaderWithNewLearner(options: SoloOptions = {}): Solo {
-      const solo = leader(options)
-      solo.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
-      solo.stabilize().acknowledge(2)
-      solo.takeSent()
-      return solo
+    function leaderWithNewLearner(options: TestNodeOptions = {}): TestNode {
+      const testNode = leader(options)
+      testNode.node.proposeConfChange({ version: 1, type: 'AddLearnerNode', nodeId: 4 })
+      testNode.stabilize().acknowledge(2)
+      testNode.takeSent()
+      return testNode
     }
-    const progressOf4 = (solo: Solo) => solo.node.status().progress[3]
+    const progressOf4 = (testNode: TestNode) => testNode.node.status().progress[3]
     /** Rejects the leader's probe as node 4, whose log is empty. */
-    function reject(solo: Solo, session: number | null): void {
-      const rejected = (progressOf4(solo)?.next ?? 0) - 1
-      solo.step({ ...rejection(rejected, { term: 0, index: 0 }), from: 4, session } as Message)
+    function rejectProbe(testNode: TestNode, session: number | null): void {
+      const rejected = (progressOf4(testNode)?.next ?? 0) - 1
+      testNode.step({ ...rejection(rejected, { term: 0, index: 0 }), from: 4, session } as Message)
     }
 
     test('is sent if the member supports sessions', () => {
-      const solo = leaderWithNewLearner()
-      reject(solo, progressOf4(solo)?.session ?? null)
-      expect(solo.takeSentOf('MsgSnap')).toMatchObject([{ to: 4, snapshot: { index: 3 } }])
+      const testNode = leaderWithNewLearner()
+      rejectProbe(testNode, progressOf4(testNode)?.session ?? null)
+      expect(testNode.takeSentOf('MsgSnap')).toMatchObject([{ to: 4, snapshot: { index: 3 } }])
     })
 
     test('is withheld from a member without sessions until a snapshot includes it', () => {
       const withheld: TraceEvent[] = []
-      const solo = leaderWithNewLearner({
+      const testNode = leaderWithNewLearner({
         trace: (event) => void (event.type === 'snapshotWithheld' && withheld.push(event)),
       })
-      reject(solo, null)
-      expect(solo.takeSentOf('MsgSnap')).toEqual([])
+      rejectProbe(testNode, null)
+      expect(testNode.takeSentOf('MsgSnap')).toEqual([])
       expect(withheld).toMatchObject([{ to: 4, index: 3 }])
 
-      const { applied, confState: currentConfig } = solo.node.status()
-      solo.storage.createSnapshot(applied, currentConfig, bytes('newer'))
-      solo.step({ ...message('MsgHeartbeatResp'), from: 4 })
-      expect(solo.takeSentOf('MsgSnap')).toMatchObject([
+      const { applied, confState: currentConfig } = testNode.node.status()
+      testNode.storage.createSnapshot(applied, currentConfig, bytes('newer'))
+      testNode.step({ ...message('MsgHeartbeatResp'), from: 4 })
+      expect(testNode.takeSentOf('MsgSnap')).toMatchObject([
         { to: 4, snapshot: { index: applied, confState: { learners: [4] } } },
       ])
     })
 
     test('is always sent with etcdCompat', () => {
-      const solo = leaderWithNewLearner(etcdCompat)
-      reject(solo, null)
-      expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
+      const testNode = leaderWithNewLearner(etcdCompat)
+      rejectProbe(testNode, null)
+      expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
     })
   })
 
   test('stays pending after an acknowledgment of a compacted index', () => {
-    const solo = leaderSendingSnapshot()
-    solo.step(from3(message('MsgAppResp', { session: null, match: 2 })))
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateSnapshot', match: 2 })
+    const testNode = leaderSendingSnapshot()
+    testNode.step(fromNode3(message('MsgAppResp', { session: null, match: 2 })))
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateSnapshot', match: 2 })
   })
 })
 
@@ -116,46 +118,46 @@ describe('a snapshot', () => {
 // elect itself.
 test('a stored snapshot without voters is a fatal storage error', () => {
   const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
-  const solo = new Solo({ storage }).elect().acknowledge(2)
+  const testNode = new TestNode({ storage }).elect().acknowledge(2)
   storage.createSnapshot(2, confState(), bytes('state'))
   storage.compact(2)
   const snapshot = { ...(storage.snapshot() as Snapshot), confState: confState({ voters: [] }) }
   storage.snapshot = () => snapshot
 
-  const act = (): unknown => solo.step(from3(rejection(1, { term: 0, index: 0 })))
+  const act = (): unknown => testNode.step(fromNode3(rejection(1, { term: 0, index: 0 })))
   expect(act).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', value: snapshot }))
   expect(act).toThrow(/has no voters/)
-  expect(() => solo.node.ready()).toThrow(/has no voters/)
+  expect(() => testNode.node.ready()).toThrow(/has no voters/)
 })
 
 describe('reportSnapshot', () => {
   test('pauses replication after success until the follower responds', () => {
-    const solo = leaderSendingSnapshot()
-    solo.node.reportSnapshot(3, 'finish')
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateProbe', next: 4, paused: true })
+    const testNode = leaderSendingSnapshot()
+    testNode.node.reportSnapshot(3, 'finish')
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateProbe', next: 4, paused: true })
   })
 
   test('retries after a failure on the next heartbeat response', () => {
-    const solo = leaderSendingSnapshot()
-    solo.node.reportSnapshot(3, 'failure')
-    expect(progressOf3(solo)).toMatchObject({ state: 'StateProbe', next: 1, paused: true })
-    expect(solo.stabilize().takeSentOf('MsgSnap')).toEqual([])
-    solo.step(from3(message('MsgHeartbeatResp')))
-    expect(solo.takeSentOf('MsgSnap')).toHaveLength(1)
+    const testNode = leaderSendingSnapshot()
+    testNode.node.reportSnapshot(3, 'failure')
+    expect(progressOf3(testNode)).toMatchObject({ state: 'StateProbe', next: 1, paused: true })
+    expect(testNode.stabilize().takeSentOf('MsgSnap')).toEqual([])
+    testNode.step(fromNode3(message('MsgHeartbeatResp')))
+    expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
   })
 })
 
 describe('reportUnreachable', () => {
   test('moves a follower from StateReplicate to StateProbe', () => {
-    const solo = leader()
-    expect(solo.node.status().progress[1]?.state).toBe('StateReplicate')
-    solo.node.reportUnreachable(2)
-    expect(solo.node.status().progress[1]).toMatchObject({ state: 'StateProbe', match: 4, next: 5 })
+    const testNode = leader()
+    expect(testNode.node.status().progress[1]?.state).toBe('StateReplicate')
+    testNode.node.reportUnreachable(2)
+    expect(testNode.node.status().progress[1]).toMatchObject({ state: 'StateProbe', match: 4, next: 5 })
   })
 
   test('does not affect a follower in StateSnapshot', () => {
-    const solo = leaderSendingSnapshot()
-    solo.node.reportUnreachable(3)
-    expect(progressOf3(solo)?.state).toBe('StateSnapshot')
+    const testNode = leaderSendingSnapshot()
+    testNode.node.reportUnreachable(3)
+    expect(progressOf3(testNode)?.state).toBe('StateSnapshot')
   })
 })

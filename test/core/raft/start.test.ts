@@ -4,9 +4,9 @@ import { type HardState, type LogReader, MemStorage, OptionsError, RawNode, Stor
 import { describe, expect, test } from 'vitest'
 import { bytes, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
-import { Solo } from '../../support/solo.ts'
+import { TestNode } from '../../support/test-node.ts'
 
-const add = (nodeId: number, index: number) =>
+const addNodeEntry = (nodeId: number, index: number) =>
   ({
     type: 'EntryConfChange',
     term: 2,
@@ -15,7 +15,7 @@ const add = (nodeId: number, index: number) =>
   }) as const
 
 /** Returns a storage with a snapshot at index 3 (term 1), and by default entries 4 to 8 (term 2) and commit index 6. */
-function stored(
+function createStorage(
   hardState: HardState | null = { term: 2, vote: 3, commit: 6 },
   terms: readonly number[] = [2, 2, 2, 2, 2],
 ): MemStorage {
@@ -26,14 +26,14 @@ function stored(
 }
 
 test('a node starts at the beginning of its log if the snapshot is temporarily unavailable', () => {
-  const storage = stored()
+  const storage = createStorage()
   Object.defineProperty(storage, 'snapshot', { value: () => 'temporarily-unavailable' })
-  expect(new Solo({ storage }).node.status()).toMatchObject({ applied: 3, firstIndex: 4, commit: 6 })
+  expect(new TestNode({ storage }).node.status()).toMatchObject({ applied: 3, firstIndex: 4, commit: 6 })
 })
 
 describe('a restarted node', () => {
   test('restores its term, vote and log as a follower without a leader', () => {
-    const { node } = new Solo({ storage: stored() })
+    const { node } = new TestNode({ storage: createStorage() })
     expect(node.status()).toMatchObject({
       role: 'follower',
       term: 2,
@@ -47,36 +47,48 @@ describe('a restarted node', () => {
   })
 
   test('delivers the committed entries after the snapshot', () => {
-    const solo = new Solo({ storage: stored() }).stabilize()
-    expect(solo.applied.map(({ index }) => index)).toEqual([4, 5, 6])
+    const testNode = new TestNode({ storage: createStorage() }).stabilize()
+    expect(testNode.applied.map(({ index }) => index)).toEqual([4, 5, 6])
   })
 
   test('does not deliver applied entries again', () => {
-    const solo = new Solo({ storage: stored(), applied: 5 }).stabilize()
-    expect(solo.applied.map(({ index }) => index)).toEqual([6])
+    const testNode = new TestNode({ storage: createStorage(), applied: 5 }).stabilize()
+    expect(testNode.applied.map(({ index }) => index)).toEqual([6])
   })
 
   test('restores the snapshot’s configuration and replays the applied changes', () => {
-    const storage = stored()
-    storage.append({ hardState: null, entries: [add(4, 5), add(5, 6)], snapshot: null, mustSync: true })
-    expect(new Solo({ storage }).confState).toEqual(confState())
-    expect(new Solo({ storage, applied: 5 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
-    expect(new Solo({ storage, applied: 6 }).confState).toEqual(confState({ voters: [1, 2, 3, 4, 5] }))
+    const storage = createStorage()
+    storage.append({
+      hardState: null,
+      entries: [addNodeEntry(4, 5), addNodeEntry(5, 6)],
+      snapshot: null,
+      mustSync: true,
+    })
+    expect(new TestNode({ storage }).confState).toEqual(confState())
+    expect(new TestNode({ storage, applied: 5 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
+    expect(new TestNode({ storage, applied: 6 }).confState).toEqual(confState({ voters: [1, 2, 3, 4, 5] }))
 
-    const first = stored({ term: 2, vote: null, commit: 4 })
-    first.append({ hardState: null, entries: [add(4, 4)], snapshot: null, mustSync: true })
-    expect(new Solo({ storage: first, applied: 4 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
+    const changeAtFirstIndex = createStorage({ term: 2, vote: null, commit: 4 })
+    changeAtFirstIndex.append({
+      hardState: null,
+      entries: [addNodeEntry(4, 4)],
+      snapshot: null,
+      mustSync: true,
+    })
+    expect(new TestNode({ storage: changeAtFirstIndex, applied: 4 }).confState).toEqual(
+      confState({ voters: [1, 2, 3, 4] }),
+    )
   })
 
   test('skips an invalid change during replay', () => {
-    const storage = stored()
+    const storage = createStorage()
     const leave = { type: 'EntryConfChangeV2', term: 2, index: 5, change: null } as const
-    storage.append({ hardState: null, entries: [leave, add(4, 6)], snapshot: null, mustSync: true })
-    expect(new Solo({ storage, applied: 6 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
+    storage.append({ hardState: null, entries: [leave, addNodeEntry(4, 6)], snapshot: null, mustSync: true })
+    expect(new TestNode({ storage, applied: 6 }).confState).toEqual(confState({ voters: [1, 2, 3, 4] }))
   })
 
   test('raises its commit index to the snapshot index', () => {
-    const storage = stored()
+    const storage = createStorage()
     storage.createSnapshot(5, confState(), bytes(''))
     storage.append({
       hardState: { term: 2, vote: 3, commit: 4 },
@@ -84,20 +96,22 @@ describe('a restarted node', () => {
       snapshot: null,
       mustSync: false,
     })
-    expect(new Solo({ storage }).node.status()).toMatchObject({ commit: 5, applied: 5 })
+    expect(new TestNode({ storage }).node.status()).toMatchObject({ commit: 5, applied: 5 })
   })
 
-  test('applies from the snapshot even if the stored configuration is newer', () => {
-    const storage = stored()
-    const later = { confState: confState({ voters: [1, 2] }), index: 6 }
-    const solo = new Solo({ storage: Object.assign(storage, { confState: () => later }) }).stabilize()
+  test('delivers all committed entries after the snapshot even if the stored configuration is newer', () => {
+    const storage = createStorage()
+    const newerConfig = { confState: confState({ voters: [1, 2] }), index: 6 }
+    const testNode = new TestNode({
+      storage: Object.assign(storage, { confState: () => newerConfig }),
+    }).stabilize()
 
-    expect(solo.applied.map(({ index }) => index)).toEqual([4, 5, 6])
-    expect(solo.confState).toEqual(confState({ voters: [1, 2] }))
+    expect(testNode.applied.map(({ index }) => index)).toEqual([4, 5, 6])
+    expect(testNode.confState).toEqual(confState({ voters: [1, 2] }))
   })
 
   test('raises an unsynced commit index to the applied index', () => {
-    const { node } = new Solo({ storage: stored({ term: 2, vote: 3, commit: 4 }), applied: 6 })
+    const { node } = new TestNode({ storage: createStorage({ term: 2, vote: 3, commit: 4 }), applied: 6 })
     expect(node.status()).toMatchObject({ commit: 6, applied: 6 })
   })
 })
@@ -106,22 +120,22 @@ describe('startup validation', () => {
   test.each([
     [
       'rejects entries without a hard state',
-      stored(null),
+      createStorage(null),
       /null from hardState\(\), .* a vote may have been lost/,
     ],
     [
       'rejects a commit index beyond the log',
-      stored({ term: 2, vote: null, commit: 9 }),
+      createStorage({ term: 2, vote: null, commit: 9 }),
       /ends at 8, before commit index 9: entries were lost/,
     ],
     [
       'rejects entries of a higher term than the hard state',
-      stored({ term: 1, vote: null, commit: 6 }),
+      createStorage({ term: 1, vote: null, commit: 6 }),
       /the last entry has term 2 and the stored term is 1: a vote may have been lost/,
     ],
     [
       'rejects a single entry of a higher term than the hard state',
-      stored({ term: 1, vote: null, commit: 3 }, [2]),
+      createStorage({ term: 1, vote: null, commit: 3 }, [2]),
       /the last entry has term 2 and the stored term is 1: a vote may have been lost/,
     ],
   ])('%s', (_, storage, pattern) => {
@@ -130,20 +144,20 @@ describe('startup validation', () => {
   })
 
   test('rejects a gap between the stored configuration and the log', () => {
-    const storage = stored()
+    const storage = createStorage()
     storage.createSnapshot(6, confState(), bytes(''))
     storage.compact(6)
-    const early: LogReader = Object.assign(storage, {
+    const staleConfigStorage: LogReader = Object.assign(storage, {
       confState: () => ({ confState: confState(), index: 3 }),
     })
-    expect(() => new RawNode({ id: 1, storage: early, applied: 6 })).toThrow(StorageError)
+    expect(() => new RawNode({ id: 1, storage: staleConfigStorage, applied: 6 })).toThrow(StorageError)
   })
 
   test.each([
     ['before the stored log begins', 2],
     ['past the last index', 9],
   ])('rejects `applied` %s', (_, applied) => {
-    const act = (): unknown => new RawNode({ id: 1, storage: stored(), applied })
+    const act = (): unknown => new RawNode({ id: 1, storage: createStorage(), applied })
     expect(act).toThrow(OptionsError)
     expect(act).toThrow(expect.objectContaining({ option: 'applied', value: applied }))
   })
@@ -164,23 +178,23 @@ describe('with lease reads (thesis §6.4.1)', () => {
   } as const
 
   test('a restarted node does not vote for an election timeout', () => {
-    const solo = new Solo({ storage: stored(), ...lease })
-    solo.step(voteRequest)
-    expect(solo.takeSent()).toEqual([])
-    for (let i = 0; i < 4; i++) solo.node.tick()
-    solo.step(voteRequest)
-    expect(solo.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
+    const testNode = new TestNode({ storage: createStorage(), ...lease })
+    testNode.step(voteRequest)
+    expect(testNode.takeSent()).toEqual([])
+    for (let i = 0; i < 4; i++) testNode.node.tick()
+    testNode.step(voteRequest)
+    expect(testNode.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
   })
 
   test('a node confirms a lease only after persisting its term, and honors it after a restart', () => {
-    const solo = new Solo({ ...lease, asyncStorageWrites: true })
-    solo.node.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: 1, commit: 1, context: 1 })
-    const { messages, storageAppend } = solo.node.ready()
+    const testNode = new TestNode({ ...lease, asyncStorageWrites: true })
+    testNode.node.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: 1, commit: 1, context: 1 })
+    const { messages, storageAppend } = testNode.node.ready()
     expect(messages).toEqual([])
     expect(storageAppend?.responses).toMatchObject([{ type: 'MsgHeartbeatResp', context: 1 }])
-    solo.storage.append({ ...storageAppend!, mustSync: true })
+    testNode.storage.append({ ...storageAppend!, mustSync: true })
 
-    const restarted = new Solo({ ...lease, storage: solo.storage })
+    const restarted = new TestNode({ ...lease, storage: testNode.storage })
     restarted.step(voteRequest)
     expect(restarted.takeSent()).toEqual([])
   })
@@ -195,34 +209,34 @@ describe('election timeouts (§5.2)', () => {
     [-1, 10],
     [7, 19],
     [NaN, 10],
-  ])('a random value of %d gives %i ticks', (drawn, ticks) => {
-    const { node } = new Solo({ random: () => drawn })
+  ])('a random value of %d gives %i ticks', (randomValue, ticks) => {
+    const { node } = new TestNode({ random: () => randomValue })
     expect(node.status().randomizedElectionTimeout).toBe(ticks)
   })
 
   test('are randomized again on each role change', () => {
     let calls = 0
-    const solo = new Solo({ random: () => (calls++ % 10) / 10 })
+    const testNode = new TestNode({ random: () => (calls++ % 10) / 10 })
     const before = calls
-    solo.elect()
+    testNode.elect()
     expect(calls).toBeGreaterThan(before + 1)
   })
 })
 
 describe('the term of a snapshot', () => {
   /** Returns a storage that has only a snapshot, as after restoring a backup. */
-  function backup(): MemStorage {
+  function snapshotOnlyStorage(): MemStorage {
     const storage = new MemStorage()
     storage.append({ hardState: null, entries: [], snapshot: snapshotAt(9, 7), mustSync: true })
     return storage
   }
 
   test('raises a lower term at startup', () => {
-    const solo = new Solo({ storage: backup() })
-    expect(solo.node.status()).toMatchObject({ term: 7, vote: null, commit: 9 })
-    solo.elect()
-    expect(solo.node.status()).toMatchObject({ role: 'leader', term: 8 })
-    expect(solo.takeSentOf('MsgApp')).toMatchObject([
+    const testNode = new TestNode({ storage: snapshotOnlyStorage() })
+    expect(testNode.node.status()).toMatchObject({ term: 7, vote: null, commit: 9 })
+    testNode.elect()
+    expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 8 })
+    expect(testNode.takeSentOf('MsgApp')).toMatchObject([
       { term: 8, prevLogTerm: 7 },
       { term: 8, prevLogTerm: 7 },
     ])
@@ -232,25 +246,25 @@ describe('the term of a snapshot', () => {
     ['no hard state', null],
     ['an older hard state', { term: 3, vote: 2, commit: 9 }],
   ] as const)('is persisted along with the next entries, given %s', (_, hardState) => {
-    const storage = backup()
+    const storage = snapshotOnlyStorage()
     storage.append({ hardState, entries: [], snapshot: null, mustSync: true })
-    const solo = new Solo({ storage })
-    expect(solo.node.status()).toMatchObject({ term: 7, vote: null })
-    solo.step(
+    const testNode = new TestNode({ storage })
+    expect(testNode.node.status()).toMatchObject({ term: 7, vote: null })
+    testNode.step(
       message('MsgApp', { term: 7, prevLogIndex: 9, prevLogTerm: 7, entries: entriesOf([7], 10), commit: 9 }),
     )
     expect(storage.hardState()).toMatchObject({ term: 7, vote: null })
-    expect(new Solo({ storage }).node.status()).toMatchObject({ term: 7, lastIndex: 10 })
+    expect(new TestNode({ storage }).node.status()).toMatchObject({ term: 7, lastIndex: 10 })
   })
 
   test('is ignored for the bootstrap snapshot', () => {
-    expect(new Solo().node.status()).toMatchObject({ term: 0, commit: 1 })
+    expect(new TestNode().node.status()).toMatchObject({ term: 0, commit: 1 })
   })
 
   test('raises the term when the application sends the snapshot before any election', () => {
-    const solo = new Solo({ storage: new MemStorage() })
-    solo.step(message('MsgSnap', { term: 0, session: null, snapshot: snapshotAt(9, 7) }))
-    expect(solo.node.status()).toMatchObject({ term: 7, leader: null, commit: 9 })
-    expect(solo.storage.hardState()).toMatchObject({ term: 7 })
+    const testNode = new TestNode({ storage: new MemStorage() })
+    testNode.step(message('MsgSnap', { term: 0, session: null, snapshot: snapshotAt(9, 7) }))
+    expect(testNode.node.status()).toMatchObject({ term: 7, leader: null, commit: 9 })
+    expect(testNode.storage.hardState()).toMatchObject({ term: 7 })
   })
 })

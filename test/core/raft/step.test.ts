@@ -21,11 +21,11 @@ function follower(options: FixtureOptions = {}) {
   return fixture
 }
 
-const none = { immediate: [], afterPersist: [] }
+const emptyOutbox = { immediate: [], afterPersist: [] }
 const requestTypes = ['MsgVote', 'MsgPreVote'] as const
 
 describe('vote requests during a leader lease (thesis §4.2.3)', () => {
-  const ignored = (overrides: object, m: PeerMessage, options: FixtureOptions = {}) => {
+  const isIgnored = (overrides: object, m: PeerMessage, options: FixtureOptions = {}) => {
     const { raft, events } = follower({ checkQuorum: true, ...options })
     Object.assign(raft, overrides)
     step(raft, m)
@@ -39,31 +39,31 @@ describe('vote requests during a leader lease (thesis §4.2.3)', () => {
     message(type, { term: 5, ...overrides })
 
   test.each(requestTypes)('%s is ignored within electionTick ticks of leader contact', (type) => {
-    expect(ignored({ electionElapsed: 9 }, request(type))).toBe(true)
-    expect(ignored({ electionElapsed: 10 }, request(type))).toBe(false)
+    expect(isIgnored({ electionElapsed: 9 }, request(type))).toBe(true)
+    expect(isIgnored({ electionElapsed: 10 }, request(type))).toBe(false)
   })
 
   test.each(requestTypes)('%s is handled if no leader is known', (type) => {
-    expect(ignored({ role: { name: 'follower', leader: null } }, request(type))).toBe(false)
+    expect(isIgnored({ role: { name: 'follower', leader: null } }, request(type))).toBe(false)
   })
 
   test.each(requestTypes)('%s is handled if its term is not higher', (type) => {
-    for (const term of [3, 4]) expect(ignored({}, request(type, { term }))).toBe(false)
+    for (const term of [3, 4]) expect(isIgnored({}, request(type, { term }))).toBe(false)
   })
 
   test.each(requestTypes)('%s is handled for a leadership transfer (thesis §3.10)', (type) => {
-    expect(ignored({ leaseExpiresAt: 9 }, request(type, { transfer: true }))).toBe(false)
+    expect(isIgnored({ leaseExpiresAt: 9 }, request(type, { transfer: true }))).toBe(false)
   })
 
   test.each(requestTypes)('%s is handled without checkQuorum', (type) => {
-    expect(ignored({}, request(type), { checkQuorum: false, preVote: true })).toBe(false)
+    expect(isIgnored({}, request(type), { checkQuorum: false, preVote: true })).toBe(false)
   })
 
   test.each(requestTypes)('%s is ignored in any term until a confirmed read lease expires', (type) => {
     const leased = { ticks: 8, leaseExpiresAt: 9, role: { name: 'follower', leader: null } }
     for (const term of [3, 4, 5])
-      expect(ignored(leased, request(type, { term }), { checkQuorum: false })).toBe(true)
-    expect(ignored({ ...leased, ticks: 9 }, request(type))).toBe(false)
+      expect(isIgnored(leased, request(type, { term }), { checkQuorum: false })).toBe(true)
+    expect(isIgnored({ ...leased, ticks: 9 }, request(type))).toBe(false)
   })
 
   test('an ignored request is traced', () => {
@@ -208,7 +208,7 @@ describe('messages with a stale term (§5.1)', () => {
 })
 
 describe('during a campaign', () => {
-  const campaigning = {
+  const fixtureInRole = {
     candidate: () => {
       const fixture = raftFixture()
       campaign(fixture.raft, 'campaign', false)
@@ -231,7 +231,7 @@ describe('during a campaign', () => {
     ['pre-candidate', message('MsgApp'), 2],
     ['pre-candidate', message('MsgHeartbeat'), 2],
   ] as const)('a %s follows a leader of its term and keeps its vote (§5.2) %#', (name, m, leader) => {
-    const { raft } = campaigning[name]()
+    const { raft } = fixtureInRole[name]()
     const { vote } = raft
     step(raft, m)
     expect(raft).toMatchObject({ term: 1, vote, role: { name: 'follower', leader } })
@@ -242,7 +242,7 @@ describe('during a campaign', () => {
   test.each(['MsgTimeoutNow', 'MsgTransferLeader', 'MsgAppResp', 'MsgVote', 'MsgPreVote'] as const)(
     '%s in the same term does not end the campaign',
     (type) => {
-      const { raft } = campaigning.candidate()
+      const { raft } = fixtureInRole.candidate()
       const { role } = raft
       step(raft, message(type))
       expect(raft.role).toBe(role)
@@ -250,13 +250,13 @@ describe('during a campaign', () => {
   )
 
   test('proposals are dropped', () => {
-    expect(step(campaigning.candidate().raft, message('MsgProp'))).toBe('no-leader')
+    expect(step(fixtureInRole.candidate().raft, message('MsgProp'))).toBe('no-leader')
   })
 })
 
 describe('a commit index past the end of the log', () => {
-  const heartbeatError = (term: number, commit: number, make = () => follower().raft) => {
-    const raft = make()
+  const heartbeatError = (term: number, commit: number, createRaft = () => follower().raft) => {
+    const raft = createRaft()
     const before = raft.term
     try {
       step(raft, message('MsgHeartbeat', { from: 3, term, commit }))
@@ -334,7 +334,7 @@ describe('storageApplied', () => {
   test('accepts an empty batch', () => {
     const { raft, events } = follower()
     storageApplied(raft, { entries: [] })
-    expect([raft.log.applied, drainOutbox(raft), events]).toEqual([1, none, []])
+    expect([raft.log.applied, drainOutbox(raft), events]).toEqual([1, emptyOutbox, []])
   })
 })
 
@@ -350,6 +350,6 @@ describe('dispatch by role', () => {
   test('a follower ignores an append response', () => {
     const { raft, events } = follower()
     step(raft, rejection(3, { term: 1, index: 2 }, 4) as PeerMessage)
-    expect([drainOutbox(raft), typesOf(events)]).toEqual([none, []])
+    expect([drainOutbox(raft), typesOf(events)]).toEqual([emptyOutbox, []])
   })
 })

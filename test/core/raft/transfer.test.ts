@@ -20,7 +20,7 @@ function setup(options: FixtureOptions = {}) {
 }
 
 const timeoutNow = (to: number) => ({ type: 'MsgTimeoutNow', from: 1, to, term: 1 })
-const event = (type: string, overrides: object) => ({ node: 1, term: 1, type, ...overrides })
+const event = (type: string, fields: object) => ({ node: 1, term: 1, type, ...fields })
 
 describe('startTransfer (thesis §3.10)', () => {
   test('sends MsgTimeoutNow immediately to an up-to-date voter', () => {
@@ -74,7 +74,7 @@ describe('startTransfer (thesis §3.10)', () => {
 })
 
 describe('during a transfer to node 3', () => {
-  function transferring() {
+  function setupTransfer() {
     const fixture = setup()
     startTransfer(fixture.raft, fixture.leader, 3)
     drainOutbox(fixture.raft)
@@ -84,13 +84,13 @@ describe('during a transfer to node 3', () => {
   }
 
   test('a repeated request does not restart the timer', () => {
-    const { raft, leader, events } = transferring()
+    const { raft, leader, events } = setupTransfer()
     expect(startTransfer(raft, leader, 3)).toBe('in-progress')
     expect([leader.transferElapsed, drainOutbox(raft).immediate, events]).toEqual([5, [], []])
   })
 
   test('a new target replaces the current one', () => {
-    const { raft, leader, events } = transferring()
+    const { raft, leader, events } = setupTransfer()
     expect(startTransfer(raft, leader, 2)).toBeNull()
     expect([leader.transferee, leader.transferElapsed]).toEqual([2, 0])
     expect(events).toEqual([
@@ -100,14 +100,14 @@ describe('during a transfer to node 3', () => {
   })
 
   test('a transfer to the leader itself cancels the transfer', () => {
-    const { raft, leader, events } = transferring()
+    const { raft, leader, events } = setupTransfer()
     expect(startTransfer(raft, leader, 1)).toBe('already-leader')
     expect(leader.transferee).toBeNull()
     expect(events).toEqual([event('transferAborted', { target: 3, reason: 'replaced' })])
   })
 
   test('an invalid target changes nothing', () => {
-    const { raft, leader, events } = transferring()
+    const { raft, leader, events } = setupTransfer()
     expect(startTransfer(raft, leader, 4)).toBe('not-a-voter')
     expect([leader.transferee, events]).toEqual([3, []])
   })
@@ -117,7 +117,7 @@ describe('during a transfer to node 3', () => {
     ['the lagging target triggers nothing', 3, 3, false],
     ['another voter triggers nothing', 2, 4, false],
   ] as const)('an acknowledgment from %s', (_, from, match, triggers) => {
-    const { raft, leader } = transferring()
+    const { raft, leader } = setupTransfer()
     const progress = leader.progress.get(from)!
     progress.maybeUpdate(match)
     continueTransfer(raft, leader, progress)
@@ -126,14 +126,14 @@ describe('during a transfer to node 3', () => {
   })
 
   test.each(['timeout', 'replaced', 'removed'] as const)('abortTransfer is idempotent: %s', (reason) => {
-    const { raft, leader, events } = transferring()
+    const { raft, leader, events } = setupTransfer()
     for (let i = 0; i < 2; i++) abortTransfer(raft, leader, reason)
     expect(leader.transferee).toBeNull()
     expect(events).toEqual([event('transferAborted', { target: 3, reason })])
   })
 
   test('aborting does not restore the lease, because the target may still campaign', () => {
-    const { raft, leader } = transferring()
+    const { raft, leader } = setupTransfer()
     leader.progress.get(3)?.maybeUpdate(4)
     continueTransfer(raft, leader, leader.progress.get(3)!)
     abortTransfer(raft, leader, 'timeout')

@@ -14,11 +14,11 @@ import { raftFixture, leaderFixture, drainOutbox } from '../../support/raft-fixt
 import { bytes, entriesOf, text } from '../../support/entries.ts'
 
 /** Returns a follower in term 4 that voted for node 3. Its timers are running, and its next election timeout is 15. */
-function voted() {
-  let drawn = 0
-  const fixture = raftFixture({ log: entriesOf([4, 4], 2), electionTick: 10, random: () => drawn })
+function followerWithVote() {
+  let randomValue = 0
+  const fixture = raftFixture({ log: entriesOf([4, 4], 2), electionTick: 10, random: () => randomValue })
   Object.assign(fixture.raft, { term: 4, vote: 3, electionElapsed: 7, heartbeatElapsed: 2 })
-  drawn = 0.5
+  randomValue = 0.5
   return fixture
 }
 
@@ -30,7 +30,7 @@ const timers = ({ electionElapsed, heartbeatElapsed, randomizedElectionTimeout }
 
 describe('becomeFollower', () => {
   test('keeps the vote in the same term (etcd#2461)', () => {
-    const { raft, events } = voted()
+    const { raft, events } = followerWithVote()
     becomeFollower(raft, 4, null)
     expect(raft).toMatchObject({ term: 4, vote: 3, role: { name: 'follower', leader: null } })
     expect(timers(raft)).toEqual([0, 0, 15])
@@ -38,7 +38,7 @@ describe('becomeFollower', () => {
   })
 
   test('clears the vote in a higher term', () => {
-    const { raft, events } = voted()
+    const { raft, events } = followerWithVote()
     becomeFollower(raft, 6, 2)
     expect(raft).toMatchObject({ term: 6, vote: null, role: { name: 'follower', leader: 2 } })
     expect(timers(raft)).toEqual([0, 0, 15])
@@ -49,7 +49,7 @@ describe('becomeFollower', () => {
   })
 
   test('throws for a lower term (§5.1)', () => {
-    const { raft } = voted()
+    const { raft } = followerWithVote()
     expect(() => becomeFollower(raft, 3, 2)).toThrow(InvariantError)
     expect(() => becomeFollower(raft, 3, 2)).toThrow(/the term went from 4 to 3/)
     expect(raft).toMatchObject({ term: 4, vote: 3, electionElapsed: 7 })
@@ -58,7 +58,7 @@ describe('becomeFollower', () => {
 
 describe('becomePreCandidate', () => {
   test('keeps the term, vote and timers (thesis §9.6)', () => {
-    const { raft, events } = voted()
+    const { raft, events } = followerWithVote()
     raft.role = { name: 'follower', leader: 2 }
     const before = timers(raft)
     becomePreCandidate(raft, 'campaign')
@@ -72,7 +72,7 @@ describe('becomePreCandidate', () => {
   })
 
   test('clears the responses from the previous attempt', () => {
-    const { raft } = voted()
+    const { raft } = followerWithVote()
     becomePreCandidate(raft, 'timeout')
     if (raft.role.name === 'pre-candidate') raft.role.votes.set(2, true)
     becomePreCandidate(raft, 'timeout')
@@ -82,7 +82,7 @@ describe('becomePreCandidate', () => {
 
 describe('becomeCandidate', () => {
   test('increments the term and votes for itself (§5.2)', () => {
-    const { raft, events } = voted()
+    const { raft, events } = followerWithVote()
     becomeCandidate(raft)
     expect(raft).toMatchObject({ term: 5, vote: 1, role: { name: 'candidate', votes: new Map() } })
     expect(timers(raft)).toEqual([0, 0, 15])
@@ -90,7 +90,7 @@ describe('becomeCandidate', () => {
   })
 
   test('increments the term again and clears the votes on a retry', () => {
-    const { raft, events } = voted()
+    const { raft, events } = followerWithVote()
     becomeCandidate(raft)
     if (raft.role.name === 'candidate') raft.role.votes.set(2, true)
     events.length = 0
@@ -101,8 +101,8 @@ describe('becomeCandidate', () => {
 })
 
 describe('a leader', () => {
-  test('starts with its own log matched and each peer in StateProbe (figure 2)', () => {
-    const { raft } = voted()
+  test('starts with its own match at its last index and each peer in StateProbe (figure 2)', () => {
+    const { raft } = followerWithVote()
     becomeCandidate(raft)
     const leader = becomeLeader(raft)
     expect(raft).toMatchObject({ term: 5, vote: 1, role: leader })
@@ -174,11 +174,11 @@ describe('role transitions follow figure 4', () => {
     ['candidate', true, true, true],
     ['leader', false, false, false],
   ] as const)('from %s', (from, toPreCandidate, toCandidate, toLeader) => {
-    const can = (change: (raft: Raft) => unknown) => {
+    const isAllowed = (transition: (raft: Raft) => unknown) => {
       const raft = roles[from]()
       const before = { term: raft.term, vote: raft.vote, role: raft.role }
       try {
-        change(raft)
+        transition(raft)
         return true
       } catch (error) {
         expect(error).toBeInstanceOf(InvariantError)
@@ -187,16 +187,16 @@ describe('role transitions follow figure 4', () => {
       }
     }
     expect([
-      can((raft) => becomePreCandidate(raft, 'timeout')),
-      can(becomeCandidate),
-      can(becomeLeader),
+      isAllowed((raft) => becomePreCandidate(raft, 'timeout')),
+      isAllowed(becomeCandidate),
+      isAllowed(becomeLeader),
     ]).toEqual([toPreCandidate, toCandidate, toLeader])
-    expect(can((raft) => becomeFollower(raft, raft.term, null))).toBe(true)
+    expect(isAllowed((raft) => becomeFollower(raft, raft.term, null))).toBe(true)
   })
 })
 
 describe('an election timeout', () => {
-  const draw = (random: number, electionTick = 10) => {
+  const timeoutFor = (random: number, electionTick = 10) => {
     const { raft } = raftFixture({ random: () => random, electionTick })
     randomizeElectionTimeout(raft)
     return raft.randomizedElectionTimeout
@@ -214,18 +214,18 @@ describe('an election timeout', () => {
     [Infinity, 19],
     [-Infinity, 10],
   ])('maps random value %d to a timeout of %i ticks (§5.2)', (random, ticks) => {
-    expect(draw(random)).toBe(ticks)
+    expect(timeoutFor(random)).toBe(ticks)
   })
 
   test('is always an integer in [electionTick, 2 * electionTick), and covers that range', () => {
     fc.assert(
       fc.property(fc.double(), fc.integer({ min: 2, max: 50 }), (random, electionTick) => {
-        const ticks = draw(random, electionTick)
+        const ticks = timeoutFor(random, electionTick)
         expect(Number.isInteger(ticks)).toBe(true)
         expect(ticks).toBeGreaterThanOrEqual(electionTick)
         expect(ticks).toBeLessThan(2 * electionTick)
       }),
     )
-    expect(new Set(Array.from({ length: 100 }, (_, i) => draw(i / 100))).size).toBe(10)
+    expect(new Set(Array.from({ length: 100 }, (_, i) => timeoutFor(i / 100))).size).toBe(10)
   })
 })

@@ -5,92 +5,92 @@ import { Progress } from '../../../src/core/tracker/progress.ts'
 const limits = { maxInflightMsgs: 2, maxInflightBytes: Infinity }
 
 /** Returns a Progress in StateProbe with next = 10. */
-function probed(): Progress {
+function inStateProbe(): Progress {
   return new Progress(2, 10, 1, false, limits)
 }
 
 /** Returns a Progress in StateReplicate with match = 5. */
-function replicating(): Progress {
-  const progress = probed()
+function inStateReplicate(): Progress {
+  const progress = inStateProbe()
   progress.maybeUpdate(5)
   progress.becomeReplicate()
   return progress
 }
 
-function state({ state: { name }, match, next, paused }: Progress): string {
+function formatProgress({ state: { name }, match, next, paused }: Progress): string {
   return `${name} match=${match} next=${next}${paused ? ' paused' : ''}`
 }
 
 test('a new Progress is an inactive voter that is assumed to echo its session', () => {
-  expect(probed()).toMatchObject({ isLearner: false, echoesSession: true, recentActive: false })
+  expect(inStateProbe()).toMatchObject({ isLearner: false, echoesSession: true, recentActive: false })
 })
 
 describe('while probing', () => {
   test('pauses after one message with entries', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.sentEntries(3, 30, 1)
-    expect(state(progress)).toBe('StateProbe match=0 next=10 paused')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=10 paused')
 
     progress.resume()
-    expect(state(progress)).toBe('StateProbe match=0 next=10')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=10')
   })
 
   test('does not pause after an empty message', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.sentEntries(0, 0, 1)
     expect(progress.paused).toBe(false)
   })
 
   test('freeInflights has no effect', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.freeInflights(9)
-    expect(state(progress)).toBe('StateProbe match=0 next=10')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=10')
   })
 
   test('a rejection moves next back to the hint (§5.3)', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.sentEntries(1, 1, 0)
     expect(progress.maybeDecrement(9, 4)).toBe(true)
-    expect(state(progress)).toBe('StateProbe match=0 next=5')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=5')
   })
 
   test.each([
     ['below the last probe', 7, 4],
     ['beyond the last probe', 12, 4],
   ])('ignores a stale rejection %s', (_, rejected, hint) => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.sentEntries(1, 1, 0)
     expect(progress.maybeDecrement(rejected, hint)).toBe(false)
-    expect(state(progress)).toBe('StateProbe match=0 next=10 paused')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=10 paused')
   })
 
   test('a hint beyond the rejected index still lowers next by one', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     expect(progress.maybeDecrement(9, 90)).toBe(true)
     expect(progress.next).toBe(9)
   })
 
   test('keeps next above match (etcd-io/raft#149)', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.maybeUpdate(6)
     expect(progress.next).toBe(10)
     expect(progress.maybeDecrement(9, 2)).toBe(true)
-    expect(state(progress)).toBe('StateProbe match=6 next=7')
+    expect(formatProgress(progress)).toBe('StateProbe match=6 next=7')
   })
 })
 
 describe('while replicating', () => {
   test('advances next before the acknowledgment', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(3, 30, 1)
 
-    expect(state(progress)).toBe('StateReplicate match=5 next=9')
+    expect(formatProgress(progress)).toBe('StateReplicate match=5 next=9')
     progress.maybeUpdate(8)
-    expect(state(progress)).toBe('StateReplicate match=8 next=9')
+    expect(formatProgress(progress)).toBe('StateReplicate match=8 next=9')
   })
 
   test('pauses on a full window and resumes on an acknowledgment', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(1, 1, 0)
     expect(progress.full).toBe(false)
     progress.sentEntries(1, 1, 0)
@@ -102,7 +102,7 @@ describe('while replicating', () => {
   })
 
   test('a heartbeat response allows one empty message despite a full window (etcd#14633)', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(1, 1, 0)
     progress.sentEntries(1, 1, 0)
     progress.resume()
@@ -113,72 +113,79 @@ describe('while replicating', () => {
   })
 
   test('ignores a rejection at or below match', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(4, 40, 0)
     expect(progress.maybeDecrement(5, 2)).toBe(false)
     expect(progress.next).toBe(10)
   })
 
   test('resets next to match + 1 on a rejection above match', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(4, 40, 0)
     expect(progress.maybeDecrement(9, 2)).toBe(true)
     expect(progress.next).toBe(6)
   })
 
+  test('snapshotFailed has no effect', () => {
+    const progress = inStateReplicate()
+    progress.sentEntries(3, 3, 5)
+    progress.snapshotFailed()
+    expect(formatProgress(progress)).toBe('StateReplicate match=5 next=9')
+  })
+
   test('becomeProbe discards the in-flight messages', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(3, 30, 0)
     progress.becomeProbe()
-    expect(state(progress)).toBe('StateProbe match=5 next=6')
+    expect(formatProgress(progress)).toBe('StateProbe match=5 next=6')
     expect(progress.full).toBe(false)
   })
 })
 
 describe('while a snapshot is in flight (§7)', () => {
   test('stays paused even after resume', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.becomeSnapshot(20)
-    expect(state(progress)).toBe('StateSnapshot match=0 next=21 paused')
+    expect(formatProgress(progress)).toBe('StateSnapshot match=0 next=21 paused')
     progress.resume()
     expect(progress.paused).toBe(true)
   })
 
   test('becomeProbe continues after the snapshot', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.becomeSnapshot(20)
     progress.becomeProbe()
-    expect(state(progress)).toBe('StateProbe match=0 next=21')
+    expect(formatProgress(progress)).toBe('StateProbe match=0 next=21')
   })
 
   test('becomeProbe continues after match if that is higher', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.becomeSnapshot(20)
     progress.maybeUpdate(30)
     progress.becomeProbe()
-    expect(state(progress)).toBe('StateProbe match=30 next=31')
+    expect(formatProgress(progress)).toBe('StateProbe match=30 next=31')
   })
 
   test('snapshotFailed returns to probing from match + 1', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.maybeUpdate(3)
     progress.becomeSnapshot(20)
     progress.snapshotFailed()
-    expect(state(progress)).toBe('StateProbe match=3 next=4')
+    expect(formatProgress(progress)).toBe('StateProbe match=3 next=4')
   })
 })
 
 describe('maybeUpdate', () => {
   test('returns true only if match advances', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     expect(progress.maybeUpdate(4)).toBe(true)
     expect(progress.maybeUpdate(4)).toBe(false)
     expect(progress.maybeUpdate(3)).toBe(false)
-    expect(state(progress)).toBe('StateProbe match=4 next=10')
+    expect(formatProgress(progress)).toBe('StateProbe match=4 next=10')
   })
 
   test('raises next above the new match', () => {
-    const progress = probed()
+    const progress = inStateProbe()
     progress.maybeUpdate(15)
     expect(progress.next).toBe(16)
   })
@@ -186,7 +193,7 @@ describe('maybeUpdate', () => {
 
 describe('the sent commit index', () => {
   test('can be bumped while sent entries lie beyond it', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(3, 3, 5)
     expect(progress.canBumpCommit(5)).toBe(false)
     expect(progress.canBumpCommit(6)).toBe(true)
@@ -195,38 +202,38 @@ describe('the sent commit index', () => {
   })
 
   test('can be lowered by a heartbeat', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(3, 3, 8)
     progress.sentCommit(5)
     expect(progress.canBumpCommit(8)).toBe(true)
   })
 
   test('is lowered with next, because the messages may have been lost', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(3, 3, 8)
     progress.becomeProbe()
     progress.becomeReplicate()
     progress.sentEntries(3, 3, 5)
     expect(progress.canBumpCommit(8)).toBe(true)
 
-    const probing = replicating()
+    const probing = inStateReplicate()
     probing.sentEntries(3, 3, 8)
     probing.becomeProbe()
     probing.maybeUpdate(8)
     expect(probing.canBumpCommit(9)).toBe(true)
 
-    const other = replicating()
-    other.sentEntries(3, 3, 8)
-    other.maybeDecrement(8, 5)
-    expect(other.canBumpCommit(8)).toBe(false)
-    other.sentCommit(4)
-    expect(other.canBumpCommit(8)).toBe(true)
+    const rejecting = inStateReplicate()
+    rejecting.sentEntries(3, 3, 8)
+    rejecting.maybeDecrement(8, 5)
+    expect(rejecting.canBumpCommit(8)).toBe(false)
+    rejecting.sentCommit(4)
+    expect(rejecting.canBumpCommit(8)).toBe(true)
   })
 
   test('is kept if it is already below the lowered next', () => {
     // Each follower has match = 5 and was sent commit index 2.
     const withSentCommit = (): Progress => {
-      const progress = replicating()
+      const progress = inStateReplicate()
       progress.sentEntries(3, 3, 2)
       return progress
     }
@@ -245,7 +252,7 @@ describe('the sent commit index', () => {
   test('is capped at next - 1 when next is lowered', () => {
     // Each follower has match = 5 and was sent commit index 8 in a message that may have been lost.
     const withSentCommit = (): Progress => {
-      const progress = replicating()
+      const progress = inStateReplicate()
       progress.sentEntries(3, 3, 8)
       return progress
     }
@@ -253,7 +260,7 @@ describe('the sent commit index', () => {
     probing.becomeProbe()
     const rejecting = withSentCommit()
     rejecting.maybeDecrement(8, 5)
-    const failed = probed()
+    const failed = inStateProbe()
     failed.maybeUpdate(5)
     failed.becomeSnapshot(8)
     failed.snapshotFailed()
@@ -265,15 +272,8 @@ describe('the sent commit index', () => {
     }
   })
 
-  test('snapshotFailed does not change the state outside StateSnapshot', () => {
-    const progress = replicating()
-    progress.sentEntries(3, 3, 5)
-    progress.snapshotFailed()
-    expect(state(progress)).toBe('StateReplicate match=5 next=9')
-  })
-
   test('cannot be bumped beyond the last entry sent', () => {
-    const progress = replicating()
+    const progress = inStateReplicate()
     progress.sentEntries(1, 1, 6)
     expect(progress.canBumpCommit(7)).toBe(false)
     expect(progress.canBumpCommit(6)).toBe(false)
@@ -284,7 +284,7 @@ describe('the sent commit index', () => {
 
 test('random operations keep match < next and never lower match', () => {
   const anyStep = fc.record({
-    do: fc.constantFrom(
+    type: fc.constantFrom(
       'probe',
       'replicate',
       'snapshot',
@@ -301,7 +301,7 @@ test('random operations keep match < next and never lower match', () => {
   })
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60, size: 'max' }), (steps) => {
-      const progress = probed()
+      const progress = inStateProbe()
       for (const step of steps) {
         const { match } = progress
         perform(progress, step)
@@ -314,17 +314,20 @@ test('random operations keep match < next and never lower match', () => {
   )
 })
 
-function perform(progress: Progress, step: { do: string; index: number; hint: number; count: number }): void {
+function perform(
+  progress: Progress,
+  step: { type: string; index: number; hint: number; count: number },
+): void {
   const canSend = !progress.paused && !progress.full
-  if (step.do === 'probe') progress.becomeProbe()
-  if (step.do === 'replicate') progress.becomeReplicate()
+  if (step.type === 'probe') progress.becomeProbe()
+  if (step.type === 'replicate') progress.becomeReplicate()
   // A leader sends a snapshot only if the entry at `next` is compacted.
-  if (step.do === 'snapshot') progress.becomeSnapshot(progress.next + step.index)
-  if (step.do === 'failed') progress.snapshotFailed()
-  if (step.do === 'sent' && canSend) progress.sentEntries(step.count, step.count, step.index)
-  if (step.do === 'ack') progress.maybeUpdate(Math.min(step.index, progress.next - 1))
-  if (step.do === 'ack') progress.freeInflights(progress.match)
-  if (step.do === 'reject') progress.maybeDecrement(step.index, step.hint)
-  if (step.do === 'resume') progress.resume()
-  if (step.do === 'pause') progress.pause()
+  if (step.type === 'snapshot') progress.becomeSnapshot(progress.next + step.index)
+  if (step.type === 'failed') progress.snapshotFailed()
+  if (step.type === 'sent' && canSend) progress.sentEntries(step.count, step.count, step.index)
+  if (step.type === 'ack') progress.maybeUpdate(Math.min(step.index, progress.next - 1))
+  if (step.type === 'ack') progress.freeInflights(progress.match)
+  if (step.type === 'reject') progress.maybeDecrement(step.index, step.hint)
+  if (step.type === 'resume') progress.resume()
+  if (step.type === 'pause') progress.pause()
 }

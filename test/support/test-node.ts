@@ -19,7 +19,7 @@ import { invariants } from 'quorate/testing'
 import { message } from './messages.ts'
 
 /** Defaults to node 1 of three voters, without pre-vote or checkQuorum. */
-export interface SoloOptions extends Partial<RaftOptions> {
+export interface TestNodeOptions extends Partial<RaftOptions> {
   readonly voters?: readonly NodeId[]
   readonly learners?: readonly NodeId[]
   readonly storage?: MemStorage
@@ -27,7 +27,7 @@ export interface SoloOptions extends Partial<RaftOptions> {
   readonly reader?: LogReader
 }
 
-export class Solo {
+export class TestNode {
   readonly storage: MemStorage
   readonly node: RawNode
   readonly applied: Entry[] = []
@@ -35,7 +35,7 @@ export class Solo {
   readonly #async: boolean
   #sent: PeerMessage[] = []
 
-  constructor({ voters = [1, 2, 3], learners = [], storage, reader, ...options }: SoloOptions = {}) {
+  constructor({ voters = [1, 2, 3], learners = [], storage, reader, ...options }: TestNodeOptions = {}) {
     this.#async = options.asyncStorageWrites ?? false
     this.storage = storage ?? MemStorage.bootstrap({ voters, learners })
     const defaults = { id: 1, preVote: false, checkQuorum: false, invariants }
@@ -85,7 +85,7 @@ export class Solo {
     return sent
   }
 
-  /** Returns the sent messages of one type and clears all of them. */
+  /** Returns the sent messages of one type, and clears the sent messages of every type. */
   takeSentOf<T extends PeerMessage['type']>(type: T): Extract<PeerMessage, { type: T }>[] {
     return this.takeSent().filter((m): m is Extract<PeerMessage, { type: T }> => m.type === type)
   }
