@@ -146,7 +146,7 @@ export class ByteReader {
     return result
   }
 
-  /** Skips an unknown protobuf field. A field in `knownFields` gets here only with a wrong wire type, so it throws. */
+  /** Skips an unknown protobuf field. Throws for a field in `knownFields`, because its wire type must be wrong. */
   skip(tag: number, knownFields: ReadonlySet<number>): void {
     const field = tag >>> 3
     const type = tag & 7

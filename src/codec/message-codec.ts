@@ -287,13 +287,13 @@ function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
       return { type, from, to, term, session, prevLogIndex, prevLogTerm, entries, commit }
     }
     case 'MsgAppResp':
-      return appendResponse(wire)
+      return decodeAppendResponse(wire)
     case 'MsgVote':
     case 'MsgPreVote':
-      return voteRequest(type, wire, dialect)
+      return decodeVoteRequest(type, wire, dialect)
     case 'MsgVoteResp':
     case 'MsgPreVoteResp':
-      return { type, from, to, term, reject: wire.reject, committed: committedOf(wire, dialect) }
+      return { type, from, to, term, reject: wire.reject, committed: decodeCommitted(wire, dialect) }
     case 'MsgHeartbeat':
       return { type, from, to, term, commit: wire.commit ?? 0, context: decodeHeartbeatContext(wire.context) }
     case 'MsgHeartbeatResp':
@@ -322,7 +322,7 @@ function messageTypeError(number: number): Error {
   return decodeError(`a peer message (${local} is local)`, 0, number)
 }
 
-function appendResponse(wire: WireMessage): MsgAppResp {
+function decodeAppendResponse(wire: WireMessage): MsgAppResp {
   const { from, to, session } = wire
   const type = 'MsgAppResp'
   const term = wire.term ?? 0
@@ -332,7 +332,7 @@ function appendResponse(wire: WireMessage): MsgAppResp {
   return { type, from, to, term, session, reject: true, rejected: index, hint }
 }
 
-function voteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, dialect: Dialect): PeerMessage {
+function decodeVoteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, dialect: Dialect): PeerMessage {
   const { from, to, context, priority } = wire
   return {
     type,
@@ -345,11 +345,11 @@ function voteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, dialect:
       context?.length === campaignTransfer.length &&
       context.every((byte, offset) => byte === campaignTransfer[offset]),
     priority,
-    committed: committedOf(wire, dialect),
+    committed: decodeCommitted(wire, dialect),
   }
 }
 
-function committedOf(wire: WireMessage, dialect: Dialect): EntryId | null {
+function decodeCommitted(wire: WireMessage, dialect: Dialect): EntryId | null {
   const [index, term] =
     dialect === 'raft-rs' ? [wire.commit, wire.commitTerm] : [wire.committedIndex, wire.committedTerm]
   if (index === null && term === null) return null

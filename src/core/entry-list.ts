@@ -63,19 +63,19 @@ export class EntryList {
   /** Removes the entries before `index`, which must be in `[first, next]`. */
   dropBefore(index: LogIndex): void {
     const slots = this.#slots
-    const head = index - this.#base
-    for (let i = this.#first - this.#base; i < head; i++) slots[i] = undefined
+    const freed = index - this.#base
+    for (let i = this.#first - this.#base; i < freed; i++) slots[i] = undefined
     this.#first = index
-    const rest = this.#next - index
+    const remaining = this.#next - index
     // Shift only once the freed prefix is as long as the remainder, which amortizes the cost.
-    if (rest > head) return
-    for (let i = 0; i < rest; i++) {
-      slots[i] = slots[head + i]
-      slots[head + i] = undefined
+    if (remaining > freed) return
+    for (let i = 0; i < remaining; i++) {
+      slots[i] = slots[freed + i]
+      slots[freed + i] = undefined
     }
     this.#base = index
     // Release excess capacity.
-    if (slots.length > 16) this.#slots = slots.slice(0, Math.min(2 * head, rest + this.#maxSpareSlots))
+    if (slots.length > 16) this.#slots = slots.slice(0, Math.min(2 * freed, remaining + this.#maxSpareSlots))
   }
 
   /** Removes all entries. The next one appended has index `index`. */

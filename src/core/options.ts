@@ -212,7 +212,7 @@ export const storageMethods = [
 /** Applies defaults and validates the options. Throws {@link OptionsError}. */
 export function resolveOptions(input: RaftOptions): ResolvedRaftOptions {
   const options = withDefaults(input, defaults)
-  checkEach(options)
+  checkTypesAndRanges(options)
   checkConsistency(options)
   const { id, trace, random } = options
   // These callbacks run during state transitions, so any exception from them must be fatal.
@@ -233,7 +233,7 @@ function fatalOnThrow<A extends unknown[], R>(name: string, callback: (...args: 
   }
 }
 
-function checkEach(options: Readonly<Record<keyof RaftOptions, unknown>>): void {
+function checkTypesAndRanges(options: Readonly<Record<keyof RaftOptions, unknown>>): void {
   assertNodeId(options.id)
   for (const [name, min] of Object.entries(minCounts))
     assertInteger(name, options[name as keyof RaftOptions], min)

@@ -386,7 +386,7 @@ export class RawNode {
     })
   }
 
-  /** Overrides the election timeout, in ticks, until the next role change. Intended for tests and simulations. */
+  /** Overrides the election timeout, in ticks, until the node next randomizes it. Intended for tests and simulations. */
   setRandomizedElectionTimeout(ticks: number): void {
     this.#run(() => {
       checkInteger('ticks', ticks, 1)

@@ -115,7 +115,7 @@ export class ReadyVerifier {
     } else {
       isUnchanged = stored <= this.#raft.term && (previousTerm === null || stored === previousTerm)
     }
-    if (isUnchanged) throw this.#notPersisted(`the entries up to index ${index}`)
+    if (isUnchanged) throw this.#notPersistedError(`the entries up to index ${index}`)
     throw invalidStorageResult(`term(${index})`, mismatch, stored)
   }
 
@@ -125,13 +125,13 @@ export class ReadyVerifier {
     if (reader.holdsHardState(term, vote, commit)) return
     const previous = reader.lastHardState
     const stored = this.#storedHardState()
-    if (isSameHardState(stored, previous)) throw this.#notPersisted(`the hard state of term ${term}`)
+    if (isSameHardState(stored, previous)) throw this.#notPersistedError(`the hard state of term ${term}`)
     throw invalidStorageResult('hardState()', mismatch, stored)
   }
 
   /** Throws unless the snapshot at `index` is installed. */
   checkSnapshotPersisted(index: LogIndex): void {
-    if (!this.#holdsSnapshot(index)) throw this.#notPersisted(`the snapshot at index ${index}`)
+    if (!this.#holdsSnapshot(index)) throw this.#notPersistedError(`the snapshot at index ${index}`)
   }
 
   /**
@@ -145,7 +145,7 @@ export class ReadyVerifier {
     if (isCurrent) this.checkEntryPersisted(lastEntry, null)
     const { barrier } = log
     if (barrier !== null && commit >= barrier && (this.#storedHardState()?.commit ?? 0) < barrier)
-      throw this.#notPersisted(`the hard state of commit index ${barrier}`)
+      throw this.#notPersistedError(`the hard state of commit index ${barrier}`)
     if (snapshot === null) return null
     const { index } = snapshot
     if (index > log.applied && !this.#pendingSnapshots.includes(index))
@@ -155,7 +155,7 @@ export class ReadyVerifier {
       )
     if (!this.#holdsSnapshot(index)) {
       if (log.unstable.snapshot?.index !== index) return null
-      throw this.#notPersisted(`the snapshot at index ${index}`)
+      throw this.#notPersistedError(`the snapshot at index ${index}`)
     }
     this.#pendingSnapshots = this.#pendingSnapshots.filter((pending) => pending > index)
     return snapshot
@@ -181,7 +181,7 @@ export class ReadyVerifier {
       const entryTerm = this.#raft.log.term(m.match)
       if (typeof entryTerm === 'number') this.checkEntryPersisted({ index: m.match, term: entryTerm }, null)
     } else if ((this.#storedHardState()?.term ?? 0) < m.term)
-      throw this.#notPersisted(`the hard state of term ${m.term}`)
+      throw this.#notPersistedError(`the hard state of term ${m.term}`)
   }
 
   /** Returns the index of the first configuration change that is neither applied nor covered by a snapshot. */
@@ -208,7 +208,7 @@ export class ReadyVerifier {
     throw invalidStorageResult('firstIndex()', mismatch, first)
   }
 
-  #notPersisted(missing: string): ReadyMisuseError {
+  #notPersistedError(missing: string): ReadyMisuseError {
     if (this.#raft.options.asyncStorageWrites)
       return new ReadyMisuseError(
         `A response of MsgStorageAppend was stepped, but storage does not hold ${missing}`,

@@ -137,8 +137,8 @@ export class ReadyCycle {
     const barrier = this.#async ? log.barrier : null
     const needsCommitAck = barrier !== null && barrier !== this.#barrier
     this.#barrier = barrier
-    // A lost commit index is normally relearned from the leader. It must be durable before a configuration change is
-    // applied, though (see RaftLog.#upToBarrier).
+    // A lost commit index is normally relearned from the leader, but it must be durable before a configuration change
+    // is applied (ADR 0004).
     const mustSyncCommit =
       options.deviations.durableConfChange && (this.#async ? needsCommitAck : hasConfChange)
     const mustSync =

@@ -1,5 +1,4 @@
-import type { Raft } from './raft/state.ts'
-import { leaderOf } from './raft/state.ts'
+import { leaderOf, type Raft } from './raft/state.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { ByteCount, ConfState, LogIndex, NodeId, RoleName, Term } from './types.ts'
 
@@ -42,7 +41,7 @@ export interface Status {
   readonly confState: ConfState
   /** The index of the change, snapshot or saved state from which `confState` comes. */
   readonly confIndex: LogIndex
-  /** Ticks since the last message from the leader, or since the election started. */
+  /** Ticks since the election timer was reset. On a leader, ticks since the last quorum check. */
   readonly electionElapsed: number
   /** The current election timeout, in ticks. */
   readonly randomizedElectionTimeout: number

@@ -57,7 +57,7 @@ export function checkMessage(raft: Raft, value: unknown): asserts value is Messa
     case 'MsgHeartbeat':
       checkRequest(raft, m)
       checkUint(m, 'commit', m.commit)
-      checkRound(m)
+      checkHeartbeatContext(m)
       return checkSingleLeader(raft, m)
     case 'MsgHeartbeatResp':
       checkResponse(raft, m)
@@ -71,7 +71,7 @@ export function checkMessage(raft: Raft, value: unknown): asserts value is Messa
     case 'MsgReadIndex':
       checkAddressing(raft, m)
       if (m.requireQuorum !== undefined) checkBoolean(m, 'requireQuorum')
-      return checkContext(m)
+      return checkReadContext(m)
     case 'MsgVote':
     case 'MsgPreVote':
       checkRequest(raft, m)
@@ -94,7 +94,7 @@ export function checkMessage(raft: Raft, value: unknown): asserts value is Messa
       if (m.from === leaderOf(raft)) checkRequest(raft, m)
       else checkResponse(raft, m)
       checkUint(m, 'index', m.index)
-      return checkContext(m)
+      return checkReadContext(m)
     default:
       return rejectType(m)
   }
@@ -212,13 +212,13 @@ function checkBoolean<Field extends string>(m: MessageWith<Field>, field: Field)
   if (typeof m[field] !== 'boolean') throw invalidField(m, field, 'true or false')
 }
 
-function checkRound(m: MessageWith<'term' | 'context'>): void {
+function checkHeartbeatContext(m: MessageWith<'term' | 'context'>): void {
   checkTerm(m, 0)
   if (m.context !== null && !isUint(m.context) && !isBytes(m.context))
     throw invalidField(m, 'context', 'null, a number or a Uint8Array')
 }
 
-function checkContext(m: MessageWith<'context'>): void {
+function checkReadContext(m: MessageWith<'context'>): void {
   if (!isBytes(m.context)) throw invalidField(m, 'context', 'a Uint8Array')
 }
 
@@ -276,7 +276,7 @@ function checkAppendResponse(raft: Raft, m: MsgAppResp): void {
 }
 
 function checkHeartbeatResponse(raft: Raft, m: MsgHeartbeatResp): void {
-  checkRound(m)
+  checkHeartbeatContext(m)
   const { role } = raft
   // Accepting a future round would confirm reads whose heartbeats have not been sent.
   if (

@@ -69,8 +69,8 @@ export class EventFeed {
   readonly #limits: JsonLimits
   readonly #buffer: EventBuffer
   readonly #readers = new Set<FeedReader>()
-  #listening: AbortController | null = null
-  #linger: ReturnType<typeof setTimeout> | null = null
+  #subscription: AbortController | null = null
+  #lingerTimer: ReturnType<typeof setTimeout> | null = null
   #isClosed = false
 
   /** @throws OptionsError if an option is out of range */
@@ -99,13 +99,13 @@ export class EventFeed {
       sink.end?.()
       return () => {}
     }
-    const start = this.#startOf(after)
-    const wanted = types === null ? null : new Set(types)
-    const { highWaterMark: highWaterMark } = this.#options
+    const start = this.#startPosition(after)
+    const typeFilter = types === null ? null : new Set(types)
+    const { highWaterMark } = this.#options
     const formatter = { summary: (missed: MissedEvents) => this.#summary(missed), state: () => this.#state() }
-    const reader = new FeedReader(this.#buffer, formatter, sink, start, { types: wanted, highWaterMark })
+    const reader = new FeedReader(this.#buffer, formatter, sink, start, { types: typeFilter, highWaterMark })
     this.#readers.add(reader)
-    this.#listen()
+    this.#subscribe()
     reader.send(this.#hello(!start.needsState))
     reader.flush()
     this.#removeClosedReaders()
@@ -120,11 +120,11 @@ export class EventFeed {
     this.#isClosed = true
     for (const reader of this.#readers) reader.close()
     this.#removeClosedReaders()
-    this.#stopListening()
+    this.#unsubscribe()
   }
 
   /** Returns a reader's start position. Ignores a cursor that is from another incarnation or ahead of the feed. */
-  #startOf(after: FeedCursor | null): { readonly next: number | null; readonly needsState: boolean } {
+  #startPosition(after: FeedCursor | null): { readonly next: number | null; readonly needsState: boolean } {
     const newest = this.#buffer.newest?.sequence
     const nextSequence = newest === undefined ? null : newest + 1
     if (after === null || after.incarnation !== this.#options.incarnation)
@@ -135,24 +135,24 @@ export class EventFeed {
     return { next, needsState: next < oldest }
   }
 
-  #listen(): void {
-    if (this.#linger !== null) clearTimeout(this.#linger)
-    this.#linger = null
-    if (this.#listening !== null) return
-    const listening = new AbortController()
-    this.#listening = listening
-    void this.#consume(listening)
+  #subscribe(): void {
+    if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer)
+    this.#lingerTimer = null
+    if (this.#subscription !== null) return
+    const subscription = new AbortController()
+    this.#subscription = subscription
+    void this.#consume(subscription)
   }
 
-  async #consume(listening: AbortController): Promise<void> {
+  async #consume(subscription: AbortController): Promise<void> {
     try {
-      for await (const event of this.#source.events({ buffer: 8192, signal: listening.signal })) {
-        if (listening.signal.aborted) return
+      for await (const event of this.#source.events({ buffer: 8192, signal: subscription.signal })) {
+        if (subscription.signal.aborted) return
         this.#add(event)
       }
     } finally {
       // The node has stopped.
-      if (!listening.signal.aborted) this.close()
+      if (!subscription.signal.aborted) this.close()
     }
   }
 
@@ -176,26 +176,26 @@ export class EventFeed {
   /** Removes closed readers and starts the linger timer if none remain. */
   #removeClosedReaders(): void {
     for (const reader of this.#readers) if (reader.isClosed) this.#readers.delete(reader)
-    if (this.#readers.size > 0 || this.#listening === null || this.#linger !== null) return
+    if (this.#readers.size > 0 || this.#subscription === null || this.#lingerTimer !== null) return
     const timer = setTimeout(() => {
-      this.#stopListening()
+      this.#unsubscribe()
     }, this.#options.lingerMs)
-    this.#linger = timer
+    this.#lingerTimer = timer
     // The timer must not keep a Node process alive. Browsers have no unref().
     ;(timer as { unref?: () => void }).unref?.()
   }
 
-  #stopListening(): void {
-    if (this.#linger !== null) clearTimeout(this.#linger)
-    this.#linger = null
-    this.#listening?.abort()
-    this.#listening = null
+  #unsubscribe(): void {
+    if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer)
+    this.#lingerTimer = null
+    this.#subscription?.abort()
+    this.#subscription = null
     // Later events are not recorded, so a reader could not resume from these.
     this.#buffer.clear()
   }
 
   #hello(resumed: boolean): string {
-    const { incarnation: incarnation, now, time } = this.#options
+    const { incarnation, now, time } = this.#options
     return this.#line({ type: 'hello', incarnation, resumed, at: now(), time: time() })
   }
 
@@ -241,7 +241,7 @@ function checkRequest(types: unknown, after: unknown): void {
   if (types !== null && !(Array.isArray(types) && types.every((type) => typeof type === 'string')))
     throw badRequest('`types` to list event names', 'Pass an array of strings, or omit it', types)
   if (after === null) return
-  const { incarnation: incarnation, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
+  const { incarnation, sequence } = after as Partial<Record<keyof FeedCursor, unknown>>
   if (typeof incarnation !== 'string' || !Number.isSafeInteger(sequence) || (sequence as number) < 0)
     throw badRequest(
       '`after` to have a string `incarnation` and an integer `sequence` >= 0',

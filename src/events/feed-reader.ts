@@ -18,7 +18,9 @@ interface LineFormatter {
 export interface MissedEvents {
   readonly from: number
   to: number
+  /** The number of missed events by type. */
   readonly counts: Map<string, number>
+  /** The number of missed events that are not in the buffer, so their type is unknown. */
   unseen: number
 }
 
@@ -103,12 +105,12 @@ export class FeedReader {
     this.#missed ??= { from: this.next, to: newest.sequence, counts: new Map(), unseen: 0 }
     const missed = this.#missed
     missed.to = newest.sequence
-    let known = 0
+    let bufferedCount = 0
     for (const { type } of this.#buffer.since(this.next)) {
-      known++
-      if (this.#isWanted(type)) missed.counts.set(type, (missed.counts.get(type) ?? 0) + 1)
+      bufferedCount++
+      if (this.#matchesFilter(type)) missed.counts.set(type, (missed.counts.get(type) ?? 0) + 1)
     }
-    missed.unseen += newest.sequence + 1 - this.next - known
+    missed.unseen += newest.sequence + 1 - this.next - bufferedCount
     this.next = newest.sequence + 1
   }
 
@@ -131,7 +133,7 @@ export class FeedReader {
       return this.#sendSummary(gap)
     }
     this.next++
-    if (this.#isWanted(line.type)) this.send(line.text)
+    if (this.#matchesFilter(line.type)) this.send(line.text)
     return true
   }
 
@@ -149,7 +151,7 @@ export class FeedReader {
     return true
   }
 
-  #isWanted(type: string): boolean {
+  #matchesFilter(type: string): boolean {
     return this.#types === null || this.#types.has(type)
   }
 }

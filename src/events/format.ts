@@ -68,7 +68,7 @@ export interface FeedState extends FeedHeader {
   readonly at: number
   /** `null` if the node's storage has failed. */
   readonly status: FeedJson<Status> | null
-  /** The tail of the stored log, or `null` if the feed has no `log` option. */
+  /** The tail of the stored log, or `null` if the feed has no `log` option or the log cannot be read. */
   readonly log: FeedLog | null
 }
 

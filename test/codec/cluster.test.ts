@@ -5,8 +5,8 @@ import { Cluster } from '../support/cluster.ts'
 import { SafetyChecker } from '../support/safety.ts'
 
 /** Encodes and decodes every message before delivering it. */
-class WiredCluster extends Cluster {
-  readonly seen = new Set<string>()
+class CodecCluster extends Cluster {
+  readonly deliveredTypes = new Set<string>()
   readonly #codec: MessageCodec
 
   constructor(options: MessageCodecOptions) {
@@ -16,7 +16,7 @@ class WiredCluster extends Cluster {
   }
 
   override deliverMessage(message: PeerMessage): void {
-    this.seen.add(message.type)
+    this.deliveredTypes.add(message.type)
     super.deliverMessage(this.#codec.decode(this.#codec.encode(message)))
   }
 }
@@ -24,7 +24,7 @@ class WiredCluster extends Cluster {
 test.each([{}, { cluster: 'orders' }, { dialect: 'raft-rs' }] as const)(
   'runs a cluster that sends all 14 message types through the codec (%o)',
   (options) => {
-    const cluster = new WiredCluster(options)
+    const cluster = new CodecCluster(options)
     cluster.elect(1)
     cluster.propose(1, 'a')
     cluster.propose(2, 'b')
@@ -61,6 +61,6 @@ test.each([{}, { cluster: 'orders' }, { dialect: 'raft-rs' }] as const)(
     cluster.propose(4, 'f')
     cluster.stabilize()
     for (const id of [1, 2, 3, 4]) expect(cluster.applied(id)).toEqual(['a', 'b', 'c', 'd', 'e', 'f'])
-    expect(cluster.seen.size).toBe(14)
+    expect(cluster.deliveredTypes.size).toBe(14)
   },
 )

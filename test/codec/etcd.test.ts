@@ -29,7 +29,7 @@ interface Golden {
 const golden = JSON.parse(goldenFile('etcd.json')) as Golden[]
 const ofKind = (kind: string): Golden[] => golden.filter((item) => item.kind === kind)
 
-function bytesOf(name: string): Uint8Array {
+function goldenBytes(name: string): Uint8Array {
   const found = golden.find((item) => item.name === name)
   if (found === undefined) throw new Error(`No golden case is named "${name}"`)
   return unhex(found.hex)
@@ -37,20 +37,20 @@ function bytesOf(name: string): Uint8Array {
 
 describe('messages encoded by etcd/raft', () => {
   test('has an expectation for every case and message type', () => {
-    const known = [...Object.keys(canonical), ...Object.keys(nonCanonical)].toSorted()
+    const expectedNames = [...Object.keys(canonical), ...Object.keys(nonCanonical)].toSorted()
     const names = ofKind('Message').map(({ name }) => name)
-    expect(names.filter((name) => !name.startsWith('rejects ')).toSorted()).toEqual(known)
+    expect(names.filter((name) => !name.startsWith('rejects ')).toSorted()).toEqual(expectedNames)
     expect(new Set(Object.values(canonical).map(({ type }) => type)).size).toBe(14)
   })
 
   test.each(Object.entries(canonical))('decodes %s and re-encodes it identically', (name, message) => {
-    expect(decodeMessage(bytesOf(name))).toEqual(message)
-    expect(hex(encodeMessage(message))).toBe(hex(bytesOf(name)))
+    expect(decodeMessage(goldenBytes(name))).toEqual(message)
+    expect(hex(encodeMessage(message))).toBe(hex(goldenBytes(name)))
   })
 
   test.each(Object.entries(nonCanonical))('decodes %s and re-encodes it equivalently', (name, message) => {
-    expect(decodeMessage(bytesOf(name))).toEqual(message)
-    expect(hex(encodeMessage(message))).not.toBe(hex(bytesOf(name)))
+    expect(decodeMessage(goldenBytes(name))).toEqual(message)
+    expect(hex(encodeMessage(message))).not.toBe(hex(goldenBytes(name)))
     expect(decodeMessage(encodeMessage(message))).toEqual(message)
   })
 
@@ -80,16 +80,16 @@ describe('entries and state encoded by etcd/raft', () => {
       { type: 'EntryConfChangeV2', term: 5, index: 304, change: jointChange },
     ],
   ] as const)('round-trips %s', (name, expected) => {
-    expect(decodeEntry(bytesOf(name))).toEqual(expected)
-    expect(hex(encodeEntry(expected))).toBe(hex(bytesOf(name)))
+    expect(decodeEntry(goldenBytes(name))).toEqual(expected)
+    expect(hex(encodeEntry(expected))).toBe(hex(goldenBytes(name)))
   })
 
   test.each([
     ['a hard state', { term: 5, vote: 2, commit: 300 }],
     ['a hard state without a vote', { term: 5, vote: null, commit: 0 }],
   ])('round-trips %s', (name, expected) => {
-    expect(decodeHardState(bytesOf(name))).toEqual(expected)
-    expect(hex(encodeHardState(expected))).toBe(hex(bytesOf(name)))
+    expect(decodeHardState(goldenBytes(name))).toEqual(expected)
+    expect(hex(encodeHardState(expected))).toBe(hex(goldenBytes(name)))
   })
 
   test.each([
@@ -99,29 +99,29 @@ describe('entries and state encoded by etcd/raft', () => {
       { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
     ],
   ])('round-trips %s', (name, expected) => {
-    expect(decodeConfState(bytesOf(name))).toEqual(expected)
-    expect(hex(encodeConfState(expected))).toBe(hex(bytesOf(name)))
+    expect(decodeConfState(goldenBytes(name))).toEqual(expected)
+    expect(hex(encodeConfState(expected))).toBe(hex(goldenBytes(name)))
   })
 
   test('round-trips a snapshot', () => {
-    expect(decodeSnapshot(bytesOf('a snapshot'))).toEqual(snapshot)
-    expect(hex(encodeSnapshot(snapshot))).toBe(hex(bytesOf('a snapshot')))
+    expect(decodeSnapshot(goldenBytes('a snapshot'))).toEqual(snapshot)
+    expect(hex(encodeSnapshot(snapshot))).toBe(hex(goldenBytes('a snapshot')))
   })
 
   test('round-trips a ConfChange', () => {
     const expected = { version: 1, type: 'UpdateNode', nodeId: 300, context: bytes('why') } as const
-    expect(decodeConfChange(bytesOf('a change'))).toEqual(expected)
-    expect(hex(encodeConfChange(expected))).toBe(hex(bytesOf('a change')))
+    expect(decodeConfChange(goldenBytes('a change'))).toEqual(expected)
+    expect(hex(encodeConfChange(expected))).toBe(hex(goldenBytes('a change')))
   })
 
   test('ignores the id of a ConfChange', () => {
     const expected = { version: 1, type: 'RemoveNode', nodeId: 3, context: null } as const
-    expect(decodeConfChange(bytesOf('a change with an id'))).toEqual(expected)
+    expect(decodeConfChange(goldenBytes('a change with an id'))).toEqual(expected)
   })
 
   test('round-trips a ConfChangeV2', () => {
-    expect(decodeConfChangeV2(bytesOf('several changes'))).toEqual(jointChange)
-    expect(hex(encodeConfChange(jointChange))).toBe(hex(bytesOf('several changes')))
+    expect(decodeConfChangeV2(goldenBytes('several changes'))).toEqual(jointChange)
+    expect(hex(encodeConfChange(jointChange))).toBe(hex(goldenBytes('several changes')))
   })
 })
 
@@ -138,7 +138,7 @@ interface DecodeReport {
 describe('messages encoded by quorate', () => {
   const messages = everyMessage(2, 3, 4)
 
-  test('produces the bytes that the Go program was given', async () => {
+  test('matches the golden file that etcd/raft decoded', async () => {
     const lines = messages.map((m, i) =>
       JSON.stringify({ name: `${i} ${m.type}`, hex: hex(encodeMessage(m)) }),
     )

@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import type { Entry } from 'quorate'
 import {
   CodecError,
@@ -20,8 +21,6 @@ import { message as messageOf } from '../support/messages.ts'
 import { anyEntry, anyMessage } from './arbitrary.ts'
 import { padVarint, unhex, varint } from './helpers.ts'
 
-import fc from 'fast-check'
-
 const raftRs = new MessageCodec({ dialect: 'raft-rs', cluster: 'c' })
 const decoders: readonly (readonly [string, (bytes: Uint8Array) => unknown])[] = [
   ['decodeMessage', decodeMessage],
@@ -35,9 +34,9 @@ const decoders: readonly (readonly [string, (bytes: Uint8Array) => unknown])[] =
 ]
 
 /** Returns the result, or `'rejected'` for a CodecError with a valid offset. Rethrows any other error. */
-function tryDecode<T>(read: (bytes: Uint8Array) => T, bytes: Uint8Array): T | 'rejected' {
+function tryDecode<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | 'rejected' {
   try {
-    return read(bytes)
+    return decode(bytes)
   } catch (error) {
     if (error instanceof CodecError && error.code === 'ERR_CODEC') {
       const { offset } = error
@@ -72,10 +71,10 @@ function mutate(
 }
 
 describe('random input', () => {
-  test.each(decoders)('%s throws only CodecError for random bytes', (_, read) => {
+  test.each(decoders)('%s throws only CodecError for random bytes', (_, decode) => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
-        tryDecode(read, bytes)
+        tryDecode(decode, bytes)
       }),
       { numRuns: 1000 },
     )
@@ -93,7 +92,7 @@ describe('random input', () => {
       )
     fc.assert(
       fc.property(fc.array(field, { maxLength: 8 }), (fields) => {
-        for (const [, read] of decoders) tryDecode(read, Uint8Array.from(fields.flat()))
+        for (const [, decode] of decoders) tryDecode(decode, Uint8Array.from(fields.flat()))
       }),
       { numRuns: 500 },
     )
@@ -104,8 +103,8 @@ describe('damaged messages', () => {
   test('rejects a mutated message or decodes it to one that round-trips', () => {
     fc.assert(
       fc.property(anyMessage, anyMutations, (message, steps) => {
-        const read = tryDecode(decodeMessage, mutate(encodeMessage(message), steps))
-        if (read !== 'rejected') expect(decodeMessage(encodeMessage(read))).toEqual(read)
+        const decoded = tryDecode(decodeMessage, mutate(encodeMessage(message), steps))
+        if (decoded !== 'rejected') expect(decodeMessage(encodeMessage(decoded))).toEqual(decoded)
       }),
       { numRuns: 1500 },
     )
@@ -118,9 +117,9 @@ describe('damaged messages', () => {
       const bytes = encodeMessage(m)
       for (let length = 0; length < bytes.length; length++) {
         // The view has valid bytes after its end; the copy does not.
-        const read = tryDecode(decodeMessage, bytes.subarray(0, length))
-        expect(read).toEqual(tryDecode(decodeMessage, bytes.slice(0, length)))
-        if (read === 'rejected') rejected++
+        const decoded = tryDecode(decodeMessage, bytes.subarray(0, length))
+        expect(decoded).toEqual(tryDecode(decodeMessage, bytes.slice(0, length)))
+        if (decoded === 'rejected') rejected++
       }
     }
     expect(rejected).toBeGreaterThan(100)
@@ -158,16 +157,22 @@ describe('entry fast path', () => {
   })
 
   test('agrees with the general decoder on padded varints', () => {
-    const long = fc
+    const anyPaddedVarint = fc
       .tuple(fc.nat(2 ** 21), fc.nat(4))
       .map(([value, extraBytes]) => padVarint(varint(value), extraBytes))
     fc.assert(
-      fc.property(long, long, fc.nat(200), fc.nat(2), (term, index, length, extraBytes) => {
-        const padded = padVarint(varint(length), extraBytes)
-        const data = Array.from({ length }, (_, i) => i)
-        const bytes = Uint8Array.from([0x10, ...term, 0x18, ...index, 0x22, ...padded, ...data])
-        expect(tryDecode(firstEntry, wrapInMsgApp(bytes))).toEqual(tryDecode(decodeEntry, bytes))
-      }),
+      fc.property(
+        anyPaddedVarint,
+        anyPaddedVarint,
+        fc.nat(200),
+        fc.nat(2),
+        (term, index, length, extraBytes) => {
+          const padded = padVarint(varint(length), extraBytes)
+          const data = Array.from({ length }, (_, i) => i)
+          const bytes = Uint8Array.from([0x10, ...term, 0x18, ...index, 0x22, ...padded, ...data])
+          expect(tryDecode(firstEntry, wrapInMsgApp(bytes))).toEqual(tryDecode(decodeEntry, bytes))
+        },
+      ),
     )
   })
 })
@@ -241,7 +246,7 @@ function repeatEntry(count: number, item: Entry): Entry[] {
 }
 
 /** Returns a MsgApp that repeats an encoded field. */
-function repeated(field: readonly number[], count: number): Uint8Array {
+function msgAppRepeating(field: readonly number[], count: number): Uint8Array {
   return Buffer.concat([Buffer.of(0x08, 3), Buffer.alloc(field.length * count, Buffer.from(field))])
 }
 
@@ -251,11 +256,11 @@ describe('entry limit', () => {
     const decoded = decodeMessage(encodeMessage(messageOf('MsgApp', { entries })))
     expect(decoded.type === 'MsgApp' && decoded.entries.length).toBe(maxEntries)
   })
-  const proposals = repeatEntry(maxEntries + 1, makeEntry(7, 2, null))
+  const tooManyEntries = repeatEntry(maxEntries + 1, makeEntry(7, 2, null))
 
   test.each([
-    ['MsgApp', messageOf('MsgApp', { entries: proposals })],
-    ['MsgProp', messageOf('MsgProp', { entries: proposals })],
+    ['MsgApp', messageOf('MsgApp', { entries: tooManyEntries })],
+    ['MsgProp', messageOf('MsgProp', { entries: tooManyEntries })],
   ])('refuses to encode a %s with too many entries', (_, message) => {
     const codec = new MessageCodec({ dialect: 'raft-rs' })
     for (const write of [encodeMessage, messageSize, (m: typeof message) => codec.encode(m)])
@@ -267,16 +272,19 @@ describe('entry limit', () => {
     ['the fast path', [0x3a, 6, 0x10, 2, 0x18, 7, 0x22, 0]],
   ])('rejects too many entries in %s', (_, field) => {
     const message: unknown = expect.stringMatching(/Expected at most 1048576 entries at byte/)
-    expect(() => decodeMessage(repeated(field, maxEntries + 1))).toThrow(
+    expect(() => decodeMessage(msgAppRepeating(field, maxEntries + 1))).toThrow(
       expect.objectContaining({ name: 'CodecError', message }),
     )
   })
 })
 
 test('limits the total number of conf changes across the entries of a message', () => {
-  const half = Buffer.alloc(maxEntries + 2, Buffer.of(0x12, 0))
-  const change = [0x08, 2, 0x22, ...varint(half.length)]
-  const field = Buffer.concat([Buffer.of(0x3a, ...varint(change.length + half.length), ...change), half])
+  const overHalfOfLimit = Buffer.alloc(maxEntries + 2, Buffer.of(0x12, 0))
+  const change = [0x08, 2, 0x22, ...varint(overHalfOfLimit.length)]
+  const field = Buffer.concat([
+    Buffer.of(0x3a, ...varint(change.length + overHalfOfLimit.length), ...change),
+    overHalfOfLimit,
+  ])
   expect(decodeMessage(Buffer.concat([Buffer.of(0x08, 3), field]))).toMatchObject({ type: 'MsgApp' })
   expect(() => decodeMessage(Buffer.concat([Buffer.of(0x08, 3), field, field]))).toThrow(
     /at most 1048576 conf changes/,

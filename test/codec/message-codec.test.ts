@@ -7,31 +7,31 @@ import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 const message: PeerMessage = { type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 }
 
 describe('cluster option', () => {
-  const orders = new MessageCodec({ cluster: 'orders' })
+  const ordersCodec = new MessageCodec({ cluster: 'orders' })
 
   test('round-trips every message with the cluster name', () => {
     for (const m of everyMessage(2, 3, 4)) {
-      const bytes = orders.encode(m)
-      expect(bytes.length).toBe(orders.size(m))
-      expect(orders.decode(bytes)).toEqual(m)
+      const bytes = ordersCodec.encode(m)
+      expect(bytes.length).toBe(ordersCodec.size(m))
+      expect(ordersCodec.decode(bytes)).toEqual(m)
       const writer = new ByteWriter()
-      expect(orders.write(writer, m)).toBe(bytes.length)
+      expect(ordersCodec.write(writer, m)).toBe(bytes.length)
       expect(writer.view()).toEqual(bytes)
     }
   })
 
   test.each(['order', 'orders!', 'Orders', 'örders'])('rejects a message from cluster %s', (cluster) => {
     const bytes = new MessageCodec({ cluster }).encode(message)
-    expect(() => orders.decode(bytes)).toThrow(`got "${cluster}" (string)`)
-    expect(() => orders.decode(bytes)).toThrow(CodecError)
+    expect(() => ordersCodec.decode(bytes)).toThrow(`got "${cluster}" (string)`)
+    expect(() => ordersCodec.decode(bytes)).toThrow(CodecError)
   })
 
   test('accepts a message without a cluster name', () => {
-    expect(orders.decode(encodeMessage(message))).toEqual(message)
+    expect(ordersCodec.decode(encodeMessage(message))).toEqual(message)
   })
 
   test('ignores the cluster name if the option is not set', () => {
-    expect(decodeMessage(orders.encode(message))).toEqual(message)
+    expect(decodeMessage(ordersCodec.encode(message))).toEqual(message)
   })
 })
 

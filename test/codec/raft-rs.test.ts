@@ -111,7 +111,7 @@ describe('messages encoded by raft-rs', () => {
   })
 })
 
-/** raft-rs has no `UpdateNode`. */
+/** Replaces `UpdateNode`, which raft-rs does not have, with `AddLearnerNode`. */
 function withoutUpdates(m: PeerMessage): PeerMessage {
   const replaceUpdate = <T extends { type: string }>(item: T): T =>
     item.type === 'UpdateNode' ? { ...item, type: 'AddLearnerNode' } : item
@@ -148,7 +148,7 @@ describe('messages encoded by quorate for raft-rs', () => {
   const messages = everyMessage(2, 3, 4).map(withoutUpdates)
   const reports = goldenLines<DecodeReport>('read-by-raft-rs.jsonl')
 
-  test('produces the bytes that the Rust program was given', async () => {
+  test('matches the golden file that raft-rs decoded', async () => {
     const lines = messages.map((m, i) =>
       JSON.stringify({ name: `${i} ${m.type}`, hex: hex(codec.encode(m)) }),
     )

@@ -35,7 +35,7 @@ describe('round trip', () => {
     },
   )
 
-  test('preserves any message, in messageSize bytes', () => {
+  test('preserves any message and encodes it in messageSize bytes', () => {
     fc.assert(
       fc.property(anyMessage, (m) => {
         const bytes = encodeMessage(m)
@@ -46,7 +46,7 @@ describe('round trip', () => {
     )
   })
 
-  test('preserves any entry, in entrySize bytes', () => {
+  test('preserves any entry and encodes it in entrySize bytes', () => {
     fc.assert(
       fc.property(anyEntry, (entry) => {
         const bytes = encodeEntry(entry)

@@ -10,7 +10,7 @@ import {
 import { padVarint, unhex, varint } from './helpers.ts'
 
 describe('varints', () => {
-  const termOf = (...digits: number[]) => {
+  const decodeTerm = (...digits: number[]) => {
     const message = decodeMessage(Uint8Array.from([0x08, 14, 0x20, ...digits]))
     return message.type === 'MsgTimeoutNow' ? message.term : null
   }
@@ -18,14 +18,14 @@ describe('varints', () => {
   test.each([0, 1, 127, 128, 2 ** 14, 2 ** 21 - 1, 2 ** 28, 2 ** 35, 2 ** 49, 2 ** 53 - 1])(
     'decodes %d in minimal and in ten-byte form',
     (value) => {
-      expect(termOf(...varint(value))).toBe(value)
-      const short = varint(value)
-      expect(termOf(...padVarint(short, 10 - short.length))).toBe(value)
+      expect(decodeTerm(...varint(value))).toBe(value)
+      const minimal = varint(value)
+      expect(decodeTerm(...padVarint(minimal, 10 - minimal.length))).toBe(value)
     },
   )
 
   test.each([2n ** 53n, 2n ** 53n + 1n, 2n ** 60n, 2n ** 63n, 2n ** 64n - 1n])('rejects %d', (value) => {
-    expect(() => termOf(...varint(value))).toThrow(/up to 2\^53 - 1.*at byte 3/)
+    expect(() => decodeTerm(...varint(value))).toThrow(/up to 2\^53 - 1.*at byte 3/)
   })
 
   test.each([
@@ -34,16 +34,16 @@ describe('varints', () => {
     ['that is truncated', [0x80, 0x80]],
     ['that is missing', []],
   ])('rejects a varint %s', (_, digits) => {
-    expect(() => termOf(...digits)).toThrow(CodecError)
+    expect(() => decodeTerm(...digits)).toThrow(CodecError)
   })
 
   test('decodes any nonzero bool as true', () => {
-    const reject = (...digits: number[]) =>
+    const decodeVoteResponse = (...digits: number[]) =>
       decodeMessage(Uint8Array.from([0x08, 6, 0x50, ...digits])) as { readonly reject?: boolean }
-    expect(reject(0).reject).toBe(false)
-    expect(reject(0x80, 0).reject).toBe(false)
-    expect(reject(2).reject).toBe(true)
-    expect(reject(...varint(2n ** 64n - 1n)).reject).toBe(true)
+    expect(decodeVoteResponse(0).reject).toBe(false)
+    expect(decodeVoteResponse(0x80, 0).reject).toBe(false)
+    expect(decodeVoteResponse(2).reject).toBe(true)
+    expect(decodeVoteResponse(...varint(2n ** 64n - 1n)).reject).toBe(true)
   })
 
   test('accepts a priority only if it is a safe integer', () => {

@@ -26,13 +26,13 @@ const nodeOptions: ReadonlyMap<string, NodeOption> = new Map<string, NodeOption>
 export const extensions: Extensions = { commands, nodeOptions }
 
 function readIndex(cluster: Cluster, args: Args): void {
-  const context = new TextEncoder().encode(args.word(1, 'a context'))
+  const context = new TextEncoder().encode(args.positional(1, 'a context'))
   const { dropped } = cluster.node(args.id()).raw.readIndex(context)
   if (dropped !== undefined) throw new CommandError(`read dropped: ${dropped}`)
 }
 
 function restart(cluster: Cluster, args: Args): void {
-  args.allow('applied')
+  args.allowOptions('applied')
   const id = args.id()
   const applied = args.option('applied')
   cluster.node(id).restart(applied === undefined ? undefined : parseUint(applied))

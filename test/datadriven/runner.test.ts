@@ -15,7 +15,7 @@ import { extensions } from './extension-commands.ts'
 
 const folder = dirname(fileURLToPath(import.meta.url))
 // REWRITE=1 replaces the expected output with the actual output. Review the diff before committing it.
-const rewrites = process.env['REWRITE'] === '1'
+const shouldRewrite = process.env['REWRITE'] === '1'
 
 const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
   .map((name) => name.replaceAll('\\', '/'))
@@ -44,7 +44,7 @@ function rewrite(name: string, text: string): void {
 
 describe('handwritten scripts', () => {
   it.each(scripts)('$name', ({ name, text }) => {
-    if (rewrites) return rewrite(name, text)
+    if (shouldRewrite) return rewrite(name, text)
     const { failure } = replay(text, handlerFor(name))
     expect(failure === null ? '' : `${name}:${failure.line}  ${failure.command}\n${failure.detail}`).toBe('')
   })

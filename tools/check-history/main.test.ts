@@ -45,7 +45,7 @@ test.concurrent('--json prints the verdict as JSON', async () => {
 
 test.concurrent('exits with 2 when the budget runs out', async () => {
   const contended = formatHistory(generate({ keys: 1, clients: 12, operations: 200, values: 4 }))
-  const { code, out } = await check('crowd.ndjson', contended, '--budget', '10')
+  const { code, out } = await check('contended.ndjson', contended, '--budget', '10')
   expect(code).toBe(2)
   expect(out).toContain('The search budget ran out for "register-0". Try a larger --budget.')
   expect(out).toContain('unknown: 200 operations on 1 keys, 10 placements tried')

@@ -71,12 +71,12 @@ export function addNodes(cluster: Cluster, args: Args, extraOptions: ReadonlyMap
   }
   plan.options.requestVotesBeforePersist =
     plan.options.asyncStorageWrites === true && plan.requestVotesBeforePersist
-  const count = parseUint(args.word(0, 'the number of nodes to add'))
-  for (let i = 0; i < count; i++) cluster.add(plan.options, bootstrapOf(plan))
+  const count = parseUint(args.positional(0, 'the number of nodes to add'))
+  for (let i = 0; i < count; i++) cluster.add(plan.options, bootstrapSnapshot(plan))
 }
 
 /** Returns the initial snapshot, or null if the nodes start with empty storage. */
-function bootstrapOf({ voters, learners, index, content }: NodePlan): Snapshot | null {
+function bootstrapSnapshot({ voters, learners, index, content }: NodePlan): Snapshot | null {
   if (voters.length === 0 && learners.length === 0 && index === 0 && content === '') return null
   if (index <= 1) throw new CommandError('index must be specified as > 1 due to bootstrap')
   const data = new TextEncoder().encode(content)

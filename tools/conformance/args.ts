@@ -17,25 +17,25 @@ export class Args {
   }
 
   /** The positional arguments. */
-  get words(): readonly string[] {
+  get positionals(): readonly string[] {
     return this.all.filter(({ values }) => values === null).map(({ key }) => key)
   }
 
   /** The positional arguments, parsed as node ids. */
   get ids(): readonly number[] {
-    return this.words.map(parseUint)
+    return this.positionals.map(parseUint)
   }
 
   /** Returns a required positional argument. */
-  word(position: number, description: string): string {
-    const word = this.words[position]
-    if (word === undefined) throw new CommandError(`expected ${description}`)
-    return word
+  positional(position: number, description: string): string {
+    const positional = this.positionals[position]
+    if (positional === undefined) throw new CommandError(`expected ${description}`)
+    return positional
   }
 
   /** Returns a required positional argument as a node id. */
   id(position = 0): number {
-    return parseUint(this.word(position, 'a node id'))
+    return parseUint(this.positional(position, 'a node id'))
   }
 
   /** Returns the value of an option, if present. */
@@ -44,14 +44,14 @@ export class Args {
   }
 
   /** Returns the value of a required integer option. */
-  count(key: string): number {
+  uint(key: string): number {
     const value = this.option(key)
     if (value === undefined) throw new CommandError(`expected ${key}=`)
     return parseUint(value)
   }
 
   /** Rejects unknown options, so that a typo cannot silently change a test. */
-  allow(...keys: readonly string[]): void {
+  allowOptions(...keys: readonly string[]): void {
     for (const { key, values } of this.all)
       if (values !== null && !keys.includes(key)) throw new CommandError(`unknown option ${key}`)
   }

@@ -105,14 +105,18 @@ export class Cluster {
 
   /** Runs the nodes until none of them has work left. */
   stabilize(nodes: readonly ScriptNode[]): void {
-    for (let round = 0; this.#round(nodes); round++)
+    for (let round = 0; this.#runRound(nodes); round++)
       if (round === maxRounds) throw new CommandError(didNotStabilize)
   }
 
   /** Processes Readys, messages, appends and applies, in that order. Returns whether there was any work. */
-  #round(nodes: readonly ScriptNode[]): boolean {
+  #runRound(nodes: readonly ScriptNode[]): boolean {
     let busy = false
-    const pass = (isBusy: (node: ScriptNode) => boolean, title: string, work: (id: NodeId) => void): void => {
+    const runPhase = (
+      isBusy: (node: ScriptNode) => boolean,
+      title: string,
+      work: (id: NodeId) => void,
+    ): void => {
       for (const node of nodes) {
         if (!isBusy(node)) continue
         busy = true
@@ -125,14 +129,14 @@ export class Cluster {
     const drain = (id: NodeId, thread: Thread): void => {
       while (hasWork(this.node(id), thread)) this.processThread(id, thread)
     }
-    pass(
+    runPhase(
       ({ raw }) => raw.hasReady(),
       'handling Ready',
       (id) => this.processReady(id),
     )
-    pass(hasMessages, 'receiving messages', (id) => this.deliver([{ id, drop: false }], null))
+    runPhase(hasMessages, 'receiving messages', (id) => this.deliver([{ id, drop: false }], null))
     for (const thread of ['append', 'apply'] as const) {
-      pass(
+      runPhase(
         (node) => hasWork(node, thread),
         `processing ${thread} thread`,
         (id) => drain(id, thread),

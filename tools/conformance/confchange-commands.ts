@@ -21,7 +21,7 @@ export function confChangeHandler(): Handler {
   let lastIndex = 0
   return (command) => {
     try {
-      const step = change(config, command)
+      const step = runCommand(config, command)
       config = step.config
       progress.reconfigure(config, step.fresh, Math.max(lastIndex, 1), true)
       return `${describeConfig(config)}\n${describeProgressMap(progress.all.map(toProgressView))}`
@@ -52,7 +52,7 @@ const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
 
 export const confChangeCommandNames: readonly string[] = [...commands.keys()]
 
-function change(config: ConfState, { command, args, input }: Case): ConfigStep {
+function runCommand(config: ConfState, { command, args, input }: Case): ConfigStep {
   const changes = parseChanges(input)
   const run = commands.get(command)
   if (run === undefined) throw new CommandError('unknown command')

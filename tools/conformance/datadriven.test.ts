@@ -15,7 +15,7 @@ describe('parseScript', () => {
   it('parses the command, input, output and line number', () => {
     const text = script(
       '',
-      '# a story',
+      '# comment',
       'do 1 key=x',
       'input',
       'more',
@@ -107,7 +107,7 @@ describe('parseLine', () => {
 describe('withOutputs', () => {
   it('replaces outputs and preserves commands and comments', () => {
     const text = script(
-      '# story',
+      '# comment',
       'one',
       'input',
       '----',
@@ -121,11 +121,11 @@ describe('withOutputs', () => {
       '',
       'b',
     )
-    const whole = `${text}\n----\n----\n`
-    const rewritten = withOutputs(whole, parseScript(whole), ['new\n\nlines', 'ok\n'])
+    const original = `${text}\n----\n----\n`
+    const rewritten = withOutputs(original, parseScript(original), ['new\n\nlines', 'ok\n'])
     expect(rewritten).toBe(
       script(
-        '# story',
+        '# comment',
         'one',
         'input',
         '----',

@@ -37,15 +37,15 @@ const separator = '----'
 export function parseScript(text: string): readonly Case[] {
   const lines = text.split(/\r?\n/)
   const cases: Case[] = []
-  for (let at = 0; at < lines.length;) {
-    const command = (lines[at] as string).trim()
+  for (let index = 0; index < lines.length;) {
+    const command = (lines[index] as string).trim()
     if (command === '' || command.startsWith('#')) {
-      at++
+      index++
       continue
     }
-    const next = parseCase(lines, at)
+    const next = parseCase(lines, index)
     cases.push(next)
-    at = next.span.to
+    index = next.span.to
   }
   return cases
 }
@@ -54,33 +54,33 @@ export function parseScript(text: string): readonly Case[] {
 export function withOutputs(text: string, cases: readonly Case[], outputs: readonly string[]): string {
   const lines = text.split('\n')
   const parts: string[] = []
-  let at = 0
+  let index = 0
   cases.forEach(({ span }, i) => {
     const output = (outputs[i] ?? '').trimEnd().split('\n')
-    parts.push(...lines.slice(at, span.from))
+    parts.push(...lines.slice(index, span.from))
     // A blank line ends the output unless the separators are doubled.
     if (output.some((line) => line.trim() === ''))
       parts.push(separator, separator, ...output, separator, separator)
     else parts.push(separator, ...output)
-    at = span.to
+    index = span.to
   })
-  parts.push(...lines.slice(at))
+  parts.push(...lines.slice(index))
   return parts.join('\n')
 }
 
-function parseCase(lines: readonly string[], at: number): Case {
-  const text = (lines[at] as string).trim()
-  const [first, ...args] = parseLine(text, at + 1)
-  const from = lines.indexOf(separator, at + 1)
-  if (from < 0) throw new ScriptError(at + 1, `no ${separator} follows the command`)
+function parseCase(lines: readonly string[], index: number): Case {
+  const text = (lines[index] as string).trim()
+  const [first, ...args] = parseLine(text, index + 1)
+  const from = lines.indexOf(separator, index + 1)
+  if (from < 0) throw new ScriptError(index + 1, `no ${separator} follows the command`)
   const input = lines
-    .slice(at + 1, from)
+    .slice(index + 1, from)
     .join('\n')
     .trim()
   const doubled = lines[from + 1] === separator
-  const { output, to } = doubled ? doubledOutput(lines, from + 2) : plainOutput(lines, from + 1)
+  const { output, to } = doubled ? readDelimitedOutput(lines, from + 2) : readPlainOutput(lines, from + 1)
   return {
-    line: at + 1,
+    line: index + 1,
     text,
     command: first?.key ?? '',
     args,
@@ -96,17 +96,17 @@ interface Output {
 }
 
 /** Reads output up to the first blank line. */
-function plainOutput(lines: readonly string[], start: number): Output {
+function readPlainOutput(lines: readonly string[], start: number): Output {
   let to = start
   while (to < lines.length && (lines[to] as string).trim() !== '') to++
   return { output: lines.slice(start, to), to }
 }
 
 /** Reads output up to the next doubled separator. A single separator is part of the output. */
-function doubledOutput(lines: readonly string[], start: number): Output {
-  for (let at = start; at + 1 < lines.length; at++) {
-    if (lines[at] === separator && lines[at + 1] === separator)
-      return { output: lines.slice(start, at), to: at + 2 }
+function readDelimitedOutput(lines: readonly string[], start: number): Output {
+  for (let index = start; index + 1 < lines.length; index++) {
+    if (lines[index] === separator && lines[index + 1] === separator)
+      return { output: lines.slice(start, index), to: index + 2 }
   }
   throw new ScriptError(start, `missing the closing doubled ${separator}`)
 }
@@ -140,15 +140,15 @@ function parseValues(rest: string, line: number): { values: readonly string[]; l
   const values: string[] = []
   let depth = 0
   let start = 1
-  for (let at = 0; at < rest.length; at++) {
-    const char = rest[at]
+  for (let index = 0; index < rest.length; index++) {
+    const char = rest[index]
     if (char === '(') depth++
     if (char === ')') depth--
     if (depth === 0 || (depth === 1 && char === ',')) {
-      values.push(rest.slice(start, at).trim())
-      start = at + 1
+      values.push(rest.slice(start, index).trim())
+      start = index + 1
     }
-    if (depth === 0) return { values: isEmpty(values) ? [] : values, length: at + 1 }
+    if (depth === 0) return { values: isEmpty(values) ? [] : values, length: index + 1 }
   }
   throw new ScriptError(line, `unclosed parenthesis in "${rest}"`)
 }

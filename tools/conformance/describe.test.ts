@@ -285,13 +285,13 @@ describe('configuration and progress', () => {
     )
   })
 
-  it('draws a quorum', () => {
-    const known = new Map([
+  it('draws the match indexes of a quorum as bars', () => {
+    const matchIndexes = new Map([
       [1, 7],
       [16, 123_456],
       [3, 7],
     ])
-    expect(describeQuorum(new Set([16, 1, 2, 3]), known)).toBe(
+    expect(describeQuorum(new Set([16, 1, 2, 3]), matchIndexes)).toBe(
       [
         '        idx',
         'x>        7    (id=1)',

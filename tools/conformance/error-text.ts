@@ -35,13 +35,13 @@ const byRule: Readonly<Record<ConfChangeRule, string>> = {
 export function errorText(error: unknown): string {
   if (error instanceof CommandError) return error.message
   if (error instanceof ConfChangeError) return byRule[error.rule]
-  const known =
+  const etcdMessage =
     error instanceof OptionsError
       ? byOption.get(error.option)
       : error instanceof RaftError
         ? byCode[error.code]
         : undefined
-  if (known !== undefined) return known
+  if (etcdMessage !== undefined) return etcdMessage
   // etcd/raft has no equivalent, so print the details for the diff.
   if (error instanceof RaftError) return `${error.code}: ${error.message}`
   return error instanceof Error ? (error.stack ?? error.message) : String(error)

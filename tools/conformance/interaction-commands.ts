@@ -23,7 +23,7 @@ export interface Extensions {
 const noExtensions: Extensions = { commands: new Map(), nodeOptions: new Map() }
 
 const commands: ReadonlyMap<string, Command> = new Map<string, Command>([
-  ['log-level', (cluster, args) => void cluster.output.setLevel(args.word(0, 'a level'))],
+  ['log-level', (cluster, args) => void cluster.output.setLevel(args.positional(0, 'a level'))],
   ['campaign', (cluster, args) => cluster.node(args.id()).raw.campaign()],
   ['propose', propose],
   ['propose-conf-change', proposeConfChange],
@@ -67,7 +67,7 @@ export function interactionHandler(
   const cluster = new Cluster(baseOptions)
   const all = new Map<string, Command>([
     ...commands,
-    ['add-nodes', (to, args) => addNodes(to, args, extensions.nodeOptions)],
+    ['add-nodes', (_cluster, args) => addNodes(cluster, args, extensions.nodeOptions)],
     ...extensions.commands,
   ])
   return ({ command, args, input }) => {
@@ -89,7 +89,7 @@ export function interactionHandler(
 function propose(cluster: Cluster, args: Args): void {
   const { raw } = cluster.node(args.id())
   if (args.all.length !== 2) throw new CommandError('expected one word to propose')
-  const data = new TextEncoder().encode(args.word(1, 'the data to propose'))
+  const data = new TextEncoder().encode(args.positional(1, 'the data to propose'))
   if (raw.propose(data).dropped !== undefined) throw new CommandError(proposalDropped)
 }
 
@@ -137,8 +137,8 @@ function tick(cluster: Cluster, id: NodeId, period: 'electionTick' | 'heartbeatT
 }
 
 function setElectionTimeout(cluster: Cluster, args: Args): void {
-  args.allow('timeout')
-  cluster.node(args.id()).raw.setRandomizedElectionTimeout(args.count('timeout'))
+  args.allowOptions('timeout')
+  cluster.node(args.id()).raw.setRandomizedElectionTimeout(args.uint('timeout'))
 }
 
 /** Runs `body` for each node in the arguments, with a header per node if there are several. */
@@ -149,7 +149,7 @@ function forEachNode(
   title: string,
   body: (cluster: Cluster, id: NodeId) => void,
 ): void {
-  args.allow()
+  args.allowOptions()
   const { ids } = args
   for (const id of ids) {
     if (ids.length === 1) body(cluster, id)
@@ -186,7 +186,7 @@ const messageTypes: ReadonlySet<string> = new Set([
 ])
 
 function deliver(cluster: Cluster, args: Args): void {
-  args.allow('drop', 'type')
+  args.allowOptions('drop', 'type')
   const type = args.option('type') ?? null
   if (type !== null && !messageTypes.has(type)) throw new CommandError(`unknown message type ${type}`)
   const recipients: Recipient[] = []
@@ -203,7 +203,7 @@ function deliver(cluster: Cluster, args: Args): void {
 }
 
 function stabilize(cluster: Cluster, args: Args): void {
-  args.allow('log-level')
+  args.allowOptions('log-level')
   const level = args.option('log-level')
   const restore = level === undefined ? null : cluster.output.setLevel(level)
   try {
@@ -243,12 +243,12 @@ function compact(cluster: Cluster, args: Args): void {
 }
 
 function transfer(cluster: Cluster, args: Args): void {
-  args.allow('from', 'to')
-  cluster.node(args.count('from')).raw.transferLeadership(cluster.node(args.count('to')).id)
+  args.allowOptions('from', 'to')
+  cluster.node(args.uint('from')).raw.transferLeadership(cluster.node(args.uint('to')).id)
 }
 
 function reportUnreachable(cluster: Cluster, args: Args): void {
-  if (args.words.length !== 2)
+  if (args.positionals.length !== 2)
     throw new CommandError(
       'must specify exactly two node indexes: node on which to report, and reported node',
     )
@@ -264,9 +264,9 @@ function sendSnapshot(cluster: Cluster, args: Args): void {
 }
 
 function reportSnapshot(cluster: Cluster, args: Args): void {
-  args.allow('from', 'to', 'status')
+  args.allowOptions('from', 'to', 'status')
   const status = args.option('status')
   if (status !== 'finish' && status !== 'failure')
     throw new CommandError('expected status=finish or status=failure')
-  cluster.node(args.count('from')).raw.reportSnapshot(args.count('to'), status)
+  cluster.node(args.uint('from')).raw.reportSnapshot(args.uint('to'), status)
 }

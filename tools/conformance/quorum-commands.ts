@@ -51,18 +51,18 @@ function committed({ incoming, outgoing, joint, responses }: QuorumInput): strin
   const index = joint ? jointIndex({ incoming, outgoing }, matchOf) : majorityIndex(incoming.map(matchOf))
   const swapped = jointIndex({ incoming: outgoing, outgoing: incoming }, matchOf)
   const description = describeQuorum(new Set([...incoming, ...outgoing]), responses)
-  return `${description}${symmetry(indexText(index), indexText(swapped))}${indexText(index)}`
+  return `${description}${describeAsymmetry(indexText(index), indexText(swapped))}${indexText(index)}`
 }
 
 function vote({ incoming, outgoing, joint, responses }: QuorumInput): string {
   const votes = new Map([...responses].map(([id, value]) => [id, value === 2]))
   const result = joint ? jointVote({ incoming, outgoing }, votes) : majorityVote(incoming, votes)
   const swapped = jointVote({ incoming: outgoing, outgoing: incoming }, votes)
-  return `${symmetry(voteTexts[result], voteTexts[swapped])}${voteTexts[result]}`
+  return `${describeAsymmetry(voteTexts[result], voteTexts[swapped])}${voteTexts[result]}`
 }
 
 /** Returns an extra output line, which fails the script, if swapping the two voter sets changes the result. */
-function symmetry(text: string, swapped: string): string {
+function describeAsymmetry(text: string, swapped: string): string {
   return text === swapped ? '' : `${swapped} <-- via symmetry\n`
 }
 
@@ -76,12 +76,12 @@ function parse({ command, args }: Case): QuorumInput {
   for (const { key } of args)
     if (!['cfg', 'cfgj', 'idx', 'votes'].includes(key)) throw new CommandError(`unknown arg ${key}`)
   const incoming = [...new Set(values('cfg').map(parseUint))]
-  const second = values('cfgj')
-  const outgoing = second.includes('zero') ? [] : [...new Set(second.map(parseUint))]
+  const outgoingArgs = values('cfgj')
+  const outgoing = outgoingArgs.includes('zero') ? [] : [...new Set(outgoingArgs.map(parseUint))]
   const inputs = command === 'vote' ? values('votes').map(parseVote) : values('idx').map(parseIndex)
   // Values belong to the voters in order of first appearance.
   const ids = [...new Set([...incoming, ...outgoing])]
-  if (ids.length !== inputs.length) throw mismatch(ids, inputs)
+  if (ids.length !== inputs.length) throw countMismatchError(ids, inputs)
   const responses = new Map<NodeId, number>()
   ids.forEach((id, i) => {
     if (inputs[i] !== undefined && inputs[i] !== 0) responses.set(id, inputs[i])
@@ -89,7 +89,7 @@ function parse({ command, args }: Case): QuorumInput {
   return { incoming, outgoing, joint: args.some(({ key }) => key === 'cfgj'), responses }
 }
 
-function mismatch(ids: readonly NodeId[], inputs: readonly number[]): CommandError {
+function countMismatchError(ids: readonly NodeId[], inputs: readonly number[]): CommandError {
   const voters = ids.toSorted((a, b) => a - b).map((id) => `${id}:{}`)
   return new CommandError(
     `error: mismatched input (explicit or _) for voters map[${voters.join(' ')}]: [${inputs.join(' ')}]`,

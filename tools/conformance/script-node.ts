@@ -122,8 +122,8 @@ export class ScriptNode {
     this.config = this.raw.status().confState
     this.appendWork = []
     this.applyWork = []
-    const kept = this.#history.findLastIndex(({ index }) => index <= from)
-    this.#history.length = Math.max(kept, 0) + 1
+    const lastKept = this.#history.findLastIndex(({ index }) => index <= from)
+    this.#history.length = Math.max(lastKept, 0) + 1
   }
 
   #observe(event: TraceEvent): void {

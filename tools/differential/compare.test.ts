@@ -72,12 +72,12 @@ describe('when etcd/raft stops early', () => {
   it('accepts any output except an internal error where etcd/raft panics', () => {
     const abort: Abort = { kind: 'panic', text: 'no' }
     expect(compare(script, etcdResult(['one'], abort), fakeHandler()).divergence).toBeNull()
-    const broken = compare(
+    const invariantFailure = compare(
       script,
       etcdResult(['one'], abort),
       fakeHandler({ two: 'ERR_INVARIANT: applied <= committed' }),
     )
-    expect(broken.divergence).toMatchObject({ expected: '(panics: no)' })
+    expect(invariantFailure.divergence).toMatchObject({ expected: '(panics: no)' })
     const thrown = compare(script, etcdResult(['one'], abort), fakeHandler({ two: 'TypeError: x\n    at y' }))
     expect(thrown.divergence).not.toBeNull()
   })
@@ -87,12 +87,12 @@ describe('when etcd/raft stops early', () => {
     expect(compare(script, etcdResult(['one'], abort), fakeHandler()).divergence).toMatchObject({
       expected: '(livelock)',
     })
-    const same = compare(
+    const bothLivelock = compare(
       script,
       etcdResult(['one'], abort),
       fakeHandler({ two: 'a\nthe cluster did not stabilize' }),
     )
-    expect(same.divergence).toBeNull()
+    expect(bothLivelock.divergence).toBeNull()
   })
 })
 
@@ -119,14 +119,17 @@ describe('invalid input', () => {
     [0, 'two leaders in one term'],
     [2, null],
     [-1, null],
-  ])('explains a divergence only if a second leader preceded it (command %d)', (secondLeaderAt, reason) => {
-    const result = compare(
-      script,
-      etcdResult(['one', 'x', 'three'], null, { ...coverage, secondLeaderAt }),
-      fakeHandler(),
-    )
-    expect(result.invalidInput).toBe(reason)
-  })
+  ])(
+    'attributes a divergence to a second leader only if that leader came first (secondLeaderAt %d)',
+    (secondLeaderAt, reason) => {
+      const result = compare(
+        script,
+        etcdResult(['one', 'x', 'three'], null, { ...coverage, secondLeaderAt }),
+        fakeHandler(),
+      )
+      expect(result.invalidInput).toBe(reason)
+    },
+  )
 
   it('recognizes a write that the rafttest storage lost', () => {
     const error = "can't apply snapshot and entries at the same time"

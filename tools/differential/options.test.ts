@@ -8,8 +8,8 @@ describe('readOptions', () => {
   })
 
   it('parses --scripts, --seed and --keep', () => {
-    const args = ['--scripts', '20', '--seed=7', '--keep', 'there']
-    expect(readOptions(args)).toEqual({ kind: 'run', scripts: 20, seed: 7, keep: 'there' })
+    const args = ['--scripts', '20', '--seed=7', '--keep', 'out']
+    expect(readOptions(args)).toEqual({ kind: 'run', scripts: 20, seed: 7, keep: 'out' })
   })
 
   it('parses --script-seed', () => {

@@ -14,7 +14,7 @@ beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
 afterEach(() => rmSync(dir, { recursive: true }))
 
 /** Starts a fake harness that runs `body` per request, with `line` and `respond()` in scope. */
-function reference(body: string): Reference {
+function fakeReference(body: string): Reference {
   const path = join(dir, 'reference.mjs')
   const lines = [
     `import { createInterface } from 'node:readline'`,
@@ -31,7 +31,7 @@ function script(text: string): Script {
 }
 
 it('resolves pipelined requests in order', async () => {
-  const client = reference(
+  const client = fakeReference(
     `console.log('--- noise'); respond([JSON.parse(line).folder, JSON.parse(line).script])`,
   )
   const results = await Promise.all([client.replay(script('a')), client.replay(script('b'))])
@@ -43,7 +43,7 @@ it('resolves pipelined requests in order', async () => {
 })
 
 it('restarts the process after the watchdog ends it', async () => {
-  const client = reference(
+  const client = fakeReference(
     `const ends = /livelock/.test(line); respond(['x'], ends); if (ends) process.exit(0)`,
   )
   const results = await Promise.all(['a', 'livelock', 'b', 'c'].map((text) => client.replay(script(text))))
@@ -52,10 +52,8 @@ it('restarts the process after the watchdog ends it', async () => {
 })
 
 it('rejects with the stderr output when the process exits unexpectedly', async () => {
-  const client = reference(`console.error('out of something'); process.exit(3)`)
-  await expect(client.replay(script('a'))).rejects.toThrow(
-    /ended in the middle of a script\nout of something/,
-  )
+  const client = fakeReference(`console.error('out of memory'); process.exit(3)`)
+  await expect(client.replay(script('a'))).rejects.toThrow(/ended in the middle of a script\nout of memory/)
 })
 
 it('exits with 2 when Go is not installed', () => {

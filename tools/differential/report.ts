@@ -17,7 +17,7 @@ interface Occurrences {
   readonly scriptSeed: number
 }
 
-/** The states for which the summary reports the share of scripts that reached them. */
+/** Coverage conditions. The summary reports the percentage of scripts that meet each one. */
 const coveragePoints = {
   'elected a leader': ({ leaders }) => leaders > 0,
   'elected several leaders': ({ leaders }) => leaders > 1,

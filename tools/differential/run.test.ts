@@ -14,7 +14,7 @@ beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
 afterEach(() => rmSync(dir, { recursive: true }))
 
 /** Creates an oracle that returns quorate's own output, modified by `alter`. */
-function oracle(alter: (command: string, output: string) => string = (_, output) => output): {
+function fakeOracle(alter: (command: string, output: string) => string = (_, output) => output): {
   replay(script: Script): Promise<ReferenceResult>
 } {
   return {
@@ -29,7 +29,7 @@ function oracle(alter: (command: string, output: string) => string = (_, output)
 }
 
 async function run(
-  source: ReturnType<typeof oracle>,
+  source: ReturnType<typeof fakeOracle>,
   keep: string | null = null,
 ): Promise<{ agree: boolean; printed: readonly string[] }> {
   const printed: string[] = []
@@ -38,15 +38,15 @@ async function run(
 }
 
 it('prints a summary when all scripts agree', async () => {
-  const { agree, printed } = await run(oracle())
+  const { agree, printed } = await run(fakeOracle())
   expect(agree).toBe(true)
   expect(printed).toContainEqual(expect.stringMatching(/^ +20 {2}compared to the end$/))
   expect(printed.at(-1)).toMatch(/^differential: 20 scripts .* of seed 3, 0 divergences/)
 })
 
 it('shrinks the first five divergences and lists the rest', async () => {
-  const wrong = oracle((command, output) => (command === 'raft-state' ? `${output}!` : output))
-  const { agree, printed } = await run(wrong)
+  const divergentOracle = fakeOracle((command, output) => (command === 'raft-state' ? `${output}!` : output))
+  const { agree, printed } = await run(divergentOracle)
   expect(agree).toBe(false)
   expect(
     printed.filter((line) => /^divergence in the script .* shrunk from \d+ commands to 1:$/.test(line)),
@@ -59,13 +59,13 @@ it('shrinks the first five divergences and lists the rest', async () => {
 
 it('does not count nondeterministic oracle output as a divergence', async () => {
   let calls = 0
-  const { agree, printed } = await run(oracle((_, output) => `${output}${calls++}`))
+  const { agree, printed } = await run(fakeOracle((_, output) => `${output}${calls++}`))
   expect(agree).toBe(true)
   expect(printed.join('\n')).toMatch(/20 {2}compared until etcd\/raft is nondeterministic/)
 })
 
 it('saves scripts in the datadriven format with --keep', async () => {
-  await run(oracle(), dir)
+  await run(fakeOracle(), dir)
   const files = readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((file) =>
     file.endsWith('.txt'),
   )
@@ -76,9 +76,9 @@ it('saves scripts in the datadriven format with --keep', async () => {
 })
 
 it("records the oracle's output and keeps comments", async () => {
-  await run(oracle(), dir)
+  await run(fakeOracle(), dir)
   await record(
-    oracle(() => 'INFO dropped\nnew'),
+    fakeOracle(() => 'INFO dropped\nnew'),
     dir,
     () => {},
   )
@@ -89,7 +89,7 @@ it("records the oracle's output and keeps comments", async () => {
 
 it('prints a single script with its output', async () => {
   const printed: string[] = []
-  expect(await runOne(oracle(), 3_000_004, (line) => printed.push(line))).toBe(true)
+  expect(await runOne(fakeOracle(), 3_000_004, (line) => printed.push(line))).toBe(true)
   expect(printed[0]).toMatch(/^# \w+, script seed 3000004/)
   expect(printed.at(-1)).toMatch(/^Both agree on (\d+) of \1 commands\.$/)
 })

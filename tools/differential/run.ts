@@ -38,17 +38,17 @@ export async function runMany(
   const stats = new RunStats()
   const start = performance.now()
   const seconds = (): number => (performance.now() - start) / 1000
-  const waiting: { seedOfScript: number; script: Script; result: Promise<ReferenceResult> }[] = []
+  const inFlight: { seedOfScript: number; script: Script; result: Promise<ReferenceResult> }[] = []
   for (let submitted = 0, done = 0; done < scripts; done++) {
-    for (; submitted < scripts && waiting.length < pipelineDepth; submitted++) {
+    for (; submitted < scripts && inFlight.length < pipelineDepth; submitted++) {
       const seedOfScript = scriptSeed(seed, submitted)
       const script = generate(seedOfScript)
       const result = oracle.replay(script)
       // Avoid an unhandled rejection. The error surfaces when the promise is awaited.
       result.catch(() => {})
-      waiting.push({ seedOfScript, script, result })
+      inFlight.push({ seedOfScript, script, result })
     }
-    const next = waiting.shift()
+    const next = inFlight.shift()
     if (next === undefined) break
     await checkScript(oracle, next.seedOfScript, next.script, await next.result, { stats, keep, print })
     if ((done + 1) % progressEvery === 0 && done + 1 < scripts)
@@ -68,7 +68,7 @@ async function checkScript(
   { stats, keep, print }: { readonly stats: RunStats; readonly keep: string | null; readonly print: Print },
 ): Promise<void> {
   const comparison = compare(script, result)
-  if (keep !== null) write(keep, seedOfScript, script, comparison)
+  if (keep !== null) saveScript(keep, seedOfScript, script, comparison)
   const diverged = comparison.divergence !== null && comparison.invalidInput === null
   if (diverged && !sameOutputs(result, await oracle.replay(script))) {
     stats.addPartial(seedOfScript, 'etcd/raft is nondeterministic')
@@ -77,7 +77,7 @@ async function checkScript(
   stats.add(seedOfScript, script.folder, result, comparison)
   if (!diverged) return
   if (stats.divergent.length > maxShrunk) return print(`divergence in the script with seed ${seedOfScript}`)
-  for (const line of await explain(oracle, seedOfScript, script)) print(line)
+  for (const line of await shrinkAndDescribe(oracle, seedOfScript, script)) print(line)
 }
 
 /** Compares one script and prints it with its output. Returns false if it diverged. */
@@ -95,7 +95,9 @@ export async function runOne(oracle: Oracle, seedOfScript: number, print: Print)
   if (divergence === null) return true
   if (invalidInput !== null) print(`The outputs differ after invalid input: ${invalidInput}.`)
   const report =
-    invalidInput === null ? await explain(oracle, seedOfScript, script) : describeDivergence(comparison)
+    invalidInput === null
+      ? await shrinkAndDescribe(oracle, seedOfScript, script)
+      : describeDivergence(comparison)
   for (const line of report) print(line)
   return invalidInput !== null
 }
@@ -119,14 +121,22 @@ export async function record(oracle: Oracle, dir: string, print: Print): Promise
 }
 
 /** Shrinks a divergent script and returns the lines of its report. */
-async function explain(oracle: Oracle, seedOfScript: number, script: Script): Promise<readonly string[]> {
-  const diverges = async (candidate: Script): Promise<Comparison | null> => {
+async function shrinkAndDescribe(
+  oracle: Oracle,
+  seedOfScript: number,
+  script: Script,
+): Promise<readonly string[]> {
+  const findDivergence = async (candidate: Script): Promise<Comparison | null> => {
     const result = await oracle.replay(candidate)
     const comparison = compare(candidate, result)
     return comparison.divergence !== null && comparison.invalidInput === null ? comparison : null
   }
-  const shrunk = await shrink(script, async (candidate) => (await diverges(candidate)) !== null, shrinkBudget)
-  const comparison = await diverges(shrunk)
+  const shrunk = await shrink(
+    script,
+    async (candidate) => (await findDivergence(candidate)) !== null,
+    shrinkBudget,
+  )
+  const comparison = await findDivergence(shrunk)
   const [from, to] = [commandsOf(script).length, commandsOf(shrunk).length]
   return [
     `divergence in the script with seed ${seedOfScript}, shrunk from ${from} commands to ${to}:`,
@@ -139,7 +149,7 @@ function sameOutputs(a: ReferenceResult, b: ReferenceResult): boolean {
 }
 
 /** Saves a script in the directory layout that `npm run conformance` reads. */
-function write(
+function saveScript(
   dir: string,
   seedOfScript: number,
   { folder }: Script,

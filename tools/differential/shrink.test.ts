@@ -15,15 +15,15 @@ function linesOf(candidate: Script): readonly string[] {
 }
 
 /** Creates a predicate that requires these commands in this order. */
-function has(...names: readonly string[]): (candidate: Script) => Promise<boolean> {
+function containsInOrder(...names: readonly string[]): (candidate: Script) => Promise<boolean> {
   return (candidate) => {
-    const left = [...names]
-    for (const each of commandsOf(candidate)) if (nameOf(each) === left[0]) left.shift()
-    return Promise.resolve(left.length === 0)
+    const remaining = [...names]
+    for (const next of commandsOf(candidate)) if (nameOf(next) === remaining[0]) remaining.shift()
+    return Promise.resolve(remaining.length === 0)
   }
 }
 
-const long = script(
+const longScript = script(
   'add-nodes 3 voters=(1,2,3) index=10 prevote=true inflight=2',
   'campaign 1',
   'stabilize 1 2 3 log-level=none',
@@ -35,7 +35,7 @@ const long = script(
 )
 
 it('removes every step that the failure does not need', async () => {
-  const shrunk = await shrink(long, has('campaign', 'deliver-msgs'), 1000)
+  const shrunk = await shrink(longScript, containsInOrder('campaign', 'deliver-msgs'), 1000)
   // The predicate ignores arguments, so they are removed too.
   expect(linesOf(shrunk)).toEqual(['campaign', 'deliver-msgs'])
 })
@@ -47,7 +47,7 @@ it('removes nodes, options, list elements and configuration changes', async () =
       /add-nodes \d.*prevote=true/.test(text) && /\bl?r\d/.test(text) && /drop/.test(text),
     )
   }
-  expect(linesOf(await shrink(long, reproduces, 1000))).toEqual([
+  expect(linesOf(await shrink(longScript, reproduces, 1000))).toEqual([
     'add-nodes 1 prevote=true',
     'propose-conf-change\nr1',
     'deliver-msgs drop=1',
@@ -55,18 +55,18 @@ it('removes nodes, options, list elements and configuration changes', async () =
 })
 
 it('returns a minimal script unchanged', async () => {
-  const size = sizeOf(long)
-  const shrunk = await shrink(long, (candidate) => Promise.resolve(sizeOf(candidate) >= size), 1000)
-  expect(shrunk).toEqual(long)
+  const size = sizeOf(longScript)
+  const shrunk = await shrink(longScript, (candidate) => Promise.resolve(sizeOf(candidate) >= size), 1000)
+  expect(shrunk).toEqual(longScript)
 })
 
 it('stops when the budget is spent', async () => {
   let tried = 0
-  const counting = (): Promise<boolean> => {
+  const neverReproduces = (): Promise<boolean> => {
     tried++
     return Promise.resolve(false)
   }
-  expect(await shrink(long, counting, 7)).toEqual(long)
+  expect(await shrink(longScript, neverReproduces, 7)).toEqual(longScript)
   expect(tried).toBe(7)
 })
 
@@ -75,8 +75,11 @@ it('keeps the commands of a step together', async () => {
     text,
     input: '',
   }))
-  const tied: Script = { folder: 'interaction', steps: [[timeout!, tick!], ...script('raft-state').steps] }
-  const shrunk = await shrink(tied, has('tick-election'), 1000)
+  const withTwoCommandStep: Script = {
+    folder: 'interaction',
+    steps: [[timeout!, tick!], ...script('raft-state').steps],
+  }
+  const shrunk = await shrink(withTwoCommandStep, containsInOrder('tick-election'), 1000)
   expect(commandsOf(shrunk).map(nameOf)).toEqual(['set-randomized-election-timeout', 'tick-election'])
 })
 

@@ -11,9 +11,10 @@ export type Predicate = (script: Script) => Promise<boolean>
  * @param budget - the maximum number of candidates to try
  */
 export async function shrink(script: Script, reproduces: Predicate, budget: number): Promise<Script> {
-  let left = budget
+  let remaining = budget
   // Once the budget is spent, every candidate is rejected, which ends the loop.
-  const tryCandidate: Predicate = (candidate) => (left-- > 0 ? reproduces(candidate) : Promise.resolve(false))
+  const tryCandidate: Predicate = (candidate) =>
+    remaining-- > 0 ? reproduces(candidate) : Promise.resolve(false)
   let best = script
   for (let before = Infinity; sizeOf(best) < before;) {
     before = sizeOf(best)
@@ -45,13 +46,13 @@ async function withoutSteps(script: Script, reproduces: Predicate): Promise<Scri
 /** Repeatedly replaces the script with the first smaller candidate that reproduces the failure. */
 async function shrinkGreedily(
   script: Script,
-  smaller: (from: Script) => Iterable<Script>,
+  candidatesOf: (from: Script) => Iterable<Script>,
   reproduces: Predicate,
 ): Promise<Script> {
   let best = script
   for (let found = true; found;) {
     found = false
-    for (const candidate of smaller(best)) {
+    for (const candidate of candidatesOf(best)) {
       if (!(await reproduces(candidate))) continue
       best = candidate
       found = true
@@ -70,14 +71,15 @@ function* withoutOneNode(script: Script): Iterable<Script> {
 }
 
 function* withSimplerCommand(script: Script): Iterable<Script> {
-  for (const [at, step] of script.steps.entries()) {
-    for (const candidate of smallerSteps(step)) yield { ...script, steps: script.steps.with(at, candidate) }
+  for (const [position, step] of script.steps.entries()) {
+    for (const candidate of smallerSteps(step))
+      yield { ...script, steps: script.steps.with(position, candidate) }
   }
 }
 
 function* smallerSteps(step: Step): Iterable<Step> {
-  for (const [at, command] of step.entries())
-    for (const candidate of smallerCommands(command)) yield step.with(at, candidate)
+  for (const [position, command] of step.entries())
+    for (const candidate of smallerCommands(command)) yield step.with(position, candidate)
 }
 
 /** Yields the command with one argument, list element or configuration change removed. */
@@ -85,10 +87,11 @@ function* smallerCommands(command: Command): Iterable<Command> {
   const name = nameOf(command)
   const args = argsOf(command)
   const withArgs = (next: readonly Arg[]): Command => ({ ...command, text: lineOf(name, next) })
-  for (const [at, { key, values }] of args.entries()) {
-    yield withArgs(args.toSpliced(at, 1))
+  for (const [position, { key, values }] of args.entries()) {
+    yield withArgs(args.toSpliced(position, 1))
     if (values === null || values.length < 2) continue
-    for (const i of values.keys()) yield withArgs(args.with(at, { key, values: values.toSpliced(i, 1) }))
+    for (const i of values.keys())
+      yield withArgs(args.with(position, { key, values: values.toSpliced(i, 1) }))
   }
   const changes = command.input.split(' ')
   if (changes.length < 2) return
@@ -104,20 +107,24 @@ const multiNodeCommands: ReadonlySet<string> = new Set([
   'stabilize',
 ])
 const twoNodeCommands: ReadonlySet<string> = new Set(['report-unreachable', 'send-snapshot'])
-const nodelessCommands: ReadonlySet<string> = new Set(['log-level', 'raft-state', 'transfer-leadership'])
+const commandsWithoutPositionalId: ReadonlySet<string> = new Set([
+  'log-level',
+  'raft-state',
+  'transfer-leadership',
+])
 /** Options whose values are node ids. */
 const nodeOptions: ReadonlySet<string> = new Set(['voters', 'learners', 'drop', 'from', 'to'])
 
 /** Removes node `id` from the script and decrements higher ids. Returns null if there is no such node. */
 export function withoutNode(script: Script, id: number): Script | null {
-  const owner = ownerOf(script, id)
-  if (owner === null) return null
+  const addNodesCommand = findAddNodes(script, id)
+  if (addNodesCommand === null) return null
   const steps = script.steps
     .map((step) => {
       const kept = step.flatMap((command) => {
-        const next = command === owner ? decrementNodeCount(command) : command
-        const left = next === null ? null : commandWithoutNode(next, id)
-        return left === null ? [] : [left]
+        const next = command === addNodesCommand ? decrementNodeCount(command) : command
+        const rewritten = next === null ? null : commandWithoutNode(next, id)
+        return rewritten === null ? [] : [rewritten]
       })
       // A step is removed as a whole.
       return kept.length === step.length ? kept : []
@@ -127,7 +134,7 @@ export function withoutNode(script: Script, id: number): Script | null {
 }
 
 /** Returns the `add-nodes` command that creates the node. */
-function ownerOf(script: Script, id: number): Command | null {
+function findAddNodes(script: Script, id: number): Command | null {
   let count = 0
   for (const command of commandsOf(script)) {
     if (nameOf(command) !== 'add-nodes') continue
@@ -148,9 +155,8 @@ function decrementNodeCount(command: Command): Command | null {
 function commandWithoutNode(command: Command, id: number): Command | null {
   const name = nameOf(command)
   const before = argsOf(command)
-  const args = before.flatMap((arg, at) => argWithoutNode(name, arg, at, id))
-  const isAboutNode = !nodelessCommands.has(name) && name !== 'add-nodes' && !multiNodeCommands.has(name)
-  if (isAboutNode && before[0]?.key === String(id)) return null
+  const args = before.flatMap((arg, position) => argWithoutNode(name, arg, position, id))
+  if (startsWithNodeId(name) && !multiNodeCommands.has(name) && before[0]?.key === String(id)) return null
   if ((name === 'transfer-leadership' || twoNodeCommands.has(name)) && args.length < before.length)
     return null
   // An empty list of nodes would mean all nodes.
@@ -161,11 +167,11 @@ function commandWithoutNode(command: Command, id: number): Command | null {
   return { text: lineOf(name, args), input }
 }
 
-function argWithoutNode(name: string, arg: Arg, at: number, id: number): readonly Arg[] {
+function argWithoutNode(name: string, arg: Arg, position: number, id: number): readonly Arg[] {
   const { key, values } = arg
   if (values === null) {
     const isNode =
-      multiNodeCommands.has(name) || twoNodeCommands.has(name) || (at === 0 && startsWithNodeId(name))
+      multiNodeCommands.has(name) || twoNodeCommands.has(name) || (position === 0 && startsWithNodeId(name))
     if (!isNode) return [arg]
     return key === String(id) ? [] : [{ key: renumber(key, id), values }]
   }
@@ -175,7 +181,7 @@ function argWithoutNode(name: string, arg: Arg, at: number, id: number): readonl
 }
 
 function startsWithNodeId(name: string): boolean {
-  return name !== 'add-nodes' && !nodelessCommands.has(name)
+  return name !== 'add-nodes' && !commandsWithoutPositionalId.has(name)
 }
 
 function renumber(text: string, id: number): string {

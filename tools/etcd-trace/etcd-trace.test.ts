@@ -25,7 +25,7 @@ const names: ReadonlySet<unknown> = new Set([
 
 type Fields = Readonly<Record<string, unknown>>
 const isId = (value: unknown): boolean => typeof value === 'string' && /^\d+$/.test(value)
-const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
+const isUint = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0
 const areIds = (value: unknown): boolean => Array.isArray(value) && value.every(isId)
 
 function traceOf(seed: number, ms: number): readonly string[] {
@@ -42,7 +42,7 @@ function validateEvent(event: Fields): string | null {
   const { term, vote, commit } = state as Fields
   if (Object.keys(rest).length > 0) return `unexpected fields: ${Object.keys(rest).join(' ')}`
   if (!names.has(name)) return 'name'
-  if (!isId(nid) || !isId(vote) || !isCount(term) || !isCount(commit) || !isCount(log)) return 'state'
+  if (!isId(nid) || !isId(vote) || !isUint(term) || !isUint(commit) || !isUint(log)) return 'state'
   if (!['StateFollower', 'StateCandidate', 'StateLeader'].includes(role as string)) return 'role'
   if (!Array.isArray(conf) || conf.length !== 2 || !conf.every(areIds)) return 'conf'
   if ((msg !== undefined) !== /^(Send|Receive)/.test(name as string)) return 'missing or unexpected msg'
@@ -51,11 +51,11 @@ function validateEvent(event: Fields): string | null {
 }
 
 function validateMessage(msg: Fields): string | null {
-  const counts = ['term', 'entries', 'logTerm', 'index', 'commit', 'rejectHint']
-  const wrong = counts.find((field) => !isCount(msg[field]))
-  if (wrong !== undefined) return wrong
+  const uintFields = ['term', 'entries', 'logTerm', 'index', 'commit', 'rejectHint']
+  const invalidField = uintFields.find((field) => !isUint(msg[field]))
+  if (invalidField !== undefined) return invalidField
   if (!['from', 'to', 'vote'].every((field) => isId(msg[field]))) return 'ids'
-  const fields = ['type', 'from', 'to', 'vote', 'reject', ...counts].sort()
+  const fields = ['type', 'from', 'to', 'vote', 'reject', ...uintFields].sort()
   return Object.keys(msg).sort().join() === fields.join() && typeof msg['reject'] === 'boolean'
     ? null
     : 'fields'
@@ -94,14 +94,16 @@ describe('an etcd trace', () => {
   test('has a send and a Ready before every receive', () => {
     for (const seed of seeds) {
       const inFlight = new Set<string>()
-      const waiting = new Map<string, string[]>()
+      const awaitingReady = new Map<string, string[]>()
       for (const { name, nid, msg } of eventsOf(traceOf(seed, 3_000)) as readonly {
         name: string
         nid: string
         msg?: { from: string }
       }[]) {
-        if (name === 'Ready') for (const message of waiting.get(nid)?.splice(0) ?? []) inFlight.add(message)
-        else if (name.startsWith('Send')) waiting.set(nid, [...(waiting.get(nid) ?? []), JSON.stringify(msg)])
+        if (name === 'Ready')
+          for (const message of awaitingReady.get(nid)?.splice(0) ?? []) inFlight.add(message)
+        else if (name.startsWith('Send'))
+          awaitingReady.set(nid, [...(awaitingReady.get(nid) ?? []), JSON.stringify(msg)])
         else if (name.startsWith('Receive')) expect(inFlight, `seed ${seed}`).toContain(JSON.stringify(msg))
       }
     }

@@ -38,26 +38,26 @@ interface SelfResponse {
 }
 
 class EtcdTrace implements Partial<Observer> {
-  readonly #lines: EventBuffer
+  readonly #buffer: EventBuffer
   readonly #nodes = new Map<NodeId, NodeState>()
   readonly #selfResponses = new Map<NodeId, SelfResponse[]>()
   /** The node that has sent or synced since its last Ready event. */
-  #ready: NodeId | null = null
+  #pendingReadyId: NodeId | null = null
   /** The sync that has just completed, whose self-responses are due. */
-  #written: { readonly id: NodeId; readonly lastIndex: LogIndex } | null = null
+  #completedSync: { readonly id: NodeId; readonly lastIndex: LogIndex } | null = null
   /** The message being handled. Its Receive event is deferred until it is clear that it is not ignored. */
   #current: { readonly id: NodeId; readonly message: Message; isEmitted: boolean } | null = null
   /** Responses that the specification cannot model. The trace treats them as lost. */
   readonly #omittedResponses = new Set<string>()
 
   constructor(clock: () => number, sink: LineSink) {
-    this.#lines = new EventBuffer(clock, sink)
+    this.#buffer = new EventBuffer(clock, sink)
   }
 
   /** Writes the remaining events at the end of the run. */
   end(): void {
     this.#flush()
-    this.#lines.end()
+    this.#buffer.end()
   }
 
   started(id: NodeId, disk: Disk, confState: ConfState, index: LogIndex): void {
@@ -88,12 +88,12 @@ class EtcdTrace implements Partial<Observer> {
   sent(id: NodeId, message: PeerMessage): void {
     const node = this.#nodes.get(id)
     if (node !== undefined && isModeled(message)) {
-      if (this.#ready !== id) this.#flushReady()
+      if (this.#pendingReadyId !== id) this.#flushReady()
       // Vote requests were already emitted when the campaign started.
       if (message.type === 'MsgApp' || message.type === 'MsgHeartbeat') this.#emitLeaderMessage(node, message)
       else if (message.type !== 'MsgVote')
         this.#emit(sendEventName(message), node, { msg: toEtcdMessage(message) })
-      this.#ready = id
+      this.#pendingReadyId = id
     }
   }
 
@@ -110,14 +110,11 @@ class EtcdTrace implements Partial<Observer> {
 
   synced(id: NodeId, disk: Disk): void {
     this.#flush()
-    this.#ready = id
-    this.#written = { id, lastIndex: disk.durable.lastIndex }
+    this.#pendingReadyId = id
+    this.#completedSync = { id, lastIndex: disk.durable.lastIndex }
   }
 
-  /**
-   * Emits the Receive event before the message changes any state, unless the specification cannot model
-   * it.
-   */
+  /** Emits the Receive event before the message changes any state. Skips messages that the specification cannot model. */
   #emitReceived(node: NodeState, event: TraceEvent | null): void {
     const current = this.#current
     if (current === null || current.id !== node.id || current.isEmitted) return
@@ -204,27 +201,27 @@ class EtcdTrace implements Partial<Observer> {
   }
 
   #flushReady(): void {
-    const node = this.#ready === null ? undefined : this.#nodes.get(this.#ready)
-    this.#ready = null
+    const node = this.#pendingReadyId === null ? undefined : this.#nodes.get(this.#pendingReadyId)
+    this.#pendingReadyId = null
     if (node !== undefined) this.#emit('Ready', node)
   }
 
   /** Delivers the self-responses that are now durable. Only the last acknowledgment matters. */
   #flushSelfResponses(): void {
-    const written = this.#written
-    this.#written = null
+    const written = this.#completedSync
+    this.#completedSync = null
     if (written === null) return
     const node = this.#nodes.get(written.id)
     const responses = this.#selfResponses.get(written.id)
     if (node === undefined || responses === undefined) return
-    const isDone = ({ index }: SelfResponse): boolean => index <= written.lastIndex
-    const done = responses.filter((item) => isDone(item) && item.msg.term === node.term)
+    const isDurable = ({ index }: SelfResponse): boolean => index <= written.lastIndex
+    const durable = responses.filter((item) => isDurable(item) && item.msg.term === node.term)
     this.#selfResponses.set(
       written.id,
-      responses.filter((item) => !isDone(item)),
+      responses.filter((item) => !isDurable(item)),
     )
-    const vote = done.findLast(({ type }) => type === 'MsgVoteResp')
-    const ack = done.findLast(({ type }) => type === 'MsgAppResp')
+    const vote = durable.findLast(({ type }) => type === 'MsgVoteResp')
+    const ack = durable.findLast(({ type }) => type === 'MsgAppResp')
     for (const item of [vote, ack])
       if (item !== undefined) this.#emit(receiveEventName(item), node, { msg: item.msg })
   }
@@ -236,21 +233,21 @@ class EtcdTrace implements Partial<Observer> {
   #emitLeaderMessage(node: NodeState, message: ModeledMessage): void {
     const msg = toEtcdMessage(message)
     const last = msg.index + msg.entries
-    const fits = ({ nid, role, state }: EtcdEvent, matches: Matches): boolean =>
+    const canFollow = ({ nid, role, state }: EtcdEvent, matchIndexes: MatchIndexes): boolean =>
       nid === msg.from &&
       role === 'StateLeader' &&
       state.term === msg.term &&
-      Math.min(state.commit, msg.type === 'MsgApp' ? last : (matches.get(msg.to) ?? 0)) === msg.commit
-    this.#lines.insertAfter(
+      Math.min(state.commit, msg.type === 'MsgApp' ? last : (matchIndexes.get(msg.to) ?? 0)) === msg.commit
+    this.#buffer.insertAfter(
       { name: sendEventName(message), nid: msg.from, ...node.fields, msg },
-      node.matches,
-      fits,
+      node.matchIndexes,
+      canFollow,
     )
   }
 
-  #emit(name: EtcdEventName, node: NodeState, more: Pick<EtcdEvent, 'msg' | 'prop'> = {}): void {
-    if (more.msg !== undefined && name.startsWith('Receive')) node.recordReceived(more.msg)
-    this.#lines.push({ name, nid: toEtcdId(node.id), ...node.fields, ...more }, node.matches)
+  #emit(name: EtcdEventName, node: NodeState, details: Pick<EtcdEvent, 'msg' | 'prop'> = {}): void {
+    if (details.msg !== undefined && name.startsWith('Receive')) node.recordReceived(details.msg)
+    this.#buffer.push({ name, nid: toEtcdId(node.id), ...node.fields, ...details }, node.matchIndexes)
   }
 }
 
@@ -259,8 +256,8 @@ function hasTerm(m: Message, term: number): boolean {
 }
 
 /**
- * Faults that the specification cannot model or that make a trace too long. It has one copy of each
- * message, no commit index that regresses in a crash, and no joint configurations.
+ * Faults that make a trace too long or that the specification cannot model. The specification has no duplicate
+ * messages, no commit index that regresses in a crash, and no joint configurations.
  */
 const unsupportedFaults: readonly FaultKind[] = [
   'duplicate',
@@ -319,7 +316,7 @@ export function recordEtcdTrace(config: SimConfig, ms: number): readonly string[
 }
 
 /**
- * The specification has no pre-candidate role. With term and vote unchanged, it is a follower
+ * The specification has no pre-candidate role. A pre-candidate keeps its term and vote, so it maps to a follower
  * (thesis §9.6).
  */
 const roles: Readonly<Record<RoleName, string>> = {
@@ -339,7 +336,7 @@ class NodeState {
   commit: LogIndex
   config: ConfState
   /** Replaced on every change, because buffered events keep references to it. */
-  matches: Matches = new Map()
+  matchIndexes: MatchIndexes = new Map()
 
   constructor(id: NodeId, disk: Disk, config: ConfState, applied: LogIndex) {
     const { hardState, snapshot } = disk.visible
@@ -370,10 +367,13 @@ class NodeState {
     }
   }
 
-  /** Updates `matches` from a received message. */
+  /** Updates `matchIndexes` from a received message. */
   recordReceived({ type, term, from, index, reject }: EtcdMessage): void {
     if (type !== 'MsgAppResp' || reject || term !== this.term || this.role !== 'leader') return
-    this.matches = new Map(this.matches).set(from, Math.max(index, this.matches.get(from) ?? 0))
+    this.matchIndexes = new Map(this.matchIndexes).set(
+      from,
+      Math.max(index, this.matchIndexes.get(from) ?? 0),
+    )
   }
 
   /** Applies a trace event. `snapshotTerm` comes from the MsgSnap being handled. */
@@ -384,7 +384,7 @@ class NodeState {
       this.vote = null
     } else if (type === 'roleChanged') {
       this.role = event.to
-      this.matches = new Map()
+      this.matchIndexes = new Map()
     }
     if (type === 'electionStarted' && !event.preVote) this.vote = this.id
     else if (type === 'voteGranted' && !event.preVote) this.vote = event.candidate
@@ -404,12 +404,12 @@ class NodeState {
 type LineSink = (line: string) => void
 
 /** A leader's match index for each follower. */
-type Matches = ReadonlyMap<string, LogIndex>
+type MatchIndexes = ReadonlyMap<string, LogIndex>
 
 interface BufferedEvent {
   readonly at: number
   readonly event: EtcdEvent
-  readonly matches: Matches
+  readonly matchIndexes: MatchIndexes
 }
 
 const bufferSize = 64
@@ -422,32 +422,39 @@ class EventBuffer {
   readonly #clock: () => number
   readonly #sink: LineSink
   readonly #buffered: BufferedEvent[] = []
-  #lines = firstTimestamp
+  #nextTimestamp = firstTimestamp
 
   constructor(clock: () => number, sink: LineSink) {
     this.#clock = clock
     this.#sink = sink
   }
 
-  push(event: EtcdEvent, matches: Matches): void {
-    this.#buffered.push({ at: this.#clock(), event, matches })
+  push(event: EtcdEvent, matchIndexes: MatchIndexes): void {
+    this.#buffered.push({ at: this.#clock(), event, matchIndexes })
     if (this.#buffered.length > bufferSize) this.#write(this.#buffered.shift() as BufferedEvent)
   }
 
-  /** Inserts an event after the last one that fits, copying that event's state. Appends it if none fits. */
+  /**
+   * Inserts an event after the last one that satisfies `canFollow`, copying that event's state. Appends it instead if
+   * its own state satisfies `canFollow`, or if no buffered event does.
+   */
   insertAfter(
     event: EtcdEvent,
-    matches: Matches,
-    fits: (item: EtcdEvent, matches: Matches) => boolean,
+    matchIndexes: MatchIndexes,
+    canFollow: (item: EtcdEvent, matchIndexes: MatchIndexes) => boolean,
   ): void {
-    const found = fits(event, matches)
+    const anchorIndex = canFollow(event, matchIndexes)
       ? -1
-      : this.#buffered.findLastIndex((item) => fits(item.event, item.matches))
-    if (found < 0) return this.push(event, matches)
-    const { at, event: anchor, matches: anchorMatches } = this.#buffered[found] as BufferedEvent
+      : this.#buffered.findLastIndex((item) => canFollow(item.event, item.matchIndexes))
+    if (anchorIndex < 0) return this.push(event, matchIndexes)
+    const {
+      at,
+      event: anchor,
+      matchIndexes: anchorMatchIndexes,
+    } = this.#buffered[anchorIndex] as BufferedEvent
     const { state, role, log, conf } = anchor
-    const inserted = { at, event: { ...event, state, role, log, conf }, matches: anchorMatches }
-    this.#buffered.splice(found + 1, 0, inserted)
+    const inserted = { at, event: { ...event, state, role, log, conf }, matchIndexes: anchorMatchIndexes }
+    this.#buffered.splice(anchorIndex + 1, 0, inserted)
   }
 
   end(): void {
@@ -455,6 +462,6 @@ class EventBuffer {
   }
 
   #write({ at, event }: BufferedEvent): void {
-    this.#sink(JSON.stringify({ level: 'debug', ts: this.#lines++, tag: 'trace', at, event }))
+    this.#sink(JSON.stringify({ level: 'debug', ts: this.#nextTimestamp++, tag: 'trace', at, event }))
   }
 }

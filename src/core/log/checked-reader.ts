@@ -33,7 +33,7 @@ export class CheckedReader implements LogReader {
       'hardState()',
       () => this.#storage.hardState(),
       (result) => {
-        const state = copyOf(result)
+        const state = copyHardState(result)
         const problem =
           (state === null ? null : validateHardState(state)) ??
           (hasRegressed(this.#hardState, state) ? 'it previously returned a newer state' : null)
@@ -77,8 +77,8 @@ export class CheckedReader implements LogReader {
       throw storageFailure(`term(${index})`, cause)
     }
     // Only index 0 has term 0.
-    const isTerm = isUint(term) && term > 0 === index > 0
-    if (!isTerm && !isMissing(term))
+    const isValidTerm = isUint(term) && (index > 0 ? term > 0 : term === 0)
+    if (!isValidTerm && !isMissing(term))
       throw invalidStorageResult(`term(${index})`, 'that is not a valid term', term)
     return term
   }
@@ -114,7 +114,7 @@ export class CheckedReader implements LogReader {
 }
 
 /** Copies a hard state. Non-objects pass through to validation. */
-function copyOf(state: HardState | null): HardState | null {
+function copyHardState(state: HardState | null): HardState | null {
   return isObject(state) ? { term: state.term, vote: state.vote, commit: state.commit } : state
 }
 

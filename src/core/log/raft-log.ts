@@ -137,14 +137,14 @@ export class RaftLog {
     const offset = this.unstable.offset
     if (lo >= offset) return this.unstable.slice(lo, hi, maxSize)
 
-    const cut = Math.min(hi, offset)
-    const stable = this.stored.entries(lo, cut, maxSize)
+    const stableHi = Math.min(hi, offset)
+    const stable = this.stored.entries(lo, stableHi, maxSize)
     if (stable === 'compacted') return stable
     if (stable === 'unavailable')
-      throw invalidStorageResult(`entries(${lo}, ${cut})`, 'those entries were written', stable)
+      throw invalidStorageResult(`entries(${lo}, ${stableHi})`, 'those entries were written', stable)
     this.#checkTerms(stable)
     // A short read means that maxSize was reached. Adding unstable entries would leave a gap.
-    if (hi <= offset || stable.length < cut - lo) return stable
+    if (hi <= offset || stable.length < stableHi - lo) return stable
     const entries = [...stable, ...this.unstable.slice(offset, hi, maxSize)]
     entries.length = countWithin(entries, maxSize)
     return entries
@@ -248,7 +248,7 @@ export class RaftLog {
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
     if (!this.hasNextCommitted(allowUnstable)) return emptyArray
     const hi = this.#maxAppliable(allowUnstable) + 1
-    const entries = this.#unapplied(this.#applying + 1, hi, this.#maxApplyingSize - this.#applyingSize)
+    const entries = this.#readUnapplied(this.#applying + 1, hi, this.#maxApplyingSize - this.#applyingSize)
     return allowUnstable ? entries : this.#upToBarrier(entries)
   }
 
@@ -302,14 +302,14 @@ export class RaftLog {
   /** Yields the configuration changes in `[lo, hi)`, which must not be compacted. */
   *confChanges(lo: LogIndex, hi: LogIndex): Generator<ConfChangeEntry, void> {
     for (let index = lo; index < hi;) {
-      const page = this.#unapplied(index, hi, pageSize)
+      const page = this.#readUnapplied(index, hi, pageSize)
       for (const entry of page) if (entry.type !== 'EntryNormal') yield entry
       index += page.length
     }
   }
 
   /** Reads unapplied entries, and throws if storage has compacted them. */
-  #unapplied(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] {
+  #readUnapplied(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] {
     const entries = this.unstable.cachedBatch(lo, hi, maxSize) ?? this.slice(lo, hi, maxSize)
     if (entries === 'compacted')
       throw invalidStorageResult(`entries(${lo}, ${hi})`, 'they are not applied yet', entries)
@@ -319,12 +319,15 @@ export class RaftLog {
   /** Checks the first and last of the stored `entries` against the terms that the log reports. */
   #checkTerms(entries: readonly Entry[]): void {
     const first = entries[0] as Entry
-    const end = entries[entries.length - 1] as Entry
+    const last = entries[entries.length - 1] as Entry
     const previousTerm = this.term(first.index - 1)
-    if (this.term(end.index) === end.term && (typeof previousTerm === 'string' || first.term >= previousTerm))
+    if (
+      this.term(last.index) === last.term &&
+      (typeof previousTerm === 'string' || first.term >= previousTerm)
+    )
       return
     throw invalidStorageResult(
-      `entries(${first.index}, ${end.index + 1})`,
+      `entries(${first.index}, ${last.index + 1})`,
       `their terms disagree with term()`,
       entries,
     )
@@ -335,8 +338,9 @@ export class RaftLog {
     const term = this.stored.term(last)
     if (typeof term === 'string') throw invalidStorageResult(`term(${last})`, 'its log ends there', term)
     const entries = last < first ? emptyArray : this.stored.entries(last, last + 1, 0)
-    const found = typeof entries === 'string' ? entries : (entries[0]?.term ?? term)
-    if (found !== term) throw invalidStorageResult(`term(${last})`, `entries() reports ${found}`, term)
+    const entryTerm = typeof entries === 'string' ? entries : (entries[0]?.term ?? term)
+    if (entryTerm !== term)
+      throw invalidStorageResult(`term(${last})`, `entries() reports ${entryTerm}`, term)
     return term
   }
 

@@ -7,9 +7,9 @@ import { type Raft, trace } from './state.ts'
 /** Advances the commit index to `index`, never backward. Returns whether it changed. */
 export function commitTo(raft: Raft, index: LogIndex): boolean {
   const from = raft.log.committed
-  const moved = raft.log.commitTo(index)
-  if (moved && raft.options.trace !== null) trace(raft, { type: 'committed', from, to: index })
-  return moved
+  const advanced = raft.log.commitTo(index)
+  if (advanced && raft.options.trace !== null) trace(raft, { type: 'committed', from, to: index })
+  return advanced
 }
 
 /**

@@ -46,7 +46,7 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
 }
 
 /**
- * Returns the sender if the message proves that it leads the message's term (§5.2), otherwise null. A snapshot without
+ * Returns the sender if the message proves that it is the leader of that term (§5.2), otherwise null. A snapshot without
  * a replication session proves nothing, because an application can send one from any node.
  */
 export function leaderImpliedBy(raft: Raft, m: PeerMessage): NodeId | null {

@@ -82,7 +82,7 @@ function switchConfig(raft: Raft, config: ConfState, fresh: ReadonlySet<number>)
 /** Updates the leader's state for a new configuration. */
 function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number>): void {
   const { config } = raft
-  // New members are probed from the end of the log. They start as active, so that they survive the next quorum check.
+  // New members are probed from the end of the log. They start as active, so that they cannot fail the next quorum check.
   leader.progress.reconfigure(config, fresh, Math.max(raft.log.lastIndex, 1), true)
   if (leader.transferee !== null && !isVoter(config, leader.transferee))
     abortTransfer(raft, leader, 'removed')

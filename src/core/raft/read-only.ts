@@ -68,10 +68,10 @@ export class ReadOnly {
 
   /**
    * Records the tick at which the current round was sent.
-   * @param horizon - rounds sent before this tick are too old for a lease and are discarded
+   * @param oldestTick - rounds sent before this tick are too old for a lease and are discarded
    */
-  recordSent(tick: number, horizon: number): void {
-    while ((this.#roundSentAt[0]?.tick ?? Infinity) < horizon) this.#roundSentAt.shift()
+  recordSent(tick: number, oldestTick: number): void {
+    while ((this.#roundSentAt[0]?.tick ?? Infinity) < oldestTick) this.#roundSentAt.shift()
     // There may be one round per read, so keep only the first of each tick.
     if (this.#roundSentAt.at(-1)?.tick !== tick) this.#roundSentAt.push({ round: this.#round, tick })
   }

@@ -20,7 +20,7 @@ export function maybeSendSnapshot(raft: Raft, progress: Progress): boolean {
   if (snapshot.index + 1 < raft.log.firstIndex)
     throw invalidStorageResult(
       'snapshot()',
-      `the snapshot ends at index ${snapshot.index}, but the log starts at ${raft.log.firstIndex}`,
+      `the snapshot ends at index ${snapshot.index} and the log starts at ${raft.log.firstIndex}`,
       snapshot,
     )
   // The receiver would apply the next configuration change to an empty configuration and could elect itself.

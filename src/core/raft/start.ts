@@ -78,7 +78,8 @@ function checkHardState(log: RaftLog, hardState: HardState | null): void {
  */
 function checkConfState(stored: StoredConfState): void {
   const { index, confState } = stored
-  if (index > 0 === confState.voters.length > 0) return
+  const hasVoters = confState.voters.length > 0
+  if (index > 0 ? hasVoters : !hasVoters) return
   const problem = index > 0 ? 'has no voters' : 'has voters that no snapshot records'
   throw invalidStorageResult('confState()', `the configuration at index ${index} ${problem}`, stored)
 }

@@ -28,13 +28,15 @@ it('renders scripts that parse back to the same commands', () => {
 })
 
 describe('generated scripts', () => {
-  it('cover every command', () => {
+  it('cover every command, and only one deliberately unknown command', () => {
     const used = new Set(
       all.map(({ folder, command }) =>
         folder === 'interaction' ? nameOf(command) : `${folder}: ${nameOf(command)}`,
       ),
     )
     expect(allCommands.filter((name) => !used.has(name))).toEqual([])
+    const unknown = [...used].filter((name) => !allCommands.includes(name))
+    expect(unknown.filter((name) => !name.endsWith('no-such-command'))).toEqual([])
   })
 
   it('cover every add-nodes option', () => {

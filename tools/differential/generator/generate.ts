@@ -47,11 +47,11 @@ function quorumStep(rng: Rng): Step {
     words.push(`cfgj=(${outgoing.join(',')})`)
   }
   // The script format omits empty lists.
-  const written = words.filter((word) => !word.endsWith('=()'))
+  const args = words.filter((word) => !word.endsWith('=()'))
   const isVote = rng.chance(50)
   const values = [...ids].map(() => (isVote ? rng.pick(['y', 'y', 'n', '_']) : randomIndex(rng)))
-  if (values.length > 0) written.push(`${isVote ? 'votes' : 'idx'}=(${values.join(',')})`)
-  return command([isVote ? 'vote' : 'committed', ...written].join(' '))
+  if (values.length > 0) args.push(`${isVote ? 'votes' : 'idx'}=(${values.join(',')})`)
+  return command([isVote ? 'vote' : 'committed', ...args].join(' '))
 }
 
 function randomVoters(rng: Rng, count: number): readonly number[] {
@@ -87,5 +87,5 @@ function confChangeStep(rng: Rng): Step {
 }
 
 function enterJointCommand(rng: Rng): string {
-  return rng.chance(50) ? `enter-enterJointCommand autoleave=${rng.pick(['true', 'false'])}` : 'enter-joint'
+  return rng.chance(50) ? `enter-joint autoleave=${rng.pick(['true', 'false'])}` : 'enter-joint'
 }

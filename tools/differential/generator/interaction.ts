@@ -7,7 +7,7 @@ import { command, type Step } from '../script.ts'
 import { addNode, setUp } from './setup-steps.ts'
 import {
   allIds,
-  anyNode,
+  pickNode,
   emptyModel,
   pickLikelyLeader,
   pickLikelyVoter,
@@ -35,9 +35,9 @@ const actions: readonly (readonly [weight: number, action: Action])[] = [
   [3, forgetLeader],
   [4, traffic.reportUnreachable],
   [4, traffic.reportSnapshot],
-  [5, traffic.observe],
+  [5, traffic.printState],
   [2, traffic.setLogLevel],
-  [1, quietly],
+  [1, withOutputSuppressed],
   [0.8, addNode],
   [0.7, invalidCommand],
 ]
@@ -74,8 +74,8 @@ function randomWeights(
       ]),
     action,
   ])
-  const threads = model.async ? 30 : 1
-  return [[threads, traffic.processThread], ...scaled]
+  const threadWeight = model.async ? 30 : 1
+  return [[threadWeight, traffic.processThread], ...scaled]
 }
 
 function maybeStabilize(rng: Rng, model: ClusterModel, stabilizePercent: number): readonly Step[] {
@@ -93,30 +93,30 @@ function elect(rng: Rng, model: ClusterModel): readonly Step[] {
 
 function transfer(rng: Rng, model: ClusterModel): readonly Step[] {
   const from = pickLikelyLeader(rng, model)
-  const to = Math.min(rng.chance(70) ? pickLikelyVoter(rng, model) : anyNode(rng, model), model.nodes)
+  const to = Math.min(rng.chance(70) ? pickLikelyVoter(rng, model) : pickNode(rng, model), model.nodes)
   if (from === model.leader) recordCampaign(model, to)
   return [command(`transfer-leadership from=${from} to=${to}`)]
 }
 
 function forgetLeader(rng: Rng, model: ClusterModel): readonly Step[] {
-  return [command(`forget-leader ${anyNode(rng, model)}`)]
+  return [command(`forget-leader ${pickNode(rng, model)}`)]
 }
 
 /** Runs a few commands with output suppressed. */
-function quietly(rng: Rng, model: ClusterModel): readonly Step[] {
+function withOutputSuppressed(rng: Rng, model: ClusterModel): readonly Step[] {
   const steps = [command('log-level none'), ...traffic.propose(rng, model), ...traffic.stabilize(rng, model)]
-  return [...steps, ...traffic.observe(rng, model), command(`log-level ${rng.pick(['info', 'debug'])}`)]
+  return [...steps, ...traffic.printState(rng, model), command(`log-level ${rng.pick(['info', 'debug'])}`)]
 }
 
 /** Generates an invalid command, to compare error messages. */
 function invalidCommand(rng: Rng, model: ClusterModel): readonly Step[] {
-  const id = anyNode(rng, model)
+  const id = pickNode(rng, model)
   return [
     rng.pick([
       command('no-such-command'),
       command('log-level loud'),
       command(`compact ${id} 0`),
-      command(`compact ${id} ${model.base}`),
+      command(`compact ${id} ${model.bootstrapIndex}`),
       command(`propose-conf-change ${id}`, 'x1'),
       command(`propose-conf-change ${id}`, 'v'),
       command(`propose-conf-change ${id} v1=true`, 'v1 v2'),

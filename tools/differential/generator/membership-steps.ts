@@ -14,9 +14,9 @@ export function changeMembership(rng: Rng, model: ClusterModel): readonly Step[]
   if (model.joint && rng.chance(60)) return leaveJoint(rng, model)
   const steps: Step[] = []
   // A new member may be started before the change, after it, or never.
-  const joins = rng.chance(35)
-  if (joins && nonMembers(model).length === 0) steps.push(...addNode(rng, model))
-  const changes = rng.chance(94) ? plausibleChanges(rng, model, joins) : anyChanges(rng)
+  const addsMember = rng.chance(35)
+  if (addsMember && nonMembers(model).length === 0) steps.push(...addNode(rng, model))
+  const changes = rng.chance(94) ? plausibleChanges(rng, model, addsMember) : anyChanges(rng)
   steps.push(propose(rng, model, changes))
   if (rng.chance(4)) steps.push(...addNode(rng, model))
   return steps
@@ -54,7 +54,7 @@ function propose(rng: Rng, model: ClusterModel, changes: readonly Change[]): Ste
 }
 
 /** Picks changes that fit the modeled configuration. Rarely removes the last voter, which makes etcd/raft panic. */
-function plausibleChanges(rng: Rng, model: ClusterModel, joins: boolean): readonly Change[] {
+function plausibleChanges(rng: Rng, model: ClusterModel, addsMember: boolean): readonly Change[] {
   const count = rng.weighted<number>([
     [65, 1],
     [22, 2],
@@ -64,7 +64,7 @@ function plausibleChanges(rng: Rng, model: ClusterModel, joins: boolean): readon
   const changes: Change[] = []
   let voters = model.voters.length
   for (let i = 0; i < count; i++) {
-    const change = plausibleChange(rng, model, joins && i === 0)
+    const change = plausibleChange(rng, model, addsMember && i === 0)
     const removesVoter = change[0] !== 'v' && model.voters.includes(change[1])
     if (removesVoter && voters <= 1 && rng.chance(98)) continue
     if (removesVoter) voters--
@@ -73,18 +73,18 @@ function plausibleChanges(rng: Rng, model: ClusterModel, joins: boolean): readon
   return changes.length > 0 ? changes : [['u', rng.int(1, model.nodes)]]
 }
 
-function plausibleChange(rng: Rng, model: ClusterModel, joins: boolean): Change {
-  const outside = nonMembers(model)
+function plausibleChange(rng: Rng, model: ClusterModel, addsMember: boolean): Change {
+  const candidates = nonMembers(model)
   const { voters, learners } = model
-  const newcomer = (): number => rng.pickOr(outside, rng.int(1, model.nodes + 1))
-  if (joins) return [rng.chance(65) ? 'v' : 'l', newcomer()]
+  const pickNonMember = (): number => rng.pickOr(candidates, rng.int(1, model.nodes + 1))
+  if (addsMember) return [rng.chance(65) ? 'v' : 'l', pickNonMember()]
   return rng.weighted<() => Change>([
-    [14, () => ['v', newcomer()]],
-    [12, () => ['l', newcomer()]],
+    [14, () => ['v', pickNonMember()]],
+    [12, () => ['l', pickNonMember()]],
     [20, () => ['r', rng.pickOr(voters, 1)]],
     [8, () => ['r', rng.pickOr(learners, 2)]],
     [14, () => ['l', rng.pickOr(voters, 1)]],
-    [18, () => ['v', rng.pickOr(learners, newcomer())]],
+    [18, () => ['v', rng.pickOr(learners, pickNonMember())]],
     [4, () => ['u', rng.pickOr(voters, 1)]],
     [6, () => ['r', model.leader ?? 1]],
     [4, () => ['v', rng.pickOr(voters, 1)]],

@@ -18,7 +18,7 @@ export interface ClusterModel {
   /** Whether a joint configuration has to be left explicitly. */
   joint: boolean
   /** The index of the bootstrap snapshot. */
-  base: number
+  bootstrapIndex: number
   /** Whether the cluster has stabilized since `leader` campaigned. */
   elected: boolean
   /** The number of entries appended since the cluster last stabilized. */
@@ -38,7 +38,7 @@ export function emptyModel(): ClusterModel {
     learners: [],
     leader: null,
     joint: false,
-    base: 0,
+    bootstrapIndex: 0,
     elected: false,
     uncommitted: 0,
     committed: 0,
@@ -50,25 +50,25 @@ export function allIds({ nodes }: ClusterModel): readonly number[] {
   return Array.from({ length: nodes }, (_, i) => i + 1)
 }
 
-export function anyNode(rng: Rng, model: ClusterModel): number {
+export function pickNode(rng: Rng, model: ClusterModel): number {
   return rng.int(1, model.nodes)
 }
 
 /** Picks the leader, or occasionally any node. */
 export function pickLikelyLeader(rng: Rng, model: ClusterModel): number {
-  return model.leader !== null && rng.chance(80) ? model.leader : anyNode(rng, model)
+  return model.leader !== null && rng.chance(80) ? model.leader : pickNode(rng, model)
 }
 
 /** Picks a voter, or occasionally any node. */
 export function pickLikelyVoter(rng: Rng, model: ClusterModel): number {
   const existing = model.voters.filter((id) => id <= model.nodes)
-  return rng.chance(96) ? rng.pickOr(existing, anyNode(rng, model)) : anyNode(rng, model)
+  return rng.chance(96) ? rng.pickOr(existing, pickNode(rng, model)) : pickNode(rng, model)
 }
 
 /** Picks a node other than the leader, or occasionally any node. */
 export function pickLikelyFollower(rng: Rng, model: ClusterModel): number {
   const others = allIds(model).filter((id) => id !== model.leader)
-  return rng.chance(90) ? rng.pickOr(others, anyNode(rng, model)) : anyNode(rng, model)
+  return rng.chance(90) ? rng.pickOr(others, pickNode(rng, model)) : pickNode(rng, model)
 }
 
 export function recordCampaign(model: ClusterModel, id: number): void {

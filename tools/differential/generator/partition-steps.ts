@@ -9,15 +9,15 @@ import { compact, propose, stabilizeAll, tickOnce } from './traffic-steps.ts'
 export function isolate(rng: Rng, model: ClusterModel): readonly Step[] {
   if (model.nodes < 2) return propose(rng, model)
   const isolated = rng.sample(allIds(model), rng.int(1, Math.ceil((model.nodes - 1) / 2)))
-  const rest = allIds(model).filter((id) => !isolated.includes(id))
+  const connected = allIds(model).filter((id) => !isolated.includes(id))
   const steps: Step[] = []
   for (let i = rng.int(1, 3); i > 0; i--) {
     steps.push(...propose(rng, model))
     for (let round = rng.int(1, 2); round > 0; round--)
-      steps.push(stabilizeOnly(rest), dropMessagesTo(isolated))
+      steps.push(stabilizeOnly(connected), dropMessagesTo(isolated))
   }
-  if (rng.chance(30)) steps.push(...timeOutFollowers(rng, model, isolated, rest))
-  if (rng.chance(40)) steps.push(...compactBeyond(rng, model, isolated))
+  if (rng.chance(30)) steps.push(...timeOutFollowers(rng, model, isolated, connected))
+  if (rng.chance(40)) steps.push(...compactMissedEntries(rng, model, isolated))
   return rng.chance(60) ? [...steps, ...heal(rng, model, [])] : steps
 }
 
@@ -26,22 +26,27 @@ function timeOutFollowers(
   rng: Rng,
   model: ClusterModel,
   isolated: readonly number[],
-  rest: readonly number[],
+  connected: readonly number[],
 ): readonly Step[] {
   const leader = pickLikelyLeader(rng, model)
   const steps: Step[] = []
   for (let i = rng.int(1, 2); i > 0; i--)
     steps.push(
       tickOnce('tick-election', leader, rng.int(3, 6)),
-      stabilizeOnly(rest),
+      stabilizeOnly(connected),
       dropMessagesTo(isolated),
     )
   if (rng.chance(60)) steps.push(...isolated.map((id) => command(`report-unreachable ${leader} ${id}`)))
-  return [...steps, ...compactBeyond(rng, model, isolated), ...propose(rng, model), stabilizeOnly(rest)]
+  return [
+    ...steps,
+    ...compactMissedEntries(rng, model, isolated),
+    ...propose(rng, model),
+    stabilizeOnly(connected),
+  ]
 }
 
 /** Compacts entries that the isolated nodes lack, so that they need a snapshot. */
-function compactBeyond(rng: Rng, model: ClusterModel, isolated: readonly number[]): readonly Step[] {
+function compactMissedEntries(rng: Rng, model: ClusterModel, isolated: readonly number[]): readonly Step[] {
   const { leader, elected, voters, committed, uncommitted } = model
   const connectedVoters = voters.filter((id) => id <= model.nodes && !isolated.includes(id))
   const hasQuorum =

@@ -18,7 +18,7 @@ export class Rng {
     return high <= low ? low : low + Math.floor(this.#random() * (high - low + 1))
   }
 
-  /** Returns true with the given probability. */
+  /** Returns true with a probability of `percent` in 100. */
   chance(percent: number): boolean {
     return this.#random() * 100 < percent
   }
@@ -28,10 +28,10 @@ export class Rng {
     return choices[this.int(0, choices.length - 1)] as T
   }
 
-  /** Picks an element, or returns `otherwise` if the list is empty. */
-  pickOr<T>(choices: readonly T[], otherwise: T): T {
+  /** Picks an element, or returns `fallback` if the list is empty. */
+  pickOr<T>(choices: readonly T[], fallback: T): T {
     const [first, ...rest] = choices
-    return first === undefined ? otherwise : this.pick([first, ...rest])
+    return first === undefined ? fallback : this.pick([first, ...rest])
   }
 
   /** Picks a choice with probability proportional to its weight. */

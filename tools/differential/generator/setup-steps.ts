@@ -21,18 +21,18 @@ export function setUp(rng: Rng, model: ClusterModel): readonly Step[] {
   ])
   // Occasionally start without any configuration.
   if (rng.chance(2)) return [addNodes(rng, model, count, [])]
-  const members = membersOf(rng, count)
+  const members = randomMembers(rng, count)
   const [first] = members.voters
   model.initialConfig = members
   model.voters = [...members.voters]
   model.learners = [...members.learners]
-  model.base = rng.weighted([
+  model.bootstrapIndex = rng.weighted([
     [30, 2],
     [30, 10],
     [20, rng.int(2, 20)],
     [2, 1_000_000],
   ])
-  model.committed = model.base
+  model.committed = model.bootstrapIndex
   const bootstrap = bootstrapOptions(rng, model)
   // Sometimes split the nodes into two sets with different options.
   if (first === undefined || rng.chance(85)) return [addNodes(rng, model, count, bootstrap)]
@@ -55,7 +55,7 @@ export function addNode(rng: Rng, model: ClusterModel): readonly Step[] {
   ]
 }
 
-function membersOf(rng: Rng, count: number): { voters: readonly number[]; learners: readonly number[] } {
+function randomMembers(rng: Rng, count: number): { voters: readonly number[]; learners: readonly number[] } {
   const all = Array.from({ length: count }, (_, i) => i + 1)
   if (rng.chance(60)) return { voters: all, learners: [] }
   // A subset of the nodes, sometimes with a voter that does not exist.
@@ -66,18 +66,18 @@ function membersOf(rng: Rng, count: number): { voters: readonly number[]; learne
   return { voters: [...voters, ...absent], learners }
 }
 
-function bootstrapOptions(rng: Rng, { initialConfig, base }: ClusterModel): readonly Option[] {
+function bootstrapOptions(rng: Rng, { initialConfig, bootstrapIndex }: ClusterModel): readonly Option[] {
   const { voters, learners } = initialConfig
   const options: Option[] = []
-  if (voters.length > 0) options.push(['voters', list(rng, voters)])
-  if (learners.length > 0) options.push(['learners', list(rng, learners)])
+  if (voters.length > 0) options.push(['voters', formatIds(rng, voters)])
+  if (learners.length > 0) options.push(['learners', formatIds(rng, learners)])
   // An index below 2 is invalid.
-  options.push(['index', String(rng.chance(99) ? base : rng.int(0, 1))])
+  options.push(['index', String(rng.chance(99) ? bootstrapIndex : rng.int(0, 1))])
   if (rng.chance(20)) options.push(['content', rng.pick(['s', 'state', 'a-longer-state-of-the-application'])])
   return options
 }
 
-function list(rng: Rng, ids: readonly number[]): string {
+function formatIds(rng: Rng, ids: readonly number[]): string {
   const order = rng.chance(90) ? ids : rng.shuffled(ids)
   return `(${order.join(rng.chance(90) ? ',' : ', ')})`
 }
@@ -85,30 +85,31 @@ function list(rng: Rng, ids: readonly number[]): string {
 function addNodes(rng: Rng, model: ClusterModel, count: number, bootstrap: readonly Option[]): Step {
   const options = [...bootstrap, ...randomOptions(rng, model)]
   const ordered = rng.chance(70) ? options : rng.shuffled(options)
-  const refused = options.some(
+  // An index below 2 and `read-only=sometimes` are deliberately invalid, and add no nodes.
+  const isInvalid = options.some(
     ([key, value]) => (key === 'index' && Number(value) <= 1) || value === 'sometimes',
   )
-  if (!refused) model.nodes += count
+  if (!isInvalid) model.nodes += count
   return command(['add-nodes', count, ...ordered.map(([key, value]) => `${key}=${value}`)].join(' '))
 }
 
 /** Picks a random subset of the node options. */
 function randomOptions(rng: Rng, model: ClusterModel): readonly Option[] {
   const options: Option[] = []
-  const flag = (key: string, percent: number): boolean => {
+  const maybeAddFlag = (key: string, percent: number): boolean => {
     if (!rng.chance(percent)) return false
     const value = rng.weighted(booleans)
     options.push([key, value])
     return /^[1tT]/.test(value)
   }
-  flag('prevote', 30)
-  const checksQuorum = flag('checkquorum', 30)
+  maybeAddFlag('prevote', 30)
+  const checksQuorum = maybeAddFlag('checkquorum', 30)
   // etcd/raft panics on lease-based reads without checkQuorum.
   if (rng.chance(12)) options.push(['read-only', checksQuorum && rng.chance(60) ? 'lease-based' : 'safe'])
   else if (rng.chance(0.3)) options.push(['read-only', 'sometimes'])
-  if (flag('async-storage-writes', 30)) model.async = true
-  flag('step-down-on-removal', 25)
-  flag('disable-conf-change-validation', 12)
+  if (maybeAddFlag('async-storage-writes', 30)) model.async = true
+  maybeAddFlag('step-down-on-removal', 25)
+  maybeAddFlag('disable-conf-change-validation', 12)
   if (rng.chance(25)) options.push(['inflight', String(rng.int(1, 5))])
   if (rng.chance(15)) options.push(['max-committed-size-per-ready', String(rng.int(0, 80))])
   if (rng.chance(30)) options.push(...messageLimits(rng))
@@ -134,6 +135,6 @@ const booleans: readonly [Weighted<string>, ...Weighted<string>[]] = [
 
 /** Returns the nodes that exist but are not in the configuration. */
 export function nonMembers(model: ClusterModel): readonly number[] {
-  const known = new Set([...model.voters, ...model.learners])
-  return allIds(model).filter((id) => !known.has(id))
+  const members = new Set([...model.voters, ...model.learners])
+  return allIds(model).filter((id) => !members.has(id))
 }

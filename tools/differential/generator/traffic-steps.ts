@@ -5,7 +5,7 @@ import { command, type Step } from '../script.ts'
 import {
   allIds,
   recordProposals,
-  anyNode,
+  pickNode,
   pickLikelyFollower,
   pickLikelyLeader,
   recordStabilized,
@@ -23,12 +23,12 @@ export function propose(rng: Rng, model: ClusterModel): readonly Step[] {
   ])
   return Array.from({ length: count }, () => {
     recordProposals(model, proposer, 1)
-    return command(`propose ${proposer} ${data(rng, model)}`)
+    return command(`propose ${proposer} ${nextPayload(rng, model)}`)
   })
 }
 
 /** Returns a unique payload of varying length, occasionally with characters that need escaping. */
-function data(rng: Rng, model: ClusterModel): string {
+function nextPayload(rng: Rng, model: ClusterModel): string {
   model.proposals++
   const plain = `p${model.proposals}`
   if (rng.chance(75)) return plain
@@ -40,7 +40,7 @@ function data(rng: Rng, model: ClusterModel): string {
 export function stabilize(rng: Rng, model: ClusterModel): readonly Step[] {
   const words = ['stabilize']
   if (rng.chance(60)) recordStabilized(model)
-  else words.push(...someIds(rng, model, true))
+  else words.push(...pickIds(rng, model, true))
   if (rng.chance(12))
     words.push(`log-level=${rng.pick(['none', 'NONE', 'debug', 'info', 'Warn', 'error', 'fatal'])}`)
   return [command(words.join(' '))]
@@ -52,12 +52,12 @@ export function stabilizeAll(model: ClusterModel): Step {
 }
 
 export function processReady(rng: Rng, model: ClusterModel): readonly Step[] {
-  return [command(['process-ready', ...someIds(rng, model, false)].join(' '))]
+  return [command(['process-ready', ...pickIds(rng, model, false)].join(' '))]
 }
 
 export function processThread(rng: Rng, model: ClusterModel): readonly Step[] {
   const thread = rng.pick(['append', 'append', 'apply'])
-  const ids = someIds(rng, model, false).join(' ')
+  const ids = pickIds(rng, model, false).join(' ')
   return Array.from({ length: rng.int(1, 2) }, () => command(`process-${thread}-thread ${ids}`))
 }
 
@@ -82,24 +82,24 @@ const types = [
 export function deliver(rng: Rng, model: ClusterModel): readonly Step[] {
   const words = ['deliver-msgs']
   const drops = rng.chance(25)
-  const recipients = drops && rng.chance(60) ? [] : someIds(rng, model, false)
+  const recipients = drops && rng.chance(60) ? [] : pickIds(rng, model, false)
   words.push(...recipients)
   if (rng.chance(20)) words.push(`type=${rng.pick(types)}`)
   if (drops) {
-    const lost = allIds(model).filter((id) => !recipients.includes(String(id)))
+    const droppable = allIds(model).filter((id) => !recipients.includes(String(id)))
     // Messages to a nonexistent node can be dropped, but not delivered.
-    if (rng.chance(10)) lost.push(model.nodes + 1)
-    const dropped = rng.sample(lost, rng.int(1, 3))
+    if (rng.chance(10)) droppable.push(model.nodes + 1)
+    const dropped = rng.sample(droppable, rng.int(1, 3))
     if (dropped.length > 0) words.push(`drop=(${dropped.join(',')})`)
   }
-  if (words.length === 1) words.push(String(anyNode(rng, model)))
+  if (words.length === 1) words.push(String(pickNode(rng, model)))
   return [command(words.join(' '))]
 }
 
 /** Advances the clock of one node. */
 export function tick(rng: Rng, model: ClusterModel): readonly Step[] {
   const isHeartbeat = rng.chance(60)
-  const id = isHeartbeat ? pickLikelyLeader(rng, model) : anyNode(rng, model)
+  const id = isHeartbeat ? pickLikelyLeader(rng, model) : pickNode(rng, model)
   const name = isHeartbeat ? 'tick-heartbeat' : 'tick-election'
   return Array.from({ length: rng.int(1, 3) }, () => {
     const timeout = rng.weighted([
@@ -122,11 +122,11 @@ export function tickOnce(name: string, id: number, timeout: number): Step {
 
 /** Compacts a prefix of the log that is probably applied. The Go harness skips the command if it is not. */
 export function compact(rng: Rng, model: ClusterModel): readonly Step[] {
-  const { base, committed } = model
-  const length = Math.floor((committed - base) * (rng.chance(4) ? 1 : rng.pick([0.3, 0.4, 0.5])))
-  if (length < 1) return observe(rng, model)
-  const id = rng.chance(80) ? pickLikelyLeader(rng, model) : anyNode(rng, model)
-  return [command(`compact ${id} ${base + rng.int(1, length)}`)]
+  const { bootstrapIndex, committed } = model
+  const length = Math.floor((committed - bootstrapIndex) * (rng.chance(4) ? 1 : rng.pick([0.3, 0.4, 0.5])))
+  if (length < 1) return printState(rng, model)
+  const id = rng.chance(80) ? pickLikelyLeader(rng, model) : pickNode(rng, model)
+  return [command(`compact ${id} ${bootstrapIndex + rng.int(1, length)}`)]
 }
 
 /** Sends a snapshot on behalf of the application. The Go harness skips the command unless the sender is a leader. */
@@ -152,11 +152,11 @@ export function reportSnapshot(rng: Rng, model: ClusterModel): readonly Step[] {
 }
 
 /** Prints part of the cluster's state. */
-export function observe(rng: Rng, model: ClusterModel): readonly Step[] {
+export function printState(rng: Rng, model: ClusterModel): readonly Step[] {
   return rng.weighted([
     [30, [command('raft-state')]],
     [40, [command(`status ${pickLikelyLeader(rng, model)}`)]],
-    [30, [command(`raft-log ${anyNode(rng, model)}`)]],
+    [30, [command(`raft-log ${pickNode(rng, model)}`)]],
   ])
 }
 
@@ -165,9 +165,9 @@ export function setLogLevel(rng: Rng): readonly Step[] {
 }
 
 /** Picks distinct node ids, usually in ascending order. */
-function someIds(rng: Rng, model: ClusterModel, several: boolean): readonly string[] {
+function pickIds(rng: Rng, model: ClusterModel, preferSeveral: boolean): readonly string[] {
   const ids = allIds(model)
-  const count = several || rng.chance(40) ? rng.int(1, ids.length) : 1
+  const count = preferSeveral || rng.chance(40) ? rng.int(1, ids.length) : 1
   const chosen = rng.sample(ids, count)
   return (rng.chance(85) ? chosen : rng.shuffled(chosen)).map(String)
 }

@@ -143,15 +143,15 @@ func (c *cluster) requireKnownNode(d *datadriven.TestData) {
 // takeContent removes the `content` option from add-nodes and returns it. rafttest defines the option, but its version
 // of datadriven cannot parse it. The value is the data of the bootstrap snapshot, which is never printed.
 func takeContent(d *datadriven.TestData) []byte {
-	at := slices.IndexFunc(d.CmdArgs, func(arg datadriven.CmdArg) bool { return arg.Key == "content" })
-	if d.Cmd != "add-nodes" || at < 0 {
+	i := slices.IndexFunc(d.CmdArgs, func(arg datadriven.CmdArg) bool { return arg.Key == "content" })
+	if d.Cmd != "add-nodes" || i < 0 {
 		return nil
 	}
 	if !d.HasArg("index") {
 		panic(stop{"invalid", "add-nodes with content and no index"})
 	}
-	content := []byte(strings.Join(d.CmdArgs[at].Vals, ","))
-	d.CmdArgs = slices.Delete(slices.Clone(d.CmdArgs), at, at+1)
+	content := []byte(strings.Join(d.CmdArgs[i].Vals, ","))
+	d.CmdArgs = slices.Delete(slices.Clone(d.CmdArgs), i, i+1)
 	return content
 }
 
@@ -163,7 +163,7 @@ var nodeOptions = map[string]func(config *raft.Config, value uint64){
 }
 
 // takeOptions removes nodeOptions from a command and returns functions that apply them.
-func takeOptions(d *datadriven.TestData) (taken []func(*raft.Config)) {
+func takeOptions(d *datadriven.TestData) (setters []func(*raft.Config)) {
 	d.CmdArgs = slices.DeleteFunc(slices.Clone(d.CmdArgs), func(arg datadriven.CmdArg) bool {
 		set, ok := nodeOptions[arg.Key]
 		if !ok || d.Cmd != "add-nodes" {
@@ -173,10 +173,10 @@ func takeOptions(d *datadriven.TestData) (taken []func(*raft.Config)) {
 		if err != nil {
 			panic(stop{"invalid", err.Error()})
 		}
-		taken = append(taken, func(config *raft.Config) { set(config, value) })
+		setters = append(setters, func(config *raft.Config) { set(config, value) })
 		return true
 	})
-	return taken
+	return setters
 }
 
 // watchNewNodes instruments the storage and logger of the nodes added since the previous call.
@@ -192,11 +192,11 @@ func (c *cluster) watchNewNodes(content []byte) {
 }
 
 // observeStatus runs whenever a node logs a message, which includes every change of role or term.
-func (c *cluster) observeStatus(status raft.BasicStatus, before uint64) {
+func (c *cluster) observeStatus(status raft.BasicStatus, previousTerm uint64) {
 	term := status.GetTerm()
-	if term < before {
+	if term < previousTerm {
 		// Raft forbids this, so the rest of the script is not worth comparing.
-		panic(stop{"regressed", fmt.Sprintf("node %d fell back from term %d to %d", status.ID, before, term)})
+		panic(stop{"regressed", fmt.Sprintf("node %d fell back from term %d to %d", status.ID, previousTerm, term)})
 	}
 	if status.RaftState != raft.StateLeader {
 		return
@@ -214,9 +214,9 @@ func (c *cluster) observeStatus(status raft.BasicStatus, before uint64) {
 func (c *cluster) observeNode(i int) {
 	node := &c.env.Nodes[i]
 	status := node.BasicStatus()
-	bootstrapped := node.History[0].GetMetadata().GetIndex()
-	if commit := status.HardState.GetCommit(); commit > bootstrapped {
-		c.reached.Committed = max(c.reached.Committed, commit-bootstrapped)
+	bootstrapIndex := node.History[0].GetMetadata().GetIndex()
+	if commit := status.HardState.GetCommit(); commit > bootstrapIndex {
+		c.reached.Committed = max(c.reached.Committed, commit-bootstrapIndex)
 	}
 	for ; c.seen[i] < len(node.History); c.seen[i]++ {
 		before := node.History[c.seen[i]-1].GetMetadata().GetConfState()

@@ -13,16 +13,16 @@ import (
 // maxInflight matches etcd/raft's own confchange tests.
 const maxInflight = 10
 
-// configuration handles confchange scripts, which change a configuration without a node.
-type configuration struct{ changer confchange.Changer }
+// confChangeHandler handles confchange scripts, which change a configuration without a node.
+type confChangeHandler struct{ changer confchange.Changer }
 
-func newConfiguration() *configuration {
-	return &configuration{confchange.Changer{Tracker: tracker.MakeProgressTracker(maxInflight, 0)}}
+func newConfChangeHandler() *confChangeHandler {
+	return &confChangeHandler{confchange.Changer{Tracker: tracker.MakeProgressTracker(maxInflight, 0)}}
 }
 
-func (c *configuration) coverage() *coverage { return nil }
+func (c *confChangeHandler) coverage() *coverage { return nil }
 
-func (c *configuration) handle(t *testing.T, d *datadriven.TestData) string {
+func (c *confChangeHandler) handle(t *testing.T, d *datadriven.TestData) string {
 	defer func() { c.changer.LastIndex++ }()
 	changes, err := raftpb.ConfChangesFromString(d.Input)
 	if err != nil {
@@ -36,7 +36,7 @@ func (c *configuration) handle(t *testing.T, d *datadriven.TestData) string {
 	return fmt.Sprintf("%s\n%s", config, progress)
 }
 
-func (c *configuration) change(
+func (c *confChangeHandler) change(
 	t *testing.T, d *datadriven.TestData, changes []*raftpb.ConfChangeSingle,
 ) (tracker.Config, tracker.ProgressMap, error) {
 	switch d.Cmd {

@@ -85,14 +85,14 @@ func (s countingStorage) ApplySnapshot(snapshot *raftpb.Snapshot) error {
 type statusLogger struct {
 	raft.Logger
 	node     *raft.RawNode
-	onStatus func(status raft.BasicStatus, before uint64)
+	onStatus func(status raft.BasicStatus, previousTerm uint64)
 	term     uint64
 }
 
-func (e *statusLogger) Infof(format string, args ...any) {
-	status := e.node.BasicStatus()
-	before := e.term
-	e.term = status.GetTerm()
-	e.onStatus(status, before)
-	e.Logger.Infof(format, args...)
+func (l *statusLogger) Infof(format string, args ...any) {
+	status := l.node.BasicStatus()
+	previousTerm := l.term
+	l.term = status.GetTerm()
+	l.onStatus(status, previousTerm)
+	l.Logger.Infof(format, args...)
 }

@@ -15,18 +15,18 @@ type quorumHandler struct{}
 func (quorumHandler) coverage() *coverage { return nil }
 
 func (quorumHandler) handle(t *testing.T, d *datadriven.TestData) string {
-	incoming, order := members(t, d, "cfg", nil)
-	outgoing, order := members(t, d, "cfgj", order)
+	incoming, order := parseVoters(t, d, "cfg", nil)
+	outgoing, order := parseVoters(t, d, "cfgj", order)
 	joint := quorum.JointConfig{incoming, outgoing}
-	if len(values(d, "idx"))+len(values(d, "votes")) != len(order) {
+	if len(argValues(d, "idx"))+len(argValues(d, "votes")) != len(order) {
 		panic(stop{"invalid", "expected one index or vote per voter"})
 	}
 	switch d.Cmd {
 	case "committed":
 		acked := ackedIndexes{}
-		for i, text := range values(d, "idx") {
+		for i, text := range argValues(d, "idx") {
 			if text != "_" {
-				acked[order[i]] = quorum.Index(number(t, text))
+				acked[order[i]] = quorum.Index(parseUint(t, text))
 			}
 		}
 		if d.HasArg("cfgj") {
@@ -35,7 +35,7 @@ func (quorumHandler) handle(t *testing.T, d *datadriven.TestData) string {
 		return fmt.Sprintf("%s%s\n", incoming.Describe(acked), incoming.CommittedIndex(acked))
 	case "vote":
 		votes := map[uint64]bool{}
-		for i, text := range values(d, "votes") {
+		for i, text := range argValues(d, "votes") {
 			if text != "_" {
 				votes[order[i]] = text == "y"
 			}
@@ -56,18 +56,18 @@ func (a ackedIndexes) AckedIndex(id uint64) (quorum.Index, bool) {
 	return index, ok
 }
 
-// members parses one voter set and appends the ids not seen before to order.
-func members(t *testing.T, d *datadriven.TestData, key string, order []uint64) (quorum.MajorityConfig, []uint64) {
+// parseVoters parses one voter set and appends the ids not seen before to order.
+func parseVoters(t *testing.T, d *datadriven.TestData, key string, order []uint64) (quorum.MajorityConfig, []uint64) {
 	voters := quorum.MajorityConfig{}
 	known := quorum.MajorityConfig{}
 	for _, id := range order {
 		known[id] = struct{}{}
 	}
-	for _, text := range values(d, key) {
+	for _, text := range argValues(d, key) {
 		if text == "zero" {
 			continue
 		}
-		id := number(t, text)
+		id := parseUint(t, text)
 		voters[id] = struct{}{}
 		if _, ok := known[id]; !ok {
 			known[id] = struct{}{}
@@ -77,7 +77,7 @@ func members(t *testing.T, d *datadriven.TestData, key string, order []uint64) (
 	return voters, order
 }
 
-func values(d *datadriven.TestData, key string) []string {
+func argValues(d *datadriven.TestData, key string) []string {
 	for _, arg := range d.CmdArgs {
 		if arg.Key == key {
 			return arg.Vals
@@ -86,7 +86,7 @@ func values(d *datadriven.TestData, key string) []string {
 	return nil
 }
 
-func number(t *testing.T, text string) uint64 {
+func parseUint(t *testing.T, text string) uint64 {
 	value, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func newHandler(folder string) handler {
 	case "quorum":
 		return quorumHandler{}
 	case "confchange":
-		return newConfiguration()
+		return newConfChangeHandler()
 	}
 	panic(fmt.Sprintf("no such folder: %s", folder))
 }

@@ -53,7 +53,7 @@ func single(t pb.ConfChangeType, node uint64) *pb.ConfChangeSingle {
 	return &pb.ConfChangeSingle{Type: t.Enum(), NodeId: u(node)}
 }
 
-func joint() *pb.ConfState {
+func jointConfState() *pb.ConfState {
 	return &pb.ConfState{
 		Voters:         []uint64{1, 2, 300},
 		VotersOutgoing: []uint64{1, 2, 3},
@@ -64,10 +64,10 @@ func joint() *pb.ConfState {
 }
 
 func snapshot(data []byte) *pb.Snapshot {
-	return &pb.Snapshot{Data: data, Metadata: &pb.SnapshotMetadata{ConfState: joint(), Index: u(1000), Term: u(4)}}
+	return &pb.Snapshot{Data: data, Metadata: &pb.SnapshotMetadata{ConfState: jointConfState(), Index: u(1000), Term: u(4)}}
 }
 
-func replace() *pb.ConfChangeV2 {
+func jointChange() *pb.ConfChangeV2 {
 	return v2(pb.ConfChangeTransitionJointExplicit, []byte("why"),
 		single(pb.ConfChangeAddNode, 4), single(pb.ConfChangeRemoveNode, 1),
 		single(pb.ConfChangeUpdateNode, 2), single(pb.ConfChangeAddLearnerNode, 300))
@@ -84,7 +84,7 @@ func cases() []goldenCase {
 		{"MsgApp", message(pb.MsgApp, &pb.Message{Index: u(300), LogTerm: u(4), Commit: u(299), Entries: []*pb.Entry{
 			normal(4, 301, nil), normal(4, 302, []byte{}), normal(5, 303, data),
 			change(5, 304, v1(pb.ConfChangeAddNode, 4, nil)), change(5, 305, v1(pb.ConfChangeRemoveNode, 4, []byte{})),
-			change(5, 306, v1(pb.ConfChangeUpdateNode, 0, data)), change(5, 307, replace()),
+			change(5, 306, v1(pb.ConfChangeUpdateNode, 0, data)), change(5, 307, jointChange()),
 			change(5, 308, v2(pb.ConfChangeTransitionJointImplicit, nil, single(pb.ConfChangeAddNode, 5))),
 			change(5, 309, v2(pb.ConfChangeTransitionAuto, nil)), change(5, 310, nil),
 		}})},
@@ -147,14 +147,14 @@ func stateCases() []goldenCase {
 	return []goldenCase{
 		{"an entry", normal(5, 303, []byte("x=1"))},
 		{"an entry without data", normal(5, 303, nil)},
-		{"an entry with a membership change", change(5, 304, replace())},
+		{"an entry with a membership change", change(5, 304, jointChange())},
 		{"a hard state", &pb.HardState{Term: u(5), Vote: u(2), Commit: u(300)}},
 		{"a hard state without a vote", &pb.HardState{Term: u(5), Vote: u(0), Commit: u(0)}},
-		{"a joint configuration", joint()},
+		{"a joint configuration", jointConfState()},
 		{"an empty configuration", &pb.ConfState{AutoLeave: new(false)}},
 		{"a snapshot", snapshot([]byte("x=1"))},
 		{"a change", v1(pb.ConfChangeUpdateNode, 300, []byte("why"))},
 		{"a change with an id", &pb.ConfChange{Id: u(77), Type: pb.ConfChangeRemoveNode.Enum(), NodeId: u(3)}},
-		{"several changes", replace()},
+		{"several changes", jointChange()},
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// perType is the number of distinct messages to record for each type.
-const perType = 6
+// maxPerType is the number of distinct messages to record for each type.
+const maxPerType = 6
 
 // cluster runs etcd/raft nodes and records their messages.
 type cluster struct {
@@ -163,11 +163,11 @@ func (c *cluster) handleReady(n *node) {
 // record keeps the first few messages of each type, and all with a conf change, a context or a rejection.
 func (c *cluster) record(m *pb.Message) {
 	t := m.GetType()
-	special := len(m.GetContext()) > 0 || m.GetReject()
+	alwaysRecord := len(m.GetContext()) > 0 || m.GetReject()
 	for _, e := range m.GetEntries() {
-		special = special || e.GetType() != pb.EntryNormal
+		alwaysRecord = alwaysRecord || e.GetType() != pb.EntryNormal
 	}
-	if key := marshal(m); !c.seen[key] && (special || c.counts[t] < perType) {
+	if key := marshal(m); !c.seen[key] && (alwaysRecord || c.counts[t] < maxPerType) {
 		c.seen[key] = true
 		c.counts[t]++
 		c.sent = append(c.sent, proto.Clone(m).(*pb.Message))

@@ -27,7 +27,7 @@ fn unhex(text: &str) -> Vec<u8> {
 }
 
 /// Returns the value of `key` in a JSON line whose strings contain no escapes.
-fn string_of<'a>(line: &'a str, key: &str) -> &'a str {
+fn json_string<'a>(line: &'a str, key: &str) -> &'a str {
     let start = line.find(&format!("\"{key}\":\"")).expect("key") + key.len() + 4;
     &line[start..start + line[start..].find('"').expect("quote")]
 }
@@ -36,11 +36,11 @@ fn string_of<'a>(line: &'a str, key: &str) -> &'a str {
 fn read() {
     for line in std::io::stdin().lock().lines() {
         let line = line.expect("a line");
-        let message = Message::parse_from_bytes(&unhex(string_of(&line, "hex"))).expect("a message");
+        let message = Message::parse_from_bytes(&unhex(json_string(&line, "hex"))).expect("a message");
         let changes: Vec<String> = message.get_entries().iter().map(describe).collect();
         println!(
             "{{\"name\":\"{}\",\"type\":\"{:?}\",\"changes\":\"{}\",\"priority\":\"{}\",\"commit\":\"{}@{}\",\"hex\":\"{}\"}}",
-            string_of(&line, "name"),
+            json_string(&line, "name"),
             message.get_msg_type(),
             changes.concat(),
             message.get_priority(),
@@ -60,7 +60,7 @@ fn describe(entry: &Entry) -> String {
     } else if entry.get_entry_type() == EntryType::EntryConfChangeV2 {
         let change = ConfChangeV2::parse_from_bytes(entry.get_data()).expect("changes");
         steps.push(format!("{:?}", change.get_transition()));
-        steps.extend(change.get_changes().iter().map(|one| format!("{:?} {}", one.get_change_type(), one.get_node_id())));
+        steps.extend(change.get_changes().iter().map(|single| format!("{:?} {}", single.get_change_type(), single.get_node_id())));
     } else {
         return String::new();
     }
