@@ -48,7 +48,7 @@ const rules = [
 ]
 
 export default {
-  forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
+  forbidden: rules.map((rule) => Object.assign(rule, { severity: 'error' })),
   options: {
     doNotFollow: { path: 'node_modules' },
     tsPreCompilationDeps: true,

@@ -86,15 +86,15 @@ function measure(cases: readonly CodecCase[], operation: 'encode' | 'decode'): T
 }
 
 function nsPerCall(action: () => unknown, cpuMicros: number): number {
-  const chunk = 200
+  const callsPerClockRead = 200
   // Refill the CPU caches after the previous codec's turn.
-  for (let i = 0; i < chunk; i++) sink.last = action()
+  for (let i = 0; i < callsPerClockRead; i++) sink.last = action()
   const start = process.cpuUsage()
   let calls = 0
   let elapsed = 0
   while (elapsed < cpuMicros) {
-    for (let i = 0; i < chunk; i++) sink.last = action()
-    calls += chunk
+    for (let i = 0; i < callsPerClockRead; i++) sink.last = action()
+    calls += callsPerClockRead
     const { user, system } = process.cpuUsage(start)
     elapsed = user + system
   }

@@ -76,12 +76,12 @@ function measure(options: ClusterOptions): CoreResult {
 }
 
 function measureRate(cluster: Cluster): number {
-  const chunk = 5_000
+  const entriesPerClockRead = 5_000
   const start = performance.now()
   const committedBefore = cluster.committed
   let seconds = 0
   while (seconds < secondsPerRun) {
-    cluster.run(chunk)
+    cluster.run(entriesPerClockRead)
     seconds = (performance.now() - start) / 1000
   }
   return (cluster.committed - committedBefore) / seconds

@@ -1,6 +1,6 @@
 /**
  * Compares the KV example with etcd: three processes each on loopback, with fsync, under the same load.
- * Rounds alternate between the two, so that background noise affects both. There is no target.
+ * Rounds alternate between the two, so that background noise affects both.
  */
 
 import type { Address } from '../examples/kv/address.ts'

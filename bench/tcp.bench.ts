@@ -26,12 +26,12 @@ interface TcpResult {
   readonly spreadPercent: number
 }
 
-interface Load {
+interface Workload {
   readonly message: 'heartbeat' | 'append 64 x 100'
   readonly inFlight: number
 }
 
-const loads: readonly Load[] = [
+const workloads: readonly Workload[] = [
   { message: 'heartbeat', inFlight: 1 },
   { message: 'heartbeat', inFlight: 64 },
   { message: 'heartbeat', inFlight: 1024 },
@@ -93,21 +93,21 @@ export const tcpBenchmark: Benchmark<TcpResult> = {
 }
 
 async function runSender(report: (result: TcpResult) => void): Promise<void> {
-  let acknowledged: (count: number) => void = () => {}
+  let ackListener: (count: number) => void = () => {}
   const sender = new TcpTransport({ cluster: 'bench', listen: { port: 0 }, peers: new Map(), codec })
   await sender.start(1, {
     ...defaultHandler,
-    receive: (message) => acknowledged('term' in message ? message.term : 0),
+    receive: (message) => ackListener('term' in message ? message.term : 0),
   })
   const child = fork(fileURLToPath(import.meta.url), ['tcp-receiver', String(sender.address?.port)])
   try {
     const port = await waitForPort(child)
     sender.setPeer(2, { host: '127.0.0.1', port })
     let total = 0
-    for (const load of loads) {
+    for (const workload of workloads) {
       const run = (): Promise<Run> =>
-        measure(sender, load, total, (next) => {
-          acknowledged = next
+        measure(sender, workload, total, (listener) => {
+          ackListener = listener
         })
       const results: Run[] = []
       for (let i = 0; i <= runs; i++) {
@@ -116,7 +116,7 @@ async function runSender(report: (result: TcpResult) => void): Promise<void> {
         // The first run is the warm-up.
         if (i > 0) results.push(result)
       }
-      report(summarize(load, results))
+      report(summarize(workload, results))
     }
   } finally {
     child.kill()
@@ -164,7 +164,7 @@ interface Run {
 /** Sends for `secondsPerRun`, then resolves when every message is acknowledged. */
 function measure(
   sender: TcpTransport,
-  { message, inFlight }: Load,
+  { message, inFlight }: Workload,
   previouslySent: number,
   onAcknowledged: (listener: (count: number) => void) => void,
 ): Promise<Run> {
@@ -190,7 +190,7 @@ function measure(
   })
 }
 
-function summarize({ message, inFlight }: Load, results: readonly Run[]): TcpResult {
+function summarize({ message, inFlight }: Workload, results: readonly Run[]): TcpResult {
   const rates = results.map(({ count, seconds }) => count / seconds)
   const rate = median(rates)
   const cpu = median(results.map(({ count, cpuMicros }) => cpuMicros / count))

@@ -92,13 +92,13 @@ export function openLmdb(path: string, mode: WriteMode): Store {
   const require = createRequire(join(process.cwd(), 'package.json'))
   const { open } = require('lmdb') as { open: (options: object) => Lmdb }
   const db = open({ path, encoding: 'binary', keyEncoding: 'uint32', overlappingSync: false })
-  const puts = (first: number) => (): void => {
+  const putBatch = (first: number) => (): void => {
     for (let index = first; index < first + entriesPerBatch; index++) db.put(index, payload)
   }
   return {
     name: 'lmdb',
     batch: (first) => {
-      const put = puts(first)
+      const put = putBatch(first)
       return mode === 'synchronous' ? () => db.transactionSync(put) : () => db.transaction(put)
     },
     close: () => db.close(),
@@ -117,7 +117,7 @@ interface Level {
 
 /** Opens LevelDB using the package installed in `folder`. */
 export async function openLevel(folder: string, path: string): Promise<Store> {
-  const { ClassicLevel } = load(folder, 'classic-level') as {
+  const { ClassicLevel } = requireFrom(folder, 'classic-level') as {
     ClassicLevel: new (path: string, options: object) => Level
   }
   const db = new ClassicLevel(path, { keyEncoding: 'view', valueEncoding: 'view' })
@@ -148,7 +148,7 @@ interface Sqlite {
 
 /** Opens SQLite in WAL mode with a sync per commit, using the package installed in `folder`. */
 export function openSqlite(folder: string, path: string): Store {
-  const Database = load(folder, 'better-sqlite3') as new (path: string) => Sqlite
+  const Database = requireFrom(folder, 'better-sqlite3') as new (path: string) => Sqlite
   const db = new Database(path)
   db.pragma('journal_mode = WAL')
   db.pragma('synchronous = FULL')
@@ -166,6 +166,6 @@ export function openSqlite(folder: string, path: string): Store {
   }
 }
 
-function load(folder: string, name: string): unknown {
+function requireFrom(folder: string, name: string): unknown {
   return createRequire(join(folder, 'package.json'))(name)
 }

@@ -1,6 +1,7 @@
 /**
  * Compares durable appends to WalStorage with a preallocated raw file, lmdb, classic-level and better-sqlite3.
- * The stores alternate every few batches because disk latency drifts. Also measures the time to open a log.
+ * Each turn produces one sample per store. Within a turn, the stores alternate every few batches because disk
+ * latency drifts. Also measures the time to open a log.
  */
 
 import fs from 'node:fs'
@@ -169,7 +170,7 @@ class Writer {
   readonly name: string
   readonly rates: number[] = []
   readonly #store: Store
-  #next = 1
+  #nextIndex = 1
 
   constructor(store: Store) {
     this.name = store.name
@@ -178,12 +179,12 @@ class Writer {
 
   /** Writes one batch and returns the elapsed milliseconds. */
   async write(): Promise<number> {
-    const write = this.#store.batch(this.#next)
+    const write = this.#store.batch(this.#nextIndex)
     const start = performance.now()
     const written = write()
     if (written !== undefined) await written
     const time = performance.now() - start
-    this.#next += entriesPerBatch
+    this.#nextIndex += entriesPerBatch
     return time
   }
 }
@@ -194,7 +195,7 @@ async function runTurn(writers: readonly Writer[]): Promise<number[]> {
   for (let written = 0; written < batchesPerTurn; written += consecutiveBatches)
     for (const [index, writer] of writers.entries())
       for (let i = 0; i < consecutiveBatches; i++) times[index]?.push(await writer.write())
-  return times.map((list) => 1000 / median(list))
+  return times.map((latencies) => 1000 / median(latencies))
 }
 
 async function benchOpen(directory: string): Promise<OpenResult> {

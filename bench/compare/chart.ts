@@ -62,7 +62,7 @@ export function renderChart(results: readonly RecordedResult[]): string {
     `<rect class="page" width="${width}" height="${height}"/>`,
     `<text class="strong" x="${area.left}" y="28">Committed entries per CPU second</text>`,
     `<text class="muted" x="${area.left}" y="48">3 nodes in one thread, 100-byte entries, logarithmic scale</text>`,
-    ...y.lines.map(
+    ...y.gridLines.map(
       (value) =>
         `<line class="grid" x1="${area.left}" x2="${area.right - 44}" y1="${y.at(value)}" y2="${y.at(value)}"/>` +
         `<text class="muted" text-anchor="end" x="${area.left - 8}" y="${y.at(value) + 4}">${formatRate(value)}</text>`,
@@ -90,13 +90,13 @@ function drawLine(
     isDashed,
   }: { readonly implementation: string; readonly colorClass: string; readonly isDashed: boolean },
   positions: readonly (readonly [number, number])[],
-  label: number,
+  labelY: number,
 ): string {
   const dots = positions.map(([cx, cy]) => `<circle class="dot" cx="${cx}" cy="${cy}" r="3.5"/>`)
   return `<g class="${colorClass}">
 <polyline class="line${isDashed ? ' dashed' : ''}" points="${positions.map((position) => position.join(',')).join(' ')}"/>
 ${dots.join('\n')}
-<text class="name" x="${area.right - 36}" y="${label + 4}">${implementation}</text>
+<text class="name" x="${area.right - 36}" y="${labelY + 4}">${implementation}</text>
 </g>`
 }
 
@@ -117,13 +117,13 @@ export function parseResults(text: string): readonly RecordedResult[] {
 }
 
 /** Returns a logarithmic scale that covers the range, with grid lines at 1, 2 and 5 times each power of ten. */
-function logScale(min: number, max: number): { at(value: number): number; lines: readonly number[] } {
+function logScale(min: number, max: number): { at(value: number): number; gridLines: readonly number[] } {
   const steps = Array.from({ length: 40 }, (_, i) => ([1, 2, 5][i % 3] ?? 1) * 10 ** Math.floor(i / 3))
   const [low, high] = [steps.findLast((step) => step <= min) ?? 1, steps.find((step) => step >= max) ?? max]
   const scale = (area.bottom - area.top) / Math.log(high / low)
   return {
     at: (value) => Math.round((area.bottom - Math.log(value / low) * scale) * 10) / 10,
-    lines: steps.filter((step) => step >= low && step <= high),
+    gridLines: steps.filter((step) => step >= low && step <= high),
   }
 }
 

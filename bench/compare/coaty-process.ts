@@ -25,14 +25,14 @@ const useStrings = flags.includes('--strings')
 const coaty = loadCoaty(folder)
 
 class CoatyCluster implements WorkerCluster {
-  readonly #load: Workload
+  readonly #workload: Workload
   readonly #members: readonly Member[]
   readonly #leader: Member
   #proposed = 0
 
-  constructor(load: Workload) {
-    this.#load = load
-    const voters = Array.from({ length: load.nodes }, (_, i) => String(i + 1))
+  constructor(workload: Workload) {
+    this.#workload = workload
+    const voters = Array.from({ length: workload.nodes }, (_, i) => String(i + 1))
     this.#members = voters.map((id) => createMember(id, voters))
     this.#leader = this.#members[0] as Member
     throwIfError(this.#leader.raw.campaign())
@@ -51,8 +51,8 @@ class CoatyCluster implements WorkerCluster {
   run(entries: number): void {
     const goal = this.committed + entries
     while (this.committed < goal) {
-      while (this.#proposed - this.committed < this.#load.inFlight) {
-        throwIfError(this.#leader.raw.propose(createPayload(this.#load.payloadBytes, this.#proposed)))
+      while (this.#proposed - this.committed < this.#workload.inFlight) {
+        throwIfError(this.#leader.raw.propose(createPayload(this.#workload.payloadBytes, this.#proposed)))
         this.#proposed++
       }
       this.#round()
@@ -65,7 +65,7 @@ class CoatyCluster implements WorkerCluster {
 
   /** Handles one Ready per node, then delivers the messages. */
   #round(): void {
-    for (const member of this.#members) if (member.raw.hasReady()) this.#handle(member, member.raw.ready())
+    for (const member of this.#members) if (member.raw.hasReady()) this.#handleReady(member, member.raw.ready())
     for (const member of this.#members) {
       const { inbox } = member
       if (inbox.length === 0) continue
@@ -74,7 +74,7 @@ class CoatyCluster implements WorkerCluster {
     }
   }
 
-  #handle(member: Member, ready: CoatyReady): void {
+  #handleReady(member: Member, ready: CoatyReady): void {
     const { raw, storage, machine } = member
     if (!ready.hardState.isEmptyHardState()) throwIfError(storage.SetHardState(ready.hardState))
     throwIfError(storage.Append(ready.entries))
@@ -93,7 +93,7 @@ class CoatyCluster implements WorkerCluster {
   #compact({ storage, index }: Member): void {
     const [first, failure] = storage.FirstIndex()
     throwIfError(failure)
-    if (index < first + this.#load.compactEvery) return
+    if (index < first + this.#workload.compactEvery) return
     throwIfError(storage.CreateSnapshot(index, null, null)[1])
     throwIfError(storage.Compact(index))
   }
@@ -121,6 +121,6 @@ function createPayload(size: number, sequence: number): Payload {
 
 await serve({
   version: coaty.version,
-  createCluster: (load) => new CoatyCluster(load),
+  createCluster: (workload) => new CoatyCluster(workload),
   newPayload: createPayload,
 })

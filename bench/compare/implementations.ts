@@ -17,15 +17,15 @@ const allocationFlags = ['--expose-gc', '--max-semi-space-size=256', '--min-semi
 
 /**
  * Returns the libraries, starting with quorate, the baseline.
- * @param scripts - folder containing the bundled JavaScript workers
+ * @param scriptFolder - folder containing the bundled JavaScript workers
  */
-export function implementations(scripts: string): readonly Implementation[] {
-  return [quorate(scripts), etcd, raftRs, coaty(scripts)]
+export function implementations(scriptFolder: string): readonly Implementation[] {
+  return [quorate(scriptFolder), etcd, raftRs, coaty(scriptFolder)]
 }
 
-function quorate(scripts: string): Implementation {
+function quorate(scriptFolder: string): Implementation {
   const variant = (name: string, ...flags: readonly string[]): Variant =>
-    nodeVariant(name, join(scripts, 'quorate-process.mjs'), flags)
+    nodeVariant(name, join(scriptFolder, 'quorate-process.mjs'), flags)
   return {
     name: 'quorate',
     prepare: () =>
@@ -82,12 +82,12 @@ const raftRs: Implementation = {
   },
 }
 
-function coaty(scripts: string): Implementation {
+function coaty(scriptFolder: string): Implementation {
   return {
     name: 'coaty',
     prepare: async (progress) => {
       const folder = await installPackages('coaty', 'bench/compare/coaty', progress)
-      const script = join(scripts, 'coaty-process.mjs')
+      const script = join(scriptFolder, 'coaty-process.mjs')
       return [
         nodeVariant('coaty', script, [folder]),
         nodeVariant('coaty, string payloads', script, [folder, '--strings']),

@@ -58,13 +58,13 @@ export function validateLoaded(line: string, nodes: number): void {
 }
 
 /** @param appliedBefore - entries applied before this turn */
-export function parseTurn(line: string, appliedBefore: number, load: Workload): Turn {
+export function parseTurn(line: string, appliedBefore: number, workload: Workload): Turn {
   const response = parseObject(line)
   const turn = {
     entries: positiveNumber(response, 'entries', line),
     wallMicros: positiveNumber(response, 'wallMicros', line),
     cpuMicros: positiveNumber(response, 'cpuMicros', line),
-    ...parseApplied(response, line, load),
+    ...parseApplied(response, line, workload),
   }
   if (turn.applied[0] !== appliedBefore + turn.entries)
     throw new WorkerError(
@@ -73,11 +73,11 @@ export function parseTurn(line: string, appliedBefore: number, load: Workload): 
   return turn
 }
 
-export function parseAllocation(line: string, load: Workload): Allocation {
+export function parseAllocation(line: string, workload: Workload): Allocation {
   const response = parseObject(line)
   return {
     bytesPerEntry: positiveNumber(response, 'bytesPerEntry', line),
-    ...parseApplied(response, line, load),
+    ...parseApplied(response, line, workload),
   }
 }
 

@@ -9,15 +9,15 @@ import { type WorkerCluster, serve } from './serve.ts'
 const coalesceAppends = !process.argv.includes('--no-coalescing')
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { readonly version: string }
 
-function createCluster(load: Workload): WorkerCluster {
-  const machines = Array.from({ length: load.nodes }, () => new StateMachine())
+function createCluster(workload: Workload): WorkerCluster {
+  const machines = Array.from({ length: workload.nodes }, () => new StateMachine())
   const application = {
-    payload: (sequence: number) => newPayload(load.payloadBytes, sequence),
+    payload: (sequence: number) => newPayload(workload.payloadBytes, sequence),
     apply: (node: number, data: Uint8Array) => {
       machines[node - 1]?.apply(data)
     },
   }
-  const cluster = new Cluster({ ...load, coalesceAppends, application })
+  const cluster = new Cluster({ ...workload, coalesceAppends, application })
   return {
     machines,
     get committed() {

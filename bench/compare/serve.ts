@@ -18,12 +18,11 @@ export interface WorkerCluster {
 
 interface Adapter {
   readonly version: string
-  createCluster(load: Workload): WorkerCluster
+  createCluster(workload: Workload): WorkerCluster
   newPayload(size: number, sequence: number): unknown
 }
 
-/** Entries to commit between clock reads. */
-const chunk = 500
+const entriesPerClockRead = 500
 
 /** Serves requests until stdin closes. */
 export async function serve(adapter: Adapter): Promise<void> {
@@ -32,15 +31,15 @@ export async function serve(adapter: Adapter): Promise<void> {
   let size = 0
   for await (const line of createInterface({ input: process.stdin })) {
     const [command, ...args] = line.split(' ')
-    const [first = 0, inFlight = 0, payloadBytes = 0, compactEvery = 0] = args.map(Number)
+    const [firstArg = 0, inFlight = 0, payloadBytes = 0, compactEvery = 0] = args.map(Number)
     if (command === 'load') {
-      cluster = adapter.createCluster({ nodes: first, inFlight, payloadBytes, compactEvery })
+      cluster = adapter.createCluster({ nodes: firstArg, inFlight, payloadBytes, compactEvery })
       size = payloadBytes
-      respond({ nodes: first })
+      respond({ nodes: firstArg })
     } else if (cluster === null) throw new Error(`Expected a load request, got "${line}"`)
-    else if (command === 'run') respond(runFor(cluster, first * 1000))
+    else if (command === 'run') respond(runFor(cluster, firstArg * 1000))
     else if (command === 'allocation')
-      respond(allocation(cluster, first, (sequence) => adapter.newPayload(size, sequence)))
+      respond(allocationPerEntry(cluster, firstArg, (sequence) => adapter.newPayload(size, sequence)))
     else throw new Error(`Unknown request "${line}"`)
   }
 }
@@ -48,20 +47,20 @@ export async function serve(adapter: Adapter): Promise<void> {
 /** Runs the cluster for `micros` microseconds of CPU time. */
 function runFor(cluster: WorkerCluster, micros: number): object {
   const before = cluster.committed
-  const [cpu, wall] = [cpuMicros(), performance.now()]
-  while (cpuMicros() - cpu < micros) cluster.run(chunk)
+  const [cpuStart, wallStart] = [cpuMicros(), performance.now()]
+  while (cpuMicros() - cpuStart < micros) cluster.run(entriesPerClockRead)
   cluster.drain()
-  const wallMicros = Math.round((performance.now() - wall) * 1000)
+  const wallMicros = Math.round((performance.now() - wallStart) * 1000)
   return {
     entries: cluster.committed - before,
     wallMicros,
-    cpuMicros: cpuMicros() - cpu,
+    cpuMicros: cpuMicros() - cpuStart,
     ...appliedCounts(cluster),
   }
 }
 
 /** Measures the bytes allocated per entry by all nodes, excluding the payload. */
-function allocation(cluster: WorkerCluster, entries: number, payload: (sequence: number) => unknown): object {
+function allocationPerEntry(cluster: WorkerCluster, entries: number, payload: (sequence: number) => unknown): object {
   const payloads: unknown[] = Array.from({ length: entries }, () => null)
   const allocatePayloads = (count: number): void => {
     for (let i = 0; i < count; i++) payloads[i] = payload(i)

@@ -57,7 +57,7 @@ export async function runSoak(
   if (joinMb > 0) await preload(cluster, client, joinMb)
 
   const overall = new Latencies()
-  let current = new Latencies()
+  let currentInterval = new Latencies()
   let failed = 0
   const start = performance.now()
   const stopLoad = startLoad({
@@ -65,7 +65,7 @@ export async function runSoak(
     connections,
     rate,
     onResult(succeeded, sentAt) {
-      if (succeeded) for (const latencies of [overall, current]) latencies.record(performance.now() - sentAt)
+      if (succeeded) for (const latencies of [overall, currentInterval]) latencies.record(performance.now() - sentAt)
       else failed++
     },
   })
@@ -74,13 +74,13 @@ export async function runSoak(
     const intervals: Latencies[] = []
     const intervalSeconds = Math.max((minutes * 60) / samplesPerRun, 1)
     while (secondsSince(start) < minutes * 60) {
-      current = new Latencies()
+      currentInterval = new Latencies()
       await sleep(intervalSeconds * 1000, null, { signal }).catch(() => null)
       // Discard a partial interval, which could look like a stall.
       if (signal.aborted) break
-      const sample = await takeSample(cluster, current)
+      const sample = await takeSample(cluster, currentInterval)
       samples.push(sample)
-      intervals.push(current)
+      intervals.push(currentInterval)
       const { puts, p99, memoryMiB, walMiB } = sample
       log(
         `${Math.round(secondsSince(start))} s: ${puts} puts, p99 ${p99} ms, memory ${memoryMiB} MiB, WAL ${walMiB} MiB`,
@@ -93,13 +93,13 @@ export async function runSoak(
     if (joinMb > 0 && !signal.aborted) {
       const id = cluster.ids.length + 1
       // Keep the cost of process startup out of both the baseline and the measurement.
-      current = new Latencies()
+      currentInterval = new Latencies()
       cluster.start(id)
       await cluster.waitFor(`node ${id} to start`, () => cluster.status(id))
-      current = new Latencies()
+      currentInterval = new Latencies()
       try {
         const seconds = await addVoter(cluster, client, id)
-        const p99 = current.percentile(99)
+        const p99 = currentInterval.percentile(99)
         const baseline = baselineP99(intervals, Math.round(seconds / intervalSeconds))
         joinResult = { seconds: round(seconds), p99, p99Ratio: round(p99 / baseline) }
       } catch (error) {

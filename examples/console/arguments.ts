@@ -13,23 +13,23 @@ export function parseInteger(name: string, text: string, min: number, max: numbe
 }
 
 /** Resolves an ID, `leader` or `follower` (the first running node other than the leader). */
-export function parseNodeId(session: Session, word: string): NodeId {
+export function parseNodeId(session: Session, arg: string): NodeId {
   const { cluster } = session
-  if (word === 'leader') return requireLeader(session).id
-  if (word === 'follower') {
+  if (arg === 'leader') return requireLeader(session).id
+  if (arg === 'follower') {
     const leader = cluster.leader()
     const follower = cluster.nodes.find((node) => node !== leader)
     if (follower === undefined) throw new InputError('no follower is running')
     return follower.id
   }
   // Also accept `n1`, the visualizer's notation.
-  const [, digits = ''] = /^n?(\d{1,9})$/i.exec(word) ?? []
+  const [, digits = ''] = /^n?(\d{1,9})$/i.exec(arg) ?? []
   if (digits !== '' && session.ids.includes(Number(digits))) return Number(digits)
-  throw new InputError(`unknown node '${sanitize(word)}'; choose from ${targetNames(session).join(', ')}`)
+  throw new InputError(`unknown node '${sanitize(arg)}'; choose from ${targetNames(session).join(', ')}`)
 }
 
-export function runningNode(session: Session, word: string): DemoNode {
-  const id = parseNodeId(session, word)
+export function runningNode(session: Session, arg: string): DemoNode {
+  const id = parseNodeId(session, arg)
   const node = session.cluster.nodes.find((item) => item.id === id)
   if (node === undefined) throw new InputError(`node ${id} is down; 'restart ${id}' brings it back`)
   return node

@@ -5,7 +5,7 @@ import { execute } from './execute.ts'
 import type { Session } from './session.ts'
 
 /** Longer than the election timeout (up to 19 ticks) and the quorum check, during which no state changes. */
-const quietTicks = 30
+const minIdleTicks = 30
 const maxTicks = 2000
 
 export interface ScriptOutput {
@@ -42,12 +42,12 @@ export async function runScript(
 function settle(session: Session): void {
   const { cluster } = session
   const end = cluster.now + maxTicks
-  let [quiet, before] = [0, '']
-  while (quiet < quietTicks + 6 * session.maxLatency && cluster.now < end) {
+  let [idleTicks, previousDigest] = [0, '']
+  while (idleTicks < minIdleTicks + 6 * session.maxLatency && cluster.now < end) {
     session.tick()
-    const now = session.digest
-    quiet = now === before ? quiet + 1 : 0
-    before = now
+    const { digest } = session
+    idleTicks = digest === previousDigest ? idleTicks + 1 : 0
+    previousDigest = digest
   }
   session.expirePending()
 }

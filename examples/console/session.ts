@@ -31,8 +31,8 @@ export class Session {
     this.cluster = new Cluster({ ids, seed })
     this.#lastId = nodes
     this.#print = print
-    for (const kind of printableTypes)
-      this.cluster.events.on(kind, (event) => {
+    for (const type of printableTypes)
+      this.cluster.events.on(type, (event) => {
         this.#printEvent(event)
       })
   }

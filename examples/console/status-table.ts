@@ -10,14 +10,14 @@ import type { Session } from './session.ts'
 const maxEntries = 4
 const maxEntryLength = 24
 
-const titles = ['node', 'role', 'term', 'vote', 'commit', 'applied', 'data', 'log']
+const headings = ['node', 'role', 'term', 'vote', 'commit', 'applied', 'data', 'log']
 
 export function statusTable(session: Session, ids: readonly NodeId[]): readonly string[] {
-  const rows = [titles, ...ids.map((id) => rowOf(session.cluster, id))]
+  const rows = [headings, ...ids.map((id) => nodeRow(session.cluster, id))]
   return formatTable(rows, '  ')
 }
 
-function rowOf(cluster: Cluster, id: NodeId): readonly string[] {
+function nodeRow(cluster: Cluster, id: NodeId): readonly string[] {
   const node = cluster.nodes.find((item) => item.id === id)
   const log = formatLog(cluster, id)
   if (node === undefined) {
@@ -57,10 +57,10 @@ function formatLog(cluster: Cluster, id: NodeId): string {
   const storage = cluster.storage(id)
   const [first, last] = [storage.firstIndex(), storage.lastIndex()]
   if (last < first) return 'empty'
-  const lo = Math.max(first, last - maxEntries + 1)
-  const entries = storage.entries(lo, last + 1, Infinity)
+  const firstShown = Math.max(first, last - maxEntries + 1)
+  const entries = storage.entries(firstShown, last + 1, Infinity)
   if (typeof entries === 'string') return entries
-  return `${lo > first ? '…' : ''}${lo}-${last}: ${entries.map(formatLogEntry).join(', ')}`
+  return `${firstShown > first ? '…' : ''}${firstShown}-${last}: ${entries.map(formatLogEntry).join(', ')}`
 }
 
 function formatLogEntry(entry: Entry): string {

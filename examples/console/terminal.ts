@@ -53,7 +53,7 @@ export function runTerminal(
     historySize: 200,
     removeHistoryDuplicates: true,
   })
-  const clock = setInterval(() => {
+  const tickTimer = setInterval(() => {
     session.tick()
   }, tickMs)
   return new Promise((resolve) => {
@@ -74,7 +74,7 @@ export function runTerminal(
       readline.write(null, { ctrl: true, name: 'u' })
     })
     readline.on('close', () => {
-      clearInterval(clock)
+      clearInterval(tickTimer)
       prompt.close()
       output.write('\n')
       resolve()

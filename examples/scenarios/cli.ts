@@ -30,7 +30,7 @@ export function runCli(
       for (const line of listText(scenarios)) terminal.out(line)
       return 0
     case 'run': {
-      const output = outputOf(options.output, terminal)
+      const output = createOutput(options.output, terminal)
       return runScenario(options.scenario, options.nodes, options.seed, output).passed ? 0 : 1
     }
     default:
@@ -38,7 +38,7 @@ export function runCli(
   }
 }
 
-function outputOf(kind: 'text' | 'verbose' | 'json', { out, error, colorize }: Terminal): Output {
+function createOutput(kind: 'text' | 'verbose' | 'json', { out, error, colorize }: Terminal): Output {
   if (kind === 'json') return jsonOutput(out, error)
   return kind === 'verbose' ? verboseOutput(out, colorize) : textOutput(out, colorize)
 }

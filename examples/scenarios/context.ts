@@ -27,14 +27,14 @@ export class ScenarioContext {
   }
 
   /**
-   * Waits until one of `among` is the leader, and narrates the election.
+   * Waits until one of `candidates` is the leader, and narrates the election.
    * @param narratedTerm - The last term that the scenario has already described.
    */
-  elect(among: readonly DemoNode[] = this.cluster.nodes, narratedTerm: Term = 0): DemoNode {
+  elect(candidates: readonly DemoNode[] = this.cluster.nodes, narratedTerm: Term = 0): DemoNode {
     const { cluster } = this
-    const elected = () => among.find((node) => node.status().role === 'leader')
-    waitUntil(cluster, 'a leader is elected', () => elected() !== undefined)
-    const leader = elected() as DemoNode
+    const findLeader = () => candidates.find((node) => node.status().role === 'leader')
+    waitUntil(cluster, 'a leader is elected', () => findLeader() !== undefined)
+    const leader = findLeader() as DemoNode
     const { id, term, lastIndex, confState } = leader.status()
     const votes = cluster.elections.get(term)?.votes.get(id)?.length ?? 0
     this.narrate(
@@ -125,7 +125,7 @@ export class ScenarioContext {
 
 /** Lists commands, collapsing duplicates. */
 function formatCommands(commands: readonly Command[]): string {
-  const texts = new Map<string, number>()
-  for (const text of commands.map(formatCommand)) texts.set(text, (texts.get(text) ?? 0) + 1)
-  return formatList([...texts].map(([text, times]) => (times === 1 ? text : `${text} (${times} times)`)))
+  const counts = new Map<string, number>()
+  for (const text of commands.map(formatCommand)) counts.set(text, (counts.get(text) ?? 0) + 1)
+  return formatList([...counts].map(([text, times]) => (times === 1 ? text : `${text} (${times} times)`)))
 }

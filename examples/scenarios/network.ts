@@ -30,7 +30,7 @@ export interface NetworkObserver {
 export class Network {
   readonly #observer: NetworkObserver
   readonly #latencies = new Map<string, number>()
-  readonly #rules = new Set<(message: PeerMessage) => boolean>()
+  readonly #dropRules = new Set<(message: PeerMessage) => boolean>()
   readonly #muted = new Set<NodeId>()
   #sides = new Map<NodeId, number>()
   readonly #inFlight: Envelope[] = []
@@ -52,8 +52,8 @@ export class Network {
 
   /** Drops messages that match `rule`. Returns a function that removes the rule. */
   drop(rule: (message: PeerMessage) => boolean): () => void {
-    this.#rules.add(rule)
-    return () => void this.#rules.delete(rule)
+    this.#dropRules.add(rule)
+    return () => void this.#dropRules.delete(rule)
   }
 
   /** Drops all messages to and from a node. To its peers, this looks like a crash. */
@@ -81,7 +81,7 @@ export class Network {
     this.#observer.sent(envelope)
     const reason = this.#blockedBy(envelope) ?? (this.#isDropped(message) ? 'dropped' : null)
     if (reason === null) this.#inFlight.push(envelope)
-    else this.#lose(envelope, reason)
+    else this.#reportLoss(envelope, reason)
   }
 
   /**
@@ -95,7 +95,7 @@ export class Network {
       // A fault also drops the messages that were already in flight.
       const reason = this.#blockedBy(next)
       if (receive === undefined || reason !== null) {
-        this.#lose(next, reason ?? 'stopped')
+        this.#reportLoss(next, reason ?? 'stopped')
         continue
       }
       this.#observer.received(next)
@@ -111,7 +111,7 @@ export class Network {
     return reports
   }
 
-  #lose(envelope: Envelope, reason: LossReason): void {
+  #reportLoss(envelope: Envelope, reason: LossReason): void {
     this.#observer.lost(envelope, reason)
     this.#reportSnapshot(envelope, 'failure')
   }
@@ -131,7 +131,7 @@ export class Network {
   }
 
   #isDropped(message: PeerMessage): boolean {
-    return [...this.#rules].some((rule) => rule(message))
+    return [...this.#dropRules].some((rule) => rule(message))
   }
 
   #blockedBy({ sender, message: { to } }: Envelope): LossReason | null {

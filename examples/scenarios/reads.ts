@@ -24,20 +24,20 @@ export class PendingReads {
 
   /** Starts a read. Raft returns the unique `context` in the matching ReadState. */
   begin(node: NodeId, key: string, readIndex: (context: Uint8Array) => ReadIndexResult): Read {
-    const name = `node ${node}, incarnation ${this.#incarnation}, read ${++this.#lastId}`
-    const dropped = readIndex(new TextEncoder().encode(name)).dropped ?? null
+    const requestId = `node ${node}, incarnation ${this.#incarnation}, read ${++this.#lastId}`
+    const dropped = readIndex(new TextEncoder().encode(requestId)).dropped ?? null
     const read: Read = { key, dropped, result: null }
-    if (dropped === null) this.#unconfirmed.set(name, read)
+    if (dropped === null) this.#unconfirmed.set(requestId, read)
     return read
   }
 
   /** Records the commit index that each confirmed read must wait for. */
   confirm(readStates: readonly ReadState[]): void {
     for (const { index, context } of readStates) {
-      const name = new TextDecoder().decode(context)
-      const read = this.#unconfirmed.get(name)
+      const requestId = new TextDecoder().decode(context)
+      const read = this.#unconfirmed.get(requestId)
       if (read !== undefined) this.#confirmed.push({ read, index })
-      this.#unconfirmed.delete(name)
+      this.#unconfirmed.delete(requestId)
     }
   }
 

@@ -65,7 +65,7 @@ export class App {
   #holdCaptionUntilMs = -1
   /** Called when the run, branch or source changes. */
   readonly #switchListeners: (() => void)[] = []
-  #isStale = true
+  #needsRedraw = true
   /** Called when an item is selected, but not when the selection is cleared. */
   onSelect: (selection: Partial<Selection>) => void = () => {}
 
@@ -104,14 +104,14 @@ export class App {
 
   /** Opens a recording, paused at `at` if given. If its config is invalid, throws and keeps the current run. */
   open(recording: Recording, at: number | null): void {
-    const first = new SimSource(recording)
+    const root = new SimSource(recording)
     this.#live?.close()
     this.#live = null
-    this.#branches = new Branches(first)
+    this.#branches = new Branches(root)
     this.selection = { node: null, flight: null, property: null }
-    if (recording.checkRecovery) first.advance(Number.MAX_SAFE_INTEGER)
+    if (recording.checkRecovery) root.advance(Number.MAX_SAFE_INTEGER)
     this.player.isPlaying = !recording.checkRecovery && at === null
-    this.player.seek(at ?? (recording.checkRecovery ? first.endTime : 0), first)
+    this.player.seek(at ?? (recording.checkRecovery ? root.endTime : 0), root)
     this.#notifySwitch()
   }
 
@@ -128,7 +128,7 @@ export class App {
   selectBranch(id: number): void {
     const branch = this.#branches.select(id)
     this.player.seek(Math.min(this.player.t, branch.value.endTime), branch.value)
-    // Release any announcement made on the previous branch.
+    // Stop showing any announcement made on the previous branch.
     this.#holdCaptionUntilMs = -1
     this.#notifySwitch()
   }
@@ -145,7 +145,7 @@ export class App {
       this.player.t = branch.endTime
       this.redraw()
       if (rejection !== null) return this.announce(`Action rejected: ${formatReason(rejection)}`)
-      // Release the error message of any previous action.
+      // Stop showing the error message of any previous action.
       this.#holdCaptionUntilMs = -1
       return null
     }
@@ -162,8 +162,8 @@ export class App {
   /** Disconnects a node from all peers. Nodes that are already isolated stay isolated. */
   isolate(id: number): void {
     const { nodes, links } = this.view
-    const cuts = (from: number): number => links.filter((link) => link.isCut && link.from === from).length
-    const isolated = nodes.filter((node) => node.id !== id && cuts(node.id) === nodes.length - 1)
+    const countCutLinks = (from: number): number => links.filter((link) => link.isCut && link.from === from).length
+    const isolated = nodes.filter((node) => node.id !== id && countCutLinks(node.id) === nodes.length - 1)
     this.act({ kind: 'partition', groups: [...isolated, { id }].map((node) => [node.id]) })
   }
 
@@ -216,7 +216,7 @@ export class App {
 
   /** Redraws every panel in the next frame. */
   redraw(): void {
-    this.#isStale = true
+    this.#needsRedraw = true
   }
 
   /** Advances playback and draws. `now` is the animation frame's timestamp in milliseconds. */
@@ -231,8 +231,8 @@ export class App {
     const { frame } = this
     this.simulated?.markDisplayed(frame.t)
     this.stage.draw(frame.view, frame.t, this.tickMicros, this.selection)
-    if (this.#isStale) {
-      this.#isStale = false
+    if (this.#needsRedraw) {
+      this.#needsRedraw = false
       for (const panel of this.#panels) panel.draw(frame)
     } else if (now - this.#lastDrawMs >= redrawIntervalMs) {
       // Redraw one panel per frame to spread out the layout cost.

@@ -70,7 +70,7 @@ const sidebar = new Sidebar(app, [
 app.onSelect = ({ flight = null }) => {
   sidebar.show(0)
   inspector.element.scrollTop = 0
-  // Do not scroll the page while a message may be being dragged.
+  // Selecting a message can start a drag, which scrolling would disturb.
   if (flight === null) byId('side').scrollIntoView({ block: 'nearest' })
 }
 for (const panel of [header, controls, picker, tools, drawer, sidebar]) app.add(panel)

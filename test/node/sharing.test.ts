@@ -52,7 +52,7 @@ test('a caller may do what he likes with a result: whoever repeats the command g
   const { node } = await start(new MemNetwork(), 1)
   const requestId = { session: await node.openSession(), sequence: 1, acknowledged: 0 }
   for (let i = 0; i < 3; i++) {
-    const { result } = await node.propose(Buffer.from('ab'), { requestId: requestId })
+    const { result } = await node.propose(Buffer.from('ab'), { requestId })
     expect(Buffer.from(result).toString()).toBe('ba')
     result.fill(0)
   }

@@ -80,8 +80,8 @@ function waitForCommit(
       return null
     },
     onTimeout() {
-      const holders = session.ids.filter((id) => cluster.storage(id).term(index) === term)
-      return [`entry ${index} of term ${term} is not committed: stored only on ${formatNodes(holders)}`]
+      const replicas = session.ids.filter((id) => cluster.storage(id).term(index) === term)
+      return [`entry ${index} of term ${term} is not committed: stored only on ${formatNodes(replicas)}`]
     },
   }
 }

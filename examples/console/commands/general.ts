@@ -29,13 +29,13 @@ export const events: Command = {
     'events           show the current selection',
   ],
   run(session, args) {
-    const kinds = parseEventTypes(args)
-    if (kinds !== null) {
+    const types = parseEventTypes(args)
+    if (types !== null) {
       session.shownEvents.clear()
-      for (const kind of kinds) session.shownEvents.add(kind)
+      for (const eventType of types) session.shownEvents.add(eventType)
       session.showsHeartbeats = args[0] === 'all'
     }
-    const shownEvents = printableTypes.filter((kind) => session.shownEvents.has(kind))
+    const shownEvents = printableTypes.filter((eventType) => session.shownEvents.has(eventType))
     return { lines: [`events: ${shownEvents.length === 0 ? 'off' : shownEvents.join(', ')}`] }
   },
   complete: () => ['on', 'off', 'all', ...printableTypes],
@@ -68,10 +68,10 @@ function parseEventTypes(args: readonly string[]): readonly PrintableType[] | nu
   if (args.length === 0) return null
   if (args.length === 1 && args[0] === 'off') return []
   if (args.length === 1 && (args[0] === 'on' || args[0] === 'all')) return printableTypes
-  return args.map((word) => {
-    const kind = printableTypes.find((type) => type === word)
-    if (kind === undefined)
-      throw new InputError(`unknown event type '${sanitize(word)}'; choose from ${printableTypes.join(', ')}`)
-    return kind
+  return args.map((arg) => {
+    const eventType = printableTypes.find((type) => type === arg)
+    if (eventType === undefined)
+      throw new InputError(`unknown event type '${sanitize(arg)}'; choose from ${printableTypes.join(', ')}`)
+    return eventType
   })
 }

@@ -19,12 +19,12 @@ export const partition: Command = {
   ],
   run(session, args) {
     checkArgCount(args, 1, Infinity, partition.usage)
-    const sides = args.map((word) => word.split(',').map((item) => parseNodeId(session, item)))
-    const named = sides.flat()
-    const duplicate = named.find((id, i) => named.indexOf(id) !== i)
+    const sides = args.map((arg) => arg.split(',').map((item) => parseNodeId(session, item)))
+    const listed = sides.flat()
+    const duplicate = listed.find((id, i) => listed.indexOf(id) !== i)
     if (duplicate !== undefined) throw new InputError(`node ${duplicate} cannot be on two sides`)
-    const rest = session.ids.filter((id) => !named.includes(id))
-    if (rest.length > 0) sides.push(rest)
+    const unlisted = session.ids.filter((id) => !listed.includes(id))
+    if (unlisted.length > 0) sides.push(unlisted)
     if (sides.length === 1) throw new InputError('a partition needs at least two sides')
     session.cluster.network.partition(...sides)
     return { lines: [`network partitioned: ${sides.map((ids) => formatSide(ids)).join(' | ')}`] }
@@ -61,7 +61,7 @@ export const delay: Command = {
       return { lines: ['messages take 1 tick'] }
     }
     const ticks = parseInteger('TICKS', args.at(-1) ?? '', 1, maxDelay)
-    const [from, to] = args.slice(0, -1).map((word) => parseNodeId(session, word))
+    const [from, to] = args.slice(0, -1).map((arg) => parseNodeId(session, arg))
     if (from !== undefined && from === to) throw new InputError('a link needs two different nodes')
     for (const [a, b] of links(session.ids, from, to)) session.cluster.network.setLatency(a, b, ticks)
     session.maxLatency = Math.max(session.maxLatency, ticks)

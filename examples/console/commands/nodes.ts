@@ -38,9 +38,9 @@ export const restart: Command = {
   run(session, args) {
     checkArgCount(args, 0, 1, restart.usage)
     const { crashed } = session.cluster
-    const [word] = args
-    if (word === undefined && crashed.length === 0) throw new InputError('no node is down')
-    const ids = word === undefined ? crashed : [parseNodeId(session, word)]
+    const [arg] = args
+    if (arg === undefined && crashed.length === 0) throw new InputError('no node is down')
+    const ids = arg === undefined ? crashed : [parseNodeId(session, arg)]
     const running = ids.find((id) => !crashed.includes(id))
     if (running !== undefined) throw new InputError(`node ${running} is running; 'kill ${running}' first`)
     for (const id of ids) session.cluster.restart(id)
@@ -49,7 +49,7 @@ export const restart: Command = {
   complete: ({ cluster }) => cluster.crashed.map(String),
 }
 
-const refusals: Readonly<Record<TransferRefusal, string>> = {
+const transferErrors: Readonly<Record<TransferRefusal, string>> = {
   'no-leader': 'there is no leader',
   'not-a-voter': 'only a voter can lead',
   'already-leader': 'it is already the leader',
@@ -67,7 +67,7 @@ export const transfer: Command = {
     const { refused } = session.cluster.act(leader, () => leader.transferLeadership(target.id))
     if (refused !== undefined)
       throw new InputError(
-        `node ${leader.id} cannot transfer leadership to node ${target.id}: ${refusals[refused]}`,
+        `node ${leader.id} cannot transfer leadership to node ${target.id}: ${transferErrors[refused]}`,
       )
     return {
       lines: [`node ${leader.id} transfers leadership to node ${target.id}`],
@@ -87,18 +87,18 @@ export const add: Command = {
   run(session, args) {
     checkArgCount(args, 0, 2, add.usage)
     const learnerOnly = args.at(-1) === 'learner'
-    const [word, ...extra] = learnerOnly ? args.slice(0, -1) : args
+    const [arg, ...extra] = learnerOnly ? args.slice(0, -1) : args
     if (extra.length > 0) throw new InputError(`usage: ${add.usage}`)
     if (session.ids.length >= maxNodes)
       throw new InputError(`there are ${maxNodes} nodes, which is the maximum`)
     const leader = requireLeader(session)
     const { nextId } = session
-    const id = word === undefined ? nextId : parseInteger('ID', word, 1, 999_999_999)
+    const id = arg === undefined ? nextId : parseInteger('ID', arg, 1, 999_999_999)
     if (id < nextId) throw new InputError(`ID ${id} is unavailable; use ${nextId} or higher`)
-    const first = proposeOrThrow(session, leader, 'AddLearnerNode', id)
+    const index = proposeOrThrow(session, leader, 'AddLearnerNode', id)
     session.join(id)
     return {
-      lines: [`node ${id} starts empty; node ${leader.id} appends the change as entry ${first}`],
+      lines: [`node ${id} starts empty; node ${leader.id} appends the change as entry ${index}`],
       pending: waitForJoin(session, id, learnerOnly),
     }
   },
@@ -139,7 +139,7 @@ function propose(session: Session, leader: DemoNode, type: ConfChangeType, nodeI
 
 /** Waits for a new learner to catch up, then promotes it unless `learnerOnly` is set. */
 function waitForJoin(session: Session, id: NodeId, learnerOnly: boolean): PendingOperation {
-  let promotion: LogIndex | undefined
+  let promotionIndex: LogIndex | undefined
   return {
     poll() {
       const leader = session.cluster.leader()
@@ -153,9 +153,9 @@ function waitForJoin(session: Session, id: NodeId, learnerOnly: boolean): Pendin
       if (!confState.learners.includes(id) || match < lastIndex) return null
       if (learnerOnly) return [`node ${id} has caught up as a learner (tick ${session.cluster.now})`]
       // Propose the promotion again only if a different entry was applied at its index.
-      if (promotion !== undefined && applied < promotion) return null
+      if (promotionIndex !== undefined && applied < promotionIndex) return null
       const { index, refused } = propose(session, leader, 'AddNode', id)
-      if (refused === undefined) promotion = index
+      if (refused === undefined) promotionIndex = index
       return null
     },
     onTimeout: () => [`timed out waiting for node ${id} to join`],

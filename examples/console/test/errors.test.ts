@@ -97,13 +97,13 @@ test('converges after any sequence of commands', async () => {
       .map((args) => args.join(' ')),
     fc.tuple(target, target).map(([a, b]) => `partition ${a},${b}`),
   )
-  const runs = fc.asyncProperty(
+  const property = fc.asyncProperty(
     fc.array(line, { maxLength: 25 }),
     fc.nat(1000),
     fc.integer({ min: 1, max: 5 }),
     async (lines, seed, nodes) => {
-      const end = 'delay off\nheal\nrestart\ntick 200\nsubmit end\n'
-      const { session } = await runConsole(`${lines.join('\n')}\n${end}`, nodes, seed)
+      const recovery = 'delay off\nheal\nrestart\ntick 200\nsubmit end\n'
+      const { session } = await runConsole(`${lines.join('\n')}\n${recovery}`, nodes, seed)
       const { cluster } = session
       for (const { winners } of cluster.elections.all()) expect(winners.length).toBeLessThanOrEqual(1)
       const stores = cluster.nodes.map(({ store }) => JSON.stringify(store.pairs()))
@@ -111,5 +111,5 @@ test('converges after any sequence of commands', async () => {
       expect(stores[0]).toContain('["end","1"]')
     },
   )
-  await fc.assert(runs, { numRuns: Number(process.env['QUORATE_RUNS'] ?? 15) })
+  await fc.assert(property, { numRuns: Number(process.env['QUORATE_RUNS'] ?? 15) })
 }, 600_000)

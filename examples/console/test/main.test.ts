@@ -113,7 +113,7 @@ test('completes commands, nodes and event types', () => {
 })
 
 /** Starts an interactive session on in-memory streams. */
-function terminal(tickMs = 1) {
+function startTerminal(tickMs = 1) {
   const [input, output] = [new PassThrough(), new PassThrough()]
   let screen = ''
   output.setEncoding('utf8').on('data', (text: string) => (screen += text))
@@ -121,15 +121,15 @@ function terminal(tickMs = 1) {
   const session = new Session(3, 9, (line) => {
     prompt.print(line)
   })
-  const end = runTerminal(session, prompt, { input, output, tickMs })
+  const exited = runTerminal(session, prompt, { input, output, tickMs })
   onTestFinished(() => {
     input.end()
   })
-  return { session, input, end, screen: () => screen }
+  return { session, input, exited, screen: () => screen }
 }
 
 test('ticks in real time and prints results as they arrive in interactive mode', async () => {
-  const { input, end, screen } = terminal()
+  const { input, exited, screen } = startTerminal()
   await vi.waitFor(() => {
     expect(screen()).toContain('node 1 leads term 1')
   })
@@ -142,11 +142,11 @@ test('ticks in real time and prints results as they arrive in interactive mode',
     expect(screen()).toContain("unknown command 'foo'")
   })
   input.write('quit\r')
-  await end
+  await exited
 })
 
 test('preserves partial input during output and recalls history with the up arrow', async () => {
-  const { input, end, screen, session } = terminal(5)
+  const { input, exited, screen, session } = startTerminal(5)
   input.write('sta')
   await vi.waitFor(() => {
     expect(screen()).toMatch(/leads term 1\n.*raft> sta/)
@@ -162,18 +162,18 @@ test('preserves partial input during output and recalls history with the up arro
   })
   expect(session.ids).toEqual([1, 2, 3])
   input.end()
-  await end
+  await exited
 })
 
 test('Ctrl-C clears the line, or exits on an empty line', async () => {
-  const { input, end, session } = terminal()
+  const { input, exited, session } = startTerminal()
   input.write('kill 1\u0003')
   input.write('kill 2\r')
   await vi.waitFor(() => {
     expect(session.cluster.crashed).toEqual([2])
   })
   input.write('\u0003')
-  await end
+  await exited
 })
 
 // Uses `script` from util-linux. The macOS program of that name takes different arguments.

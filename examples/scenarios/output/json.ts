@@ -9,7 +9,7 @@ export function jsonOutput(write: Write, writeError: Write): Output {
   const print = (value: object): void => write(JSON.stringify(value))
   return {
     listen(events) {
-      for (const kind of eventTypes) events.on(kind, print)
+      for (const type of eventTypes) events.on(type, print)
     },
     end(_nodes, result) {
       if (!result.passed) writeError(formatResult(result))

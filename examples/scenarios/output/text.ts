@@ -26,7 +26,7 @@ export function textOutput(write: Write, colorize: Colorize): Output {
     },
     end(nodes, result) {
       write('')
-      const rows = [['node', 'role', 'term', 'log', 'commit', 'applied', 'data'], ...nodes.map(cellsOf)]
+      const rows = [['node', 'role', 'term', 'log', 'commit', 'applied', 'data'], ...nodes.map(nodeRow)]
       for (const [i, line] of formatTable(rows, '    ').entries())
         write(i === 0 ? colorize('dim', line) : line)
       write('')
@@ -40,7 +40,7 @@ export function formatResult({ scenario, passed, checks, failure, ticks }: Scena
   return `✘ ${scenario}: check failed at tick ${ticks}: ${failure}`
 }
 
-function cellsOf(node: DemoNode): readonly string[] {
+function nodeRow(node: DemoNode): readonly string[] {
   const { id, role, term, firstIndex, lastIndex, commit, applied } = node.status()
   const log = lastIndex < firstIndex ? 'empty' : `${firstIndex}-${lastIndex}`
   const data = node.store.pairs().map(([key, value]) => `${key}=${value}`)

@@ -15,16 +15,16 @@ export const dropLeader: Scenario = {
     demo.catchUp(oldLeader)
 
     cluster.network.mute(oldLeader.id)
-    const lost = demo.append(oldLeader, { op: 'put', key: 'lost', value: 'yes' })
+    const lostIndex = demo.append(oldLeader, { op: 'put', key: 'lost', value: 'yes' })
     demo.narrate(
       `The leader, node ${oldLeader.id}, is disconnected from its peers. A client sends it put lost=yes. It appends ` +
-        `the entry at index ${lost} but cannot replicate it.`,
+        `the entry at index ${lostIndex} but cannot replicate it.`,
     )
     const leader = demo.elect(demo.others(oldLeader.id))
     demo.check('the new leader has a later term', leader.status().term > term)
     demo.write(leader, { op: 'put', key: 'after', value: 'yes' })
     waitUntil(cluster, 'the old leader has stepped down', () => oldLeader.status().role !== 'leader')
-    demo.check('the write to the old leader is not committed', oldLeader.status().commit < lost)
+    demo.check('the write to the old leader is not committed', oldLeader.status().commit < lostIndex)
     demo.narrate(
       `Meanwhile, node ${oldLeader.id} has had no response from a majority for an election timeout. It steps down ` +
         'so that clients stop sending it writes that it cannot commit (thesis §6.2).',
@@ -32,10 +32,10 @@ export const dropLeader: Scenario = {
 
     cluster.network.unmute(oldLeader.id)
     demo.catchUp(leader)
-    const { role, leader: followed } = oldLeader.status()
-    demo.check('the old leader follows the new one', role === 'follower' && followed === leader.id)
+    const { role, leader: leaderId } = oldLeader.status()
+    demo.check('the old leader follows the new one', role === 'follower' && leaderId === leader.id)
     demo.narrate(
-      `Node ${oldLeader.id} reconnects as a follower in term ${leader.status().term}. Its entry ${lost} conflicts with ` +
+      `Node ${oldLeader.id} reconnects as a follower in term ${leader.status().term}. Its entry ${lostIndex} conflicts with ` +
         'the new leader’s log and is overwritten (§5.3); that write was never acknowledged. Committed entries ' +
         'survive, because only a node that has all of them can win an election (§5.4.1).',
     )

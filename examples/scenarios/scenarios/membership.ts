@@ -25,13 +25,13 @@ export const membership: Scenario = {
 
     const removed = cluster.pick(demo.others(leader.id))
     addLearners(demo, leader, [6])
-    const swap = changeMembership(demo, leader, [
+    const changeIndex = changeMembership(demo, leader, [
       { type: 'AddNode', nodeId: 6 },
       { type: 'RemoveNode', nodeId: removed.id },
     ])
     cluster.remove(removed.id)
     demo.narrate(
-      `Entry ${swap} replaces node ${removed.id} with node 6 in a single joint change, with no intermediate ` +
+      `Entry ${changeIndex} replaces node ${removed.id} with node 6 in a single joint change, with no intermediate ` +
         `configuration of four or six voters. Node ${removed.id} is then shut down.`,
     )
     const voters = [1, 2, 3, 4, 5, 6].filter((id) => id !== removed.id)
@@ -65,7 +65,7 @@ function addVoters(demo: ScenarioContext, leader: DemoNode, ids: readonly NodeId
   )
 }
 
-/** Adds learners and waits for them to catch up. An empty voter could stall commits (thesis §4.2.1). */
+/** Adds learners and waits for them to catch up. A voter with no log could stall commits (thesis §4.2.1). */
 function addLearners(demo: ScenarioContext, leader: DemoNode, ids: readonly NodeId[]): void {
   const joining = ids.map((id) => demo.cluster.add(id))
   const index = changeMembership(

@@ -21,29 +21,29 @@ export const partition: Scenario = {
     const { minority, majority } = demo.divide(oldLeader)
     const ids = [minority, majority].map((side) => side.map(({ id }) => id).sort((a, b) => a - b))
     cluster.network.partition(...ids)
-    const uncommitted = demo.append(oldLeader, { op: 'put', key: 'color', value: 'green' })
+    const uncommittedIndex = demo.append(oldLeader, { op: 'put', key: 'color', value: 'green' })
     demo.narrate(
       `The network splits into ${ids.map(formatNodes).join(' | ')}. A client on the minority side sends put color=green to ` +
-        `the old leader, node ${oldLeader.id}, which appends it at index ${uncommitted}.`,
+        `the old leader, node ${oldLeader.id}, which appends it at index ${uncommittedIndex}.`,
     )
     const leader = demo.elect(majority)
-    const blue = demo.write(leader, { op: 'put', key: 'color', value: 'blue' })
+    const committedIndex = demo.write(leader, { op: 'put', key: 'color', value: 'blue' })
     demo.catchUp(leader, majority)
     waitUntil(cluster, 'the old leader has stepped down', () => oldLeader.status().role !== 'leader')
     demo.narrate(
-      `The old leader’s entry ${uncommitted} reaches only ${minority.length} of ${pluralize(cluster.nodes.length, 'node')}, so it cannot ` +
+      `The old leader’s entry ${uncommittedIndex} reaches only ${minority.length} of ${pluralize(cluster.nodes.length, 'node')}, so it cannot ` +
         `commit. Node ${oldLeader.id} has lost its quorum and steps down (thesis §6.2).`,
     )
     for (const node of minority) {
-      demo.check(`node ${node.id} has committed nothing new`, node.status().commit < uncommitted)
+      demo.check(`node ${node.id} has committed nothing new`, node.status().commit < uncommittedIndex)
       demo.checkValue('color', 'red', [node])
     }
 
     cluster.network.heal()
     demo.catchUp(leader)
     demo.narrate(
-      `The network heals. The minority follows node ${leader.id}, discards its entry ${uncommitted} and receives ` +
-        `the committed entries up to index ${Math.max(blue, leader.status().commit)}.`,
+      `The network heals. The minority follows node ${leader.id}, discards its entry ${uncommittedIndex} and receives ` +
+        `the committed entries up to index ${Math.max(committedIndex, leader.status().commit)}.`,
     )
     demo.check('the leader of the majority still leads', cluster.leader()?.id === leader.id)
     demo.checkValue('color', 'blue')

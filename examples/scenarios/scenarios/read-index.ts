@@ -18,7 +18,7 @@ export const readIndex: Scenario = {
     const { cluster } = demo
     const oldLeader = demo.elect()
     demo.write(oldLeader, { op: 'put', key: 'color', value: 'red' })
-    const end = oldLeader.status().lastIndex
+    const lastIndexBefore = oldLeader.status().lastIndex
     demo.narrate(
       `${readAndDescribe(demo, oldLeader, 'red')} One round of heartbeats confirmed that it is still the leader, so it has ` +
         'every write committed before the read (thesis §6.4).',
@@ -27,11 +27,11 @@ export const readIndex: Scenario = {
     demo.narrate(
       `${readAndDescribe(demo, follower, 'red')} It got the commit index from the leader, applied up to it, and read its own store.`,
     )
-    demo.check('reads do not append to the log', oldLeader.status().lastIndex === end)
+    demo.check('reads do not append to the log', oldLeader.status().lastIndex === lastIndexBefore)
 
     const { minority, majority } = demo.divide(oldLeader)
     cluster.network.partition(...[minority, majority].map((side) => side.map(({ id }) => id)))
-    const stale = cluster.act(oldLeader, () => oldLeader.read('color'))
+    const unconfirmedRead = cluster.act(oldLeader, () => oldLeader.read('color'))
     demo.narrate(
       `Node ${oldLeader.id} is partitioned from the majority but still considers itself the leader. It receives a read, ` +
         'and cannot know whether its store is still current.',
@@ -39,9 +39,9 @@ export const readIndex: Scenario = {
     const leader = demo.elect(majority)
     demo.write(leader, { op: 'put', key: 'color', value: 'blue' })
     waitUntil(cluster, 'the old leader has stepped down', () => oldLeader.status().role !== 'leader')
-    const refused = cluster.act(oldLeader, () => oldLeader.read('color'))
-    demo.check('the deposed leader has not served the read', stale.result === null)
-    demo.check('the deposed leader rejects new reads', refused.dropped === 'no-leader')
+    const rejectedRead = cluster.act(oldLeader, () => oldLeader.read('color'))
+    demo.check('the deposed leader has not served the read', unconfirmedRead.result === null)
+    demo.check('the deposed leader rejects new reads', rejectedRead.dropped === 'no-leader')
     demo.narrate(
       `Node ${oldLeader.id} could not confirm its leadership, so it never served the read. It has stepped down and ` +
         'rejects new reads. Its store still has the stale value, red.',
@@ -51,11 +51,11 @@ export const readIndex: Scenario = {
     cluster.network.heal()
     demo.catchUp(leader)
     demo.narrate(`The network heals. ${readAndDescribe(demo, oldLeader, 'blue')}`)
-    demo.check('the unconfirmed read never completes', stale.result === null)
+    demo.check('the unconfirmed read never completes', unconfirmedRead.result === null)
   },
 }
 
-/** PendingReads `color` on a node, checks the value, and returns a sentence that describes the read. */
+/** Reads `color` on a node, checks the value, and returns a sentence that describes the read. */
 function readAndDescribe(demo: ScenarioContext, node: DemoNode, expected: string): string {
   const { cluster } = demo
   const start = cluster.now

@@ -37,10 +37,10 @@ export const snapshotCatchUp: Scenario = {
 
     let snapshotsSent = 0
     // Drop only the first snapshot.
-    const stop = cluster.network.drop(({ type }) => type === 'MsgSnap' && snapshotsSent++ === 0)
+    const stopDropping = cluster.network.drop(({ type }) => type === 'MsgSnap' && snapshotsSent++ === 0)
     cluster.network.unmute(lagging.id)
     waitUntil(cluster, `node ${lagging.id} has a snapshot`, () => lagging.installedSnapshot !== null)
-    stop()
+    stopDropping()
     demo.check('the first snapshot was lost, and one more was sent', snapshotsSent === 2)
     demo.check(
       'the installed snapshot is at the compaction index',

@@ -17,8 +17,8 @@ export const splitVote: Scenario = {
     const second = cluster.pick(demo.others(first.id))
     const voters = demo.others(first.id, second.id)
     for (const [i, { id }] of voters.entries()) {
-      const near = i < voters.length / 2 ? first : second
-      cluster.network.setLatency(near === first ? second.id : first.id, id, 2)
+      const slowerCandidate = i < voters.length / 2 ? second : first
+      cluster.network.setLatency(slowerCandidate.id, id, 2)
     }
     cluster.act(first, () => first.campaign())
     cluster.act(second, () => second.campaign())

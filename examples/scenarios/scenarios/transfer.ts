@@ -18,7 +18,7 @@ export const transfer: Scenario = {
     demo.catchUp(oldLeader)
 
     const target = cluster.pick(demo.others(oldLeader.id))
-    const last = demo.append(oldLeader, { op: 'put', key: 'color', value: 'blue' })
+    const lastIndex = demo.append(oldLeader, { op: 'put', key: 'color', value: 'blue' })
     const start = cluster.now
     const { started } = oldLeader.transferLeadership(target.id)
     const { dropped } = cluster.act(oldLeader, () =>
@@ -27,7 +27,7 @@ export const transfer: Scenario = {
     demo.check('the transfer has started', started === target.id)
     demo.check('proposals are dropped during the transfer', dropped === 'transferring')
     demo.narrate(
-      `Node ${oldLeader.id} appends put color=blue at index ${last}, then starts transferring leadership to node ` +
+      `Node ${oldLeader.id} appends put color=blue at index ${lastIndex}, then starts transferring leadership to node ` +
         `${target.id}. It drops new proposals so that the target can catch up. Clients can retry them ` +
         'on the next leader.',
     )
@@ -39,7 +39,7 @@ export const transfer: Scenario = {
     demo.check('the target leads the next term', target.status().term === term + 1)
     demo.check('the transfer took less than an election timeout', elapsed < electionTick)
     demo.narrate(
-      `Once node ${target.id} has index ${last}, the leader sends it TimeoutNow. It skips pre-vote, and its ` +
+      `Once node ${target.id} has index ${lastIndex}, the leader sends it TimeoutNow. It skips pre-vote, and its ` +
         `peers vote even though they have a leader. It wins term ${term + 1} after ${elapsed} ticks; an election ` +
         `timeout takes at least ${electionTick}.`,
     )

@@ -42,7 +42,7 @@ interface Line {
 }
 
 /** Runs the demo with `--json` and parses the output. */
-const stream = (...args: readonly string[]): readonly Line[] =>
+const runJson = (...args: readonly string[]): readonly Line[] =>
   run([...args, '--json']).out.map((line) => JSON.parse(line) as Line)
 
 test.each(scenarios)('$name produces the same output for the same seed', ({ name }) => {
@@ -103,8 +103,8 @@ test('runs the basic scenario by default', () => {
 })
 
 test('--json prints exactly the documented event types', () => {
-  const lines = stream('drop-leader')
-  const kinds = [
+  const lines = runJson('drop-leader')
+  const types = [
     'stateChange',
     'messageSent',
     'messageReceived',
@@ -114,7 +114,7 @@ test('--json prints exactly the documented event types', () => {
     'electionStarted',
     'leaderElected',
   ]
-  expect(new Set(lines.map(({ type }) => type))).toEqual(new Set(kinds))
+  expect(new Set(lines.map(({ type }) => type))).toEqual(new Set(types))
   for (const event of lines)
     expect([event['tick'], event['node'], event['term']].map((field) => typeof field)).toEqual([
       'number',
@@ -124,16 +124,16 @@ test('--json prints exactly the documented event types', () => {
 })
 
 test('--json matches each received message to one sent message and omits lost messages', () => {
-  const lines = stream('partition', '--seed', '7')
+  const lines = runJson('partition', '--seed', '7')
   const ids = (type: string): unknown[] => lines.filter((line) => line.type === type).map(({ id }) => id)
-  const completed = ids('messageReceived')
-  expect(new Set(completed).size).toBe(completed.length)
-  expect(ids('messageSent')).toEqual(expect.arrayContaining(completed))
-  expect(ids('messageSent').length).toBeGreaterThan(completed.length)
+  const receivedIds = ids('messageReceived')
+  expect(new Set(receivedIds).size).toBe(receivedIds.length)
+  expect(ids('messageSent')).toEqual(expect.arrayContaining(receivedIds))
+  expect(ids('messageSent').length).toBeGreaterThan(receivedIds.length)
 })
 
 test('--json reports commits in index order, with one event per snapshot', () => {
-  const lines = stream('snapshot-catch-up', '--seed', '7')
+  const lines = runJson('snapshot-catch-up', '--seed', '7')
   const commits = new Map<unknown, number>()
   for (const { type, node, index, by } of lines) {
     if (type !== 'logCommitted') continue
@@ -198,9 +198,9 @@ test.each([
 })
 
 test.concurrent('exits with 2 for invalid arguments', async () => {
-  const completed = await runExample(main, 'nope')
-  expect(completed).toMatchObject({ code: 2, out: '' })
-  expect(completed.error).toMatch(/^error: Unknown scenario 'nope'; choose from basic, .*\n$/)
+  const result = await runExample(main, 'nope')
+  expect(result).toMatchObject({ code: 2, out: '' })
+  expect(result.error).toMatch(/^error: Unknown scenario 'nope'; choose from basic, .*\n$/)
 })
 
 const nodes = { default: 1, allowed: [1], reason: 'test scenario' }

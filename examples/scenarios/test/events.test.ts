@@ -21,9 +21,9 @@ describe('events', () => {
     const cluster = new Cluster({ ids: [1, 2, 3], seed: 7 })
     const received: ClusterEvent[] = []
     const traced = new Set<string>()
-    for (const kind of eventTypes)
-      cluster.events.on(kind, (event: ClusterEvent) => {
-        expect(event.type).toBe(kind)
+    for (const eventType of eventTypes)
+      cluster.events.on(eventType, (event: ClusterEvent) => {
+        expect(event.type).toBe(eventType)
         received.push(event)
       })
     cluster.events.on('trace', ({ type }) => traced.add(type))

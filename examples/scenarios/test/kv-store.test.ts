@@ -32,15 +32,15 @@ describe('KvStore', () => {
   })
 
   test('restores from a snapshot that is independent of insertion order', () => {
-    const [one, two] = [new KvStore(), new KvStore()]
+    const [forward, reversed] = [new KvStore(), new KvStore()]
     const puts = ['b', 'a', 'c'].map((key) => encodeCommand({ op: 'put', key, value: key }))
-    for (const put of puts) one.apply(put)
-    for (const put of puts.toReversed()) two.apply(put)
-    expect(one.snapshot()).toEqual(two.snapshot())
+    for (const put of puts) forward.apply(put)
+    for (const put of puts.toReversed()) reversed.apply(put)
+    expect(forward.snapshot()).toEqual(reversed.snapshot())
     const copy = new KvStore()
     copy.apply(encodeCommand({ op: 'put', key: 'old', value: 'gone' }))
-    copy.restore(one.snapshot())
-    expect(copy.pairs()).toEqual(one.pairs())
+    copy.restore(forward.snapshot())
+    expect(copy.pairs()).toEqual(forward.pairs())
     copy.restore(new Uint8Array())
     expect(copy.pairs()).toEqual([])
   })

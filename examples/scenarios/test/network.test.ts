@@ -80,11 +80,11 @@ describe('latency', () => {
 
 describe('drop', () => {
   test('drops matching messages until the rule is removed', () => {
-    const stop = network.drop(({ to }) => to === 2)
+    const removeRule = network.drop(({ to }) => to === 2)
     send(0, message(1, 2), message(1, 3))
     expect(arrivals(1)).toEqual(['1>3'])
     expect(log).toEqual(['sent 1', 'lost 1: dropped', 'sent 2', 'received 2'])
-    stop()
+    removeRule()
     send(1, message(1, 2))
     expect(arrivals(2)).toEqual(['1>2'])
   })
@@ -152,7 +152,7 @@ test('drops messages to a stopped node', () => {
 test('reports the outcome of each snapshot once', () => {
   const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const snapshot = { index: 3, term: 1, confState, data: new Uint8Array() }
-  const to = (id: NodeId): PeerMessage => ({
+  const snapshotTo = (id: NodeId): PeerMessage => ({
     type: 'MsgSnap',
     from: 1,
     to: id,
@@ -161,7 +161,7 @@ test('reports the outcome of each snapshot once', () => {
     snapshot,
   })
   network.mute(3)
-  send(0, to(2), to(3), message(1, 3))
+  send(0, snapshotTo(2), snapshotTo(3), message(1, 3))
   expect(network.takeSnapshotReports()).toEqual([{ from: 1, to: 3, outcome: 'failure' }])
   expect(arrivals(1)).toEqual(['1>2'])
   expect(network.takeSnapshotReports()).toEqual([{ from: 1, to: 2, outcome: 'finish' }])

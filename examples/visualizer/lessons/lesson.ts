@@ -45,8 +45,8 @@ export function scenario(seed: number, config: Partial<SimConfig>, lines: readon
 
 /** Returns the action that submits a command such as `x=5`. */
 export function submit(text: string, node: number | 'leader' = 'leader'): Action {
-  const [name = '', word = ''] = text.split('=')
-  return { kind: 'submit', node, key: encodeKey(name) ?? 0, value: encodeValue(word) ?? 1 }
+  const [name = '', value = ''] = text.split('=')
+  return { kind: 'submit', node, key: encodeKey(name) ?? 0, value: encodeValue(value) ?? 1 }
 }
 
 /** Matches a core trace event, optionally on one node. */
@@ -72,19 +72,19 @@ export function runLesson({ recording, steps }: Lesson): {
   readonly trace: Trace
 } {
   const trace = new Trace()
-  const session = new InteractiveSim(recording, (record) => {
+  const sim = new InteractiveSim(recording, (record) => {
     trace.push(record)
   })
   const pauseTimes: number[] = []
   let scanned = 0
-  while (pauseTimes.length < steps.length && session.now < maxDuration && !session.isFinished) {
-    session.run(session.now + 20_000)
+  while (pauseTimes.length < steps.length && sim.now < maxDuration && !sim.isFinished) {
+    sim.run(sim.now + 20_000)
     for (; scanned < trace.records.length && pauseTimes.length < steps.length; scanned++) {
       const record = trace.records[scanned] as TraceRecord
       const next = steps[pauseTimes.length] as Step
       if (next.when(record, trace.viewAfter(scanned + 1))) pauseTimes.push(record.at + next.delay)
     }
   }
-  session.run(Math.max(session.now, (pauseTimes.at(-1) ?? 0) + 400_000))
+  sim.run(Math.max(sim.now, (pauseTimes.at(-1) ?? 0) + 400_000))
   return { pauseTimes, trace }
 }

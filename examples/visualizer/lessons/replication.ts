@@ -148,7 +148,7 @@ export const snapshot: Lesson = {
   section: '§7',
   recording: scenario(9, { voters: 3, snapshotEvery: 6, trailingEntries: 2 }, [
     [1.6, { kind: 'crash', node: 3 }],
-    ...Array.from({ length: 9 }, (_, at) => [2.9 + at * 0.1, submit(`k${at % 3}=${at + 1}`)] as const),
+    ...Array.from({ length: 9 }, (_, i) => [2.9 + i * 0.1, submit(`k${i % 3}=${i + 1}`)] as const),
     [4.2, { kind: 'restart', node: 3 }],
   ]),
   steps: [

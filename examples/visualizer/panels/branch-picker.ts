@@ -27,7 +27,7 @@ export class BranchPicker implements Panel {
     if (key === this.#renderKey) return
     this.#renderKey = key
     this.element.hidden = source.kind === 'live' || branches.all.length < 2
-    this.element.replaceChildren(...branches.rows().map((placed) => this.#option(placed)))
+    this.element.replaceChildren(...branches.rows().map((row) => this.#option(row)))
     this.element.value = String(branches.active.id)
     setAttr(this.element, 'title', `${branches.all.length} branches`)
   }

@@ -30,7 +30,7 @@ export class Controls implements Panel {
     autocomplete: 'off',
   }) as HTMLInputElement
   readonly #form: HTMLElement
-  readonly #state = h('output', {
+  readonly #stateHash = h('output', {
     id: 'state',
     title: 'A hash of the cluster state. It is identical wherever this run is replayed.',
   })
@@ -76,7 +76,7 @@ export class Controls implements Panel {
           this.#speed,
         ),
         this.#form,
-        this.#state,
+        this.#stateHash,
         h('div', { class: 'group' }, ...extras),
       ),
       this.timeline.element,
@@ -134,14 +134,14 @@ export class Controls implements Panel {
     }
     setText(this.#clock, formatTime(frame.t))
     setText(this.#speed, frame.source.kind === 'live' ? 'real time' : formatSpeed(player.slowdown))
-    const target = String(
+    const sliderValue = String(
       Math.round((100 * Math.log(player.slowdown / maxSlowdown)) / Math.log(minSlowdown / maxSlowdown)),
     )
-    if (this.#slider.value !== target) this.#slider.value = target
+    if (this.#slider.value !== sliderValue) this.#slider.value = sliderValue
     this.#form.hidden = frame.source.kind === 'live'
     this.#slider.disabled = frame.source.kind === 'live'
     // Hashing reads every log, so do it only while paused.
-    setText(this.#state, player.isPlaying ? '' : `state ${stateHash(frame.view)}`)
+    setText(this.#stateHash, player.isPlaying ? '' : `state ${stateHash(frame.view)}`)
     this.timeline.draw(frame)
   }
 
@@ -150,8 +150,8 @@ export class Controls implements Panel {
     if (key === null || value === null) return
     if (this.#app.act({ kind: 'submit', node: 'leader', key, value }) !== null) return
     this.#nextValue++
-    const [word] = this.#command.value.split('=')
-    this.#command.value = `${word}=${this.#nextValue}`
+    const [keyText] = this.#command.value.split('=')
+    this.#command.value = `${keyText}=${this.#nextValue}`
   }
 
   #read(): void {
@@ -171,7 +171,7 @@ export class Controls implements Panel {
           : null
     if (error !== null) this.#app.announce(error)
     setAttr(this.#command, 'aria-invalid', error === null ? 'false' : 'true')
-    return error !== null ? [key, null] : [key, value]
+    return [key, error === null ? value : null]
   }
 }
 

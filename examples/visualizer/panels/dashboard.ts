@@ -26,21 +26,21 @@ export class Dashboard {
 
 function tiles({ view, source, t }: Frame): HTMLElement[] {
   const { elections, messages } = source.trace.series
-  const recent = elections.filter((at) => at <= t && at > t - minute).length
+  const recentElections = elections.filter((at) => at <= t && at > t - minute).length
   const bucketIndex = Math.floor(t / bucketDuration)
   const bucketsPerSecond = Math.round(1_000_000 / bucketDuration)
   let sent = 0
-  for (let at = Math.max(0, bucketIndex - bucketsPerSecond); at < bucketIndex; at++) sent += messages[at] ?? 0
+  for (let i = Math.max(0, bucketIndex - bucketsPerSecond); i < bucketIndex; i++) sent += messages[i] ?? 0
   const leader = leaderOf(view)
-  const tile = (name: string, value: string, kind = ''): HTMLElement =>
-    h('div', { class: `tile ${kind}` }, h('span', {}, name), h('b', {}, value))
+  const tile = (name: string, value: string, className = ''): HTMLElement =>
+    h('div', { class: `tile ${className}` }, h('span', {}, name), h('b', {}, value))
   return [
     h(
       'div',
       { class: 'tiles' },
       tile('Leader', leader === null ? 'none' : `n${leader.id}`, leader === null ? 'bad' : 'good'),
       tile('Term', String(termOf(view))),
-      tile('Elections / min', String(recent)),
+      tile('Elections / min', String(recentElections)),
       tile('Messages / s', String(sent)),
     ),
   ]
@@ -50,17 +50,17 @@ function charts({ source, t }: Frame): HTMLElement[] {
   const { terms, commits, messages } = source.trace.series
   const span = { from: Math.max(0, t - windowDuration), to: Math.max(t, windowDuration) }
   const first = Math.floor(span.from / bucketDuration)
-  const amounts = Array.from({ length: Math.floor(windowDuration / bucketDuration / 2) }, (_, at) => {
-    const bucketIndex = first + 2 * at
+  const counts = Array.from({ length: Math.floor(windowDuration / bucketDuration / 2) }, (_, i) => {
+    const bucketIndex = first + 2 * i
     return bucketIndex * bucketDuration > t
       ? 0
       : (messages[bucketIndex] ?? 0) + (messages[bucketIndex + 1] ?? 0)
   })
-  const upTo = (steps: typeof terms): typeof terms => steps.filter(({ at }) => at <= t)
+  const upTo = (samples: typeof terms): typeof terms => samples.filter(({ at }) => at <= t)
   return [
     figure('Term', stepChart(upTo(terms), span, t, 'var(--msg-vote)')),
     figure('Committed', stepChart(upTo(commits), span, t, 'var(--leader)')),
-    figure('Messages', barChart(amounts, 'var(--msg-other)')),
+    figure('Messages', barChart(counts, 'var(--msg-other)')),
   ]
 }
 
@@ -125,13 +125,13 @@ function stepChart(samples: readonly Sample[], span: Span, now: number, color: s
   )
 }
 
-function barChart(amounts: readonly number[], color: string): SVGElement {
-  const max = Math.max(1, ...amounts)
-  const barWidth = width / Math.max(1, amounts.length)
+function barChart(counts: readonly number[], color: string): SVGElement {
+  const max = Math.max(1, ...counts)
+  const barWidth = width / Math.max(1, counts.length)
   let d = ''
-  for (const [index, amount] of amounts.entries()) {
-    if (amount === 0) continue
-    const barHeight = (amount / max) * (height - 8)
+  for (const [index, count] of counts.entries()) {
+    if (count === 0) continue
+    const barHeight = (count / max) * (height - 8)
     d += `M${(index * barWidth + barWidth / 2).toFixed(1)} ${height}v${(-barHeight).toFixed(1)}`
   }
   return chartSvg(s('path', { d, stroke: color, 'stroke-width': Math.max(1, barWidth - 1).toFixed(1) }))

@@ -15,7 +15,7 @@ type Mode = 'events' | 'space-time'
 
 export class Drawer implements Panel {
   readonly #app: App
-  readonly #box = byId('drawer')
+  readonly #element = byId('drawer')
   readonly #list = h('div', {
     class: 'event-list',
     tabindex: 0,
@@ -29,8 +29,8 @@ export class Drawer implements Panel {
     role: 'img',
     'aria-label': 'Space-time diagram',
   })
-  readonly #hidden = new Set<Topic>(['message'])
-  #node: number | null = null
+  readonly #hiddenTopics = new Set<Topic>(['message'])
+  #nodeFilter: number | null = null
   #mode: Mode | null = null
   #span = 1_200_000
   #renderKey = ''
@@ -44,7 +44,7 @@ export class Drawer implements Panel {
 
   toggle(mode: Mode): void {
     this.#mode = this.#mode === mode ? null : mode
-    this.#box.hidden = this.#mode === null
+    this.#element.hidden = this.#mode === null
     byId('logs').hidden = this.#mode !== null
     this.#renderKey = ''
     this.#lastDrawMs = -Infinity
@@ -52,22 +52,22 @@ export class Drawer implements Panel {
       const button = this.buttons[index]
       if (button !== undefined) setAttr(button, 'aria-pressed', this.#mode === name ? 'true' : 'false')
     }
-    if (this.#mode === 'events') this.#box.replaceChildren(this.#filters(), this.#list)
-    if (this.#mode === 'space-time') this.#box.replaceChildren(this.#zoomControls(), this.#diagram)
+    if (this.#mode === 'events') this.#element.replaceChildren(this.#filters(), this.#list)
+    if (this.#mode === 'space-time') this.#element.replaceChildren(this.#zoomControls(), this.#diagram)
     this.#app.stage.measure()
     this.#app.redraw()
   }
 
   draw(frame: Frame): void {
     if (this.#mode === null || performance.now() - this.#lastDrawMs < redrawIntervalMs) return
-    const key = `${this.#mode} ${frame.t} ${[...this.#hidden].join()} ${this.#node} ${this.#span} ${frame.source.trace.records.length}`
+    const key = `${this.#mode} ${frame.t} ${[...this.#hiddenTopics].join()} ${this.#nodeFilter} ${this.#span} ${frame.source.trace.records.length}`
     if (key === this.#renderKey) return
     this.#renderKey = key
     this.#lastDrawMs = performance.now()
     if (this.#mode === 'events') this.#drawEvents(frame)
     else
       this.#diagram.innerHTML = this.#renderDiagram(frame.t, {
-        width: Math.max(300, this.#box.clientWidth - 40),
+        width: Math.max(300, this.#element.clientWidth - 40),
         height: this.#diagram.clientHeight - 12,
       })
   }
@@ -79,8 +79,8 @@ export class Drawer implements Panel {
     for (let index = from; index >= 0 && rows.length < maxRows && from - index < maxScanned; index--) {
       const record = trace.records[index]
       const description = record === undefined ? null : describeRecord(record)
-      if (record === undefined || description === null || this.#hidden.has(description.topic)) continue
-      if (this.#node !== null && description.node !== this.#node) continue
+      if (record === undefined || description === null || this.#hiddenTopics.has(description.topic)) continue
+      if (this.#nodeFilter !== null && description.node !== this.#nodeFilter) continue
       rows.push(this.#row(record.at, description))
     }
     this.#list.replaceChildren(
@@ -111,9 +111,9 @@ export class Drawer implements Panel {
       h('option', { value: '' }, 'all nodes'),
       ...this.#app.view.nodes.map(({ id }) => h('option', { value: id }, `n${id}`)),
     ) as HTMLSelectElement
-    select.value = this.#node === null ? '' : String(this.#node)
+    select.value = this.#nodeFilter === null ? '' : String(this.#nodeFilter)
     select.addEventListener('change', () => {
-      this.#node = select.value === '' ? null : Number(select.value)
+      this.#nodeFilter = select.value === '' ? null : Number(select.value)
       this.#lastDrawMs = -Infinity
       this.#app.redraw()
     })
@@ -121,10 +121,10 @@ export class Drawer implements Panel {
       'div',
       { class: 'filters', role: 'group', 'aria-label': 'Filter by topic' },
       ...topics.map((topic) => {
-        const button = h('button', { 'aria-pressed': this.#hidden.has(topic) ? 'false' : 'true' }, topic)
+        const button = h('button', { 'aria-pressed': this.#hiddenTopics.has(topic) ? 'false' : 'true' }, topic)
         button.addEventListener('click', () => {
-          if (!this.#hidden.delete(topic)) this.#hidden.add(topic)
-          setAttr(button, 'aria-pressed', this.#hidden.has(topic) ? 'false' : 'true')
+          if (!this.#hiddenTopics.delete(topic)) this.#hiddenTopics.add(topic)
+          setAttr(button, 'aria-pressed', this.#hiddenTopics.has(topic) ? 'false' : 'true')
           this.#lastDrawMs = -Infinity
           this.#app.redraw()
         })

@@ -7,7 +7,7 @@ import { h, setAttr } from './dom.ts'
 export interface SafetyProperty {
   readonly invariant: string
   readonly name: string
-  readonly short: string
+  readonly shortName: string
   readonly description: string
   /** The section of the paper. */
   readonly section: string
@@ -23,7 +23,7 @@ const properties: readonly SafetyProperty[] = [
   {
     invariant: 'ElectionSafety',
     name: 'Election Safety',
-    short: 'Election',
+    shortName: 'Election',
     description: 'At most one leader is elected in a term.',
     section: '§5.2 Leader election',
     source: `${repositoryUrl}/src/core/raft/election.ts`,
@@ -31,7 +31,7 @@ const properties: readonly SafetyProperty[] = [
   {
     invariant: 'LeaderAppendOnly',
     name: 'Leader Append-Only',
-    short: 'Append-only',
+    shortName: 'Append-only',
     description: 'A leader never overwrites or deletes entries of its log; it only appends.',
     section: '§5.3 Log replication',
     source: `${repositoryUrl}/src/core/raft/proposal.ts`,
@@ -39,7 +39,7 @@ const properties: readonly SafetyProperty[] = [
   {
     invariant: 'LogMatching',
     name: 'Log Matching',
-    short: 'Matching',
+    shortName: 'Matching',
     description:
       'If two logs have an entry with the same index and term, they are identical up to that index.',
     section: '§5.3 Log replication',
@@ -48,7 +48,7 @@ const properties: readonly SafetyProperty[] = [
   {
     invariant: 'LeaderCompleteness',
     name: 'Leader Completeness',
-    short: 'Completeness',
+    shortName: 'Completeness',
     description: 'An entry committed in one term is in the log of every leader of a later term.',
     section: '§5.4 Safety',
     source: `${repositoryUrl}/src/core/raft/commit.ts`,
@@ -56,24 +56,24 @@ const properties: readonly SafetyProperty[] = [
   {
     invariant: 'StateMachineSafety',
     name: 'State Machine Safety',
-    short: 'State machine',
+    shortName: 'State machine',
     description: 'No two nodes apply different commands at the same index.',
     section: '§5.4.3 Safety argument',
     source: `${repositoryUrl}/src/core/log/raft-log.ts`,
   },
 ]
 
-const others: SafetyProperty = {
+const otherInvariants: SafetyProperty = {
   invariant: '',
   name: 'Other invariants',
-  short: 'Others',
+  shortName: 'Others',
   description:
     'Acknowledged writes are durable, terms and commit indexes never decrease, results are linearizable, and quorums overlap.',
   section: 'docs/internals/testing.md',
   source: `${repositoryUrl}/docs/internals/testing.md`,
 }
 
-const all = [...properties, others]
+const allProperties = [...properties, otherInvariants]
 
 export class Indicators {
   readonly element: HTMLElement
@@ -85,14 +85,14 @@ export class Indicators {
         'button',
         {
           class: 'indicator plain',
-          'aria-label': `${property.short}: ${property.name} holds`,
+          'aria-label': `${property.shortName}: ${property.name} holds`,
           title: `${property.name} (${property.section}): ${property.description}`,
           onclick: () => {
             app.showProperty(property)
           },
         },
         h('i', {}),
-        h('span', {}, property.short),
+        h('span', {}, property.shortName),
       )
       this.#buttons.set(property.invariant, button)
       return button
@@ -100,26 +100,26 @@ export class Indicators {
     this.element = h(
       'div',
       { class: 'indicators', role: 'group', 'aria-label': 'Safety properties' },
-      ...all.map(createButton),
+      ...allProperties.map(createButton),
     )
   }
 
   /** @param isChecked - False in live mode, where no checker runs. */
   draw({ violation }: ClusterView, isChecked: boolean): void {
-    const broken =
+    const violatedInvariant =
       violation === null
         ? null
         : properties.some(({ invariant }) => invariant === violation.invariant)
           ? violation.invariant
           : ''
     for (const [invariant, button] of this.#buttons) {
-      const isViolated = invariant === broken
+      const isViolated = invariant === violatedInvariant
       setAttr(button, 'data-color', isViolated ? 'red' : isChecked ? 'green' : 'off')
-      const { short = '', name = '' } = all.find((property) => property.invariant === invariant) ?? {}
+      const { shortName = '', name = '' } = allProperties.find((property) => property.invariant === invariant) ?? {}
       setAttr(
         button,
         'aria-label',
-        `${short}: ${name} ${isViolated ? 'is violated' : isChecked ? 'holds' : 'is not checked'}`,
+        `${shortName}: ${name} ${isViolated ? 'is violated' : isChecked ? 'holds' : 'is not checked'}`,
       )
     }
   }

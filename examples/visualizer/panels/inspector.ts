@@ -25,8 +25,8 @@ export class Inspector {
   readonly #sections = new Map<string, { readonly cacheKey: string; readonly element: HTMLElement }>()
   readonly #introLink = introLink()
   /** Reused across redraws to preserve the expanded state. */
-  readonly #statusName = h('summary', {}, 'Status')
-  readonly #status = h('details', { open: true }, this.#statusName)
+  readonly #statusHeading = h('summary', {}, 'Status')
+  readonly #status = h('details', { open: true }, this.#statusHeading)
 
   constructor(app: App) {
     this.#app = app
@@ -34,20 +34,20 @@ export class Inspector {
 
   draw(frame: Frame): void {
     const { selection, view } = frame
-    const flight = selection.flight === null ? null : this.#findMessage(frame, selection.flight)
+    const selected = selection.flight === null ? null : this.#findMessage(frame, selection.flight)
     const node = nodeOf(view, selection.node ?? leaderOf(view)?.id ?? view.nodes[0]?.id ?? 0)
     const property = selection.property
     const key =
       property !== null
         ? `${property.name} ${frame.source.kind} ${view.violation?.at}`
-        : flight !== null
-          ? `${flight.flight.id} ${flight.state}`
+        : selected !== null
+          ? `${selected.flight.id} ${selected.state}`
           : null
     if (key !== null && key === this.#renderKey) return
     this.#renderKey = key
-    if (property !== null) this.element.replaceChildren(...this.#property(property, frame))
-    else if (flight !== null)
-      this.element.replaceChildren(...this.#message(flight.flight, flight.state, frame))
+    if (property !== null) this.element.replaceChildren(...this.#renderProperty(property, frame))
+    else if (selected !== null)
+      this.element.replaceChildren(...this.#renderMessage(selected.flight, selected.state, frame))
     else if (node === undefined) this.element.replaceChildren(h('p', { class: 'empty' }, 'No nodes yet.'))
     else this.#drawNode(node, frame)
   }
@@ -64,7 +64,7 @@ export class Inspector {
       copyFormState(before, this.#actions, isSameNode)
     }
     const { activeElement } = document
-    const wasFocused = before !== this.#actions && before.contains(activeElement) ? activeElement : null
+    const focusedControl = before !== this.#actions && before.contains(activeElement) ? activeElement : null
     const { status } = node
     const ready = summarizeReady(node)
     const head = this.#section('head', [node.id, nodeState], () => [
@@ -80,7 +80,7 @@ export class Inspector {
       status === null ? [] : [renderStatus(node, status)],
     )
     if (statusTable.parentElement !== this.#status) this.#status.append(statusTable)
-    setText(this.#statusName, node.isUp ? 'Status' : 'Last known status')
+    setText(this.#statusHeading, node.isUp ? 'Status' : 'Last known status')
     // Progress is volatile state, so a crashed leader has none.
     const progress = node.isUp ? (status?.progress ?? []) : []
     this.#status.hidden = status === null
@@ -93,7 +93,7 @@ export class Inspector {
       this.#status,
       this.#renderIncoming(node, frame),
     ])
-    if (wasFocused !== null) restoreFocus(wasFocused, this.#actions)
+    if (focusedControl !== null) restoreFocus(focusedControl, this.#actions)
   }
 
   /** Returns true until the user selects a node or performs an action. */
@@ -140,7 +140,7 @@ export class Inspector {
     return null
   }
 
-  #message(flight: FlightView, state: string, { source }: Frame): HTMLElement[] {
+  #renderMessage(flight: FlightView, state: string, { source }: Frame): HTMLElement[] {
     const { id, from, to, message, sentAt, arrival } = flight
     const act = (operation: 'drop' | 'delay' | 'repeat', delay: number) => (): void => {
       this.#app.act({ kind: 'message', id, operation, delay })
@@ -179,7 +179,7 @@ export class Inspector {
     ]
   }
 
-  #property(property: SafetyProperty, { view, source: { kind } }: Frame): HTMLElement[] {
+  #renderProperty(property: SafetyProperty, { view, source: { kind } }: Frame): HTMLElement[] {
     const { name, description, section, source, invariant } = property
     const { violation } = view
     const isViolated = violation !== null && (invariant === '' || violation.invariant === invariant)
@@ -227,20 +227,20 @@ export class Inspector {
       ...inbox.map((flight) => ({ flight, isQueued: true })),
       ...incoming.map((flight) => ({ flight, isQueued: false })),
     ]
-    const first = all.slice(0, 12)
+    const shown = all.slice(0, 12)
     const cacheKey = [
       all.length,
-      ...first.map(({ flight, isQueued }) => [flight.id, flight.arrival, isQueued]),
+      ...shown.map(({ flight, isQueued }) => [flight.id, flight.arrival, isQueued]),
     ]
     return this.#section('queue', cacheKey, () => [
       h('h3', {}, 'Incoming messages', h('small', {}, String(all.length))),
       all.length === 0
         ? h('p', { class: 'empty' }, 'None.')
-        : h('div', { class: 'rows' }, ...first.map(({ flight, isQueued }) => this.#row(flight, isQueued))),
+        : h('div', { class: 'rows' }, ...shown.map(({ flight, isQueued }) => this.#renderMessageRow(flight, isQueued))),
     ])
   }
 
-  #row({ id, message, arrival }: FlightView, isQueued: boolean): HTMLElement {
+  #renderMessageRow({ id, message, arrival }: FlightView, isQueued: boolean): HTMLElement {
     return h(
       'button',
       {
@@ -289,17 +289,17 @@ interface ReadySummary {
 function summarizeReady({ pendingIo, isUp, durable, log }: NodeView): ReadySummary | null {
   if (!isUp) return null
   const entries = pendingIo.writes.flatMap((write) => write.entries)
-  const hard = pendingIo.writes.findLast(({ hardState }) => hardState !== null)?.hardState ?? null
+  const latestHardState = pendingIo.writes.findLast(({ hardState }) => hardState !== null)?.hardState ?? null
   const snapshot = pendingIo.writes.find((write) => write.snapshot !== null)?.snapshot ?? null
   const persist = [
     entries.length > 0 ? formatEntries(entries) : '',
-    hard === null ? '' : `term ${hard.term}, vote ${hard.vote === null ? '–' : `n${hard.vote}`}`,
+    latestHardState === null ? '' : `term ${latestHardState.term}, vote ${latestHardState.vote === null ? '–' : `n${latestHardState.vote}`}`,
     snapshot === null ? '' : `snapshot ${snapshot.index}`,
   ].filter((text) => text !== '')
   return {
     persist: persist.join('; '),
     send: pendingIo.held.map(({ type, to }) => `${type} → n${to}`).join(', '),
-    apply: pendingIo.toApply.length === 0 ? '' : applyText(pendingIo.toApply),
+    apply: pendingIo.toApply.length === 0 ? '' : formatEntriesToApply(pendingIo.toApply),
     note:
       log.last > durable
         ? `${log.last === durable + 1 ? `Entry ${log.last}` : `Entries ${durable + 1}–${log.last}`} would not survive a power cut.`
@@ -332,7 +332,7 @@ function readyStep(name: string, text: string, tooltip: string): HTMLElement {
   )
 }
 
-function applyText(entries: readonly Entry[]): string {
+function formatEntriesToApply(entries: readonly Entry[]): string {
   return (
     entries
       .slice(0, 4)

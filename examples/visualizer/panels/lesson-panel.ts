@@ -63,7 +63,7 @@ export class LessonPanel {
     if (key === this.#renderKey) return
     this.#renderKey = key
     const wasFocused = this.element.contains(document.activeElement)
-    this.element.replaceChildren(...(active === null ? this.#list() : this.#lesson(active)))
+    this.element.replaceChildren(...(active === null ? this.#renderList() : this.#renderLesson(active)))
     if (wasFocused) {
       const continueButton = this.element.querySelector<HTMLElement>('#continue')
       ;(continueButton ?? this.element.querySelector('button'))?.focus()
@@ -84,7 +84,7 @@ export class LessonPanel {
     return this.#app.simulated === null || this.#app.branches.active.id !== 0
   }
 
-  #list(): HTMLElement[] {
+  #renderList(): HTMLElement[] {
     return [
       h('h2', {}, 'Eight short lessons'),
       h('p', {}, 'Each lesson is a real run. You can pause, inspect any node and change what happens.'),
@@ -108,7 +108,7 @@ export class LessonPanel {
     ]
   }
 
-  #lesson(active: ActiveLesson): HTMLElement[] {
+  #renderLesson(active: ActiveLesson): HTMLElement[] {
     const { lesson, step } = active
     const isLast = step >= lesson.steps.length - 1
     const leave = (): void => {
@@ -120,8 +120,8 @@ export class LessonPanel {
       h('button', { class: 'plain', onclick: leave }, '← all lessons'),
       h('h2', {}, lesson.title),
       h('p', {}, lesson.intro),
-      h('ol', { class: 'steps' }, ...lesson.steps.map((item, at) => this.#step(item, at, step))),
-      this.#hasBranched() ? this.#returnPrompt(step) : this.#buttons(lesson, step, isLast),
+      h('ol', { class: 'steps' }, ...lesson.steps.map((item, index) => this.#renderStep(item, index, step))),
+      this.#hasBranched() ? this.#renderReturnPrompt(step) : this.#renderButtons(lesson, step, isLast),
       isLast
         ? h(
             'p',
@@ -132,8 +132,8 @@ export class LessonPanel {
     ]
   }
 
-  #step({ title, text }: Step, index: number, current: number): HTMLElement {
-    const go = (): void => {
+  #renderStep({ title, text }: Step, index: number, current: number): HTMLElement {
+    const jumpToStep = (): void => {
       this.#goTo(index, false)
     }
     return h(
@@ -142,12 +142,12 @@ export class LessonPanel {
         class: index === current ? 'now' : index < current ? 'past' : '',
         'aria-current': index === current ? 'step' : null,
       },
-      h('button', { class: 'plain', onclick: go }, title),
+      h('button', { class: 'plain', onclick: jumpToStep }, title),
       index === current ? h('p', {}, text) : null,
     )
   }
 
-  #returnPrompt(step: number): HTMLElement {
+  #renderReturnPrompt(step: number): HTMLElement {
     const back = (): void => {
       this.#app.selectBranch(0)
       this.#goTo(Math.max(0, step), false)
@@ -160,12 +160,12 @@ export class LessonPanel {
     )
   }
 
-  #buttons(lesson: Lesson, step: number, isLast: boolean): HTMLElement {
+  #renderButtons(lesson: Lesson, step: number, isLast: boolean): HTMLElement {
     const back = (): void => {
       this.#goTo(step - 1, false)
     }
     const forward = (): void => {
-      if (isLast) return this.#next(lesson)
+      if (isLast) return this.#startNextLesson(lesson)
       this.#playToNextStep()
     }
     return h(
@@ -186,7 +186,7 @@ export class LessonPanel {
     this.#app.redraw()
   }
 
-  #next({ name }: Lesson): void {
+  #startNextLesson({ name }: Lesson): void {
     const index = lessons.findIndex((lesson) => lesson.name === name)
     this.start(lessons[(index + 1) % lessons.length]?.name ?? '')
   }

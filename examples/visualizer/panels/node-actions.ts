@@ -7,11 +7,11 @@ import type { NodeView } from '../trace/view.ts'
 import { h } from './dom.ts'
 
 export function nodeActions(app: App, { id, ignoresFsync }: NodeView, nodeState: NodeState): HTMLElement {
-  const button = (text: string, tooltip: string, action: Action, kind = ''): HTMLElement =>
+  const button = (text: string, tooltip: string, action: Action, className = ''): HTMLElement =>
     h(
       'button',
       {
-        class: kind,
+        class: className,
         title: tooltip,
         onclick: () => {
           app.act(action)
@@ -77,7 +77,7 @@ function advancedActions(
     fault,
     duration: 400_000,
   })
-  const entries: readonly (readonly [string, string, Action])[] = [
+  const actions: readonly (readonly [string, string, Action])[] = [
     ...(nodeState === 'learner' || nodeState === 'non-member'
       ? [['Promote', 'Make this node a voter (thesis §4.2.1)', change('AddNode')] as const]
       : [['Demote', 'Make this node a learner', change('AddLearnerNode')] as const]),
@@ -110,7 +110,7 @@ function advancedActions(
         },
         'Isolate',
       ),
-      ...entries.map(([text, tooltip, action]) =>
+      ...actions.map(([text, tooltip, action]) =>
         h(
           'button',
           {
@@ -131,10 +131,10 @@ function advancedActions(
 function linkForm(app: App, from: number): HTMLElement {
   const to = h('select', { 'aria-label': 'Destination node' }) as HTMLSelectElement
   for (const { id } of app.view.nodes) if (id !== from) to.append(h('option', { value: id }, `n${id}`))
-  const number = (label: string, max: number): HTMLInputElement =>
+  const numberInput = (label: string, max: number): HTMLInputElement =>
     h('input', { type: 'number', min: 0, max, value: 0, 'aria-label': label }) as HTMLInputElement
-  const loss = number('Loss in percent', 100)
-  const delay = number('Delay in milliseconds', 10_000)
+  const loss = numberInput('Loss in percent', 100)
+  const delay = numberInput('Delay in milliseconds', 10_000)
   const apply = (event: SubmitEvent): void => {
     event.preventDefault()
     const [percent, ms] = [Number(loss.value), Number(delay.value)]
@@ -150,7 +150,7 @@ function linkForm(app: App, from: number): HTMLElement {
       delay: Math.round(ms * 1000),
     })
   }
-  const cut = (kind: 'cut' | 'reconnect') => (): void => {
+  const linkAction = (kind: 'cut' | 'reconnect') => (): void => {
     app.act({ kind, from, to: Number(to.value) })
   }
   return h(
@@ -163,7 +163,7 @@ function linkForm(app: App, from: number): HTMLElement {
     delay,
     h('span', {}, 'ms delay'),
     h('button', { type: 'submit' }, 'Set'),
-    h('button', { type: 'button', class: 'danger', onclick: cut('cut') }, 'Cut'),
-    h('button', { type: 'button', onclick: cut('reconnect') }, 'Reconnect'),
+    h('button', { type: 'button', class: 'danger', onclick: linkAction('cut') }, 'Cut'),
+    h('button', { type: 'button', onclick: linkAction('reconnect') }, 'Reconnect'),
   )
 }

@@ -5,23 +5,23 @@ import { byId } from './dom.ts'
 const [minWidth, maxWidth] = [280, 720]
 
 export function initSplitter(): void {
-  const line = byId('splitter')
+  const splitter = byId('splitter')
   let width = 380
   const resize = (target: number): void => {
     width = Math.min(maxWidth, Math.max(minWidth, target))
     document.documentElement.style.setProperty('--side', `${width}px`)
-    line.setAttribute('aria-valuenow', String(width))
+    splitter.setAttribute('aria-valuenow', String(width))
   }
-  line.setAttribute('aria-valuemin', String(minWidth))
-  line.setAttribute('aria-valuemax', String(maxWidth))
+  splitter.setAttribute('aria-valuemin', String(minWidth))
+  splitter.setAttribute('aria-valuemax', String(maxWidth))
   resize(width)
-  line.addEventListener('pointerdown', ({ pointerId }) => {
-    line.setPointerCapture(pointerId)
+  splitter.addEventListener('pointerdown', ({ pointerId }) => {
+    splitter.setPointerCapture(pointerId)
   })
-  line.addEventListener('pointermove', ({ clientX, buttons }) => {
+  splitter.addEventListener('pointermove', ({ clientX, buttons }) => {
     if (buttons > 0) resize(innerWidth - clientX)
   })
-  line.addEventListener('keydown', (event) => {
+  splitter.addEventListener('keydown', (event) => {
     const delta = { ArrowLeft: 20, ArrowRight: -20 }[event.key]
     if (delta === undefined) return
     event.stopPropagation()

@@ -1,6 +1,6 @@
 type Theme = 'dark' | 'light'
 
-const key = 'quorate-theme'
+const storageKey = 'quorate-theme'
 
 /** Applies the saved theme, or follows the system theme if none is saved. */
 export function restoreTheme(): void {
@@ -15,7 +15,7 @@ export function switchTheme(): void {
   const theme = document.documentElement.dataset['theme'] === 'dark' ? 'light' : 'dark'
   applyTheme(theme)
   try {
-    localStorage.setItem(key, theme)
+    localStorage.setItem(storageKey, theme)
   } catch {
     // Storage is disabled, so the preference lasts only until the next reload.
   }
@@ -35,7 +35,7 @@ function systemTheme(): Theme {
 
 function savedTheme(): Theme | null {
   try {
-    const saved = localStorage.getItem(key)
+    const saved = localStorage.getItem(storageKey)
     return saved === 'dark' || saved === 'light' ? saved : null
   } catch {
     return null

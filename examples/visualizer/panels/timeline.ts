@@ -6,7 +6,7 @@ import type { MarkKind } from '../trace/time-series.ts'
 import { h } from './dom.ts'
 
 const height = 64
-const branchRow = 7
+const branchRowHeight = 5
 
 const styles: Readonly<Record<MarkKind, { readonly glyph: string; readonly color: Color }>> = {
   election: { glyph: '▴', color: '--msg-vote' },
@@ -70,7 +70,7 @@ export class Timeline {
     context.setTransform(ratio, 0, 0, ratio, 0, 0)
     context.clearRect(0, 0, width, height)
     this.#drawTerms(context, width, source.endTime)
-    this.#drawScale(context, width)
+    this.#drawTimeAxis(context, width)
     this.#drawMarks(context, width)
     this.#drawBranches(context, width)
     this.#drawCursor(context, width, t)
@@ -88,18 +88,18 @@ export class Timeline {
     context.font = `600 11px ${this.#palette['--font']}`
     context.textBaseline = 'middle'
     context.textAlign = 'left'
-    for (const [index, step] of terms.entries()) {
-      const from = Math.max(0, this.#x(step.at, width))
+    for (const [index, term] of terms.entries()) {
+      const from = Math.max(0, this.#x(term.at, width))
       const to = Math.min(width, this.#x(terms[index + 1]?.at ?? endTime, width))
       if (to <= from) continue
       context.globalAlpha = 0.32
-      context.fillStyle = this.#palette[termColor(step.value)]
+      context.fillStyle = this.#palette[termColor(term.value)]
       context.fillRect(from, 16, to - from, 24)
       context.globalAlpha = 1
       context.fillStyle = this.#palette['--text-2']
       if (to - from > 20)
         context.fillText(
-          to - from > 56 ? `term ${step.value}` : String(step.value),
+          to - from > 56 ? `term ${term.value}` : String(term.value),
           from + 5,
           34,
           to - from - 6,
@@ -107,9 +107,9 @@ export class Timeline {
     }
   }
 
-  #drawScale(context: CanvasRenderingContext2D, width: number): void {
+  #drawTimeAxis(context: CanvasRenderingContext2D, width: number): void {
     const steps = [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7, 3e7, 6e7, 3e8]
-    const step = steps.find((item) => (item / this.#span) * width >= 76) ?? 1e9
+    const step = steps.find((interval) => (interval / this.#span) * width >= 76) ?? 1e9
     context.font = `500 10.5px ${this.#palette['--font']}`
     context.textAlign = 'center'
     context.strokeStyle = this.#palette['--line']
@@ -146,19 +146,19 @@ export class Timeline {
   #drawBranches(context: CanvasRenderingContext2D, width: number): void {
     if (this.#app.source.kind === 'live') return
     const { branches } = this.#app
-    const placed = branches.rows()
-    if (placed.length < 2) return
-    const rows = Math.min(placed.length, 3)
-    const lineOf = (id: number | null): number =>
-      52 + ((placed.find(({ branch }) => branch.id === id)?.row ?? 0) % rows) * (branchRow - 2)
-    for (const { branch } of placed) {
-      const y = lineOf(branch.id)
+    const rows = branches.rows()
+    if (rows.length < 2) return
+    const visibleRows = Math.min(rows.length, 3)
+    const branchY = (id: number | null): number =>
+      52 + ((rows.find(({ branch }) => branch.id === id)?.row ?? 0) % visibleRows) * branchRowHeight
+    for (const { branch } of rows) {
+      const y = branchY(branch.id)
       const isActive = branch.id === branches.active.id
       context.strokeStyle = this.#palette[isActive ? '--text' : '--text-3']
       context.globalAlpha = isActive ? 1 : 0.5
       context.lineWidth = isActive ? 2.5 : 1.5
       context.beginPath()
-      context.moveTo(this.#x(branch.forkedAt, width), branch.parent === null ? y : lineOf(branch.parent))
+      context.moveTo(this.#x(branch.forkedAt, width), branch.parent === null ? y : branchY(branch.parent))
       context.lineTo(this.#x(branch.forkedAt, width), y)
       context.lineTo(this.#x(branch.value.endTime, width), y)
       context.stroke()

@@ -9,8 +9,8 @@ const maxNodes = 9
 
 export class Tools implements Panel {
   readonly #app: App
-  readonly #lasso: HTMLElement
-  readonly #box = byId('tools')
+  readonly #lassoButton: HTMLElement
+  readonly #toolbar = byId('tools')
 
   constructor(app: App, pointer: StagePointer) {
     this.#app = app
@@ -21,7 +21,7 @@ export class Tools implements Panel {
         icon(name),
         h('span', {}, label),
       )
-    this.#lasso = button('lasso', 'Partition', 'Partition: draw around some nodes', () => {
+    this.#lassoButton = button('lasso', 'Partition', 'Partition: draw around some nodes', () => {
       pointer.isLasso = !pointer.isLasso
       this.#updateLassoButton(pointer)
       if (pointer.isLasso) app.announce('Draw around the nodes to separate from the rest')
@@ -29,8 +29,8 @@ export class Tools implements Panel {
     pointer.onLassoEnd = () => {
       this.#updateLassoButton(pointer)
     }
-    this.#box.append(
-      this.#lasso,
+    this.#toolbar.append(
+      this.#lassoButton,
       button('heal', 'Heal', 'Heal the network (h)', () => {
         app.act({ kind: 'heal' })
       }),
@@ -77,11 +77,11 @@ export class Tools implements Panel {
   }
 
   draw({ source, view }: Frame): void {
-    this.#box.hidden = source.kind === 'live'
+    this.#toolbar.hidden = source.kind === 'live'
     const isJoint = view.config.votersOutgoing.length > 0 && !view.config.autoLeave
-    const leaveButton = this.#box.querySelector('.leave')
+    const leaveButton = this.#toolbar.querySelector('.leave')
     if (isJoint && leaveButton === null)
-      this.#box.append(
+      this.#toolbar.append(
         h(
           'button',
           {
@@ -97,7 +97,7 @@ export class Tools implements Panel {
   }
 
   #updateLassoButton({ isLasso }: StagePointer): void {
-    setAttr(this.#lasso, 'aria-pressed', isLasso ? 'true' : 'false')
+    setAttr(this.#lassoButton, 'aria-pressed', isLasso ? 'true' : 'false')
     this.#app.stage.element.style.cursor = isLasso ? 'crosshair' : ''
   }
 }

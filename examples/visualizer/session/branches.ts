@@ -55,12 +55,12 @@ export class Branches<T> {
   /** Lists the branches depth-first, with the latest fork point first among siblings. */
   rows(): readonly BranchRow<T>[] {
     const rows: BranchRow<T>[] = []
-    const place = (branch: Branch<T>): void => {
+    const visit = (branch: Branch<T>): void => {
       rows.push({ branch, row: rows.length })
       const children = this.#all.filter(({ parent }) => parent === branch.id)
-      for (const child of children.sort((a, b) => b.forkedAt - a.forkedAt || a.id - b.id)) place(child)
+      for (const child of children.sort((a, b) => b.forkedAt - a.forkedAt || a.id - b.id)) visit(child)
     }
-    place(this.#all[0] as Branch<T>)
+    visit(this.#all[0] as Branch<T>)
     return rows
   }
 }

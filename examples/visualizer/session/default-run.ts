@@ -8,11 +8,11 @@ export function defaultRecording(seed: number): Recording {
 
 /** Returns a time at which the first vote requests are in flight, so that the page opens mid-election. */
 export function firstElectionTime(recording: Recording): number {
-  const found: number[] = []
-  const session = new InteractiveSim(recording, (record) => {
-    if (record.type === 'traced' && record.event.type === 'electionStarted') found.push(record.at)
+  const electionTimes: number[] = []
+  const sim = new InteractiveSim(recording, (record) => {
+    if (record.type === 'traced' && record.event.type === 'electionStarted') electionTimes.push(record.at)
   })
-  for (let at = 0; found.length === 0 && at < 10_000_000 && !session.isFinished; at += 50_000) session.run(at)
-  const [first] = found
+  for (let at = 0; electionTimes.length === 0 && at < 10_000_000 && !sim.isFinished; at += 50_000) sim.run(at)
+  const [first] = electionTimes
   return first === undefined ? 0 : first + 24_000
 }

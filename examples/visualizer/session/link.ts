@@ -33,7 +33,7 @@ export function serializeRun({ recording, at }: SharedRun): Uint8Array {
     base: useFaultFree ? 'faultFree' : 'random',
     overrides: useFaultFree ? faultFreeDiff : randomDiff,
     ...(excludedFaults.length > 0 ? { excludedFaults } : {}),
-    ...(script.length > 0 ? { script: script.map((line) => [line.at, line.action]) } : {}),
+    ...(script.length > 0 ? { script: script.map((scheduled) => [scheduled.at, scheduled.action]) } : {}),
     ...(checkRecovery ? { checkRecovery: true } : {}),
     ...(at === null ? {} : { at: Math.floor(at) }),
   }
@@ -69,8 +69,8 @@ function parseRun(value: unknown): SharedRun {
   if (!Number.isSafeInteger(seed) || (base !== 'faultFree' && base !== 'random'))
     throw new LinkError('This link has no seed or no base config')
   const config: SimConfig = (base === 'faultFree' ? faultFreeConfig : randomConfig)(seed as number)
-  const toAction = (line: unknown) =>
-    Array.isArray(line) ? { at: line[0] as unknown, action: line[1] as unknown } : line
+  const toAction = (scheduled: unknown) =>
+    Array.isArray(scheduled) ? { at: scheduled[0] as unknown, action: scheduled[1] as unknown } : scheduled
   const recording = {
     config: isObject(overrides) ? merge({ ...config }, overrides) : config,
     excludedFaults,
@@ -88,8 +88,8 @@ function diff(base: object, value: object): Record<string, unknown> {
   for (const [name, current] of Object.entries(value)) {
     const before = (base as Json)[name]
     if (isObject(current) && isObject(before)) {
-      const part = diff(before, current)
-      if (Object.keys(part).length > 0) changed[name] = part
+      const nestedDiff = diff(before, current)
+      if (Object.keys(nestedDiff).length > 0) changed[name] = nestedDiff
     } else if (JSON.stringify(encodeInfinity(current)) !== JSON.stringify(encodeInfinity(before)))
       changed[name] = encodeInfinity(current)
   }

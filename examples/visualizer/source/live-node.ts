@@ -1,6 +1,6 @@
 /** Converts one live node's event feed (docs/reference/events.md) to trace records. */
 
-import type { Entry, PeerMessage, Status } from 'quorate'
+import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
 import type { FeedJson, FeedLine, FeedState } from 'quorate/events'
 import type { TraceRecord } from '../trace/record.ts'
 import { registerSlot } from '../trace/log.ts'
@@ -13,6 +13,9 @@ export interface LiveSink {
 }
 
 export type Untimed = TraceRecord extends infer F ? (F extends TraceRecord ? Omit<F, 'at'> : never) : never
+
+/** A trace event without the fields that all events share. */
+type TraceFields<Event = TraceEvent> = Event extends TraceEvent ? Omit<Event, 'node' | 'term'> : never
 
 type NodeLine = Exclude<FeedLine, { readonly type: 'hello' | 'state' | 'summary' }>
 
@@ -72,7 +75,7 @@ export class LiveNode {
         log: { firstIndex, entries, snapshot },
       })
       this.#hasState = true
-    } else this.#appended(entries, null)
+    } else this.#handleAppended(entries, null)
     if (status === null) return
     this.#updateStatus(status)
     this.#sink.emit({
@@ -86,9 +89,9 @@ export class LiveNode {
     const { id: node } = this
     switch (event.type) {
       case 'messageSent':
-        return this.#sent(decodeMessage(event.message))
+        return this.#handleSent(decodeMessage(event.message))
       case 'messageReceived':
-        return this.#received(decodeMessage(event.message))
+        return this.#handleReceived(decodeMessage(event.message))
       case 'fatal':
         this.#sink.emit({
           type: 'raw',
@@ -98,7 +101,7 @@ export class LiveNode {
         return this.#sink.emit({ type: 'stopped', node: this.id })
       case 'termChanged':
         this.#updateStatus({ term: event.term, vote: null })
-        return this.#trace({ type: 'termChanged', from: event.from })
+        return this.#emitTrace({ type: 'termChanged', from: event.from })
       case 'roleChanged':
         this.#updateStatus({
           role: event.to,
@@ -106,14 +109,14 @@ export class LiveNode {
           // A candidate votes for itself.
           ...(event.to === 'candidate' ? { vote: node } : {}),
           votes: [],
-          progress: event.to === 'leader' ? this.#freshProgress() : [],
+          progress: event.to === 'leader' ? this.#initialProgress() : [],
         })
-        return this.#trace({ type: 'roleChanged', from: event.from, to: event.to })
+        return this.#emitTrace({ type: 'roleChanged', from: event.from, to: event.to })
       case 'electionStarted':
-        return this.#trace({ type: 'electionStarted', reason: 'timeout', preVote: event.preVote })
+        return this.#emitTrace({ type: 'electionStarted', reason: 'timeout', preVote: event.preVote })
       case 'voteGranted':
         if (!event.preVote) this.#updateStatus({ vote: event.to, electionElapsed: 0 })
-        return this.#trace({
+        return this.#emitTrace({
           type: 'voteGranted',
           candidate: event.to,
           preVote: event.preVote,
@@ -121,16 +124,16 @@ export class LiveNode {
         })
       case 'leaderElected':
         this.#updateStatus({ leader: event.leader, term: event.term })
-        return this.#trace(
+        return this.#emitTrace(
           event.leader === node ? { type: 'leaderElected' } : { type: 'leaderChanged', leader: event.leader },
         )
       case 'logAppended':
-        return this.#appended(
+        return this.#handleAppended(
           (event as unknown as { entries?: readonly never[] }).entries?.map(decodeEntry) ?? [],
           event.truncatedFrom,
         )
       case 'logCommitted':
-        this.#trace({ type: 'committed', from: this.#status.commit, to: event.index })
+        this.#emitTrace({ type: 'committed', from: this.#status.commit, to: event.index })
         return this.#updateStatus({ commit: event.index })
       case 'applied':
         this.#sink.emit({ type: 'synced', node, lastIndex: event.index })
@@ -138,7 +141,7 @@ export class LiveNode {
       case 'snapshotTaken':
         return this.#sink.emit({ type: 'snapshotted', node, index: event.index })
       case 'snapshotInstalled':
-        this.#trace({ type: 'snapshotRestored', index: event.index })
+        this.#emitTrace({ type: 'snapshotRestored', index: event.index })
         return this.#sink.emit({
           type: 'restored',
           node,
@@ -153,19 +156,19 @@ export class LiveNode {
     }
   }
 
-  #trace(fields: object): void {
+  #emitTrace(fields: TraceFields): void {
     const event = { node: this.id, term: this.#status.term, ...fields }
-    this.#sink.emit({ type: 'traced', node: this.id, event: event as never })
+    this.#sink.emit({ type: 'traced', node: this.id, event })
   }
 
-  #sent(message: PeerMessage): void {
+  #handleSent(message: PeerMessage): void {
     // The feed has no fsync events, but an acknowledgment implies that the entries are durable.
     if (message.type === 'MsgAppResp' && !message.reject)
       this.#sink.emit({ type: 'synced', node: this.id, lastIndex: message.match })
     this.#sink.sent(message)
   }
 
-  #received(message: PeerMessage): void {
+  #handleReceived(message: PeerMessage): void {
     this.#sink.received(message)
     if (message.type === 'MsgHeartbeat' || message.type === 'MsgApp' || message.type === 'MsgSnap')
       return this.#updateStatus({ electionElapsed: 0 })
@@ -196,15 +199,15 @@ export class LiveNode {
     this.#updateStatus({ progress })
   }
 
-  #appended(entries: readonly Entry[], truncatedFrom: number | null): void {
+  #handleAppended(entries: readonly Entry[], truncatedFrom: number | null): void {
     const last = entries.at(-1)
     if (last === undefined) return
-    this.#trace({ type: 'entriesAppended', entries, truncatedFrom })
+    this.#emitTrace({ type: 'entriesAppended', entries, truncatedFrom })
     this.#updateStatus({ lastIndex: last.index })
     this.#updateMatch(this.id, last.index)
   }
 
-  #freshProgress(): Status['progress'] {
+  #initialProgress(): Status['progress'] {
     const { voters, learners } = this.#status.confState
     return [...voters, ...learners].map((id) => ({
       id,
@@ -279,13 +282,13 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
 
 /** Formats a command of examples/kv that was proposed without a session. Returns `null` for other data. */
 function formatCommand(bytes: Uint8Array): string | null {
-  const [envelope, type, condition, high = 0, low = 0] = bytes
+  const [envelope, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
   if (envelope !== 0 || type === undefined || type > 2 || condition === undefined) return null
-  const length = 256 * high + low
-  const key = printableText(bytes.subarray(5, 5 + length))
+  const keyLength = 256 * keyLengthHigh + keyLengthLow
+  const key = printableText(bytes.subarray(5, 5 + keyLength))
   if (type === 1) return `−${key}`
   if (type === 2) return `@${key}`
-  return condition === 0 ? `${key}=${printableText(bytes.subarray(5 + length))}` : `${key}=…`
+  return condition === 0 ? `${key}=${printableText(bytes.subarray(5 + keyLength))}` : `${key}=…`
 }
 
 function printableText(bytes: Uint8Array): string {

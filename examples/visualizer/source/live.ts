@@ -34,7 +34,7 @@ export class LiveSource implements Source {
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
   #isClosed = false
-  #isWarned = false
+  #hasWarnedAboutVersion = false
 
   /** @param hosts - One `host:port` per node. */
   constructor(hosts: readonly string[], onNotice: (text: string) => void) {
@@ -79,12 +79,12 @@ export class LiveSource implements Source {
       const at = this.#silentSince(feed)
       return at === null ? [] : [{ ...feed, at }]
     })
-    const all = this.#feeds.length
-    if (silent.length === 0) return { text: `live, ${all} ${all === 1 ? 'node' : 'nodes'}`, state: 'live' }
-    const since = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
-    if (silent.length === all) return { text: `stale for ${since} s, reconnecting`, state: 'stale' }
+    const feedCount = this.#feeds.length
+    if (silent.length === 0) return { text: `live, ${feedCount} ${feedCount === 1 ? 'node' : 'nodes'}`, state: 'live' }
+    const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
+    if (silent.length === feedCount) return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
     const names = silent.map(({ node, host }) => (node === null ? host : `n${node.id}`)).join(', ')
-    return { text: `live, ${names} silent for ${since} s`, state: 'stale' }
+    return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'stale' }
   }
 
   /**
@@ -107,13 +107,13 @@ export class LiveSource implements Source {
 
   #connect(feed: Feed): void {
     const { node } = feed
-    const after =
+    const resumeQuery =
       node?.incarnation === null || node?.sequence === null || node === null
         ? ''
         : `?incarnation=${encodeURIComponent(node.incarnation)}&after=${node.sequence}`
     let socket: WebSocket
     try {
-      socket = new WebSocket(`ws://${feed.host}/events${after}`)
+      socket = new WebSocket(`ws://${feed.host}/events${resumeQuery}`)
     } catch {
       this.#onNotice(`Invalid node address "${feed.host}": expected host:port, such as 127.0.0.1:8001`)
       return
@@ -156,8 +156,8 @@ export class LiveSource implements Source {
       }
       return
     }
-    if (parsed.kind === 'newer' && !this.#isWarned) {
-      this.#isWarned = true
+    if (parsed.kind === 'newer' && !this.#hasWarnedAboutVersion) {
+      this.#hasWarnedAboutVersion = true
       this.#onNotice(
         `${feed.host} uses feed version ${parsed.version}, which this page does not support. Its events are shown as raw text.`,
       )

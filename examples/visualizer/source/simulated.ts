@@ -10,27 +10,27 @@ const sliceDuration = 1_000_000
 export class SimSource implements Source {
   readonly kind = 'simulated'
   readonly trace = new Trace()
-  readonly #session: InteractiveSim
+  readonly #sim: InteractiveSim
   /** The latest time that has been displayed. */
   #displayedUntil = 0
 
   /** @throws OptionsError if the recording's Raft options are invalid */
   constructor(recording: Recording) {
-    this.#session = new InteractiveSim(recording, (record) => {
+    this.#sim = new InteractiveSim(recording, (record) => {
       this.trace.push(record)
     })
   }
 
   get recording(): Recording {
-    return this.#session.recording
+    return this.#sim.recording
   }
 
   get endTime(): number {
-    return this.#session.now
+    return this.#sim.now
   }
 
   get isFinished(): boolean {
-    return this.#session.isFinished
+    return this.#sim.isFinished
   }
 
   /** Simulates up to `until`, or until the real-time budget runs out. */
@@ -38,7 +38,7 @@ export class SimSource implements Source {
     const goal = Math.floor(until)
     const deadline = performance.now() + advanceBudgetMs
     while (this.endTime < goal && !this.isFinished && performance.now() < deadline)
-      this.#session.run(Math.min(goal, this.endTime + sliceDuration))
+      this.#sim.run(Math.min(goal, this.endTime + sliceDuration))
   }
 
   badge(): Badge {
@@ -64,7 +64,7 @@ export class SimSource implements Source {
 
   /** Performs an action at the simulator's current time. Returns the rejection reason, or `null`. */
   act(action: Action): string | null {
-    return this.#session.act(action)
+    return this.#sim.act(action)
   }
 
   /** Replays the recording up to `t` in a new simulator. */

@@ -31,7 +31,7 @@ const status = {
 } as const
 const message = { message: { type: '', from: 0, to: 0 } } as const
 
-const shapes: Readonly<Record<FeedLine['type'], Shape>> = {
+const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   hello: { incarnation: '', resumed: true },
   state: {
     sequence: [0, null],
@@ -56,17 +56,17 @@ const shapes: Readonly<Record<FeedLine['type'], Shape>> = {
 }
 
 /** Additional required fields by message type. */
-const messages: Readonly<Record<string, Shape>> = {
+const messageShapes: Readonly<Record<string, Shape>> = {
   MsgApp: { term: 0, prevLogIndex: 0, prevLogTerm: 0, commit: 0, entries },
   MsgSnap: { term: 0, snapshot: { ...entryId, confState } },
 }
 
 /** Returns whether a line has the fields that the page needs for its type. */
 export function isValidLine(line: FeedLine): boolean {
-  if (!matches(line, shapes[line.type]) || !matches('sequence' in line ? (line.sequence ?? 0) : 0, 0))
+  if (!matches(line, lineShapes[line.type]) || !matches('sequence' in line ? (line.sequence ?? 0) : 0, 0))
     return false
   if (line.type !== 'messageSent' && line.type !== 'messageReceived') return true
-  return matches(line.message, messages[line.message.type] ?? {})
+  return matches(line.message, messageShapes[line.message.type] ?? {})
 }
 
 function matches(value: unknown, shape: Shape): boolean {
@@ -77,8 +77,8 @@ function matches(value: unknown, shape: Shape): boolean {
     return Array.isArray(value) && value.every((item) => matches(item, shape[0]))
   }
   if (typeof value !== 'object' || value === null) return false
-  return Object.entries(shape).every(([name, part]) =>
-    matches((value as Record<string, unknown>)[name], part),
+  return Object.entries(shape).every(([name, fieldShape]) =>
+    matches((value as Record<string, unknown>)[name], fieldShape),
   )
 }
 

@@ -22,27 +22,27 @@ export class Backdrop {
     this.#renderKey = key
     const isJoint = votersOutgoing.length > 0
     this.element.replaceChildren(
-      ...ring(
+      ...voterOutline(
         voters,
         positions,
         isJoint ? 'quorum joint incoming' : 'quorum incoming',
         scale * (radius + 33),
       ),
-      ...(isJoint ? ring(votersOutgoing, positions, 'quorum outgoing', scale * (radius + 41)) : []),
+      ...(isJoint ? voterOutline(votersOutgoing, positions, 'quorum outgoing', scale * (radius + 41)) : []),
       ...(isJoint ? jointLegend(positions) : []),
       ...view.links.flatMap((link) => renderLink(link, view.links, positions, scale)),
     )
   }
 }
 
-function ring(
+function voterOutline(
   ids: readonly number[],
   positions: ReadonlyMap<number, Point>,
-  kind: string,
+  className: string,
   padding: number,
 ): SVGElement[] {
   const points = ids.flatMap((id) => positions.get(id) ?? [])
-  return points.length < 2 ? [] : [s('path', { class: kind, d: hull(points, padding) })]
+  return points.length < 2 ? [] : [s('path', { class: className, d: hull(points, padding) })]
 }
 
 /** Draws the legend to the left of the nodes, or in their center if it does not fit. */
@@ -51,11 +51,11 @@ function jointLegend(positions: ReadonlyMap<number, Point>): SVGElement[] {
   const [left, top] = [Math.min(...points.map(({ x }) => x)), Math.min(...points.map(({ y }) => y))]
   const [right, bottom] = [Math.max(...points.map(({ x }) => x)), Math.max(...points.map(({ y }) => y))]
   const isInside = left < legendWidth
-  const at = isInside
+  const anchor = isInside
     ? { x: (left + right) / 2, y: (top + bottom) / 2, 'text-anchor': 'middle' }
     : { x: 16, y: bottom + 40 }
   return ['— new voters', '- - old voters (both need a majority)'].map((text, line) =>
-    s('text', { ...at, class: 'quorum-name', y: at.y + 16 * line }, text),
+    s('text', { ...anchor, class: 'quorum-name', y: anchor.y + 16 * line }, text),
   )
 }
 
@@ -78,11 +78,11 @@ function renderLink(
 ): SVGElement[] {
   const [a, b] = [positions.get(from), positions.get(to)]
   if (a === undefined || b === undefined) return []
-  const isMutual = isCut && links.some((link) => link.isCut && link.from === to && link.to === from)
-  if (isMutual && from > to) return []
+  const isCutBothWays = isCut && links.some((link) => link.isCut && link.from === to && link.to === from)
+  if (isCutBothWays && from > to) return []
   const curve = curveBetween(a, b, scale)
-  const control = isMutual ? { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 } : curve.control
-  const { x, y } = isMutual ? control : pointOn(curve, 0.5)
+  const control = isCutBothWays ? { x: (a.x + b.x) / 2, y: (a.y + b.y) / 2 } : curve.control
+  const { x, y } = isCutBothWays ? control : pointOn(curve, 0.5)
   const d = `M${curve.from.x} ${curve.from.y}Q${control.x} ${control.y} ${curve.to.x} ${curve.to.y}`
   const labels = [
     loss > 0 ? `−${Math.round(loss / 10_000)} %` : '',
@@ -90,7 +90,7 @@ function renderLink(
   ]
   return [
     s('path', { class: isCut ? 'link cut' : 'link degraded', d }),
-    ...(isMutual ? [] : [arrowhead(curve, isCut)]),
+    ...(isCutBothWays ? [] : [arrowhead(curve, isCut)]),
     s('text', { class: 'link-label', x, y }, isCut ? '✕' : labels.filter((text) => text !== '').join(' ')),
   ]
 }

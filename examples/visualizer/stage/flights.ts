@@ -151,7 +151,7 @@ export class FlightLayer {
       context.strokeStyle = scene.palette[style.hue]
       context.lineWidth = style.shape === 'small' ? 1.5 : 2
       context.beginPath()
-      for (const marker of markers) outline(context, style.shape, marker)
+      for (const marker of markers) addShapePath(context, style.shape, marker)
       context.fill()
       context.stroke()
     }
@@ -213,7 +213,7 @@ interface Pose extends Point {
   readonly size: number
 }
 
-function outline(context: CanvasRenderingContext2D, shape: Shape, { x, y, angle, size }: Pose): void {
+function addShapePath(context: CanvasRenderingContext2D, shape: Shape, { x, y, angle, size }: Pose): void {
   if (shape === 'disc' || shape === 'small') {
     context.moveTo(x + size, y)
     context.arc(x, y, size, 0, 2 * Math.PI)

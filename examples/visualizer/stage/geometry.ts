@@ -98,8 +98,8 @@ export function curveBetween(a: Point, b: Point, scale: number): Curve {
   const [dx, dy] = [b.x - a.x, b.y - a.y]
   const length = Math.hypot(dx, dy) || 1
   const [ux, uy] = [dx / length, dy / length]
-  const side = Math.min(34, 0.11 * length)
-  const control = { x: (a.x + b.x) / 2 - uy * side, y: (a.y + b.y) / 2 + ux * side }
+  const bend = Math.min(34, 0.11 * length)
+  const control = { x: (a.x + b.x) / 2 - uy * bend, y: (a.y + b.y) / 2 + ux * bend }
   return {
     from: towards(a, control, scale * (radius + 9)),
     control,
@@ -138,9 +138,9 @@ function towards(from: Point, to: Point, offset: number): Point {
 
 /** Returns SVG path data for the convex hull of `points`, expanded by `offset`. */
 export function hull(points: readonly Point[], offset: number): string {
-  const [only] = points
-  if (only === undefined) return ''
-  if (points.length === 1) return circle(only, offset)
+  const [first] = points
+  if (first === undefined) return ''
+  if (points.length === 1) return circle(first, offset)
   const center = {
     x: points.reduce((sum, { x }) => sum + x, 0) / points.length,
     y: points.reduce((sum, { y }) => sum + y, 0) / points.length,

@@ -5,7 +5,7 @@ import { type ClusterView, commitOf, leaderOf, type NodeView } from '../trace/vi
 import { type Palette, termColor } from './palette.ts'
 
 const labelWidth = 52
-const cellMin = 44
+const minCellWidth = 44
 /** How long a truncation stays highlighted. */
 const truncationDuration = 150_000
 
@@ -28,7 +28,7 @@ export interface LogPosition {
 export class LogLayer {
   readonly #context: CanvasRenderingContext2D
   #size = { width: 0, height: 0, ratio: 1 }
-  #grid: Grid = { first: 1, columns: 1, cellWidth: cellMin, rowHeight: 30, gap: 3, top: 20 }
+  #grid: Grid = { first: 1, columns: 1, cellWidth: minCellWidth, rowHeight: 30, gap: 3, top: 20 }
   #nodes: readonly NodeView[] = []
   /** The number of columns scrolled back. At 0, the view follows the end of the logs. */
   scrollOffset = 0
@@ -58,7 +58,7 @@ export class LogLayer {
     context.textBaseline = 'middle'
     this.#nodes = view.nodes
     const last = view.nodes.reduce((max, { log }) => Math.max(max, log.last), 0)
-    const columns = Math.max(4, Math.floor((width - labelWidth - 8) / cellMin))
+    const columns = Math.max(4, Math.floor((width - labelWidth - 8) / minCellWidth))
     const cellWidth = Math.min(58, (width - labelWidth - 8) / columns)
     const end = Math.max(columns, last + 1) - Math.min(this.scrollOffset, Math.max(0, last - columns + 1))
     const rowHeight = Math.min(34, (height - 22) / Math.max(1, view.nodes.length))
@@ -70,7 +70,7 @@ export class LogLayer {
       gap: rowHeight < 18 ? 1 : 3,
       top: 20,
     }
-    this.#drawScale(palette)
+    this.#drawIndexAxis(palette)
     const leader = leaderOf(view)?.id
     for (const [rowIndex, node] of view.nodes.entries())
       this.#drawRow(node, rowIndex, t, palette, node.id === leader)
@@ -85,7 +85,7 @@ export class LogLayer {
       if (t >= truncatedAt && t - truncatedAt < truncationDuration) inputs.push(t)
     }
     const isSame =
-      inputs.length === this.#lastInputs.length && inputs.every((part, at) => part === this.#lastInputs[at])
+      inputs.length === this.#lastInputs.length && inputs.every((input, i) => input === this.#lastInputs[i])
     this.#lastInputs = inputs
     return isSame
   }
@@ -100,7 +100,7 @@ export class LogLayer {
       : { node: node.id, index: first + column }
   }
 
-  #drawScale(palette: Palette): void {
+  #drawIndexAxis(palette: Palette): void {
     const context = this.#context
     const { first, columns, cellWidth } = this.#grid
     context.font = `500 10.5px ${palette['--font']}`
@@ -158,15 +158,15 @@ export class LogLayer {
     context.beginPath()
     context.roundRect(x, y, w, h, 4)
     context.fillStyle = color
-    const base = node.isUp ? 1 : 0.45
-    context.globalAlpha = base * (isCommitted ? 1 : 0.42)
+    const rowAlpha = node.isUp ? 1 : 0.45
+    context.globalAlpha = rowAlpha * (isCommitted ? 1 : 0.42)
     context.fill()
     if (slot.index > node.durable) {
-      context.globalAlpha = base * 0.8
+      context.globalAlpha = rowAlpha * 0.8
       context.fillStyle = this.#hatching(palette)
       context.fill()
     }
-    context.globalAlpha = base
+    context.globalAlpha = rowAlpha
     if (!isCommitted) {
       context.strokeStyle = color
       context.lineWidth = 1.5

@@ -34,7 +34,7 @@ export function nodeStateOf(node: NodeView, { config }: ClusterView): NodeState 
 }
 
 /** Returns the remaining fraction of the election timeout, or `null` if the timer is not shown. */
-function timerLeft(node: NodeView, t: number, tickMicros: number): number | null {
+function remainingTimeout(node: NodeView, t: number, tickMicros: number): number | null {
   const { status } = node
   if (!node.isUp || status === null || status.role === 'leader') return null
   if (node.condition.paused) return 1 - status.electionElapsed / status.randomizedElectionTimeout
@@ -49,7 +49,7 @@ export class NodeGlyph {
   readonly #name = s('text', { 'aria-hidden': 'true', class: 'name', y: -1 })
   readonly #term = s('text', { 'aria-hidden': 'true', class: 'term', y: 14 })
   readonly #badge = s('text', { 'aria-hidden': 'true', class: 'badge', y: -radius + 4.5 })
-  readonly #foot = s('text', { 'aria-hidden': 'true', class: 'foot', y: radius + 24 })
+  readonly #indexLabel = s('text', { 'aria-hidden': 'true', class: 'foot', y: radius + 24 })
   readonly #disk: SVGElement
   readonly #queue = s('g', { class: 'queue', transform: `translate(${-radius - 16} 0)` })
   readonly #votes = s('g', { class: 'votes' })
@@ -87,7 +87,7 @@ export class NodeGlyph {
       this.#disk,
       this.#queue,
       this.#votes,
-      this.#foot,
+      this.#indexLabel,
     )
     setText(this.#name, `n${id}`)
   }
@@ -110,7 +110,7 @@ export class NodeGlyph {
     const nodeState = nodeStateOf(node, view)
     const { status, log } = node
     setAttr(this.element, 'data-state', nodeState)
-    const remaining = timerLeft(node, t, scene.tickMicros)
+    const remaining = remainingTimeout(node, t, scene.tickMicros)
     setAttr(
       this.#timer,
       'stroke-dasharray',
@@ -119,7 +119,7 @@ export class NodeGlyph {
     setAttr(this.#timer, 'data-low', remaining !== null && remaining < 0.25 ? 'yes' : 'no')
     setText(this.#term, status === null ? '' : `term ${status.term}`)
     setText(this.#badge, badges[nodeState])
-    setText(this.#foot, node.isUp ? `✓ ${node.commit}  ▸ ${log.last}` : '')
+    setText(this.#indexLabel, node.isUp ? `✓ ${node.commit}  ▸ ${log.last}` : '')
     setAttr(this.#disk, 'data-disk', diskState(node))
     this.#drawVotes(node, scene.positions)
     this.#drawQueue(node)

@@ -11,18 +11,18 @@ import { formatMessage } from './format-message.ts'
 
 const dragThreshold = 6
 /** The hit radius of a message, in pixels. */
-const hitRadius = { mouse: 14, finger: 26 }
+const hitRadius = { mouse: 14, touch: 26 }
 
 const zones = [
-  { what: 'delay', text: 'Delay 100 ms', by: 100_000 },
-  { what: 'repeat', text: 'Duplicate', by: 40_000 },
-  { what: 'drop', text: 'Drop', by: 0 },
+  { operation: 'delay', text: 'Delay 100 ms', delay: 100_000 },
+  { operation: 'repeat', text: 'Duplicate', delay: 40_000 },
+  { operation: 'drop', text: 'Drop', delay: 0 },
 ] as const
 
 export class StagePointer {
   readonly #app: App
-  #from: Point | null = null
-  #dragged: number | null = null
+  #pressPoint: Point | null = null
+  #draggedId: number | null = null
   #wasPlaying = false
   #lasso: Point[] | null = null
   readonly #outline = s('path', { class: 'lasso' })
@@ -36,16 +36,16 @@ export class StagePointer {
     scene.append(this.#outline)
     byId('zones').append(...zones.map(({ text }) => h('span', { class: 'zone' }, text)))
     element.addEventListener('pointerdown', (event) => {
-      this.#down(event)
+      this.#onPointerDown(event)
     })
     element.addEventListener('pointermove', (event) => {
-      this.#move(event)
+      this.#onPointerMove(event)
     })
     element.addEventListener('pointerup', (event) => {
-      this.#up(event)
+      this.#onPointerUp(event)
     })
     element.addEventListener('pointercancel', () => {
-      this.#end()
+      this.#endGesture()
     })
     element.addEventListener('pointerleave', () => {
       app.stage.hideTooltip()
@@ -67,10 +67,10 @@ export class StagePointer {
     })
   }
 
-  #down(event: PointerEvent): void {
+  #onPointerDown(event: PointerEvent): void {
     if (event.target instanceof Element && event.target.closest('button') !== null) return
     const point = this.#app.stage.pointOf(event)
-    this.#from = point
+    this.#pressPoint = point
     if (this.isLasso) {
       this.#lasso = [point]
       this.#app.stage.element.setPointerCapture(event.pointerId)
@@ -79,19 +79,19 @@ export class StagePointer {
     const { stage } = this.#app
     // Use the small radius on a node, so that a tap does not select a nearby message instead.
     const isPrecise = event.pointerType === 'mouse' || stage.nodeAt(point, 0) !== null
-    const flight = stage.flightAt(point, isPrecise ? hitRadius.mouse : hitRadius.finger)
+    const flight = stage.flightAt(point, isPrecise ? hitRadius.mouse : hitRadius.touch)
     if (flight === null) return
     // Put the drop zones in the opposite half of the stage, to avoid accidental drops.
     byId('zones').classList.toggle('above', point.y > stage.element.clientHeight / 2)
     // Pause during the drag.
     this.#wasPlaying = this.#app.player.isPlaying
     this.#app.player.isPlaying = false
-    this.#dragged = flight.id
+    this.#draggedId = flight.id
     this.#app.select({ flight: flight.id, property: null })
     stage.element.setPointerCapture(event.pointerId)
   }
 
-  #move(event: PointerEvent): void {
+  #onPointerMove(event: PointerEvent): void {
     const { stage } = this.#app
     const point = stage.pointOf(event)
     if (this.#lasso !== null) {
@@ -99,42 +99,42 @@ export class StagePointer {
       this.#outline.setAttribute('d', `M${this.#lasso.map(({ x, y }) => `${x} ${y}`).join('L')}Z`)
       return
     }
-    if (this.#dragged !== null && this.#from !== null) {
-      if (Math.hypot(point.x - this.#from.x, point.y - this.#from.y) < dragThreshold) return
+    if (this.#draggedId !== null && this.#pressPoint !== null) {
+      if (Math.hypot(point.x - this.#pressPoint.x, point.y - this.#pressPoint.y) < dragThreshold) return
       const isSimulated = this.#app.source.kind === 'simulated'
       byId('zones').hidden = !isSimulated
-      if (isSimulated) stage.dragged = { id: this.#dragged, ...point }
+      if (isSimulated) stage.dragged = { id: this.#draggedId, ...point }
       stage.hideTooltip()
-      const over = this.#zoneAt(event)
+      const hoveredZone = this.#zoneAt(event)
       for (const [index, zone] of [...byId('zones').children].entries())
-        zone.classList.toggle('over', index === over)
+        zone.classList.toggle('over', index === hoveredZone)
       return
     }
     this.#hover(point)
   }
 
-  #up(event: PointerEvent): void {
+  #onPointerUp(event: PointerEvent): void {
     const { stage } = this.#app
     const point = stage.pointOf(event)
     if (this.#lasso !== null) this.#finishLasso(this.#lasso)
-    else if (this.#dragged !== null) {
+    else if (this.#draggedId !== null) {
       const zone = zones[this.#zoneAt(event)]
       const isDrag = !byId('zones').hidden
       if (zone !== undefined && isDrag)
-        this.#app.act({ kind: 'message', id: this.#dragged, operation: zone.what, delay: zone.by })
+        this.#app.act({ kind: 'message', id: this.#draggedId, operation: zone.operation, delay: zone.delay })
       if (isDrag) this.#app.player.isPlaying = this.#wasPlaying
-    } else if (this.#from !== null) {
+    } else if (this.#pressPoint !== null) {
       const node = stage.nodeAt(point, 10)
       this.#app.select(
         node === null ? { flight: null, property: null } : { node, flight: null, property: null },
       )
     }
-    this.#end()
+    this.#endGesture()
   }
 
-  #end(): void {
-    this.#from = null
-    this.#dragged = null
+  #endGesture(): void {
+    this.#pressPoint = null
+    this.#draggedId = null
     this.#app.stage.dragged = null
     this.#lasso = null
     this.#outline.setAttribute('d', '')
@@ -155,8 +155,8 @@ export class StagePointer {
       .map(([id]) => id)
     this.isLasso = false
     this.onLassoEnd()
-    const all = this.#app.view.nodes.length
-    if (inside.length === 0 || inside.length === all)
+    const nodeCount = this.#app.view.nodes.length
+    if (inside.length === 0 || inside.length === nodeCount)
       return void this.#app.announce('Draw around at least one node, but not all of them')
     this.#app.act({ kind: 'partition', groups: [inside] })
   }

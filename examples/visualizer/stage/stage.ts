@@ -96,8 +96,8 @@ export class Stage {
   /** Returns the closest node whose edge is within `margin` pixels of a point. */
   nodeAt({ x, y }: Point, margin: number): number | null {
     let [nearest, distance] = [null as number | null, this.#scale * radius + margin]
-    for (const [id, place] of this.#positions) {
-      const nodeDistance = Math.hypot(place.x - x, place.y - y)
+    for (const [id, position] of this.#positions) {
+      const nodeDistance = Math.hypot(position.x - x, position.y - y)
       if (nodeDistance <= distance) [nearest, distance] = [id, nodeDistance]
     }
     return nearest
@@ -114,13 +114,13 @@ export class Stage {
   }
 
   showTooltip(lines: readonly string[], at: Point): void {
-    const showTooltip = byId('tip')
+    const tooltip = byId('tip')
     const [title = '', ...rest] = lines
-    showTooltip.replaceChildren(h('b', {}, title), ...rest.map((line) => h('span', {}, line)))
-    showTooltip.hidden = false
+    tooltip.replaceChildren(h('b', {}, title), ...rest.map((line) => h('span', {}, line)))
+    tooltip.hidden = false
     const { width, height } = this.#size
-    showTooltip.style.left = `${Math.max(8, Math.min(at.x + 16, width - 350))}px`
-    showTooltip.style.top = at.y > height - 110 ? `${at.y - 84}px` : `${at.y + 16}px`
+    tooltip.style.left = `${Math.max(8, Math.min(at.x + 16, width - 350))}px`
+    tooltip.style.top = at.y > height - 110 ? `${at.y - 84}px` : `${at.y + 16}px`
   }
 
   hideTooltip(): void {
@@ -152,13 +152,13 @@ export class Stage {
       ids.map((id, index) => [id, { x: points[index]?.x ?? 0, y: (points[index]?.y ?? 0) + topInset }]),
     )
     this.#scale = scale
-    for (const [id, place] of this.#positions) this.#glyphs.get(id)?.place(place, scale)
+    for (const [id, position] of this.#positions) this.#glyphs.get(id)?.place(position, scale)
     this.flights.clearCurves()
-    const target =
+    const logHeight =
       innerWidth <= 900 ? compactLogHeight(ids.length) : 50 + 34 * Math.max(3, Math.min(6, ids.length))
-    if (target === this.#logHeight) return
-    this.#logHeight = target
-    this.#logBox.style.setProperty('--logs', `${target}px`)
+    if (logHeight === this.#logHeight) return
+    this.#logHeight = logHeight
+    this.#logBox.style.setProperty('--logs', `${logHeight}px`)
     this.measure()
   }
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { layout, radius } from '../stage/geometry.ts'
 
 /** The outer radius of the timer ring. */
-const timer = radius + 9
+const timerRadius = radius + 9
 
 test.each([
   [5, 390, 190],
@@ -12,12 +12,12 @@ test.each([
   [9, 1055, 420],
 ] as const)('keeps %i nodes apart on a stage of %i by %i', (count, width, height) => {
   const { points, scale } = layout(count, width, height)
-  for (const [at, { x, y }] of points.entries()) {
-    expect(x - scale * timer).toBeGreaterThanOrEqual(0)
-    expect(x + scale * timer).toBeLessThanOrEqual(width)
-    expect(y - scale * timer).toBeGreaterThanOrEqual(0)
-    for (const other of points.slice(at + 1))
-      expect(Math.hypot(other.x - x, other.y - y)).toBeGreaterThan(2 * scale * timer)
+  for (const [index, { x, y }] of points.entries()) {
+    expect(x - scale * timerRadius).toBeGreaterThanOrEqual(0)
+    expect(x + scale * timerRadius).toBeLessThanOrEqual(width)
+    expect(y - scale * timerRadius).toBeGreaterThanOrEqual(0)
+    for (const other of points.slice(index + 1))
+      expect(Math.hypot(other.x - x, other.y - y)).toBeGreaterThan(2 * scale * timerRadius)
   }
 })
 
@@ -33,7 +33,7 @@ test.each([
   const { points, scale } = layout(count, width, height)
   const labelOffset = radius + 28
   for (const { y } of points) {
-    expect(y - scale * timer).toBeGreaterThanOrEqual(0)
+    expect(y - scale * timerRadius).toBeGreaterThanOrEqual(0)
     expect(y + scale * labelOffset).toBeLessThanOrEqual(height)
   }
 })
@@ -50,17 +50,17 @@ describe.each(stages)('on a stage of %i by %i', (width, height) => {
   test.each([1, 3, 5, 7, 9])('places %i nodes and their labels without overlap', (count) => {
     const { points, scale } = layout(count, width, height)
     const boxes = points.map(({ x, y }) => ({
-      left: x - scale * timer,
-      right: x + scale * timer,
-      top: y - scale * timer,
+      left: x - scale * timerRadius,
+      right: x + scale * timerRadius,
+      top: y - scale * timerRadius,
       bottom: y + scale * (radius + 28),
     }))
-    for (const [at, a] of boxes.entries()) {
+    for (const [index, a] of boxes.entries()) {
       expect(a.left).toBeGreaterThanOrEqual(0)
       expect(a.right).toBeLessThanOrEqual(width)
       expect(a.top).toBeGreaterThanOrEqual(0)
       expect(a.bottom).toBeLessThanOrEqual(height)
-      for (const b of boxes.slice(at + 1))
+      for (const b of boxes.slice(index + 1))
         expect(a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom).toBe(false)
     }
   })

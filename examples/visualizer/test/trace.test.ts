@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { InteractiveSim } from 'quorate/sim'
+import { runLesson } from '../lessons/lesson.ts'
+import { figure8 } from '../lessons/replication.ts'
 import { firstElectionTime, defaultRecording } from '../session/default-run.ts'
 import { SimSource } from '../source/simulated.ts'
 import { describeRecord } from '../trace/describe.ts'
@@ -25,13 +27,13 @@ function runWithFaults(): SimSource {
 
 describe('view(t)', () => {
   const run = runWithFaults()
-  const times = Array.from({ length: 60 }, (_, at) => Math.floor((at * 11 * second) / 59))
+  const times = Array.from({ length: 60 }, (_, i) => Math.floor((i * 11 * second) / 59))
 
   test('returns the same views in any access order', () => {
     const forwards = times.map((t) => stateHash(run.trace.view(t)))
     const backwards = times.toReversed().map((t) => stateHash(run.trace.view(t)))
     expect(backwards.toReversed()).toEqual(forwards)
-    const shuffled = times.map((_, at) => times[(at * 37) % times.length] as number)
+    const shuffled = times.map((_, i) => times[(i * 37) % times.length] as number)
     expect(shuffled.map((t) => stateHash(run.trace.view(t)))).toEqual(
       shuffled.map((t) => forwards[times.indexOf(t)]),
     )
@@ -74,10 +76,10 @@ describe('view(t)', () => {
 
   test('starts the default run during an election', () => {
     const recording = defaultRecording(7)
-    const first = new SimSource(recording)
+    const source = new SimSource(recording)
     const at = firstElectionTime(recording)
-    first.advance(at)
-    const view = first.trace.view(at)
+    source.advance(at)
+    const view = source.trace.view(at)
     expect(view.flights.some(({ message }) => message.type === 'MsgVote')).toBe(true)
     expect(view.nodes.some(({ status }) => status?.role === 'candidate')).toBe(true)
   })
@@ -87,6 +89,12 @@ describe('view(t)', () => {
     expect(descriptions.some((text) => text.includes('leads term 1'))).toBe(true)
     expect(descriptions.filter((text) => /undefined|\[object|NaN/.test(text))).toEqual([])
   })
+})
+
+test('records the first index of a log truncation', () => {
+  const { nodes } = runLesson(figure8).trace.view(Infinity)
+  const truncated = nodes.filter(({ truncatedAt }) => truncatedAt > 0)
+  expect(new Set(truncated.map(({ truncatedFrom }) => truncatedFrom))).toEqual(new Set([3]))
 })
 
 function encodeInfinity(_: string, value: unknown): unknown {

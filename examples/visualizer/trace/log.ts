@@ -46,12 +46,12 @@ export function append(log: LogView, added: readonly Slot[]): LogView {
   // A gap means that a live feed skipped events, so the earlier entries may be out of date.
   if (first.index > log.last + 1) return createLog(first.index - 1, added)
   const length = Math.max(0, first.index - log.origin - 1)
-  const isShared = added.every((slot, i) => {
+  const canShareArray = added.every((slot, i) => {
     const existing = log.slots[length + i]
     return existing === undefined ? length + i >= log.slots.length : existing === slot
   })
   const last = first.index + added.length - 1
-  if (!isShared || first.index <= log.origin) {
+  if (!canShareArray || first.index <= log.origin) {
     const kept = first.index <= log.origin ? [] : log.slots.slice(0, length)
     const origin = first.index <= log.origin ? first.index - 1 : log.origin
     return { base: Math.min(log.base, first.index - 1), last, origin, slots: [...kept, ...added] }
@@ -115,9 +115,9 @@ function formatCommand({ kind, client, key, value, expected }: Command): string 
 function formatChange(entry: Exclude<Entry, { type: 'EntryNormal' }>): string {
   const { change } = entry
   if (change === null) return 'leave'
-  const singles = change.version === 1 ? [change] : change.changes
-  if (singles.length === 0) return 'leave'
-  return singles
+  const changes = change.version === 1 ? [change] : change.changes
+  if (changes.length === 0) return 'leave'
+  return changes
     .map(({ type, nodeId }) => {
       const sign = type === 'RemoveNode' ? '−' : type === 'AddLearnerNode' ? '+○' : '+'
       return `${sign}n${nodeId}`

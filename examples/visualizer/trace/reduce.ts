@@ -126,10 +126,15 @@ function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>
   if (event.type === 'entriesAppended')
     return withNode(view, id, (node) => {
       const { truncatedFrom } = event
-      const kept = truncatedFrom === null ? node.log : truncate(node.log, truncatedFrom)
-      const cut = truncatedFrom === null ? {} : { truncatedAt: at, cutFrom: truncatedFrom }
-      const durable = truncatedFrom === null ? node.durable : Math.min(node.durable, truncatedFrom - 1)
-      return { ...node, ...cut, durable, log: append(kept, event.entries.map(slotOf)) }
+      const slots = event.entries.map(slotOf)
+      if (truncatedFrom === null) return { ...node, log: append(node.log, slots) }
+      return {
+        ...node,
+        log: append(truncate(node.log, truncatedFrom), slots),
+        durable: Math.min(node.durable, truncatedFrom - 1),
+        truncatedAt: at,
+        truncatedFrom,
+      }
     })
   if (event.type === 'committed') return withNode(view, id, (node) => ({ ...node, commit: event.to }))
   if (event.type === 'snapshotRestored')

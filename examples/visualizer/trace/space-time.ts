@@ -37,12 +37,12 @@ interface Line {
 /** Returns the diagram as a standalone SVG document. */
 export function spaceTime(
   trace: Trace,
-  { from, to, width, height: target, now, color }: DiagramOptions,
+  { from, to, width, height: preferredHeight, now, color }: DiagramOptions,
 ): string {
   const ids = trace.view(to).nodes.map(({ id }) => id)
   const laneHeight = Math.min(
     maxLaneHeight,
-    Math.max(minLaneHeight, (target - top - bottom) / Math.max(1, ids.length)),
+    Math.max(minLaneHeight, (preferredHeight - top - bottom) / Math.max(1, ids.length)),
   )
   const x = (at: number): number => left + ((at - from) / (to - from)) * (width - left - right)
   const y = (id: number): number => top + laneHeight * (ids.indexOf(id) + 0.5)
@@ -92,11 +92,11 @@ function renderLine(
   }
   const [x1, y1, x2, y2] = [x(visibleFrom), yAt(visibleFrom), x(visibleTo), yAt(visibleTo)]
   const dash = isResponse ? ' stroke-dasharray="2 4"' : ''
-  const curve = `<path d="M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}" stroke="${color(hue)}" stroke-width="1.5"${dash}/>`
+  const path = `<path d="M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}" stroke="${color(hue)}" stroke-width="1.5"${dash}/>`
   const end = isLost
     ? `<path d="M${px(x2 - 4)} ${px(y2 - 4)}l8 8m0 -8l-8 8" stroke="${color('--warn')}" stroke-width="2"/>`
     : `<circle cx="${px(x2)}" cy="${px(y2)}" r="2.6" fill="${color(hue)}"/>`
-  return `<g><title>${escape(text)}</title>${curve}${visibleTo < until ? '' : end}</g>`
+  return `<g><title>${escape(text)}</title>${path}${visibleTo < until ? '' : end}</g>`
 }
 
 function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
@@ -170,7 +170,7 @@ function marksOf(trace: Trace, from: number, to: number): readonly DiagramMark[]
 
 function axisTicks(from: number, to: number, maxTicks: number): readonly number[] {
   const step =
-    [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7].find((item) => (to - from) / item <= maxTicks) ?? 6e7
+    [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7].find((interval) => (to - from) / interval <= maxTicks) ?? 6e7
   const ticks: number[] = []
   for (let at = Math.ceil(from / step) * step; at <= to; at += step) ticks.push(at)
   return ticks

@@ -44,28 +44,28 @@ export class TimeSeries {
       const bucket = Math.floor(record.at / bucketDuration)
       while (this.messages.length <= bucket) this.messages.push(0)
       this.messages[bucket] = (this.messages[bucket] ?? 0) + 1
-    } else if (record.type === 'traced') this.#trace(record)
-    else if (record.type === 'action' && record.refused === null) this.#mark(record, 'action', null)
-    else if (record.type === 'stopped') this.#mark(record, 'crash', record.node)
-    else if (record.type === 'started' && record.at > 0) this.#mark(record, 'start', record.node)
-    else if (record.type === 'configured') this.#mark(record, 'change', record.node)
-    else if (record.type === 'restored') this.#mark(record, 'snapshot', record.node)
-    else if (record.type === 'failed') this.#mark(record, 'violation', null)
+    } else if (record.type === 'traced') this.#addTraceEvent(record)
+    else if (record.type === 'action' && record.refused === null) this.#addMark(record, 'action', null)
+    else if (record.type === 'stopped') this.#addMark(record, 'crash', record.node)
+    else if (record.type === 'started' && record.at > 0) this.#addMark(record, 'start', record.node)
+    else if (record.type === 'configured') this.#addMark(record, 'change', record.node)
+    else if (record.type === 'restored') this.#addMark(record, 'snapshot', record.node)
+    else if (record.type === 'failed') this.#addMark(record, 'violation', null)
     else if (record.type === 'responded') this.notableTimes.push(record.at)
   }
 
-  #trace(record: Extract<TraceRecord, { type: 'traced' }>): void {
+  #addTraceEvent(record: Extract<TraceRecord, { type: 'traced' }>): void {
     const { event, node } = record
     if (event.type === 'electionStarted') {
       this.elections.push(record.at)
-      this.#mark(record, 'election', node)
-    } else if (event.type === 'leaderElected') this.#mark(record, 'leader', node)
+      this.#addMark(record, 'election', node)
+    } else if (event.type === 'leaderElected') this.#addMark(record, 'leader', node)
     else if (event.type === 'committed' && pushIfHigher(this.commits, record.at, event.to))
       this.notableTimes.push(record.at)
     if (event.term > (this.terms.at(-1)?.value ?? 0)) pushIfHigher(this.terms, record.at, event.term)
   }
 
-  #mark(record: TraceRecord, kind: MarkKind, node: number | null): void {
+  #addMark(record: TraceRecord, kind: MarkKind, node: number | null): void {
     this.marks.push({ at: record.at, kind, node })
     this.notableTimes.push(record.at)
   }

@@ -128,7 +128,7 @@ export function stateHash(view: ClusterView): string {
   let hash = 0x811c9dc5
   const mix = (value: unknown): void => {
     const text = `${String(value)};`
-    for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+    for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   }
   for (const node of view.nodes) {
     const { id, isUp, status, log, durable, commit, applied, snapshot, inbox } = node

@@ -153,9 +153,7 @@ test('a forwarded read gets no result if the leader changes', () => {
   c.stabilize()
   c.elect(2)
   expect(c.reads(3)).toEqual([])
-
-  c.read(3, 'r again')
-  expect(c.inFlight).toEqual([])
+  expect(c.read(3, 'retry')).toEqual({ leader: 2 })
 })
 
 test('a single voter serves a read only after committing an entry in its term', () => {

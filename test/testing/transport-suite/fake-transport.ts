@@ -1,6 +1,5 @@
 /** A minimal correct transport with overridable steps, which the broken transports extend. */
 
-import { setTimeout } from 'node:timers/promises'
 import type { NodeId, PeerMessage, Transport, TransportHandler } from 'quorate'
 import type { TransportNetwork } from 'quorate/testing'
 

@@ -2,7 +2,7 @@
 
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { readHeader, speedUp, leader, Site, pauseAndHash } from './site.ts'
+import { readHeader, speedUp, waitForLeader, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -22,7 +22,7 @@ describe('in-flight messages', () => {
     ['Drop', /Message \d+ is lost/],
   ])('drags a message onto %s with the mouse', async (zoneName, expected) => {
     const page = await site.open()
-    await leader(page)
+    await waitForLeader(page)
     await pauseAndHash(page)
     const { x, y } = await messagePosition(page)
     await page.mouse.move(x, y)
@@ -44,12 +44,12 @@ describe('in-flight messages', () => {
       hasTouch: true,
       isMobile: true,
     })
-    await leader(page)
+    await waitForLeader(page)
     await pauseAndHash(page)
     const { x, y } = await messagePosition(page)
-    const finger = await page.context().newCDPSession(page)
+    const cdp = await page.context().newCDPSession(page)
     const touch = (type: string, ...touchPoints: { x: number; y: number }[]): Promise<unknown> =>
-      finger.send('Input.dispatchTouchEvent', { type: type as 'touchStart', touchPoints })
+      cdp.send('Input.dispatchTouchEvent', { type: type as 'touchStart', touchPoints })
     await touch('touchStart', { x: x + 12, y: y + 12 })
     await touch('touchMove', { x: x + 30, y: y + 30 })
     await touch('touchMove', await centerOf(page, '.zone', 'Drop'))
@@ -61,7 +61,7 @@ describe('in-flight messages', () => {
 
   test('duplicates a message with the keyboard', async () => {
     const page = await site.open()
-    await leader(page)
+    await waitForLeader(page)
     await page.keyboard.press('m')
     await expect.poll(() => page.locator('#side h2').innerText()).toMatch(/^Msg.*in flight/s)
     await page.keyboard.press('Tab')
@@ -74,11 +74,11 @@ describe('in-flight messages', () => {
 test('transfers leadership and lists the transfer as an event', async () => {
   const page = await site.open()
   await speedUp(page)
-  const before = await leader(page)
+  const before = await waitForLeader(page)
   const next = before === 'n2' ? 3 : 2
   await page.locator(`.node[data-node="${next}"]`).click()
   await page.getByRole('button', { name: 'Make leader' }).click()
-  expect(await leader(page, before)).toBe(`n${next}`)
+  expect(await waitForLeader(page, before)).toBe(`n${next}`)
   await expect.poll(() => nodeState(page, next)).toBe('leader')
   await expect.poll(() => nodeState(page, Number(before.slice(1)))).toBe('follower')
   await page.getByRole('button', { name: 'Events', exact: true }).click()
@@ -91,7 +91,7 @@ test('transfers leadership and lists the transfer as an event', async () => {
 test('explains why an action was rejected', async () => {
   const page = await site.open()
   await speedUp(page)
-  await leader(page)
+  await waitForLeader(page)
   await page.keyboard.press('a')
   await page.locator('.node[data-node="6"][data-state="learner"]').click()
   await page.getByRole('button', { name: 'Make leader' }).click()
@@ -101,7 +101,7 @@ test('explains why an action was rejected', async () => {
 
 test('shows a one-way cut as an arrow and marks a disk that ignores fsync', async () => {
   const page = await site.open()
-  await leader(page)
+  await waitForLeader(page)
   await page.locator('.node[data-node="3"]').click()
   await page.getByText('Membership, network, disk').click()
   await page.getByRole('button', { name: 'Cut', exact: true }).click()
@@ -116,7 +116,7 @@ test('shows a one-way cut as an arrow and marks a disk that ignores fsync', asyn
 
 test('skips to the commit and response of a command without creating a branch', async () => {
   const page = await site.open()
-  await leader(page)
+  await waitForLeader(page)
   await pauseAndHash(page)
   const skipTo = async (expected: RegExp): Promise<void> => {
     await expect
@@ -143,7 +143,7 @@ test('skips to the commit and response of a command without creating a branch', 
 test('shows the term of the leader, not that of an isolated candidate', async () => {
   const page = await site.open()
   await speedUp(page)
-  await leader(page)
+  await waitForLeader(page)
   await page.keyboard.press('1')
   await page.keyboard.press('x')
   await page.locator('.node[data-node="1"][data-state="candidate"]').waitFor()
@@ -153,7 +153,7 @@ test('shows the term of the leader, not that of an isolated candidate', async ()
 
 test('keeps a node isolated when a second node is isolated', async () => {
   const page = await site.open()
-  await leader(page)
+  await waitForLeader(page)
   for (const key of ['2', 'x', '3', 'x']) await page.keyboard.press(key)
   await expect.poll(() => caption(page)).toBe('Partition: n2 | n3 | the rest')
   await page.context().close()
@@ -161,7 +161,7 @@ test('keeps a node isolated when a second node is isolated', async () => {
 
 test('opens the inspector and scrolls to its top when a node is selected', async () => {
   const page = await site.open('', { viewport: { width: 1280, height: 600 } })
-  await leader(page)
+  await waitForLeader(page)
   await page.locator('#panel-0').evaluate((panel) => {
     panel.scrollTop = 200
   })
@@ -198,16 +198,16 @@ test('links each safety property to its section of the paper', async () => {
 
 test('does not animate messages when reduced motion is preferred', async () => {
   const page = await site.open('', { reducedMotion: 'reduce' })
-  await leader(page)
+  await waitForLeader(page)
   await pauseAndHash(page)
   // Capture the canvas at two times with no send or arrival between them.
   const pictures = await page.evaluate(`(() => {
     const { trace } = visualizer.source
-    const at = trace.records.findIndex(({ at }, next, all) => {
+    const index = trace.records.findIndex(({ at }, i, records) => {
       const { flights, losses } = trace.view(at)
-      return flights.length > 1 && losses.length === 0 && (all[next + 1]?.at ?? 0) > at + 1000
+      return flights.length > 1 && losses.length === 0 && (records[i + 1]?.at ?? 0) > at + 1000
     })
-    const from = trace.records[at].at
+    const from = trace.records[index].at
     return [from, from + 900].map((t) => {
       visualizer.seek(t)
       visualizer.draw(performance.now())
@@ -228,9 +228,9 @@ function nodeState(page: Page, node: number): Promise<string | null> {
 }
 
 async function centerOf(page: Page, selector: string, hasText: string): Promise<{ x: number; y: number }> {
-  const original = page.locator(selector, { hasText })
-  await original.waitFor()
-  const box = await original.boundingBox()
+  const element = page.locator(selector, { hasText })
+  await element.waitFor()
+  const box = await element.boundingBox()
   if (box === null) throw new Error(`${hasText} is not visible`)
   return { x: box.x + box.width / 2, y: box.y + box.height / 2 }
 }
@@ -240,8 +240,8 @@ async function messagePosition(page: Page): Promise<{ x: number; y: number }> {
   const found = await page.evaluate(`(() => {
     const { view, stage } = visualizer
     const { left, top } = document.getElementById('stage').getBoundingClientRect()
-    const spots = view.flights.map(({ id }) => stage.flights.positionOf(id)).filter((spot) => spot !== null)
-    return spots.map(({ x, y }) => ({ x: x + left, y: y + top }))[0] ?? null
+    const positions = view.flights.map(({ id }) => stage.flights.positionOf(id)).filter((position) => position !== null)
+    return positions.map(({ x, y }) => ({ x: x + left, y: y + top }))[0] ?? null
   })()`)
   if (found === null) throw new Error('there is no message in flight')
   return found as { x: number; y: number }

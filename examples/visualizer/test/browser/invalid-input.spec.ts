@@ -6,7 +6,7 @@ import { deflateRawSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { toFragment } from '../../session/link.ts'
-import { readHeader, leader, Site, pauseAndHash } from './site.ts'
+import { readHeader, waitForLeader, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -32,7 +32,7 @@ describe('invalid input', () => {
     const page = await site.open(hash)
     await expect.poll(() => page.locator('#notice').innerText()).toMatch(expected)
     await expect.poll(() => page.locator('.node').count()).toBe(5)
-    await leader(page)
+    await waitForLeader(page)
     await page.context().close()
   })
 
@@ -104,7 +104,7 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
   await once(server, 'listening')
   const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  const terms = {
+  const electionState = {
     role: 'leader',
     term: 3,
     vote: 1,
@@ -112,8 +112,8 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
     electionElapsed: 0,
     randomizedElectionTimeout: 9,
   }
-  const logs = { commit: 0, applied: 0, firstIndex: 1, lastIndex: 0 }
-  const status = { ...terms, ...logs, confState, votes: [], progress: [] }
+  const logState = { commit: 0, applied: 0, firstIndex: 1, lastIndex: 0 }
+  const status = { ...electionState, ...logState, confState, votes: [], progress: [] }
   const head = { v: 1, type: 'state', node: 1, sequence: 1, at: 1 }
   const stateWith = (overrides: object): string =>
     JSON.stringify({ ...head, status: { ...status, ...overrides }, log: null })
@@ -126,7 +126,7 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
     }, 500)
   })
   const page = await site.open(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
-  expect(await leader(page)).toBe('n1')
+  expect(await waitForLeader(page)).toBe('n1')
   expect((await readHeader(page)).term).toBe(3)
   await page.getByRole('button', { name: 'Events', exact: true }).click()
   for (const line of malformed)

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { TestCluster } from '../../../kv/test/support/cluster.ts'
-import { readHeader, leader, logs, Site } from './site.ts'
+import { readHeader, waitForLeader, readLogs, Site } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -15,7 +15,7 @@ afterAll(async () => {
 test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
   const cluster = await TestCluster.start(3)
   const page = await site.open(`#live=${cluster.endpoints}`)
-  const first = await leader(page)
+  const first = await waitForLeader(page)
   expect(first).toBe(`n${await cluster.leader(1)}`)
   await expect.poll(() => page.locator('.source').innerText()).toBe('live, 3 nodes')
   // Live mode checks no invariants.
@@ -24,7 +24,7 @@ test('follows a live cluster through a write and a leader hang, crash and restar
   const put = await cluster.request(1, 'PUT', '/kv/color', 'blue')
   expect(put.status).toBeLessThan(300)
   await expect
-    .poll(() => logs(page), { timeout: 10_000 })
+    .poll(() => readLogs(page), { timeout: 10_000 })
     .toEqual(Array.from({ length: 3 }, (): unknown => expect.stringContaining('color=blue')))
   // The leader's progress table shows all nodes caught up.
   await expect
@@ -48,7 +48,7 @@ test('follows a live cluster through a write and a leader hang, crash and restar
     .poll(() => page.locator(`.node[data-node="${id}"]`).getAttribute('data-state'), { timeout: 10_000 })
     .toBe('down')
   await expect.poll(() => page.locator('.source').innerText()).toMatch(new RegExp(`n${id} silent`))
-  const second = await leader(page, first)
+  const second = await waitForLeader(page, first)
   expect(second).not.toBe(first)
   cluster.startNode(id)
   await expect

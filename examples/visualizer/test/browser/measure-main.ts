@@ -20,7 +20,7 @@ interface TraceEvent {
 }
 
 /** Injects synthetic entries and messages into the trace. Returns the number of records. */
-function load(page: Page): Promise<unknown> {
+function injectLoad(page: Page): Promise<unknown> {
   return page.evaluate(
     ([count, length, inFlight]) => {
       const app = (globalThis as unknown as { visualizer: App }).visualizer
@@ -131,7 +131,7 @@ const print = (line: string): void => void process.stdout.write(`${line}\n`)
 const site = await Site.start()
 try {
   const page = await site.open()
-  const records = await load(page)
+  const records = await injectLoad(page)
   await page.waitForTimeout(warmupMs)
   const frameTimes = (await measureFrames(page)).sort((a, b) => a - b)
   const quantile = (fraction: number): number =>

@@ -8,7 +8,7 @@ import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { toFragment, serializeRun } from '../../session/link.ts'
-import { readHeader, speedUp, leader, logs, Site, pauseAndHash } from './site.ts'
+import { readHeader, speedUp, waitForLeader, readLogs, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -27,7 +27,7 @@ describe('the page', () => {
   test('shows an election in the first frame', async () => {
     const page = await site.open()
     await expect.poll(() => page.locator('.node').count()).toBe(5)
-    const painted = await page.evaluate(
+    const firstPaintMs = await page.evaluate(
       () =>
         new Promise<number>((resolve) => {
           new PerformanceObserver((list) => {
@@ -35,27 +35,27 @@ describe('the page', () => {
           }).observe({ type: 'paint', buffered: true })
         }),
     )
-    process.stdout.write(`first contentful paint after ${Math.round(painted)} ms\n`)
-    expect(await leader(page)).toBe('n4')
+    process.stdout.write(`first contentful paint after ${Math.round(firstPaintMs)} ms\n`)
+    expect(await waitForLeader(page)).toBe('n4')
     // Polling could miss the first frame, so record it from inside the page.
-    await page.addInitScript(`requestAnimationFrame(function look() {
+    await page.addInitScript(`requestAnimationFrame(function recordFirstFrame() {
       const states = [...document.querySelectorAll('.node')].map((node) => node.dataset.state)
-      if (states.length === 0) requestAnimationFrame(look)
-      else globalThis.first = states
+      if (states.length === 0) requestAnimationFrame(recordFirstFrame)
+      else globalThis.firstFrameStates = states
     })`)
     await page.reload()
-    await expect.poll(() => page.evaluate('first')).toContain('candidate')
+    await expect.poll(() => page.evaluate('firstFrameStates')).toContain('candidate')
     await page.context().close()
   })
 
   test('replicates a command and elects a new leader after a crash', async () => {
     const page = await site.open()
     await speedUp(page)
-    const first = await leader(page)
+    const first = await waitForLeader(page)
     await page.getByLabel('Command, as in x=1').fill('pet=cat')
     await page.getByRole('button', { name: 'Submit' }).click()
     await expect
-      .poll(() => logs(page), { timeout: 15_000 })
+      .poll(() => readLogs(page), { timeout: 15_000 })
       .toEqual(
         expect.arrayContaining(
           Array.from({ length: 5 }, (): unknown => expect.stringMatching(/pet=cat.*up to 3, committed 3/)),
@@ -63,7 +63,7 @@ describe('the page', () => {
       )
     await page.locator(`.node[data-node="${first.slice(1)}"]`).click()
     await page.getByRole('button', { name: 'Crash' }).click()
-    const second = await leader(page, first)
+    const second = await waitForLeader(page, first)
     expect(second).not.toBe(first)
     expect((await readHeader(page)).term).toBe(2)
     await page.context().close()
@@ -72,10 +72,10 @@ describe('the page', () => {
   test('reproduces a state by seeking or from a link, and branches on an action in the past', async () => {
     const page = await site.open()
     await speedUp(page)
-    await leader(page)
+    await waitForLeader(page)
     await page.keyboard.press('h')
     const original = await pauseAndHash(page)
-    const frame = await page.locator('.clock').innerText()
+    const clockText = await page.locator('.clock').innerText()
     // Rewind, then return to the same time.
     await page.getByLabel('Share this run').click()
     const link = await page.getByRole('textbox', { name: 'Link', exact: true }).inputValue()
@@ -88,7 +88,7 @@ describe('the page', () => {
     await expect.poll(() => pauseAndHash(page)).toBe(original)
     // Open the link in another page.
     const other = await site.open(link.slice(link.indexOf('#')))
-    await expect.poll(() => other.locator('.clock').innerText()).toBe(frame)
+    await expect.poll(() => other.locator('.clock').innerText()).toBe(clockText)
     await expect.poll(() => pauseAndHash(other)).toBe(original)
     await other.context().close()
     // Act at an earlier time.
@@ -112,7 +112,7 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('the controls stay on one line on a small screen', async () => {
+  test('keeps the controls on one line on a small screen', async () => {
     const page = await site.open('', { viewport: { width: 1024, height: 700 } })
     await pauseAndHash(page)
     const rows = await page
@@ -127,7 +127,7 @@ describe('the page', () => {
   test('supports keyboard-only operation', async () => {
     const page = await site.open()
     await speedUp(page)
-    await leader(page)
+    await waitForLeader(page)
     // Shortcuts still work while the speed slider has focus.
     await page.keyboard.press('Space')
     await expect.poll(() => page.locator('#play').getAttribute('aria-label')).toBe('Play')
@@ -142,7 +142,7 @@ describe('the page', () => {
     await page.keyboard.press('Escape')
     await page.keyboard.press('Space')
     await expect
-      .poll(async () => (await logs(page)).every((log) => log.includes('k=7')), { timeout: 15_000 })
+      .poll(async () => (await readLogs(page)).every((log) => log.includes('k=7')), { timeout: 15_000 })
       .toBe(true)
     // Enter selects the focused node.
     await page.locator('.node').first().focus()
@@ -156,7 +156,7 @@ describe('the page', () => {
 
   test('focuses the controls from the skip link without changing the route', async () => {
     const page = await site.open()
-    await leader(page)
+    await waitForLeader(page)
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
     await expect.poll(() => page.evaluate(() => document.activeElement?.id)).toBe('play')
@@ -167,7 +167,7 @@ describe('the page', () => {
   test('preserves form state across a role change and clears an old error', async () => {
     const page = await site.open()
     await speedUp(page)
-    await leader(page)
+    await waitForLeader(page)
     await page.locator('.node[data-node="1"]').click()
     await page.getByText('Membership, network, disk').click()
     await page.getByLabel('Delay in milliseconds').fill('-3')
@@ -192,7 +192,7 @@ describe('the page', () => {
 
   test('exports the diagram as SVG with hex colors', async () => {
     const page = await site.open()
-    await leader(page)
+    await waitForLeader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
     const [saved] = await Promise.all([
       page.waitForEvent('download'),
@@ -221,29 +221,29 @@ describe('the page', () => {
 
   test('shows the first-lesson link until a node is selected', async () => {
     const page = await site.open()
-    const begin = page.locator('#side').getByRole('link', { name: 'New to Raft?' })
-    await begin.waitFor()
+    const introLink = page.locator('#side').getByRole('link', { name: 'New to Raft?' })
+    await introLink.waitFor()
     await page.locator('.node[data-node="1"]').click()
-    await expect.poll(() => begin.count()).toBe(0)
+    await expect.poll(() => introLink.count()).toBe(0)
     await page.context().close()
   })
 
   test('shows a lesson, step by step', async () => {
     const page = await site.open('#lesson=replication')
-    const now = page.locator('.steps .now button')
-    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('The leader appends an entry')
+    const currentStep = page.locator('.steps .now button')
+    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).toBe('The leader appends an entry')
     await page.locator('#continue').click()
-    await expect.poll(() => now.innerText(), { timeout: 20_000 }).toBe('The leader sends the entry')
+    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).toBe('The leader sends the entry')
     await page.context().close()
   })
 
   test('speeds through a long gap between lesson steps', async () => {
     const page = await site.open('#lesson=pre-vote')
-    const now = page.locator('.steps .now button')
+    const currentStep = page.locator('.steps .now button')
     await page.getByRole('button', { name: 'The pre-vote fails' }).click()
-    await expect.poll(() => now.innerText()).toBe('The pre-vote fails')
+    await expect.poll(() => currentStep.innerText()).toBe('The pre-vote fails')
     await page.locator('#continue').click()
-    await expect.poll(() => now.innerText(), { timeout: 15_000 }).not.toBe('The pre-vote fails')
+    await expect.poll(() => currentStep.innerText(), { timeout: 15_000 }).not.toBe('The pre-vote fails')
     await page.context().close()
   })
 
@@ -301,7 +301,7 @@ describe('accessibility', () => {
     'has no serious axe violations in the %s theme',
     async (colorScheme) => {
       const page = await site.open('', { colorScheme })
-      await leader(page)
+      await waitForLeader(page)
       await pauseAndHash(page)
       for (const tab of ['Inspect', 'Dashboard', 'Lessons']) {
         await page.getByRole('tab', { name: tab }).click()
@@ -319,7 +319,7 @@ describe('accessibility', () => {
       reducedMotion: 'reduce',
       hasTouch: true,
     })
-    await leader(page)
+    await waitForLeader(page)
     const overflow = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)
     expect(overflow).toBeLessThanOrEqual(0)
     await page.locator('.node').first().tap()

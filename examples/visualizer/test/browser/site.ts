@@ -65,7 +65,7 @@ export async function speedUp(page: Page): Promise<void> {
 }
 
 /** Waits for a leader other than `previous` and returns its name. */
-export async function leader(page: Page, previous = '–'): Promise<string> {
+export async function waitForLeader(page: Page, previous = '–'): Promise<string> {
   await page.waitForFunction(
     (other) => {
       const text = document.querySelectorAll('#bar dd')[1]?.textContent ?? '–'
@@ -86,7 +86,7 @@ export async function pauseAndHash(page: Page): Promise<string> {
 }
 
 /** Returns the accessible description of each log. */
-export async function logs(page: Page): Promise<readonly string[]> {
+export async function readLogs(page: Page): Promise<readonly string[]> {
   const label = (await page.locator('#log-canvas').getAttribute('aria-label')) ?? ''
   return label.replace(/^.*?scroll\. /, '').split('; ')
 }

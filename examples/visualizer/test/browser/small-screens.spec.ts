@@ -4,7 +4,7 @@ import { deflateRawSync } from 'node:zlib'
 import { faultFreeConfig } from 'quorate/sim'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { toFragment, serializeRun } from '../../session/link.ts'
-import { leader, Site } from './site.ts'
+import { waitForLeader, Site } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -20,15 +20,15 @@ afterEach(() => {
 /** A page script that lists the stage elements that overlap or overflow. */
 const findOverlaps = `(() => {
   const boxOf = (elements) => {
-    const all = elements.map((one) => one.getBoundingClientRect())
+    const rects = elements.map((element) => element.getBoundingClientRect())
     return {
-      left: Math.min(...all.map(({ left }) => left)), right: Math.max(...all.map(({ right }) => right)),
-      top: Math.min(...all.map(({ top }) => top)), bottom: Math.max(...all.map(({ bottom }) => bottom)),
+      left: Math.min(...rects.map(({ left }) => left)), right: Math.max(...rects.map(({ right }) => right)),
+      top: Math.min(...rects.map(({ top }) => top)), bottom: Math.max(...rects.map(({ bottom }) => bottom)),
     }
   }
   const captionRange = document.createRange()
   captionRange.selectNodeContents(document.getElementById('caption'))
-  const things = [
+  const boxes = [
     ...[...document.querySelectorAll('.node')].map((node) => ({
       name: 'n' + node.dataset.node,
       ...boxOf([...node.querySelectorAll('.timer-track, .name, .term, .foot, .disk')]),
@@ -37,11 +37,11 @@ const findOverlaps = `(() => {
     { name: 'tools', ...boxOf([document.getElementById('tools')]) },
   ]
   const stage = boxOf([document.getElementById('stage')])
-  const slack = 0.5
-  return things.flatMap((a, at) => [
-    ...(a.left < stage.left || a.right > stage.right || a.top < stage.top || a.bottom > stage.bottom + slack ? [a.name + ' overflows'] : []),
-    ...things.slice(at + 1)
-      .filter((b) => a.left < b.right - slack && b.left < a.right - slack && a.top < b.bottom - slack && b.top < a.bottom - slack)
+  const tolerance = 0.5
+  return boxes.flatMap((a, index) => [
+    ...(a.left < stage.left || a.right > stage.right || a.top < stage.top || a.bottom > stage.bottom + tolerance ? [a.name + ' overflows'] : []),
+    ...boxes.slice(index + 1)
+      .filter((b) => a.left < b.right - tolerance && b.left < a.right - tolerance && a.top < b.bottom - tolerance && b.top < a.bottom - tolerance)
       .map((b) => a.name + ' and ' + b.name),
   ])
 })()`
@@ -71,7 +71,7 @@ describe.each([
       },
     )
     await expect.poll(() => page.locator('.node').count()).toBe(voters)
-    await leader(page)
+    await waitForLeader(page)
     expect(await page.evaluate(findOverlaps)).toEqual([])
     expect(await page.evaluate(minFontSize)).toBeGreaterThanOrEqual(9)
     expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
@@ -80,17 +80,17 @@ describe.each([
 
   test('advances a lesson with the keyboard and keeps the step visible', async () => {
     const page = await site.open('#lesson=election', { viewport: { width, height } })
-    const now = page.locator('.steps .now')
+    const currentStep = page.locator('.steps .now')
     const continueButton = page.locator('#continue')
-    await expect.poll(() => now.count(), { timeout: 20_000 }).toBe(1)
+    await expect.poll(() => currentStep.count(), { timeout: 20_000 }).toBe(1)
     await continueButton.focus()
-    const first = await now.innerText()
+    const firstStep = await currentStep.innerText()
     await page.keyboard.press('Enter')
-    await expect.poll(() => now.innerText(), { timeout: 20_000 }).not.toBe(first)
+    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).not.toBe(firstStep)
     expect(await page.evaluate(() => document.activeElement?.id)).toBe('continue')
     // The step title and the button are both visible.
     const controls = await page.locator('#controls').boundingBox()
-    const [title, button] = [await now.locator('button').boundingBox(), await continueButton.boundingBox()]
+    const [title, button] = [await currentStep.locator('button').boundingBox(), await continueButton.boundingBox()]
     expect((button?.y ?? Infinity) + (button?.height ?? 0)).toBeLessThanOrEqual(controls?.y ?? 0)
     expect((title?.y ?? Infinity) + (title?.height ?? 0)).toBeLessThanOrEqual(button?.y ?? 0)
     await page.context().close()
@@ -98,7 +98,7 @@ describe.each([
 
   test('fits the space-time diagram to the screen width', async () => {
     const page = await site.open('', { viewport: { width, height } })
-    await leader(page)
+    await waitForLeader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
     // Poll, because each redraw replaces the SVG element.
     await expect
@@ -112,7 +112,7 @@ describe.each([
 
   test('scrolls the actions of the selected node into view', async () => {
     const page = await site.open('', { viewport: { width, height } })
-    await leader(page)
+    await waitForLeader(page)
     await page.locator('.node[data-node="2"]').click()
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('Node n2')
     const crash = await page.getByRole('button', { name: 'Crash' }).boundingBox()
