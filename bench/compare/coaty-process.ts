@@ -65,7 +65,8 @@ class CoatyCluster implements WorkerCluster {
 
   /** Handles one Ready per node, then delivers the messages. */
   #round(): void {
-    for (const member of this.#members) if (member.raw.hasReady()) this.#handleReady(member, member.raw.ready())
+    for (const member of this.#members)
+      if (member.raw.hasReady()) this.#handleReady(member, member.raw.ready())
     for (const member of this.#members) {
       const { inbox } = member
       if (inbox.length === 0) continue

@@ -60,7 +60,11 @@ function runFor(cluster: WorkerCluster, micros: number): object {
 }
 
 /** Measures the bytes allocated per entry by all nodes, excluding the payload. */
-function allocationPerEntry(cluster: WorkerCluster, entries: number, payload: (sequence: number) => unknown): object {
+function allocationPerEntry(
+  cluster: WorkerCluster,
+  entries: number,
+  payload: (sequence: number) => unknown,
+): object {
   const payloads: unknown[] = Array.from({ length: entries }, () => null)
   const allocatePayloads = (count: number): void => {
     for (let i = 0; i < count; i++) payloads[i] = payload(i)

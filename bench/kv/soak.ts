@@ -65,7 +65,8 @@ export async function runSoak(
     connections,
     rate,
     onResult(succeeded, sentAt) {
-      if (succeeded) for (const latencies of [overall, currentInterval]) latencies.record(performance.now() - sentAt)
+      if (succeeded)
+        for (const latencies of [overall, currentInterval]) latencies.record(performance.now() - sentAt)
       else failed++
     },
   })

@@ -162,7 +162,8 @@ export class App {
   /** Disconnects a node from all peers. Nodes that are already isolated stay isolated. */
   isolate(id: number): void {
     const { nodes, links } = this.view
-    const countCutLinks = (from: number): number => links.filter((link) => link.isCut && link.from === from).length
+    const countCutLinks = (from: number): number =>
+      links.filter((link) => link.isCut && link.from === from).length
     const isolated = nodes.filter((node) => node.id !== id && countCutLinks(node.id) === nodes.length - 1)
     this.act({ kind: 'partition', groups: [...isolated, { id }].map((node) => [node.id]) })
   }

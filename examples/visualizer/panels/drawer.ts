@@ -121,7 +121,11 @@ export class Drawer implements Panel {
       'div',
       { class: 'filters', role: 'group', 'aria-label': 'Filter by topic' },
       ...topics.map((topic) => {
-        const button = h('button', { 'aria-pressed': this.#hiddenTopics.has(topic) ? 'false' : 'true' }, topic)
+        const button = h(
+          'button',
+          { 'aria-pressed': this.#hiddenTopics.has(topic) ? 'false' : 'true' },
+          topic,
+        )
         button.addEventListener('click', () => {
           if (!this.#hiddenTopics.delete(topic)) this.#hiddenTopics.add(topic)
           setAttr(button, 'aria-pressed', this.#hiddenTopics.has(topic) ? 'false' : 'true')

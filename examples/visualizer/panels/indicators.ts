@@ -115,7 +115,8 @@ export class Indicators {
     for (const [invariant, button] of this.#buttons) {
       const isViolated = invariant === violatedInvariant
       setAttr(button, 'data-color', isViolated ? 'red' : isChecked ? 'green' : 'off')
-      const { shortName = '', name = '' } = allProperties.find((property) => property.invariant === invariant) ?? {}
+      const { shortName = '', name = '' } =
+        allProperties.find((property) => property.invariant === invariant) ?? {}
       setAttr(
         button,
         'aria-label',

@@ -236,7 +236,11 @@ export class Inspector {
       h('h3', {}, 'Incoming messages', h('small', {}, String(all.length))),
       all.length === 0
         ? h('p', { class: 'empty' }, 'None.')
-        : h('div', { class: 'rows' }, ...shown.map(({ flight, isQueued }) => this.#renderMessageRow(flight, isQueued))),
+        : h(
+            'div',
+            { class: 'rows' },
+            ...shown.map(({ flight, isQueued }) => this.#renderMessageRow(flight, isQueued)),
+          ),
     ])
   }
 
@@ -293,7 +297,9 @@ function summarizeReady({ pendingIo, isUp, durable, log }: NodeView): ReadySumma
   const snapshot = pendingIo.writes.find((write) => write.snapshot !== null)?.snapshot ?? null
   const persist = [
     entries.length > 0 ? formatEntries(entries) : '',
-    latestHardState === null ? '' : `term ${latestHardState.term}, vote ${latestHardState.vote === null ? '–' : `n${latestHardState.vote}`}`,
+    latestHardState === null
+      ? ''
+      : `term ${latestHardState.term}, vote ${latestHardState.vote === null ? '–' : `n${latestHardState.vote}`}`,
     snapshot === null ? '' : `snapshot ${snapshot.index}`,
   ].filter((text) => text !== '')
   return {

@@ -80,9 +80,11 @@ export class LiveSource implements Source {
       return at === null ? [] : [{ ...feed, at }]
     })
     const feedCount = this.#feeds.length
-    if (silent.length === 0) return { text: `live, ${feedCount} ${feedCount === 1 ? 'node' : 'nodes'}`, state: 'live' }
+    if (silent.length === 0)
+      return { text: `live, ${feedCount} ${feedCount === 1 ? 'node' : 'nodes'}`, state: 'live' }
     const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
-    if (silent.length === feedCount) return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
+    if (silent.length === feedCount)
+      return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
     const names = silent.map(({ node, host }) => (node === null ? host : `n${node.id}`)).join(', ')
     return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'stale' }
   }

@@ -170,7 +170,9 @@ function marksOf(trace: Trace, from: number, to: number): readonly DiagramMark[]
 
 function axisTicks(from: number, to: number, maxTicks: number): readonly number[] {
   const step =
-    [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7].find((interval) => (to - from) / interval <= maxTicks) ?? 6e7
+    [1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6, 2e6, 5e6, 1e7].find(
+      (interval) => (to - from) / interval <= maxTicks,
+    ) ?? 6e7
   const ticks: number[] = []
   for (let at = Math.ceil(from / step) * step; at <= to; at += step) ticks.push(at)
   return ticks

@@ -90,7 +90,10 @@ describe.each([
     expect(await page.evaluate(() => document.activeElement?.id)).toBe('continue')
     // The step title and the button are both visible.
     const controls = await page.locator('#controls').boundingBox()
-    const [title, button] = [await currentStep.locator('button').boundingBox(), await continueButton.boundingBox()]
+    const [title, button] = [
+      await currentStep.locator('button').boundingBox(),
+      await continueButton.boundingBox(),
+    ]
     expect((button?.y ?? Infinity) + (button?.height ?? 0)).toBeLessThanOrEqual(controls?.y ?? 0)
     expect((title?.y ?? Infinity) + (title?.height ?? 0)).toBeLessThanOrEqual(button?.y ?? 0)
     await page.context().close()
