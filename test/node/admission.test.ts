@@ -45,7 +45,7 @@ test('who waits for others to be let in says so, once', async () => {
     {
       level: 'info',
       node: 2,
-      message: expect.stringMatching(/waits for 1 of the others to say that it is new$/) as string,
+      message: expect.stringMatching(/waiting for 1 peer/) as string,
     },
   ])
 })

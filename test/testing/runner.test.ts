@@ -139,9 +139,10 @@ const source = (path: string): string => JSON.stringify(pathToFileURL(join(root,
 
 const file = `
   import { describe, test } from 'node:test'
+  import { setTimeout as wait } from 'node:timers/promises'
   import { storageSuite, transportSuite } from ${source('src/testing/index.ts')}
   import { MemStorage } from ${source('src/storage/mem-storage.ts')}
-  import { FakeNetwork, realClock } from ${source('test/testing/transport-suite/fake-transport.ts')}
+  import { FakeNetwork } from ${source('test/testing/transport-suite/fake-transport.ts')}
 
   class Forgetful extends MemStorage {
     hardState() {
@@ -152,7 +153,7 @@ const file = `
   const skip = { reopen: 'it is in memory' }
   describe('good', () => {
     storageSuite({ test, create: () => new MemStorage(), skip, seeds: [1] })
-    transportSuite({ test, create: () => new FakeNetwork(realClock), wait: realClock.wait, quietMs: 5, overloadBytes: 2 ** 24 })
+    transportSuite({ test, create: () => new FakeNetwork({ schedule: setImmediate, wait }), wait, quietMs: 5, overloadBytes: 2 ** 24 })
   })
   describe('bad', () => {
     storageSuite({ test, create: () => new Forgetful(), skip, seeds: [1] })
