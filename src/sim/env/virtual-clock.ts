@@ -1,0 +1,169 @@
+/** Virtual time for asynchronous code: one timeline, and one clock for each simulated process. */
+
+import { type Micros, Scheduler } from './scheduler.ts'
+
+/** The number of events after which the run loop lets the host's timers and I/O run. */
+const eventsPerTurn = 20_000
+
+/**
+ * A timeline that advances only while `run`, `runUntil` or `settle` is pending. All promise callbacks run
+ * between two events, so code that takes its timers and I/O from here is deterministic. An exception in an
+ * event rejects the pending call.
+ *
+ * @example
+ * ```ts
+ * const time = new VirtualTime()
+ * const clock = time.createClock()
+ * await time.settle(new Promise<void>((resolve) => clock.setTimer(5_000, resolve)))
+ * ```
+ */
+export class VirtualTime {
+  readonly scheduler: Scheduler
+
+  constructor(scheduler: Scheduler = new Scheduler()) {
+    this.scheduler = scheduler
+  }
+
+  /** Milliseconds since the start. */
+  get now(): number {
+    return this.scheduler.now / 1000
+  }
+
+  /** Returns the clock of a new process. */
+  createClock(): VirtualClock {
+    return new VirtualClock(this.scheduler)
+  }
+
+  /** Runs all events of the next `ms` milliseconds. */
+  async run(ms: number): Promise<void> {
+    await this.runUntil(() => false, ms)
+  }
+
+  /** Runs until `condition` holds, testing it after each event. Returns false after `limitMs` otherwise. */
+  runUntil(condition: () => boolean, limitMs = 60_000): Promise<boolean> {
+    const { scheduler } = this
+    const deadline = scheduler.now + Math.round(limitMs * 1000)
+    return new Promise((resolve, reject) => {
+      // A tick that is queued from a microtask runs once the microtask queue is empty.
+      const drained = Promise.resolve()
+      const queueStep = (): void => process.nextTick(step)
+      const drain = (): void => void drained.then(queueStep)
+      const step = (): void => {
+        try {
+          if (condition()) resolve(true)
+          else if (!scheduler.runNext(deadline)) resolve(false)
+          else if (scheduler.steps % eventsPerTurn === 0) setImmediate(drain)
+          else drain()
+        } catch (error) {
+          reject(error as Error)
+        }
+      }
+      drain()
+    })
+  }
+
+  /** Runs until `promise` settles and returns its outcome. Rejects if it is still pending after `limitMs`. */
+  async settle<T>(promise: Promise<T>, limitMs = 60_000): Promise<T> {
+    let isSettled = false
+    const onSettled = (): void => {
+      isSettled = true
+    }
+    promise.then(onSettled, onSettled)
+    if (await this.runUntil(() => isSettled, limitMs)) return promise
+    throw new Error(`settle: the promise is still pending after ${limitMs} ms of virtual time`)
+  }
+}
+
+/** The `Clock` and event loop of one simulated process. */
+export class VirtualClock {
+  readonly #scheduler: Scheduler
+  /** Callbacks that became due while the process was blocked, oldest first. */
+  readonly #backlog: (() => void)[] = []
+  #rate = 1
+  /** The local time is `#offset + #rate * virtual time`. */
+  #offset: Micros = 0
+  #busyUntil: Micros = 0
+  #pausedUntil: Micros = 0
+  #isCrashed = false
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
+  }
+
+  /** Whether the process is paused or busy. */
+  get isBlocked(): boolean {
+    return this.#blockedFor > 0
+  }
+
+  /** Returns the local time in milliseconds. It never decreases. */
+  now(): number {
+    return (this.#offset + this.#rate * this.#time) / 1000
+  }
+
+  /** Calls `callback` after `ms` local milliseconds. Returns a function that cancels the timer. */
+  setTimer(ms: number, callback: () => void): () => void {
+    let pending: (() => void) | null = callback
+    this.schedule(Math.max(1, Math.ceil((ms * 1000) / this.#rate)), () => pending?.())
+    return () => {
+      pending = null
+    }
+  }
+
+  /** Calls `callback` in a later event. It takes a microsecond, so that a polling loop cannot stop time. */
+  defer(callback: () => void): void {
+    this.schedule(1, callback)
+  }
+
+  /** Calls `callback` in this process after `delay` of virtual time, for example to complete I/O. */
+  schedule(delay: Micros, callback: () => void): void {
+    if (this.#isCrashed) return
+    this.#scheduler.after(this.#time - this.#scheduler.now + delay, () => this.dispatch(callback))
+  }
+
+  /** Calls `callback` now, or as soon as the process is no longer blocked. Call it from an event. */
+  dispatch(callback: () => void): void {
+    if (this.#isCrashed) return
+    if (this.#backlog.length === 0 && !this.isBlocked) callback()
+    else if (this.#backlog.push(callback) === 1) this.#scheduleBacklog()
+  }
+
+  /** Simulates `ms` of synchronous work: `now()` advances at once, and other callbacks have to wait. */
+  advance(ms: number): void {
+    this.#busyUntil = this.#time + Math.round(ms * 1000)
+  }
+
+  /** Suspends the process for `ms` milliseconds, like SIGSTOP. Its time keeps passing. */
+  pause(ms: number): void {
+    this.#pausedUntil = Math.max(this.#pausedUntil, this.#scheduler.now + Math.round(ms * 1000))
+  }
+
+  /** Sets the speed of the local time: 1.1 is 10% fast. Timers that are already set are not affected. */
+  setRate(rate: number): void {
+    this.#offset += (this.#rate - rate) * this.#time
+    this.#rate = rate
+  }
+
+  /** Discards all pending and future callbacks. */
+  crash(): void {
+    this.#isCrashed = true
+    this.#backlog.length = 0
+  }
+
+  /** The virtual time that the process has reached, which is ahead of the scheduler during `advance`. */
+  get #time(): Micros {
+    return Math.max(this.#scheduler.now, this.#busyUntil)
+  }
+
+  get #blockedFor(): Micros {
+    return Math.max(0, Math.max(this.#busyUntil, this.#pausedUntil) - this.#scheduler.now)
+  }
+
+  /** Runs one callback per event, so that promise callbacks run between them. */
+  #scheduleBacklog(): void {
+    this.#scheduler.after(this.#blockedFor, () => {
+      const callback = this.isBlocked ? undefined : this.#backlog.shift()
+      if (this.#backlog.length > 0) this.#scheduleBacklog()
+      callback?.()
+    })
+  }
+}
