@@ -20,7 +20,7 @@ const rules = [
   layer('core/tracker/', 'core/quorum/'),
   layer('core/confchange/', 'core/(quorum|tracker)/'),
   layer('core/raft/', 'core/(options|deviations)\\.ts', 'core/(quorum|log|tracker|confchange)/'),
-  layer('codec/'),
+  layer('codec/', 'transport/transport\\.ts'),
   layer('storage/', 'codec/'),
   layer('storage/fs/'),
   layer('transport/', interfaces, 'codec/'),

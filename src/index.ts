@@ -41,7 +41,7 @@ export type { Compacted, LogReader, StoredConfState, Unavailable } from './core/
 export { checkedEntrySize as entrySize, checkedPayloadSize as payloadSize } from './core/validate.ts'
 export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
-export type { Transport, TransportHandler } from './transport/transport.ts'
+export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'
 export {
   type Applied,
   type ChangeOptions,

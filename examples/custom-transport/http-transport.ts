@@ -1,7 +1,8 @@
 import { Agent, createServer, type IncomingMessage, type Server } from 'node:http'
-import { text } from 'node:stream/consumers'
-import type { NodeId, PeerMessage, Transport, TransportHandler } from 'quorate'
+import { buffer, text } from 'node:stream/consumers'
+import type { NodeId, TransportMessage, Transport, TransportHandler } from 'quorate'
 import { fromJson } from './json-message.ts'
+import { type Destination, post } from './post.ts'
 import { SendQueue } from './send-queue.ts'
 import { type Route, routeOf, routes } from './routes.ts'
 
@@ -9,6 +10,9 @@ import { type Route, routeOf, routes } from './routes.ts'
 export type Ports = ReadonlyMap<NodeId, number>
 
 const maxBodyBytes = 64 * 2 ** 20
+
+/** `/request/<from>/<to>`. The body is the request, and the body of a 200 response is the response. */
+const requestPath = /^\/request\/(\d+)\/(\d+)$/
 
 /** Sends batches of messages as JSON over HTTP, without TLS or authentication. */
 export class HttpTransport implements Transport {
@@ -22,7 +26,9 @@ export class HttpTransport implements Transport {
   constructor(ports: Ports) {
     this.#ports = ports
     this.#server = createServer((request, response) => {
-      void this.#serve(request).then((status) => response.writeHead(status).end())
+      void this.#serve(request).then((result) =>
+        typeof result === 'number' ? response.writeHead(result).end() : response.end(result),
+      )
       response.on('error', () => {})
     })
   }
@@ -38,8 +44,22 @@ export class HttpTransport implements Transport {
     })
   }
 
-  send(messages: readonly PeerMessage[]): void {
+  send(messages: readonly TransportMessage[]): void {
     if (this.#handler !== null) for (const message of messages) this.#queueFor(message)?.add(message)
+  }
+
+  async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    const fail = (reason: string, mayHaveArrived: boolean, cause?: unknown): never => {
+      throw Object.assign(new Error(`Request to node ${to} failed: ${reason}`, { cause }), { mayHaveArrived })
+    }
+    const destination = this.#destinationOf(to) ?? fail('its port is unknown', false)
+    if (this.#handler === null) fail('the transport is not running', false)
+    const { status, body } = await post(destination, `/request/${this.#self}/${to}`, request, signal).catch(
+      (error: unknown) =>
+        fail(String(error), (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED', error),
+    )
+    // Any status other than 200 and 500 means that the peer did not call its handler.
+    return status === 200 ? body : fail(`HTTP status ${status}`, status === 500)
   }
 
   stop(): Promise<void> {
@@ -51,15 +71,19 @@ export class HttpTransport implements Transport {
     })
   }
 
-  #queueFor(message: PeerMessage): SendQueue | undefined {
+  #destinationOf(id: NodeId): Destination | undefined {
+    const port = this.#ports.get(id)
+    return port === undefined ? undefined : { host: '127.0.0.1', port, agent: this.#agent }
+  }
+
+  #queueFor(message: TransportMessage): SendQueue | undefined {
     const { to } = message
-    const port = this.#ports.get(to)
-    if (port === undefined) return void setImmediate(() => this.#onSent(to, [message], false))
+    const destination = this.#destinationOf(to)
+    if (destination === undefined) return void setImmediate(() => this.#onSent(to, [message], false))
     const route = routeOf(message)
     const key = `${to} ${route}`
     let queue = this.#queues.get(key)
     if (queue === undefined) {
-      const destination = { host: '127.0.0.1', port, agent: this.#agent }
       queue = new SendQueue(destination, route, (messages, isDelivered) => {
         this.#onSent(to, messages, isDelivered)
       })
@@ -68,17 +92,35 @@ export class HttpTransport implements Transport {
     return queue
   }
 
-  #onSent(to: NodeId, messages: readonly PeerMessage[], isDelivered: boolean): void {
+  #onSent(to: NodeId, messages: readonly TransportMessage[], isDelivered: boolean): void {
     if (!isDelivered) this.#handler?.unreachable(to)
     for (const { type } of messages)
       if (type === 'MsgSnap') this.#handler?.snapshotSent(to, isDelivered ? 'finish' : 'failure')
   }
 
-  /** Delivers the request's messages to the node and returns the HTTP status. */
-  async #serve(request: IncomingMessage): Promise<number> {
-    if (!routes.includes(request.url as Route)) return 404
+  /** Returns a response body, or the HTTP status of a response without one. */
+  async #serve(request: IncomingMessage): Promise<Uint8Array | number> {
+    const ids = requestPath.exec(request.url ?? '')
+    if (ids === null && !routes.includes(request.url as Route)) return 404
     if (request.method !== 'POST') return 405
     if (Number(request.headers['content-length'] ?? Infinity) > maxBodyBytes) return 413
+    return ids === null
+      ? this.#receive(request)
+      : this.#handleRequest(Number(ids[1]), Number(ids[2]), request)
+  }
+
+  async #handleRequest(from: NodeId, to: NodeId, request: IncomingMessage): Promise<Uint8Array | number> {
+    if (to !== this.#self) return 421
+    try {
+      const body = await buffer(request)
+      return (await this.#handler?.handleRequest?.(from, body)) ?? 503
+    } catch {
+      return 500
+    }
+  }
+
+  /** Delivers a batch of messages and returns the HTTP status. */
+  async #receive(request: IncomingMessage): Promise<number> {
     try {
       const messages = fromJson(await text(request))
       // The sender has an outdated address for the recipient.

@@ -1,8 +1,8 @@
 /** Encodes messages as JSON, with byte arrays as `{ "$bytes": base64 }`. */
 
-import type { PeerMessage } from 'quorate'
+import type { TransportMessage } from 'quorate'
 
-export function toJson(messages: readonly PeerMessage[]): string {
+export function toJson(messages: readonly TransportMessage[]): string {
   return JSON.stringify(messages, function (this: Record<string, unknown>, key, value: unknown) {
     // For a Buffer, `value` is already the result of its toJSON method.
     const original = this[key]
@@ -11,7 +11,7 @@ export function toJson(messages: readonly PeerMessage[]): string {
 }
 
 /** Parses a batch. Checks only `type` and `to`, because `RawNode.step` validates the other fields. */
-export function fromJson(text: string): PeerMessage[] {
+export function fromJson(text: string): TransportMessage[] {
   const list: unknown = JSON.parse(text, (_, value: unknown) => {
     const { $bytes } = (value ?? {}) as { readonly $bytes?: unknown }
     return typeof $bytes === 'string' ? new Uint8Array(Buffer.from($bytes, 'base64')) : value
@@ -22,5 +22,5 @@ export function fromJson(text: string): PeerMessage[] {
     if (typeof type !== 'string' || typeof to !== 'number')
       throw new TypeError('Expected a message with `type` and `to`')
   }
-  return list as PeerMessage[]
+  return list as TransportMessage[]
 }

@@ -80,6 +80,14 @@ export class ByteReader {
     return signed
   }
 
+  /** Reads a little-endian fixed64, which must be a safe integer. */
+  fixed64(): number {
+    const start = this.#advance(8)
+    const value = uint32At(this.source, start) + uint32At(this.source, start + 4) * 0x1_0000_0000
+    if (value > Number.MAX_SAFE_INTEGER) throw this.#error('a number up to 2^53 - 1', start, value)
+    return value
+  }
+
   bool(): boolean {
     return this.#varint() !== 0
   }
@@ -206,6 +214,12 @@ export class ByteReader {
     if (this.#errorClass === undefined) return decodeError(expected, offset, value)
     return new this.#errorClass(describeDecodeFailure(expected, offset, value))
   }
+}
+
+function uint32At(bytes: Uint8Array, start: number): number {
+  let value = 0
+  for (let i = 3; i >= 0; i--) value = (value << 8) | (bytes[start + i] as number)
+  return value >>> 0
 }
 
 /**
@@ -368,6 +382,18 @@ function putLargeVarint(bytes: Uint8Array, start: number, value: number): number
   if (!isUint(value)) throw encodeError('a safe integer >= 0', value)
   bytes[start] = (value % 0x80) | 0x80
   return putVarint(bytes, start + 1, Math.floor(value / 0x80))
+}
+
+/** Encodes a little-endian fixed64. Throws unless `value` is a safe integer >= 0. */
+export function putFixed64(bytes: Uint8Array, start: number, value: number): number {
+  if (!isUint(value)) throw encodeError('a safe integer >= 0', value)
+  const low = value >>> 0
+  const high = (value / 0x1_0000_0000) >>> 0
+  for (let i = 0; i < 4; i++) {
+    bytes[start + i] = low >>> (8 * i)
+    bytes[start + 4 + i] = high >>> (8 * i)
+  }
+  return start + 8
 }
 
 /** Encodes an int64. Throws unless `value` is a safe integer. */

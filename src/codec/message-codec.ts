@@ -4,6 +4,7 @@ import { isRaftError, OptionsError } from '../core/errors.ts'
 import type { HeartbeatContext, MsgAppResp, PeerMessage, ProposedEntry } from '../core/messages.ts'
 import type { ByteCount, Entry, EntryId } from '../core/types.ts'
 import { isUint } from '../core/validate.ts'
+import type { TransportMessage } from '../transport/transport.ts'
 import { ByteWriter } from './bytes.ts'
 import { decodeError, encodeError } from './codec-error.ts'
 import { changeTypes, type Dialect } from './dialect.ts'
@@ -53,7 +54,7 @@ export class MessageCodec {
    * Returns the encoded size of `message` in bytes.
    * @throws CodecError if it is not a peer message
    */
-  size(message: PeerMessage): ByteCount {
+  size(message: TransportMessage): ByteCount {
     return this.#wrapErrors(message, () => wireSize(toWire(message, this.#options.dialect), this.#options))
   }
 
@@ -61,7 +62,7 @@ export class MessageCodec {
    * Appends `message` without a length prefix and returns its size in bytes.
    * @throws CodecError if it is not a valid peer message; nothing is written
    */
-  write(writer: ByteWriter, message: PeerMessage): ByteCount {
+  write(writer: ByteWriter, message: TransportMessage): ByteCount {
     return this.#wrapErrors(message, () => {
       const wire = toWire(message, this.#options.dialect)
       return writer.append(wireSize(wire, this.#options), wire, this.#put)
@@ -73,7 +74,7 @@ export class MessageCodec {
    * Buffers, so copy one before transferring it to another thread.
    * @throws CodecError if it is not a valid peer message
    */
-  encode(message: PeerMessage): Uint8Array {
+  encode(message: TransportMessage): Uint8Array {
     return this.#wrapErrors(message, () => {
       const wire = toWire(message, this.#options.dialect)
       const size = wireSize(wire, this.#options)
@@ -91,8 +92,11 @@ export class MessageCodec {
    * Only the encoding is checked. `RawNode.step` validates the contents.
    * @throws CodecError if the input is malformed or names another cluster
    */
-  decode(bytes: Uint8Array): PeerMessage {
-    return fromWire(readWire(bytes, this.#options), this.#options.dialect)
+  decode(bytes: Uint8Array): TransportMessage {
+    const wire = readWire(bytes, this.#options)
+    const message: PeerMessage & { fingerprint?: number } = fromWire(wire, this.#options.dialect)
+    if (wire.fingerprint !== null) message.fingerprint = wire.fingerprint
+    return message
   }
 
   #slabFor(size: number): ByteWriter {
@@ -104,7 +108,7 @@ export class MessageCodec {
     putWire(bytes, offset, m, this.#options)
 
   /** Converts errors caused by an ill-typed message to `CodecError`. */
-  #wrapErrors<T>(message: PeerMessage, work: () => T): T {
+  #wrapErrors<T>(message: TransportMessage, work: () => T): T {
     try {
       return work()
     } catch (error) {
@@ -120,7 +124,7 @@ const defaultCodec = new MessageCodec()
  * Encodes a message with the default options. See {@link MessageCodec.encode}.
  * @throws CodecError if it is not a valid peer message
  */
-export function encodeMessage(message: PeerMessage): Uint8Array {
+export function encodeMessage(message: TransportMessage): Uint8Array {
   return defaultCodec.encode(message)
 }
 
@@ -128,7 +132,7 @@ export function encodeMessage(message: PeerMessage): Uint8Array {
  * Decodes a message with the default options. Payloads are views of `bytes`; see {@link MessageCodec.decode}.
  * @throws CodecError if the input is malformed
  */
-export function decodeMessage(bytes: Uint8Array): PeerMessage {
+export function decodeMessage(bytes: Uint8Array): TransportMessage {
   return defaultCodec.decode(bytes)
 }
 
@@ -136,7 +140,7 @@ export function decodeMessage(bytes: Uint8Array): PeerMessage {
  * Appends a message without a length prefix and returns its size in bytes. Uses the default options.
  * @throws CodecError if it is not a valid peer message; nothing is written
  */
-export function writeMessage(writer: ByteWriter, message: PeerMessage): ByteCount {
+export function writeMessage(writer: ByteWriter, message: TransportMessage): ByteCount {
   return defaultCodec.write(writer, message)
 }
 
@@ -144,7 +148,7 @@ export function writeMessage(writer: ByteWriter, message: PeerMessage): ByteCoun
  * Returns the encoded size of a message in bytes, with the default options.
  * @throws CodecError if it is not a peer message
  */
-export function messageSize(message: PeerMessage): ByteCount {
+export function messageSize(message: TransportMessage): ByteCount {
   return defaultCodec.size(message)
 }
 
@@ -185,10 +189,11 @@ const localTypeNames: ReadonlyMap<number, string> = new Map([
 const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.charCodeAt(0))
 
 /** Maps a message to raftpb fields. Zero values are present or absent exactly as in etcd. */
-function toWire(m: PeerMessage, dialect: Dialect): WireMessage {
+function toWire(m: TransportMessage, dialect: Dialect): WireMessage {
   const number: unknown = typeNumbers[m.type]
   if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
   const wire = new WireMessage(number, m.from, m.to)
+  wire.fingerprint = m.fingerprint ?? null
   // Forwarded proposals and reads carry no term.
   if (m.type !== 'MsgProp' && m.type !== 'MsgReadIndex') wire.term = m.term
   switch (m.type) {

@@ -6,7 +6,7 @@
 import { bytesSize, contentSize, entrySize, varintSize } from '../core/entry-size.ts'
 import type { ProposedEntry, ReplicationSessionId } from '../core/messages.ts'
 import type { ByteCount, Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
-import { ByteReader, intSize, putBytes, putInt, putVarint } from './bytes.ts'
+import { ByteReader, intSize, putBytes, putFixed64, putInt, putVarint } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
 import type { Dialect } from './dialect.ts'
 import { maxEntries, putEntry, putProposal, readEntry } from './entry.ts'
@@ -52,6 +52,8 @@ export class WireMessage {
   committedTerm: Term | null = null
   /** Field 1006. */
   requireQuorum = false
+  /** Field 1007. */
+  fingerprint: number | null = null
 
   constructor(type: number, from: NodeId, to: NodeId) {
     this.type = type
@@ -70,6 +72,7 @@ const tags = {
   committedTerm: 1004 * 8,
   cluster: 1005 * 8 + 2,
   requireQuorum: 1006 * 8,
+  fingerprint: 1007 * 8 + 1,
 } as const
 
 /** Settings that apply to every message of a codec. */
@@ -98,6 +101,7 @@ export function wireSize(m: WireMessage, { cluster }: WireOptions): ByteCount {
   if (m.requireQuorum) size += 3
   if (m.committedIndex !== null) size += 2 + varintSize(m.committedIndex)
   if (m.committedTerm !== null) size += 2 + varintSize(m.committedTerm)
+  if (m.fingerprint !== null) size += 10
   return cluster === null ? size : size + 1 + bytesSize(cluster.length)
 }
 
@@ -138,7 +142,9 @@ export function putWire(
   if (m.committedIndex !== null) offset = putField(bytes, offset, tags.committedIndex, m.committedIndex)
   if (m.committedTerm !== null) offset = putField(bytes, offset, tags.committedTerm, m.committedTerm)
   if (cluster !== null) offset = putBytes(bytes, putVarint(bytes, offset, tags.cluster), cluster)
-  return m.requireQuorum ? putField(bytes, offset, tags.requireQuorum, 1) : offset
+  if (m.requireQuorum) offset = putField(bytes, offset, tags.requireQuorum, 1)
+  if (m.fingerprint === null) return offset
+  return putFixed64(bytes, putVarint(bytes, offset, tags.fingerprint), m.fingerprint)
 }
 
 function putField(bytes: Uint8Array, start: number, tag: number, value: number): number {
@@ -207,6 +213,9 @@ export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): 
       case tags.requireQuorum:
         m.requireQuorum = reader.bool()
         break
+      case tags.fingerprint:
+        m.fingerprint = reader.fixed64()
+        break
       default:
         if (dialect === 'etcd') readEtcdExtension(reader, tag, m)
         else readRaftRsExtension(reader, tag, m)
@@ -249,10 +258,10 @@ function checkCluster(reader: ByteReader, cluster: Uint8Array | null): void {
 
 // Fields 13 and 14 differ between the implementations and are skipped whatever their wire type.
 const etcdFields: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006, 1007,
 ])
 const raftRsFields: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 16, 1001, 1005, 1006,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 16, 1001, 1005, 1006, 1007,
 ])
 
 /**

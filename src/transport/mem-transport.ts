@@ -1,15 +1,13 @@
 import { describeValue, OptionsError, UsageError } from '../core/errors.ts'
-import type { MsgSnap, PeerMessage } from '../core/messages.ts'
-import type { NodeId, Snapshot } from '../core/types.ts'
+import type { NodeId } from '../core/types.ts'
 import { isNodeId } from '../core/validate.ts'
-import type { SnapshotStore } from '../storage/snapshot-store.ts'
-import type { Transport, TransportHandler } from './transport.ts'
+import type { Transport, TransportHandler, TransportMessage } from './transport.ts'
 
 /** Options of a {@link MemNetwork}. */
 export interface MemNetworkOptions {
   /**
-   * Schedules a delivery. Must not invoke the callback synchronously. Use `setTimeout` to add latency;
-   * varying delays reorder messages.
+   * Schedules the delivery of a message, request or response. Must not invoke the callback synchronously.
+   * Use `setTimeout` to add latency; varying delays reorder messages.
    * @defaultValue `setImmediate` if available, otherwise `setTimeout`
    */
   readonly schedule?: ((callback: () => void) => void) | undefined
@@ -99,24 +97,17 @@ export class MemNetwork {
 /** The {@link Transport} of one node on a {@link MemNetwork}. */
 export class MemTransport implements Transport {
   readonly #network: MemNetwork
-  readonly #snapshotStore: SnapshotStore | null
   readonly #queued = new Map<NodeId, number>()
   /** Reject functions of the requests in flight. */
   readonly #pendingRequests = new Set<(error: Error) => void>()
+  /** Functions that fail the requests that the handler is processing. */
+  readonly #activeRequests = new Set<() => void>()
   #self: NodeId = 0
   #handler: TransportHandler | null = null
 
-  /**
-   * @param network - The network shared by all nodes.
-   * @param snapshotStore - This node's snapshot store. Without one, snapshot data is sent inline.
-   */
-  constructor(network: MemNetwork, snapshotStore: SnapshotStore | null = null) {
+  /** @param network - The network shared by all nodes. */
+  constructor(network: MemNetwork) {
     this.#network = network
-    this.#snapshotStore = snapshotStore
-  }
-
-  get snapshotStore(): SnapshotStore | null {
-    return this.#snapshotStore
   }
 
   /**
@@ -141,17 +132,16 @@ export class MemTransport implements Transport {
   }
 
   /** Sends each message to its `to`. Does nothing unless the transport is running. */
-  send(messages: readonly PeerMessage[]): void {
+  send(messages: readonly TransportMessage[]): void {
     for (const message of messages) this.#enqueue(message)
   }
 
   /**
-   * Sends a request. Rejects if the peer is not running or its handler fails. Over a cut link, it stays
-   * pending until `signal` aborts or the transport stops.
+   * Sends a request. Rejects if the peer is not running, stops before it responds, or its handler fails. If a
+   * cut link drops the request or its response, it stays pending until `signal` aborts or the transport stops.
    */
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    if (this.#handler === null)
-      return Promise.reject(requestError('The transport is not running', 'Call `start` first'))
+    if (this.#handler === null) return Promise.reject(requestError('The transport is not running', false))
     return new Promise((resolve, reject) => {
       if (signal?.aborted === true) return reject(asError(signal.reason))
       const settle = (complete: () => void): void => {
@@ -163,20 +153,23 @@ export class MemTransport implements Transport {
       const abort = (): void => fail(asError(signal?.reason))
       signal?.addEventListener('abort', abort, { once: true })
       this.#pendingRequests.add(fail)
-      this.#network.schedule(() => {
-        void this.#deliverRequest(to, request, (response) => settle(() => resolve(response)), fail)
-      })
+      this.#network.schedule(() =>
+        this.#deliverRequest(to, request, (response) =>
+          response instanceof Error ? fail(response) : settle(() => resolve(response)),
+        ),
+      )
     })
   }
 
   stop(): Promise<void> {
     this.#network.unregister(this.#self, this)
     this.#handler = null
-    for (const fail of this.#pendingRequests) fail(requestError('The transport was stopped'))
+    for (const fail of this.#pendingRequests) fail(requestError('The transport was stopped', true))
+    for (const fail of this.#activeRequests) fail()
     return Promise.resolve()
   }
 
-  #enqueue(message: PeerMessage): void {
+  #enqueue(message: TransportMessage): void {
     if (this.#handler === null) return
     const { to } = message
     const queued = this.#queued.get(to) ?? 0
@@ -188,7 +181,7 @@ export class MemTransport implements Transport {
     })
   }
 
-  #deliver(message: PeerMessage): void {
+  #deliver(message: TransportMessage): void {
     if (this.#handler === null) return
     if (this.#network.isCut(this.#self, message.to)) {
       // A cut link drops messages silently, but every snapshot needs an outcome.
@@ -197,33 +190,11 @@ export class MemTransport implements Transport {
     }
     const target = this.#network.find(message.to)
     if (target === undefined) return this.#report(message, false)
-    if (message.type === 'MsgSnap') return void this.#deliverSnapshot(message, target)
     target.#receive(message)
+    this.#report(message, true)
   }
 
-  async #deliverSnapshot(message: MsgSnap, target: MemTransport): Promise<void> {
-    let delivered = false
-    try {
-      const snapshot = await this.#copySnapshot(message.snapshot, target)
-      delivered = target.#handler !== null && !this.#network.isCut(this.#self, message.to)
-      if (delivered) target.#receive(snapshot === message.snapshot ? message : { ...message, snapshot })
-    } catch {
-      // A store failed, or no longer has the snapshot. Reported below as a failed transfer.
-    }
-    this.#report(message, delivered)
-  }
-
-  /** Copies the snapshot data to the target and returns the snapshot to deliver there. */
-  async #copySnapshot(snapshot: Snapshot, target: MemTransport): Promise<Snapshot> {
-    // A bootstrap snapshot has no data, so it does not refer to the store.
-    if (snapshot.data.length === 0 || this.#snapshotStore === null) return snapshot
-    const bytes = this.#snapshotStore.read(snapshot.data)
-    if (target.#snapshotStore !== null) return target.#snapshotStore.receive(snapshot, bytes)
-    // During a rolling migration to snapshot stores, the target may not have one yet.
-    return { ...snapshot, data: await concatChunks(bytes) }
-  }
-
-  #receive(message: PeerMessage): void {
+  #receive(message: TransportMessage): void {
     try {
       this.#handler?.receive(message)
     } catch {
@@ -231,51 +202,38 @@ export class MemTransport implements Transport {
     }
   }
 
-  async #deliverRequest(
-    to: NodeId,
-    request: Uint8Array,
-    resolve: (response: Uint8Array) => void,
-    reject: (error: Error) => void,
-  ): Promise<void> {
-    if (this.#network.isCut(this.#self, to)) return
+  #deliverRequest(to: NodeId, request: Uint8Array, settle: (response: Uint8Array | Error) => void): void {
+    const network = this.#network
+    if (network.isCut(this.#self, to)) return
+    const target = network.find(to)
+    const handler = target === undefined ? null : target.#handler
+    if (target === undefined || handler?.handleRequest === undefined)
+      return settle(requestError(`Node ${to} is not running or does not handle requests`, false))
+    const activeRequests = target.#activeRequests
+    const onStop = (): void => {
+      activeRequests.delete(onStop)
+      network.schedule(() => settle(requestError(`Node ${to} stopped before it responded`, true)))
+    }
+    const respond = (response: Uint8Array | Error): void => {
+      if (!activeRequests.delete(onStop)) return
+      network.schedule(() => {
+        if (!network.isCut(to, this.#self)) settle(response)
+      })
+    }
+    // As on a real network, the handler's error stays on the peer.
+    const onError = (): void => respond(requestError(`Node ${to} failed to handle the request`, true))
+    activeRequests.add(onStop)
     try {
-      const response = this.#network.find(to)?.handleRequest(this.#self, request)
-      if (response === undefined) {
-        const error = requestError(
-          `Node ${to} is not running or does not handle requests`,
-          'It is safe to retry',
-        )
-        return reject(Object.assign(error, { mayHaveArrived: false }))
-      }
-      const bytes = await response
-      if (!this.#network.isCut(to, this.#self)) resolve(bytes)
+      handler.handleRequest(this.#self, request).then(respond, onError)
     } catch {
-      // As on a real network, the handler's error stays on the peer.
-      reject(requestError(`Node ${to} failed to handle the request`))
+      onError()
     }
   }
 
-  /** @internal */
-  handleRequest(peer: NodeId, request: Uint8Array): Promise<Uint8Array> | undefined {
-    return this.#handler?.handleRequest?.(peer, request)
-  }
-
-  #report({ type, to }: PeerMessage, delivered: boolean): void {
+  #report({ type, to }: TransportMessage, delivered: boolean): void {
     if (!delivered) this.#handler?.unreachable(to)
     if (type === 'MsgSnap') this.#handler?.snapshotSent(to, delivered ? 'finish' : 'failure')
   }
-}
-
-async function concatChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const parts: Uint8Array[] = []
-  for await (const chunk of chunks) parts.push(chunk)
-  const bytes = new Uint8Array(parts.reduce((size, { length }) => size + length, 0))
-  let offset = 0
-  for (const part of parts) {
-    bytes.set(part, offset)
-    offset += part.length
-  }
-  return bytes
 }
 
 /** Schedules a macrotask. With microtasks, nodes that keep exchanging messages would starve all timers. */
@@ -287,13 +245,15 @@ function scheduleMacrotask(callback: () => void): void {
   else immediate(callback)
 }
 
-function requestError(
-  problem: string,
-  fix = 'The request may have taken effect; retry only if it is idempotent',
-): UsageError {
-  return new UsageError('ERR_TRANSPORT_REQUEST_FAILED', problem, fix)
+function requestError(problem: string, mayHaveArrived: boolean): UsageError {
+  const fix = mayHaveArrived
+    ? 'The request may have taken effect; retry only if it is idempotent'
+    : 'The request had no effect'
+  return Object.assign(new UsageError('ERR_TRANSPORT_REQUEST_FAILED', problem, fix), { mayHaveArrived })
 }
 
 function asError(value: unknown): Error {
-  return value instanceof Error ? value : requestError(`The request was aborted: ${describeValue(value)}`)
+  return value instanceof Error
+    ? value
+    : requestError(`The request was aborted: ${describeValue(value)}`, true)
 }

@@ -1,11 +1,19 @@
 import type { PeerMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
-import type { SnapshotStore } from '../storage/snapshot-store.ts'
+
+/** A Raft message in transit. Transports and codecs must deliver every field unchanged. */
+export type TransportMessage = PeerMessage & {
+  /**
+   * Identifies the sender's cluster: an integer from 0 to 2^52 - 1. `RaftNode` sets it, and drops messages
+   * that lack the right one. `RawNode` does not use it.
+   */
+  readonly fingerprint?: number
+}
 
 /** The callbacks through which a {@link Transport} delivers messages and reports failures to its node. */
 export interface TransportHandler {
   /** Receives a message addressed to this node. Pass it to `RawNode.step`. */
-  receive(message: PeerMessage): void
+  receive(message: TransportMessage): void
   /**
    * Reports that a message to `peer` was dropped or its connection broke. Pass it to
    * `RawNode.reportUnreachable`.
@@ -36,24 +44,20 @@ export interface TransportHandler {
 export interface Transport {
   /** Maximum size of a message in bytes, if there is one. It also limits the size of a command. */
   readonly maxMessageBytes?: number
-  /**
-   * The store that snapshots are streamed from and to, or `null` if snapshot data is inline. Must be the same
-   * object as the node's `snapshotStore`.
-   */
-  readonly snapshotStore?: SnapshotStore | null
   /** Starts sending and receiving messages as node `self`. */
   start(self: NodeId, handler: TransportHandler): Promise<void>
   /**
    * Sends each message to its `to`, in order. In a forwarded message, `from` is the originating node, not
    * this one.
    */
-  send(messages: readonly PeerMessage[]): void
+  send(messages: readonly TransportMessage[]): void
   /**
-   * Sends a request outside the Raft protocol and resolves with the response. If it rejects, the peer may
-   * still have handled the request.
+   * Sends a request outside the Raft protocol and resolves with the response. `RaftNode` requires this
+   * method, except in a mixed cluster, and sends requests of up to about 1 MiB, or one command if larger.
    *
-   * Without this method, followers cannot forward calls to the leader. Omit it rather than stubbing it: if it
-   * exists, a new node waits for responses from its peers before it participates.
+   * A request must reach the peer's handler at most once, so a transport must not retry it. If the promise
+   * rejects, the peer may still have handled the request. Set `mayHaveArrived: false` on the error only if
+   * the request never reached the handler and never will; the caller can then retry it safely.
    * @param signal - Cancels the request, and replaces any timeout of the transport. The caller may reuse the
    * signal, so stop listening to it once the promise settles.
    */

@@ -35,6 +35,36 @@ describe('cluster option', () => {
   })
 })
 
+describe.each(['etcd', 'raft-rs'] as const)('fingerprint, %s dialect', (dialect) => {
+  const codec = new MessageCodec({ dialect })
+
+  test.each([0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 52 - 1])('round-trips %i', (fingerprint) => {
+    const stamped = { ...message, fingerprint }
+    expect(codec.decode(codec.encode(stamped))).toStrictEqual(stamped)
+    expect(codec.size(stamped)).toBe(codec.encode(stamped).length)
+  })
+
+  test('is fixed64 field 1007, and is absent when unset', () => {
+    const plain = codec.encode(message)
+    expect(codec.decode(plain)).toStrictEqual(message)
+    expect(codec.encode({ ...message, fingerprint: 0x07_0605_0403_0201 })).toEqual(
+      Uint8Array.of(...plain, 0xf9, 0x3e, 1, 2, 3, 4, 5, 6, 7, 0),
+    )
+  })
+
+  test.each([-1, 0.5, 2 ** 53, NaN])('refuses to encode %d', (fingerprint) => {
+    expect(() => codec.encode({ ...message, fingerprint })).toThrow(CodecError)
+  })
+
+  test.each([
+    ['a truncated value', [0xf9, 0x3e, 1, 2, 3]],
+    ['an unsafe integer', [0xf9, 0x3e, 0, 0, 0, 0, 0, 0, 0x20, 0]],
+    ['the wrong wire type', [0xf8, 0x3e, 1]],
+  ])('refuses to decode %s', (_, field) => {
+    expect(() => codec.decode(Uint8Array.of(...codec.encode(message), ...field))).toThrow(CodecError)
+  })
+})
+
 describe('buffer pooling', () => {
   const withPayload = (i: number): PeerMessage => ({
     type: 'MsgProp',

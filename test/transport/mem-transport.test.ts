@@ -1,9 +1,8 @@
 import { setImmediate as turn, setTimeout } from 'node:timers/promises'
-import { type MsgSnap, OptionsError, UsageError } from 'quorate'
+import { OptionsError, UsageError } from 'quorate'
 import { MemNetwork, type MemNetworkOptions, MemTransport, transportSuite } from 'quorate/testing'
 import { describe, expect, test } from 'vitest'
 import { heartbeat, Recorder, snap } from '../support/recorder.ts'
-import { TestSnapshotStore } from '../support/snapshots.ts'
 
 async function startNodes(count: number, options: MemNetworkOptions = {}) {
   const network = new MemNetwork(options)
@@ -80,40 +79,29 @@ describe('requests', () => {
     await rejection
     await expect(transports[0]!.request(2, new Uint8Array())).rejects.toThrow(/not running/)
   })
-})
 
-describe('snapshots', () => {
-  test('copies a snapshot from store to store', async () => {
-    const network = new MemNetwork()
-    const [from, to] = [new TestSnapshotStore(), new TestSnapshotStore()]
-    const [recorder1, recorder2] = [new Recorder(), new Recorder()]
-    const sender = new MemTransport(network, from)
-    await sender.start(1, recorder1)
-    await new MemTransport(network, to).start(2, recorder2)
-    sender.send([snap(1, 2, from.add('large', 300_000)), snap(1, 2, new Uint8Array(), 1)])
-    await setTimeout(20)
-    expect(recorder1.snapshots.map(({ outcome }) => outcome)).toEqual(['finish', 'finish'])
-    const ref = new Uint8Array(Buffer.from('received 300000'))
-    expect(recorder2.received).toContainEqual(snap(1, 2, ref))
-    expect(recorder2.received).toContainEqual(snap(1, 2, new Uint8Array(), 1))
-    to.onChunk = () => Promise.reject(new Error('the disk is full'))
-    sender.send([snap(1, 2, from.add('large', 300_000))])
-    await setTimeout(20)
-    expect(recorder1.snapshots.at(-1)).toEqual({ peer: 2, outcome: 'failure' })
+  test('schedules both the request and the response', async () => {
+    const scheduled: (() => void)[] = []
+    const { transports } = await startNodes(2, { schedule: (callback) => void scheduled.push(callback) })
+    let response: Uint8Array | undefined
+    void transports[0]!.request(2, Uint8Array.of(7)).then((bytes) => (response = bytes))
+    for (let hop = 0; hop < 2; hop++) {
+      expect([response, scheduled.length]).toEqual([undefined, 1])
+      scheduled.pop()!()
+      await turn()
+    }
+    expect(response).toEqual(Uint8Array.of(7))
   })
 
-  test('inlines a stored snapshot for a node without a store', async () => {
-    const network = new MemNetwork()
-    const store = new TestSnapshotStore()
-    const [recorder1, recorder2] = [new Recorder(), new Recorder()]
-    const sender = new MemTransport(network, store)
-    await sender.start(1, recorder1)
-    await new MemTransport(network).start(2, recorder2)
-    sender.send([snap(1, 2, store.add('large', 250_000))])
-    await setTimeout(5)
-    expect(recorder1.snapshots).toEqual([{ peer: 2, outcome: 'finish' }])
-    const bytes = (recorder2.received[0] as MsgSnap).snapshot.data
-    expect(Buffer.compare(bytes, await store.bytesOf('large'))).toBe(0)
+  test('rejects when the peer stops, and tells whether the request arrived', async () => {
+    const { recorders, transports } = await startNodes(2)
+    recorders[1]!.handleRequest = () => new Promise(() => {})
+    const delivered = transports[0]!.request(2, new Uint8Array()).catch((error: unknown) => error)
+    await turn()
+    const inTransit = transports[0]!.request(2, new Uint8Array()).catch((error: unknown) => error)
+    await transports[1]!.stop()
+    expect(await delivered).toMatchObject({ code: 'ERR_TRANSPORT_REQUEST_FAILED', mayHaveArrived: true })
+    expect(await inTransit).toMatchObject({ code: 'ERR_TRANSPORT_REQUEST_FAILED', mayHaveArrived: false })
   })
 })
 

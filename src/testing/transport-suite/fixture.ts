@@ -1,6 +1,5 @@
-import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { Transport, TransportHandler } from '../../transport/transport.ts'
+import type { Transport, TransportHandler, TransportMessage } from '../../transport/transport.ts'
 import { ConformanceError, difference, show } from '../assert.ts'
 import type { MaybePromise, TestCase } from '../runner.ts'
 
@@ -37,7 +36,7 @@ export class Peer implements TransportHandler {
   readonly transport: Transport
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}
-  readonly received: PeerMessage[] = []
+  readonly received: TransportMessage[] = []
   readonly unreachables: NodeId[] = []
   readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
   readonly #fixture: TransportFixture
@@ -52,11 +51,11 @@ export class Peer implements TransportHandler {
     return this.received.length + this.unreachables.length + this.snapshots.length
   }
 
-  send(messages: readonly PeerMessage[]): void {
+  send(messages: readonly TransportMessage[]): void {
     this.#fixture.send(this, messages)
   }
 
-  receive(message: PeerMessage): void {
+  receive(message: TransportMessage): void {
     this.received.push(message)
     this.#fixture.checkNotSending(`receive of node ${this.id}`)
     this.#fixture.checkReceived(this, message)
@@ -81,7 +80,7 @@ export class TransportFixture {
   readonly #hooks: TransportHooks
   #network: TransportNetwork | null = null
   readonly #running = new Set<Peer>()
-  readonly #sent = new Map<NodeId, PeerMessage[]>()
+  readonly #sent = new Map<NodeId, TransportMessage[]>()
   #isSending = false
   /** The first violation seen in a handler. It is thrown later, because transports may swallow exceptions. */
   #violation: ConformanceError | null = null
@@ -138,7 +137,7 @@ export class TransportFixture {
   }
 
   /** Sends the messages and resends them until all have arrived, because a transport may lose some. */
-  async deliver(from: Peer, to: Peer, messages: readonly PeerMessage[]): Promise<void> {
+  async deliver(from: Peer, to: Peer, messages: readonly TransportMessage[]): Promise<void> {
     let missing = messages
     const allArrived = (): boolean => {
       missing = missing.filter(
@@ -162,7 +161,7 @@ export class TransportFixture {
     }
   }
 
-  send({ transport }: Peer, messages: readonly PeerMessage[]): void {
+  send({ transport }: Peer, messages: readonly TransportMessage[]): void {
     for (const message of messages) this.#sentTo(message.to).push(message)
     this.#isSending = true
     try {
@@ -174,7 +173,7 @@ export class TransportFixture {
   }
 
   /** Registers a message that the test passes to the transport directly. */
-  allow(message: PeerMessage): void {
+  allow(message: TransportMessage): void {
     this.#sentTo(message.to).push(message)
   }
 
@@ -191,10 +190,12 @@ export class TransportFixture {
   }
 
   /** Records a violation unless the message was sent to this node. Duplicates are allowed. */
-  checkReceived({ id }: Peer, message: PeerMessage): void {
+  checkReceived({ id }: Peer, message: TransportMessage): void {
     if (this.#violation !== null || this.#sentTo(id).some((sent) => difference(message, sent) === null))
       return
-    const nearest = this.#sentTo(id).find(({ type }) => type === (message as PeerMessage | undefined)?.type)
+    const nearest = this.#sentTo(id).find(
+      ({ type }) => type === (message as TransportMessage | undefined)?.type,
+    )
     const diff = nearest === undefined ? null : difference(message, nearest)
     const detail =
       diff === null ? '' : `; a sent message of that type has ${diff.path} = ${show(diff.expected)}`
@@ -210,7 +211,7 @@ export class TransportFixture {
     await this.#network?.destroy?.()
   }
 
-  #sentTo(id: NodeId): PeerMessage[] {
+  #sentTo(id: NodeId): TransportMessage[] {
     const sent = this.#sent.get(id) ?? []
     this.#sent.set(id, sent)
     return sent

@@ -49,7 +49,6 @@ export class Connection {
   readonly #tickMs: number
   readonly #timer: NodeJS.Timeout
   #isClosed = false
-  #isPaused = false
   #isFlushScheduled = false
   #sinceKeepaliveMs = 0
   #idleMs = 0
@@ -88,7 +87,7 @@ export class Connection {
       // The socket closed before the listeners above were attached.
       if (socket.destroyed) return this.#fail(connectionLost('closed by the peer'))
       if (head.length > 0) this.#handleData(head)
-      if (!this.#isPaused) socket.resume()
+      socket.resume()
     })
     if (batch.bytes > 0) this.#scheduleFlush()
     // Measure the round-trip time right away.
@@ -110,18 +109,6 @@ export class Connection {
     if (this.#isClosed) return
     this.#batch.add(type, payload)
     this.#scheduleFlush()
-  }
-
-  /** Stops reading until `resume`, which applies backpressure to the peer. */
-  pause(): void {
-    this.#isPaused = true
-    this.#socket.pause()
-  }
-
-  resume(): void {
-    if (!this.#isPaused) return
-    this.#isPaused = false
-    if (!this.#isClosed) this.#socket.resume()
   }
 
   /** Closes the connection and discards queued frames. */
@@ -214,10 +201,10 @@ export class Connection {
     if (this.#sinceKeepaliveMs >= this.#options.pingIntervalMs) this.#sendKeepalive()
   }
 
-  /** Returns an error if the current frame has taken too long. Pausing restarts the timeout. */
+  /** Returns an error if the current frame has taken too long. */
   #checkFrameTimeout(): TransportError | null {
     const { partialFrameSize, frameCount } = this.#reader
-    const isSameFrame = partialFrameSize > 0 && frameCount === this.#lastFrameCount && !this.#isPaused
+    const isSameFrame = partialFrameSize > 0 && frameCount === this.#lastFrameCount
     this.#frameAgeMs = isSameFrame ? this.#frameAgeMs + this.#tickMs : 0
     this.#lastFrameCount = frameCount
     const timeoutMs = this.#options.frameTimeoutMs * Math.ceil(partialFrameSize / 2 ** 20)
@@ -234,7 +221,7 @@ export class Connection {
    */
   #checkIdleTimeout(): TransportError | null {
     const { bytesRead } = this.#socket
-    this.#idleMs = bytesRead !== this.#lastBytesRead || this.#isPaused ? 0 : this.#idleMs + this.#tickMs
+    this.#idleMs = bytesRead !== this.#lastBytesRead ? 0 : this.#idleMs + this.#tickMs
     this.#lastBytesRead = bytesRead
     if (this.#idleMs < maxIdleIntervals * this.#options.pingIntervalMs) return null
     const { partialFrameSize } = this.#reader

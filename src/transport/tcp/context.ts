@@ -1,7 +1,6 @@
-import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
-import type { TransportHandler } from '../transport.ts'
+import type { TransportHandler, TransportMessage } from '../transport.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
 import type { ResolvedTcpOptions, TcpTlsOptions } from './options.ts'
 import { TransportError } from './errors.ts'
@@ -30,7 +29,7 @@ export class TransportContext {
   }
 
   /** Delivers a message. Returns `false` if the transport has stopped or the handler threw. */
-  receive(message: PeerMessage, peer: NodeId): boolean {
+  receive(message: TransportMessage, peer: NodeId): boolean {
     const { handler } = this
     return handler !== null && this.#callHandler('receive', peer, () => handler.receive(message))
   }
@@ -53,8 +52,7 @@ export class TransportContext {
   report(error: TransportError, peer: NodeId | null): void {
     if (this.handler === null) return
     const now = performance.now()
-    // Ignore the random part of snapshot file names.
-    const key = error.message.replaceAll(/[0-9a-f]{16,}/g, '')
+    const key = error.message
     if (now - (this.#lastReportedAt.get(key) ?? -Infinity) < reportIntervalMs) return
     evictOldest(this.#lastReportedAt, maxUnknownPeers)
     this.#lastReportedAt.set(key, now)

@@ -17,7 +17,7 @@ import { connectionError } from './errors.ts'
 export const FrameType = {
   /** An encoded message. Sent by the dialer. */
   message: 1,
-  /** u32 request id, body. Sent by the dialer. */
+  /** u32 request id, body. Sent by the dialer. On a snapshot stream, the body is an encoded MsgSnap. */
   request: 2,
   /** u32 request id, u8 {@link ResponseStatus}, body. Sent by the listener. */
   response: 3,
@@ -25,16 +25,6 @@ export const FrameType = {
   ping: 4,
   /** u32 sequence number of the ping, or 0 if unsolicited. Sent by the listener. */
   pong: 5,
-  /**
-   * u8 source (0 inline, 1 store), u64 data size, the encoded MsgSnap without its data. Sent by the dialer.
-   */
-  snapshot: 6,
-  /** Snapshot data. Sent by the dialer. */
-  chunk: 7,
-  /** Empty; marks the end of the snapshot data. Sent by the dialer. */
-  end: 8,
-  /** u8 (0 delivered, 1 failed), UTF-8 reason. Sent by the listener. */
-  outcome: 9,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
@@ -43,8 +33,6 @@ export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 export const ResponseStatus = { ok: 0, failed: 1, rejected: 2 } as const
 
 export const headerSize = 9
-
-export const maxChunkBytes: number = 256 * 1024
 
 /** Maximum payload size by frame type. Types that are not listed are rejected. */
 export type FrameLimits = Readonly<Partial<Record<number, number>>>
@@ -58,21 +46,15 @@ export function messageLimits(maxMessageBytes: number): FrameLimits {
   }
 }
 
-/** Returns the dialer's limits on a control or bulk stream. */
+/** Returns the dialer's limits. */
 export function responseLimits(maxMessageBytes: number): FrameLimits {
   return { [FrameType.response]: maxMessageBytes + 5, [FrameType.pong]: 4 }
 }
 
-/** The listener's limits on a snapshot stream. */
-export const snapshotLimits: FrameLimits = {
-  [FrameType.snapshot]: 2 ** 20,
-  [FrameType.chunk]: maxChunkBytes,
-  [FrameType.end]: 0,
-  [FrameType.ping]: 4,
+/** Returns the listener's limits on a snapshot stream. */
+export function snapshotLimits(maxSnapshotBytes: number): FrameLimits {
+  return { [FrameType.request]: maxSnapshotBytes + 4, [FrameType.ping]: 4 }
 }
-
-/** The dialer's limits on a snapshot stream. */
-export const outcomeLimits: FrameLimits = { [FrameType.outcome]: 1024, [FrameType.pong]: 4 }
 
 /** Fills in the header at `offset`. The payload must already follow it in `buffer`. */
 function writeHeader(buffer: Buffer, offset: number, type: FrameType, length: number): void {

@@ -1,19 +1,17 @@
 import { createSecureContext } from 'node:tls'
 import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
 import { describeCause, describeValue, OptionsError } from '../../core/errors.ts'
-import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { SnapshotStore } from '../../storage/snapshot-store.ts'
+import type { TransportMessage } from '../transport.ts'
 import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
-import { maxChunkBytes } from './framing.ts'
 import type { TransportError } from './errors.ts'
 
 /** Serializes messages for the TCP transport. */
 export interface MessageCodec {
   /** Encodes a message. The transport takes ownership of the returned bytes. */
-  encode(message: PeerMessage): Uint8Array
+  encode(message: TransportMessage): Uint8Array
   /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
-  decode(bytes: Uint8Array): PeerMessage
+  decode(bytes: Uint8Array): TransportMessage
 }
 
 /** Credentials for mutual TLS, in PEM format. */
@@ -57,11 +55,6 @@ export interface TcpOptions {
    */
   readonly insecure?: boolean | undefined
   /**
-   * The store to stream snapshots from and to. Unless both nodes have one, a snapshot is buffered in memory
-   * and limited by `maxSnapshotBytes`.
-   */
-  readonly snapshotStore?: SnapshotStore | undefined
-  /**
    * The address that this node advertises to peers when it connects.
    * @defaultValue the source address of the connection and the listening port
    */
@@ -73,8 +66,8 @@ export interface TcpOptions {
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
   /**
-   * Maximum size of a message, request or response. Must be the same on all nodes, and exceed `maxSizePerMsg`
-   * by the size of the largest entry.
+   * Maximum size of a request, a response or a message other than MsgSnap. Must be the same on all nodes, and
+   * exceed `maxSizePerMsg` by the size of the largest entry.
    * @defaultValue 16 MiB
    */
   readonly maxMessageBytes?: number | undefined
@@ -85,16 +78,11 @@ export interface TcpOptions {
    */
   readonly maxQueueBytes?: number | undefined
   /**
-   * Maximum size of a snapshot that is sent from or received into memory.
-   * @defaultValue 1 GiB
+   * Maximum size of an encoded MsgSnap, up to 1 GiB. Must be the same on all nodes. It does not limit the
+   * snapshots of a `RaftNode`, which sends them as a series of requests.
+   * @defaultValue 256 MiB
    */
   readonly maxSnapshotBytes?: number | undefined
-  /**
-   * Snapshot bandwidth per peer in bytes per second: at least 256 KiB, or `Infinity`. The limit leaves
-   * capacity for replication.
-   * @defaultValue 32 MiB
-   */
-  readonly maxSnapshotRate?: number | undefined
   /**
    * Timeout for establishing a connection, including TLS and the handshake.
    * @defaultValue 3000
@@ -137,13 +125,11 @@ export interface ResolvedTcpOptions {
   readonly codec: MessageCodec
   readonly tls: TcpTlsOptions | null
   readonly insecure: boolean
-  readonly snapshotStore: SnapshotStore | null
   readonly advertise: PeerAddress | null
   readonly onError: (error: TransportError, peer: NodeId | null) => void
   readonly maxMessageBytes: number
   readonly maxQueueBytes: number
   readonly maxSnapshotBytes: number
-  readonly maxSnapshotRate: number
   readonly connectTimeoutMs: number
   readonly frameTimeoutMs: number
   readonly pingIntervalMs: number
@@ -166,13 +152,11 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     codec: options.codec ?? new RaftpbCodec(),
     tls: options.tls ?? null,
     insecure: options.insecure ?? false,
-    snapshotStore: options.snapshotStore ?? null,
     advertise: options.advertise ?? null,
     onError: options.onError ?? (() => {}),
     maxMessageBytes: options.maxMessageBytes ?? 16 * 2 ** 20,
     maxQueueBytes: options.maxQueueBytes ?? 64 * 2 ** 20,
-    maxSnapshotBytes: options.maxSnapshotBytes ?? 2 ** 30,
-    maxSnapshotRate: options.maxSnapshotRate ?? 32 * 2 ** 20,
+    maxSnapshotBytes: options.maxSnapshotBytes ?? 256 * 2 ** 20,
     connectTimeoutMs: options.connectTimeoutMs ?? 3000,
     frameTimeoutMs: options.frameTimeoutMs ?? 5000,
     pingIntervalMs: options.pingIntervalMs ?? 1000,
@@ -255,13 +239,10 @@ export function tlsOptions({ ca, cert, key }: TcpTlsOptions): {
 }
 
 function checkNumbers(options: ResolvedTcpOptions): void {
-  const { maxMessageBytes, maxQueueBytes, maxSnapshotBytes, maxSnapshotRate, incarnation, backoff } = options
+  const { maxMessageBytes, maxQueueBytes, maxSnapshotBytes, incarnation, backoff } = options
   checkRange('maxMessageBytes', maxMessageBytes, 1024, 2 ** 30)
   checkRange('maxQueueBytes', maxQueueBytes, maxMessageBytes, Number.MAX_SAFE_INTEGER)
-  checkRange('maxSnapshotBytes', maxSnapshotBytes, 0, Number.MAX_SAFE_INTEGER)
-  // Below one chunk per second, a transfer would appear stalled.
-  if (maxSnapshotRate !== Infinity)
-    checkRange('maxSnapshotRate', maxSnapshotRate, maxChunkBytes, Number.MAX_SAFE_INTEGER)
+  checkRange('maxSnapshotBytes', maxSnapshotBytes, 0, 2 ** 30)
   checkRange('incarnation', incarnation, 0, Number.MAX_SAFE_INTEGER)
   for (const name of ['connectTimeoutMs', 'frameTimeoutMs', 'pingIntervalMs', 'requestTimeoutMs'] as const)
     checkRange(name, options[name], 1, 2 ** 31 - 1)

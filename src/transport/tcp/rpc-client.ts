@@ -76,9 +76,9 @@ export class RpcClient {
     if (request === undefined) return
     const status = payload[4]
     if (status === ResponseStatus.ok) request.resolve(payload.subarray(5))
-    else if (status === ResponseStatus.failed)
-      request.reject(requestError(`Node ${this.#peer} failed to handle the request`, true))
-    else request.reject(requestError(`Node ${this.#peer} is overloaded or does not handle requests`, false))
+    else if (status === ResponseStatus.rejected)
+      request.reject(requestError(`Node ${this.#peer} is overloaded or does not handle requests`, false))
+    else request.reject(requestError(`Node ${this.#peer} failed to handle the request`, true))
   }
 
   failAll(cause: TransportError, mayHaveArrived: boolean): void {

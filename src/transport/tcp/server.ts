@@ -3,8 +3,8 @@
 import { createServer as createTcp, type Server, type Socket } from 'node:net'
 import { createServer as createTls, type Server as TlsServer, TLSSocket } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
-import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
+import type { TransportMessage } from '../transport.ts'
 import type { PeerAddress } from './address.ts'
 import { Connection } from './connection.ts'
 import { FrameType, messageLimits, ResponseStatus, snapshotLimits } from './framing.ts'
@@ -22,10 +22,9 @@ import {
   validateCertificateChain,
 } from './handshake.ts'
 import type { TransportContext } from './context.ts'
-import { SnapshotReceiver } from './snapshot-stream.ts'
 import type { PeerStats } from './status.ts'
 import { tlsOptions, type TcpTlsOptions } from './options.ts'
-import { connectionError, handshakeError, TransportError } from './errors.ts'
+import { handshakeError, TransportError } from './errors.ts'
 
 const maxPendingHandshakes = 64
 
@@ -248,7 +247,6 @@ interface InboundConnection {
   readonly stream: StreamType
   readonly incarnation: number
   readonly connection: Connection
-  readonly receiver: SnapshotReceiver | null
 }
 
 /** The accepted connections: one per peer and stream type, from the peer's latest incarnation only. */
@@ -256,8 +254,6 @@ export class InboundConnections {
   readonly #context: TransportContext
   readonly #statsFor: (peer: NodeId) => PeerStats
   readonly #connections = new Set<InboundConnection>()
-  /** Snapshots still being written to the store after their connection closed. */
-  readonly #pendingSnapshots = new Set<Promise<void>>()
 
   constructor(context: TransportContext, statsFor: (peer: NodeId) => PeerStats) {
     this.#context = context
@@ -287,48 +283,39 @@ export class InboundConnections {
     const { from: peer, stream, incarnation } = hello
     for (const other of this.#connections)
       if (other.peer === peer && (other.stream === stream || other.incarnation < incarnation))
-        this.#remove(other, connectionError(`Node ${peer} reconnected`, 'No action is needed'))
-    const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
+        this.#remove(other)
+    const { maxMessageBytes, maxSnapshotBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const isSnapshot = stream === 'snapshot'
     const connectionOptions = {
-      limits: isSnapshot ? snapshotLimits : messageLimits(maxMessageBytes),
+      limits: isSnapshot ? snapshotLimits(maxSnapshotBytes) : messageLimits(maxMessageBytes),
       keepalive: FrameType.pong,
       pingIntervalMs,
       frameTimeoutMs,
     }
     const callbacks = {
-      onFrame: (type: number, payload: Buffer) => sink.onFrame(type, payload),
+      onFrame: (type: number, payload: Buffer) =>
+        isSnapshot ? receiver.onSnapshot(payload) : receiver.onFrame(type, payload),
       onProtocolError: (error: TransportError) => this.#context.report(error, peer),
-      onClose: (error: TransportError) => this.#remove(inbound, error),
+      onClose: () => this.#remove(inbound),
     }
     const connection = new Connection(socket, connectionOptions, callbacks, undefined, head)
-    const stats = this.#statsFor(peer)
-    const receiver = isSnapshot ? new SnapshotReceiver(this.#context, peer, stats, connection) : null
-    const sink = receiver ?? new MessageReceiver(this.#context, peer, stats, connection)
-    const inbound: InboundConnection = { peer, stream, incarnation, connection, receiver }
+    const receiver = new MessageReceiver(this.#context, peer, this.#statsFor(peer), connection)
+    const inbound: InboundConnection = { peer, stream, incarnation, connection }
     this.#connections.add(inbound)
   }
 
-  /** Flushes responses, closes all connections and waits for snapshot writes to settle. */
-  async stop(reason: TransportError): Promise<void> {
+  /** Flushes responses and closes all connections. */
+  async stop(): Promise<void> {
     // Let request handlers that have already resolved queue their responses.
     await new Promise((resolve) => setImmediate(resolve))
-    const closing = Array.from(
-      this.#connections,
-      ({ receiver, connection }) => receiver === null && connection.finish(),
-    )
-    for (const inbound of this.#connections) this.#remove(inbound, reason)
-    await Promise.allSettled([...closing, ...this.#pendingSnapshots])
+    const closing = Array.from(this.#connections, ({ connection }) => connection.finish())
+    this.#connections.clear()
+    await Promise.all(closing)
   }
 
-  #remove(inbound: InboundConnection, error: TransportError): void {
+  #remove(inbound: InboundConnection): void {
     this.#connections.delete(inbound)
     inbound.connection.close()
-    if (inbound.receiver === null) return
-    inbound.receiver.onClose(error)
-    const { done } = inbound.receiver
-    this.#pendingSnapshots.add(done)
-    void done.finally(() => this.#pendingSnapshots.delete(done))
   }
 }
 
@@ -336,7 +323,7 @@ export class InboundConnections {
 const maxConcurrentRequests = 4096
 const noBytes = new Uint8Array()
 
-/** Handles the messages and requests on one control or bulk stream. */
+/** Handles the messages and requests on one connection. */
 class MessageReceiver {
   readonly #context: TransportContext
   readonly #peer: NodeId
@@ -358,33 +345,44 @@ class MessageReceiver {
     else void this.#handleRequest(payload)
   }
 
-  /** Delivers a message. An invalid one is reported and dropped, and the connection stays open. */
-  #receive(payload: Buffer): void {
-    let message: PeerMessage
+  /** Delivers the MsgSnap in a request on a snapshot stream, and responds with the outcome. */
+  onSnapshot(payload: Buffer): void {
+    this.#stats.recordReceived(payload.length)
+    if (payload.length < 4) return
+    const isDelivered = this.#receive(payload.subarray(4))
+    this.#respond(payload, isDelivered ? ResponseStatus.ok : ResponseStatus.failed, noBytes)
+  }
+
+  /** Returns whether the message was delivered. An invalid one is reported, and the connection stays open. */
+  #receive(payload: Buffer): boolean {
+    const { self, options } = this.#context
+    let message: TransportMessage
     try {
-      message = this.#context.options.codec.decode(payload)
+      message = options.codec.decode(payload)
     } catch (cause) {
-      return this.#context.reportMessageError(
+      return this.#drop(
         `Cannot decode a message of ${payload.length} bytes from node ${this.#peer}: ${describeCause(cause)}`,
         'Use the same codec and compatible releases on all nodes',
-        this.#peer,
         cause,
       )
     }
-    if (message.to !== this.#context.self)
-      return this.#context.reportMessageError(
-        `A ${message.type} from node ${this.#peer} is for node ${message.to}, but this is node ${this.#context.self}`,
+    if (message.to !== self)
+      return this.#drop(
+        `A ${message.type} from node ${this.#peer} is for node ${message.to}, but this is node ${self}`,
         'Check how the peer routes its messages',
-        this.#peer,
       )
     const problem = validateSender(message, this.#peer)
-    if (problem === null) this.#context.receive(message, this.#peer)
-    else this.#context.reportMessageError(problem, 'Use the same id for a node and its transport', this.#peer)
+    if (problem !== null) return this.#drop(problem, 'Use the same id for a node and its transport')
+    return this.#context.receive(message, this.#peer)
+  }
+
+  #drop(problem: string, fix: string, cause?: unknown): false {
+    this.#context.reportMessageError(problem, fix, this.#peer, cause)
+    return false
   }
 
   async #handleRequest(payload: Buffer): Promise<void> {
     if (payload.length < 4) return
-    const id = payload.subarray(0, 4)
     const { handler, options } = this.#context
     let response: Uint8Array | null = null
     // Bound the memory that a peer's requests can hold.
@@ -412,9 +410,15 @@ class MessageReceiver {
       )
       response = null
     }
+    this.#respond(payload, response === null ? status : ResponseStatus.ok, response ?? noBytes)
+  }
+
+  #respond(request: Buffer, status: number, body: Uint8Array): void {
     // Drop the response if the peer is not reading.
-    if (this.#connection.queuedBytes > options.maxQueueBytes) return
-    if (response !== null) status = ResponseStatus.ok
-    this.#connection.send(FrameType.response, Buffer.concat([id, Buffer.of(status), response ?? noBytes]))
+    if (this.#connection.queuedBytes > this.#context.options.maxQueueBytes) return
+    this.#connection.send(
+      FrameType.response,
+      Buffer.concat([request.subarray(0, 4), Buffer.of(status), body]),
+    )
   }
 }

@@ -8,13 +8,13 @@ export interface TcpPeerStatus {
   readonly address: PeerAddress | null
   /** Whether an outbound connection for messages is open. */
   readonly isConnected: boolean
-  /** Bytes queued for sending, excluding snapshots and kernel buffers. */
+  /** Bytes queued for sending, excluding kernel buffers. */
   readonly queuedBytes: number
   /** Messages and requests accepted for sending. They may have been lost afterward. */
   readonly sentMessages: number
   /** Payload bytes of `sentMessages`. */
   readonly sentBytes: number
-  /** Messages, requests, responses and snapshots received. */
+  /** Messages, requests and responses received. */
   readonly receivedMessages: number
   /** Payload bytes of `receivedMessages`. */
   readonly receivedBytes: number
@@ -22,8 +22,6 @@ export interface TcpPeerStatus {
   readonly droppedMessages: number
   /** Requests awaiting a response. */
   readonly pendingRequests: number
-  /** Progress of the snapshot being sent, or `null`. */
-  readonly snapshot: { readonly sentBytes: number; readonly totalBytes: number } | null
   /** Round-trip time of the latest ping, or `null` if none has completed on the current connection. */
   readonly rttMs: number | null
   /** The most recent error message, or `null`. Not cleared on recovery. */

@@ -1,9 +1,7 @@
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
-import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
-import type { SnapshotStore } from '../../storage/snapshot-store.ts'
-import type { Transport, TransportHandler } from '../transport.ts'
+import type { Transport, TransportHandler, TransportMessage } from '../transport.ts'
 import { checkAddress, evictOldest, maxUnknownPeers, parseAddress, type PeerAddress } from './address.ts'
 import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
@@ -17,7 +15,7 @@ import { connectionError, requestError, notRunningError } from './errors.ts'
  * A {@link Transport} over TCP with optional mutual TLS.
  *
  * Every node dials every other node and sends messages only on its outbound connections: one for heartbeats
- * and votes, one for entries and requests, and one per snapshot transfer. See docs/reference/transport.md.
+ * and votes, one for entries and requests, and one for snapshots. See docs/reference/transport.md.
  *
  * @example
  * ```ts
@@ -89,7 +87,7 @@ export class TcpTransport implements Transport {
    * Sends each message to its `to`. Does nothing after `stop`.
    * @throws TransportError (`ERR_TRANSPORT_STOPPED`) before `start`
    */
-  send(messages: readonly PeerMessage[]): void {
+  send(messages: readonly TransportMessage[]): void {
     if (this.#state === 'new') throw notRunningError('The transport has not been started')
     if (this.#state === 'stopped') return
     for (const message of messages) {
@@ -102,12 +100,8 @@ export class TcpTransport implements Transport {
     return this.#context.options.maxMessageBytes
   }
 
-  get snapshotStore(): SnapshotStore | null {
-    return this.#context.options.snapshotStore
-  }
-
   /**
-   * Sends a request and resolves with the response.
+   * Sends a request, at most once, and resolves with the response.
    * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer is unreachable, its handler fails or
    * the request times out; see `mayHaveArrived`
    * @throws the abort reason of `signal`
@@ -195,7 +189,7 @@ export class TcpTransport implements Transport {
     this.#context.handler = null
     const error = notRunningError('The transport was stopped')
     const closing = Array.from(this.#peers.values(), (peer) => peer.stop(error))
-    const inboundClosed = this.#inbound.stop(error)
+    const inboundClosed = this.#inbound.stop()
     await Promise.all([...closing, inboundClosed, this.#listener?.close(inboundClosed)])
   }
 
@@ -225,7 +219,7 @@ export class TcpTransport implements Transport {
     return stats
   }
 
-  #dropSelfAddressed({ type, to }: PeerMessage): void {
+  #dropSelfAddressed({ type, to }: TransportMessage): void {
     this.#context.reportMessageError(
       `Node ${to} cannot send a ${type} to itself`,
       'Pass it to `step` instead',

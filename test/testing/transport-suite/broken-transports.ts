@@ -1,6 +1,6 @@
 /** Deliberately broken transports that corrupt or misroute messages. */
 
-import type { Entry, PeerMessage } from 'quorate'
+import type { Entry, PeerMessage, TransportMessage } from 'quorate'
 import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
 
 /** Corrupts messages in transit. */
@@ -93,6 +93,21 @@ class OverwritesSender extends Corrupting {
   }
 }
 
+class DropsFingerprint extends Corrupting {
+  protected corrupt(message: TransportMessage): TransportMessage {
+    const { fingerprint: _, ...rest } = message
+    return rest
+  }
+}
+
+class TruncatesFingerprint extends Corrupting {
+  protected corrupt(message: TransportMessage): TransportMessage {
+    return message.fingerprint === undefined
+      ? message
+      : { ...message, fingerprint: message.fingerprint >>> 0 }
+  }
+}
+
 class MutatesMessages extends FakeTransport {
   protected override enqueue(message: PeerMessage): void {
     Object.assign(message, { sentBy: this.self })
@@ -157,6 +172,12 @@ export const brokenTransports: readonly BrokenTransport[] = [
   ['truncates large snapshots', TruncatesSnapshots, 'delivers a 1 MiB snapshot intact'],
   ['truncates large entries', TruncatesAppends, 'delivers a 1 MiB MsgApp intact'],
   ['overwrites the sender', OverwritesSender, 'preserves the original sender of a forwarded message'],
+  ['drops the fingerprint', DropsFingerprint, 'preserves the fingerprint of every message'],
+  [
+    'truncates the fingerprint to 32 bits',
+    TruncatesFingerprint,
+    'preserves the fingerprint of every message',
+  ],
   ['mutates messages', MutatesMessages, 'does not mutate messages'],
   ['drops one message type', DropsTimeoutNow, 'delivers every variant of MsgTimeoutNow intact'],
   ['broadcasts every message', Broadcasts, 'delivers each message only to its recipient'],

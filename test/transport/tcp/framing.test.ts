@@ -10,7 +10,7 @@ import {
 } from '../../../src/transport/tcp/framing.ts'
 import { retainedBytes } from '../../support/gc.ts'
 
-const limits: FrameLimits = { ...messageLimits(70_000), [FrameType.end]: 0 }
+const limits: FrameLimits = { ...messageLimits(70_000), [FrameType.pong]: 0 }
 
 interface Frame {
   readonly type: FrameType
@@ -26,7 +26,7 @@ const frames = fc.array(
         payload: fc.uint8Array({ maxLength: 40 }),
       }),
     },
-    fc.constant<Frame>({ type: FrameType.end, payload: new Uint8Array() }),
+    fc.constant<Frame>({ type: FrameType.pong, payload: new Uint8Array() }),
     fc.tuple(fc.integer({ min: 16_000, max: 70_000 }), fc.nat(255)).map(([length, value]): Frame => ({
       type: FrameType.message,
       payload: new Uint8Array(length).fill(value),
@@ -83,7 +83,7 @@ describe('frames', () => {
   test('round-trips frames delivered byte by byte', () => {
     const input: Frame[] = [
       { type: FrameType.message, payload: Uint8Array.of(1, 2, 3) },
-      { type: FrameType.end, payload: new Uint8Array() },
+      { type: FrameType.pong, payload: new Uint8Array() },
       { type: FrameType.request, payload: Uint8Array.of(4) },
     ]
     expect(read([...encodeFrames(input)].map((byte) => Buffer.of(byte)))).toEqual(input)

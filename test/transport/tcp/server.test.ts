@@ -136,7 +136,6 @@ describe('after the handshake', () => {
 
   test.each([
     ['a response from the dialer', frame(FrameType.response, new Uint8Array(5))],
-    ['a snapshot chunk on a message stream', frame(FrameType.chunk, new Uint8Array(5))],
     ['an unknown frame type', frame(99 as FrameType, new Uint8Array(5))],
     ['garbage', Buffer.alloc(64, 0xff)],
     ['a frame with a bad checksum', flipBit(frame(FrameType.message, testCodec.encode(heartbeat(2, 1))))],
@@ -182,40 +181,6 @@ describe('after the handshake', () => {
     expect(node.recorder.received).toEqual([forwarded])
     expect(client.isClosed).toBe(false)
   })
-
-  test.each([
-    ['data before the header', [frame(FrameType.chunk, new Uint8Array(5))], /data arrived before the header/],
-    [
-      'a message other than MsgSnap',
-      [snapshotHeader(0, 5, testCodec.encode(heartbeat(2, 1)))],
-      /contains a MsgHeartbeat/,
-    ],
-    ['an undecodable message', [snapshotHeader(0, 5, Buffer.from('?'))], /cannot decode/i],
-    ['a forged sender', [snapshotHeader(0, 5, snapBytes(3))], /claims to be from node 3/],
-    ['a size beyond the limit', [snapshotHeader(0, 2 ** 40, snapBytes())], /has 1099511627776 bytes/],
-    [
-      'a size beyond the limit, from a store',
-      [snapshotHeader(1, 2 ** 40, snapBytes())],
-      /has 1099511627776 bytes/,
-    ],
-    [
-      'truncated data',
-      [snapshotHeader(0, 5, snapBytes()), frame(FrameType.end, new Uint8Array())],
-      /truncated after 0 of 5 bytes/,
-    ],
-    [
-      'more data than declared',
-      [snapshotHeader(0, 5, snapBytes()), frame(FrameType.chunk, new Uint8Array(6))],
-      /more than the declared 5 bytes/,
-    ],
-  ])('rejects a snapshot with %s', async (_, frames, reason) => {
-    const node = await startNode(1)
-    const client = await connectAsPeer(node, { stream: 'snapshot' })
-    for (const bytes of frames) client.write(bytes)
-    await until(() => node.errors.length > 0, 'an error')
-    expect(node.errors[0]?.message).toMatch(reason)
-    expect(node.recorder.received).toEqual([])
-  })
 })
 
 test('reports an exception from the handler and keeps the connection open', async () => {
@@ -245,19 +210,6 @@ function flipBit(bytes: Buffer): Buffer {
   const copy = Buffer.from(bytes)
   copy[20]! ^= 1
   return copy
-}
-
-function snapshotHeader(kind: number, size: number, message: Uint8Array): Buffer {
-  const head = Buffer.alloc(9)
-  head[0] = kind
-  head.writeBigUInt64LE(BigInt(size), 1)
-  return frame(FrameType.snapshot, Buffer.concat([head, message]))
-}
-
-function snapBytes(from = 2): Uint8Array {
-  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  const snapshot = { index: 5, term: 2, confState, data: new Uint8Array() }
-  return testCodec.encode({ type: 'MsgSnap', from, to: 1, term: 2, session: null, snapshot })
 }
 
 const authority = new TestCa()

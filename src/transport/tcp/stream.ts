@@ -1,0 +1,230 @@
+import type { NodeId } from '../../core/types.ts'
+import { Connection } from './connection.ts'
+import type { TransportContext } from './context.ts'
+import { Backoff, dial, type DialResult } from './dial.ts'
+import { TransportError } from './errors.ts'
+import { FrameBatch, FrameType, headerSize, responseLimits } from './framing.ts'
+import type { StreamType } from './handshake.ts'
+import { RpcClient } from './rpc-client.ts'
+import type { PeerStats } from './status.ts'
+
+type StreamState =
+  | { readonly name: 'idle' }
+  | { readonly name: 'dialing'; readonly batch: FrameBatch; readonly cancel: () => void }
+  | {
+      readonly name: 'open'
+      readonly connection: Connection
+      readonly openedAt: number
+      readonly incarnation: number
+    }
+  | { readonly name: 'backoff'; readonly timer: NodeJS.Timeout }
+
+const idle: StreamState = { name: 'idle' }
+
+/**
+ * An outbound connection that dials on demand and reconnects. Frames are queued while it dials, but dropped
+ * during backoff, because they would be stale by the next attempt.
+ */
+export class Stream {
+  readonly #context: TransportContext
+  readonly #peer: NodeId
+  readonly #type: StreamType
+  readonly #stats: PeerStats
+  readonly #onError: (error: TransportError) => void
+  readonly #maxQueueBytes: number
+  readonly #rpc: RpcClient
+  readonly #backoff: Backoff
+  #state: StreamState = idle
+  /** Whether to keep the connection open even if there is nothing to send. */
+  #keepConnected = false
+  #usedSinceDial = false
+  #reportedUnreachable = false
+
+  /** @param onError - Called when a connection or a dial fails. */
+  constructor(
+    context: TransportContext,
+    peer: NodeId,
+    type: StreamType,
+    stats: PeerStats,
+    onError: (error: TransportError) => void,
+  ) {
+    const { backoff, maxQueueBytes, maxSnapshotBytes, requestTimeoutMs } = context.options
+    this.#context = context
+    this.#peer = peer
+    this.#type = type
+    this.#stats = stats
+    this.#onError = onError
+    this.#maxQueueBytes = type === 'snapshot' ? maxSnapshotBytes : maxQueueBytes
+    this.#rpc = new RpcClient(peer, requestTimeoutMs)
+    this.#backoff = new Backoff(backoff)
+  }
+
+  get pendingRequests(): number {
+    return this.#rpc.size
+  }
+
+  get isOpen(): boolean {
+    return this.#state.name === 'open'
+  }
+
+  get isBackingOff(): boolean {
+    return this.#state.name === 'backoff'
+  }
+
+  get queuedBytes(): number {
+    const state = this.#state
+    if (state.name === 'open') return state.connection.queuedBytes
+    return state.name === 'dialing' ? state.batch.bytes : 0
+  }
+
+  /** The incarnation of the connected peer, or `Infinity` while disconnected. */
+  get incarnation(): number {
+    return this.#state.name === 'open' ? this.#state.incarnation : Infinity
+  }
+
+  get rttMs(): number | null {
+    return this.#state.name === 'open' ? this.#state.connection.rttMs : null
+  }
+
+  keepConnected(): void {
+    this.#keepConnected = true
+    if (this.#state.name === 'idle') this.#dial()
+  }
+
+  release(): void {
+    this.#keepConnected = false
+  }
+
+  /** Queues a frame. Returns `false` if it was dropped. */
+  send(type: FrameType, payload: Uint8Array): boolean {
+    if (this.#state.name === 'idle') this.#dial()
+    const state = this.#state
+    // An empty queue accepts any frame, because the limit may not leave room for the header of the largest.
+    const { queuedBytes } = this
+    const isFull = queuedBytes > 0 && queuedBytes + headerSize + payload.length > this.#maxQueueBytes
+    if (state.name === 'backoff' || isFull) {
+      this.reportDrop()
+      return false
+    }
+    if (state.name === 'open') state.connection.send(type, payload)
+    else if (state.name === 'dialing') state.batch.add(type, payload)
+    this.#usedSinceDial = true
+    this.#stats.recordSent(payload.length)
+    return true
+  }
+
+  /** Sends a request and resolves with the response. Rejects if the connection fails first. */
+  request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
+    return this.#rpc.request(request, signal, (payload) => this.send(FrameType.request, payload))
+  }
+
+  /** Reports the peer as unreachable, once per run of dropped frames. */
+  reportDrop(): void {
+    this.#usedSinceDial = true
+    if (this.#reportedUnreachable) return
+    this.#reportedUnreachable = true
+    this.#context.unreachable(this.#peer)
+  }
+
+  skipBackoff(): void {
+    if (this.#state.name !== 'backoff') return
+    clearTimeout(this.#state.timer)
+    this.#backoff.reset()
+    this.#dial()
+  }
+
+  /** Drops the connection and its queued frames, without backing off. */
+  reset(error: TransportError): void {
+    const hadFrames = this.isOpen || this.queuedBytes > 0
+    const wasOpen = this.#disconnect()
+    this.#backoff.reset()
+    this.#onFailure(error, wasOpen)
+    if (hadFrames) this.#context.unreachable(this.#peer)
+    if (this.#keepConnected) this.#dial()
+  }
+
+  /** Fails pending requests, flushes queued frames and closes the connection. */
+  stop(reason: TransportError): Promise<void> {
+    this.#keepConnected = false
+    const closing = this.#state.name === 'open' ? this.#state.connection.finish() : Promise.resolve()
+    this.#rpc.failAll(reason, this.#disconnect())
+    return closing
+  }
+
+  /** If `wasOpen`, some frames may have been delivered. */
+  #onFailure(error: TransportError, wasOpen: boolean): void {
+    this.#onError(error)
+    this.#rpc.failAll(error, wasOpen)
+  }
+
+  /** Returns whether a connection was open. */
+  #disconnect(): boolean {
+    const state = this.#state
+    this.#state = idle
+    if (state.name === 'open') state.connection.close()
+    else if (state.name === 'dialing') state.cancel()
+    else if (state.name === 'backoff') clearTimeout(state.timer)
+    return state.name === 'open'
+  }
+
+  #dial(): void {
+    const batch = new FrameBatch()
+    const cancel = dial(this.#context, this.#peer, this.#type, (result) => {
+      if (result instanceof TransportError) this.#onDialError(result, batch.bytes > 0)
+      else this.#onOpen(result, batch)
+    })
+    this.#state = { name: 'dialing', batch, cancel }
+    this.#usedSinceDial = false
+  }
+
+  #onOpen({ socket, head, incarnation }: DialResult, batch: FrameBatch): void {
+    const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
+    const connectionOptions = {
+      limits: responseLimits(maxMessageBytes),
+      keepalive: FrameType.ping,
+      pingIntervalMs,
+      frameTimeoutMs,
+    }
+    const callbacks = {
+      onFrame: (_: number, payload: Buffer) => {
+        this.#stats.recordReceived(payload.length)
+        this.#rpc.handleResponse(payload)
+      },
+      onDrain: () => {
+        this.#reportedUnreachable = false
+      },
+      onProtocolError: (error: TransportError) => this.#context.report(error, this.#peer),
+      onClose: (error: TransportError) => this.#onClose(error),
+    }
+    const connection = new Connection(socket, connectionOptions, callbacks, batch, head)
+    this.#reportedUnreachable = false
+    this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation }
+  }
+
+  #onClose(error: TransportError): void {
+    const state = this.#state
+    // Keep backing off if the peer closes connections soon after accepting them.
+    if (state.name === 'open' && performance.now() - state.openedAt > this.#context.options.backoff.max)
+      this.#backoff.reset()
+    this.#reportedUnreachable = true
+    this.#backOff()
+    this.#onFailure(error, true)
+    this.#context.unreachable(this.#peer)
+  }
+
+  #onDialError(error: TransportError, hadFrames: boolean): void {
+    this.#backOff()
+    // A failed dial is reported only if it lost frames.
+    this.#reportedUnreachable = hadFrames
+    this.#onFailure(error, false)
+    if (hadFrames) this.#context.unreachable(this.#peer)
+  }
+
+  #backOff(): void {
+    const timer = setTimeout(() => {
+      this.#state = idle
+      if (this.#keepConnected || this.#usedSinceDial) this.#dial()
+    }, this.#backoff.nextDelay())
+    this.#state = { name: 'backoff', timer }
+  }
+}
