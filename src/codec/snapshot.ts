@@ -3,9 +3,13 @@
 import { bytesSize, varintSize } from '../core/entry-size.ts'
 import type { ByteCount, ConfState, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
 import { ByteReader, ByteWriter, putBytes, putVarint, wireType } from './bytes.ts'
+import { decodeError } from './codec-error.ts'
 
 /** ConfState fields 1 to 4. */
 const idLists = ['voters', 'learners', 'votersOutgoing', 'learnersNext'] as const
+
+/** Per list. A one-byte id takes eight bytes when decoded, and V8 aborts the process if an array grows too large. */
+const maxIds = 2 ** 16
 
 const hardStateFields: ReadonlySet<number> = new Set([1, 2, 3])
 const confStateFields: ReadonlySet<number> = new Set([1, 2, 3, 4, 5])
@@ -100,7 +104,7 @@ function readConfState(reader: ByteReader, state: MutableConfState): void {
   while (!reader.isAtEnd) {
     const tag = reader.tag()
     const list = idLists[(tag >>> 3) - 1]
-    if (list !== undefined && (tag & 7) === wireType.varint) state[list].push(reader.uvarint())
+    if (list !== undefined && (tag & 7) === wireType.varint) readId(reader, state[list])
     else if (list !== undefined && (tag & 7) === wireType.bytes) readPacked(reader, state[list])
     else if (tag === 0x28) state.autoLeave = reader.bool()
     else reader.skip(tag, confStateFields)
@@ -128,9 +132,14 @@ export function decodeConfState(bytes: Uint8Array): ConfState {
   return state
 }
 
+function readId(reader: ByteReader, ids: NodeId[]): void {
+  if (ids.length >= maxIds) throw decodeError(`at most ${maxIds} node ids`, reader.offset)
+  ids.push(reader.uvarint())
+}
+
 function readPacked(reader: ByteReader, ids: NodeId[]): void {
   const outerEnd = reader.enter()
-  while (!reader.isAtEnd) ids.push(reader.uvarint())
+  while (!reader.isAtEnd) readId(reader, ids)
   reader.leave(outerEnd)
 }
 

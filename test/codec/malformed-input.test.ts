@@ -278,6 +278,13 @@ describe('entry limit', () => {
   })
 })
 
+test.each([
+  ['packed', Buffer.concat([Buffer.of(0x0a, ...varint(2 ** 16 + 1)), Buffer.alloc(2 ** 16 + 1, 1)])],
+  ['unpacked', Buffer.alloc(2 * (2 ** 16 + 1), Buffer.of(0x08, 1))],
+])('limits the length of a %s list of node ids', (_, bytes) => {
+  expect(() => decodeConfState(bytes)).toThrow(/at most 65536 node ids/)
+})
+
 test('limits the total number of conf changes across the entries of a message', () => {
   const overHalfOfLimit = Buffer.alloc(maxEntries + 2, Buffer.of(0x12, 0))
   const change = [0x08, 2, 0x22, ...varint(overHalfOfLimit.length)]

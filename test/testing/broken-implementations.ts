@@ -8,6 +8,7 @@ import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
 import { hooksFor } from './storage-suite/journal-storage.ts'
 import { brokenReports } from './transport-suite/broken-reports.ts'
+import { brokenRequests } from './transport-suite/broken-requests.ts'
 import { brokenTransports } from './transport-suite/broken-transports.ts'
 import { FakeNetwork, SimulatedClock } from './transport-suite/fake-transport.ts'
 
@@ -25,7 +26,7 @@ const storages = [...brokenLogs, ...brokenWrites, ...brokenContents, ...brokenSn
   ],
 )
 
-const transports = [...brokenTransports, ...brokenReports].map(
+const transports = [...brokenTransports, ...brokenReports, ...brokenRequests].map(
   ([bug, Broken, detectedBy]): BrokenImplementation => [
     `a transport that ${bug}`,
     (test) => {

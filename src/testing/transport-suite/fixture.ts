@@ -36,6 +36,10 @@ export class Peer implements TransportHandler {
   readonly transport: Transport
   /** Called synchronously at the end of `receive`. */
   onReceive: () => void = () => {}
+  /** Produces the response to a request. Echoes the request by default. */
+  onRequest: (request: Uint8Array) => Promise<Uint8Array> = (request) => Promise.resolve(request)
+  /** The sender of each request. */
+  readonly requests: NodeId[] = []
   readonly received: TransportMessage[] = []
   readonly unreachables: NodeId[] = []
   readonly snapshots: { readonly peer: NodeId; readonly outcome: string }[] = []
@@ -60,6 +64,11 @@ export class Peer implements TransportHandler {
     this.#fixture.checkNotSending(`receive of node ${this.id}`)
     this.#fixture.checkReceived(this, message)
     this.onReceive()
+  }
+
+  handleRequest(peer: NodeId, request: Uint8Array): Promise<Uint8Array> {
+    this.requests.push(peer)
+    return this.onRequest(request)
   }
 
   unreachable(peer: NodeId): void {

@@ -3,12 +3,13 @@ import { checkFunction, checkOptions, parseSkips, registerSuite, type TestFuncti
 import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
 import { failureCases } from './failures.ts'
+import { requestCases } from './requests.ts'
 
 /** Options of {@link transportSuite}. */
 export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
-  /** Reasons for skipping tests, keyed by test name. */
+  /** Reasons for skipping tests, keyed by test name. The key `request` skips all tests of that method. */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
    * How long to wait for an expected event. Keep it below your test runner's timeout.
@@ -27,11 +28,11 @@ export interface TransportSuiteOptions extends TransportHooks {
   readonly overloadBytes?: number | undefined
 }
 
-const cases: readonly TransportCase[] = [...deliveryCases, ...failureCases]
+const cases: readonly TransportCase[] = [...deliveryCases, ...failureCases, ...requestCases]
 
 /**
- * Registers tests of the `Transport` contract, except for its optional members. The tests tolerate lost,
- * duplicated and reordered messages, and fail on any that are altered or misrouted.
+ * Registers tests of the `Transport` contract, including `request`. The tests tolerate lost, duplicated and
+ * reordered messages, and fail on any that are altered or misrouted.
  *
  * @example
  * ```ts
@@ -58,7 +59,9 @@ export function transportSuite(options: TransportSuiteOptions): void {
   registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: parseSkips(options.skip, cases, []),
+    reasonToSkip: parseSkips(options.skip, cases, [
+      { name: 'request', isProvided: options.skip?.['request'] === undefined },
+    ]),
     setUp: () => new TransportFixture(options, { timeoutMs, quietMs }, overloadBytes),
     tearDown: (fixture) => fixture.tearDown(),
   })

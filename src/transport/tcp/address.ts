@@ -97,7 +97,9 @@ export class AddressBook {
       this.#dialFailures.set(id, (this.#dialFailures.get(id) ?? 0) + 1)
   }
 
+  /** Records the address in a peer's handshake, if it is valid. */
   setAdvertised(id: NodeId, address: PeerAddress): void {
+    if (!isAddress(address, false)) return
     evictOldest(this.#advertised, maxUnknownPeers)
     this.#advertised.set(id, address)
   }
@@ -108,12 +110,19 @@ export class AddressBook {
   }
 }
 
+function isAddress(
+  { host, port }: { readonly host?: unknown; readonly port?: unknown },
+  allowAnyPort: boolean,
+): boolean {
+  const isHost = typeof host === 'string' && /^[!-~]{1,255}$/.test(host)
+  const isPort = typeof port === 'number' && Number.isInteger(port) && port >= (allowAnyPort ? 0 : 1)
+  return isHost && isPort && port <= 65_535
+}
+
 /** @throws OptionsError if `value` is not a valid address */
 export function checkAddress(name: string, value: unknown, allowAnyPort = false): void {
   const { host, port } = (value ?? {}) as { readonly host?: unknown; readonly port?: unknown }
-  const isHost = typeof host === 'string' && /^[!-~]{1,255}$/.test(host)
-  const isPort = typeof port === 'number' && Number.isInteger(port) && port >= (allowAnyPort ? 0 : 1)
-  if (isHost && isPort && port <= 65_535) return
+  if (isAddress({ host, port }, allowAnyPort)) return
   throw new OptionsError(
     name,
     'an address like { host: "10.0.0.1", port: 7000 }',
@@ -176,6 +185,7 @@ export const lookup: LookupFunction = (host, options, done) => {
   const key = `${host} ${JSON.stringify(options)}`
   const existing = hosts.get(key)
   const entry = existing ?? { host, options, waiters: new Set(), inFlight: false, isSlow: false, last: null }
+  if (existing === undefined) evictOldest(hosts, maxUnknownPeers)
   hosts.set(key, entry)
   const { last } = entry
   const fallbackTimer = last === null ? undefined : setTimeout(() => waiter(...last), slowLookupMs).unref()

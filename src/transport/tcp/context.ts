@@ -5,8 +5,11 @@ import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './a
 import type { ResolvedTcpOptions, TcpTlsOptions } from './options.ts'
 import { TransportError } from './errors.ts'
 
-/** Minimum interval between identical error reports. A rejected peer redials about once a second. */
+/** Identical errors are reported once per interval. A rejected peer redials about once a second. */
 const reportIntervalMs = 60_000
+
+/** Per peer and interval, so that a peer cannot flood the log by varying its invalid input. */
+const maxReports = 64
 
 /** State shared by the parts of one TcpTransport, and their access to the user's callbacks. */
 export class TransportContext {
@@ -18,8 +21,8 @@ export class TransportContext {
   /** `null` unless the transport is running. */
   handler: TransportHandler | null = null
   listenAddress: PeerAddress | null = null
-  /** Keyed by error message. */
-  readonly #lastReportedAt = new Map<string, number>()
+  /** The errors reported in each peer's current interval. */
+  readonly #reports = new Map<NodeId | null, { readonly since: number; readonly messages: Set<string> }>()
   readonly #deferred: (() => void)[] = []
 
   constructor(options: ResolvedTcpOptions) {
@@ -48,14 +51,18 @@ export class TransportContext {
     })
   }
 
-  /** Calls `onError`, unless the same error was reported recently. */
+  /** Calls `onError`, unless the same error or too many others were reported recently. */
   report(error: TransportError, peer: NodeId | null): void {
     if (this.handler === null) return
     const now = performance.now()
-    const key = error.message
-    if (now - (this.#lastReportedAt.get(key) ?? -Infinity) < reportIntervalMs) return
-    evictOldest(this.#lastReportedAt, maxUnknownPeers)
-    this.#lastReportedAt.set(key, now)
+    let reports = this.#reports.get(peer)
+    if (reports === undefined || now - reports.since >= reportIntervalMs) {
+      reports = { since: now, messages: new Set() }
+      evictOldest(this.#reports, maxUnknownPeers)
+      this.#reports.set(peer, reports)
+    }
+    if (reports.messages.has(error.message) || reports.messages.size >= maxReports) return
+    reports.messages.add(error.message)
     try {
       this.options.onError(error, peer)
     } catch {

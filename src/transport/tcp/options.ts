@@ -62,7 +62,7 @@ export interface TcpOptions {
   /**
    * Receives errors that need an operator's attention: rejected handshakes, invalid or incomplete frames,
    * undecodable messages and handler exceptions. A peer that is simply down is not reported. `peer` is `null`
-   * if it has not been identified. Identical errors are reported at most once a minute.
+   * if it has not been identified. Each minute, an error is reported once, and at most 64 are reported per peer.
    */
   readonly onError?: ((error: TransportError, peer: NodeId | null) => void) | undefined
   /**

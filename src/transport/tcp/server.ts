@@ -254,6 +254,7 @@ export class InboundConnections {
   readonly #context: TransportContext
   readonly #statsFor: (peer: NodeId) => PeerStats
   readonly #connections = new Set<InboundConnection>()
+  readonly #activeRequests: ActiveRequests = new Map()
 
   constructor(context: TransportContext, statsFor: (peer: NodeId) => PeerStats) {
     this.#context = context
@@ -299,7 +300,13 @@ export class InboundConnections {
       onClose: () => this.#remove(inbound),
     }
     const connection = new Connection(socket, connectionOptions, callbacks, undefined, head)
-    const receiver = new MessageReceiver(this.#context, peer, this.#statsFor(peer), connection)
+    const receiver = new MessageReceiver(
+      this.#context,
+      peer,
+      this.#statsFor(peer),
+      connection,
+      this.#activeRequests,
+    )
     const inbound: InboundConnection = { peer, stream, incarnation, connection }
     this.#connections.add(inbound)
   }
@@ -319,7 +326,10 @@ export class InboundConnections {
   }
 }
 
-/** Per connection. Further requests are rejected without calling the handler. */
+/** The requests that the handler is processing, by peer. They outlive the connection that delivered them. */
+type ActiveRequests = Map<NodeId, { count: number; bytes: number }>
+
+/** Per peer. Further requests are rejected without calling the handler. */
 const maxConcurrentRequests = 4096
 const noBytes = new Uint8Array()
 
@@ -329,10 +339,16 @@ class MessageReceiver {
   readonly #peer: NodeId
   readonly #stats: PeerStats
   readonly #connection: Connection
-  #activeRequests = 0
-  #activeRequestBytes = 0
+  readonly #activeRequests: ActiveRequests
 
-  constructor(context: TransportContext, peer: NodeId, stats: PeerStats, connection: Connection) {
+  constructor(
+    context: TransportContext,
+    peer: NodeId,
+    stats: PeerStats,
+    connection: Connection,
+    activeRequests: ActiveRequests,
+  ) {
+    this.#activeRequests = activeRequests
     this.#context = context
     this.#peer = peer
     this.#stats = stats
@@ -386,21 +402,23 @@ class MessageReceiver {
     const { handler, options } = this.#context
     let response: Uint8Array | null = null
     // Bound the memory that a peer's requests can hold.
+    const active = this.#activeRequests.get(this.#peer) ?? { count: 0, bytes: 0 }
+    const request = payload.subarray(4)
     const hasCapacity =
-      this.#activeRequests < maxConcurrentRequests &&
-      this.#activeRequestBytes + payload.length <= options.maxQueueBytes
+      active.count < maxConcurrentRequests && active.bytes + request.length <= options.maxQueueBytes
     let status: number = ResponseStatus.rejected
     if (handler?.handleRequest !== undefined && hasCapacity) {
       status = ResponseStatus.failed
-      this.#activeRequests++
-      this.#activeRequestBytes += payload.length
+      active.count++
+      active.bytes += request.length
+      this.#activeRequests.set(this.#peer, active)
       try {
-        response = await handler.handleRequest(this.#peer, payload.subarray(4))
+        response = await handler.handleRequest(this.#peer, request)
       } catch {
         // The peer learns only that the request failed; the error may contain private details.
       }
-      this.#activeRequests--
-      this.#activeRequestBytes -= payload.length
+      active.bytes -= request.length
+      if (--active.count === 0) this.#activeRequests.delete(this.#peer)
     }
     if (response !== null && response.length > options.maxMessageBytes) {
       this.#context.reportMessageError(

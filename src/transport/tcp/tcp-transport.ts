@@ -195,18 +195,24 @@ export class TcpTransport implements Transport {
 
   #onAccept(hello: Hello, remoteAddress: string): void {
     const host = hello.host === '' ? remoteAddress.replace(/^::ffff:/i, '') : hello.host
-    if (hello.port > 0 && host !== '')
-      this.#context.addresses.setAdvertised(hello.from, { host, port: hello.port })
+    this.#context.addresses.setAdvertised(hello.from, { host, port: hello.port })
     this.#peers.get(hello.from)?.onInboundConnection(hello.incarnation)
   }
 
   #peerFor(id: NodeId): Peer {
     let peer = this.#peers.get(id)
     if (peer === undefined) {
+      if (this.#peers.size >= maxUnknownPeers) this.#evictUnknownPeer()
       peer = new Peer(this.#context, id, this.#statsFor(id))
       this.#peers.set(id, peer)
     }
     return peer
+  }
+
+  /** Drops the oldest peer that was never configured. Responses to a forged `from` can create any number. */
+  #evictUnknownPeer(): void {
+    const known = this.#context.addresses.ids()
+    for (const id of this.#peers.keys()) if (!known.includes(id)) return this.removePeer(id)
   }
 
   #statsFor(id: NodeId): PeerStats {

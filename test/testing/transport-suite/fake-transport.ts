@@ -54,6 +54,8 @@ export class FakeTransport implements Transport {
   protected readonly network: FakeNetwork
   protected self: NodeId = 0
   protected handler: TransportHandler | null = null
+  /** Reject functions of the requests that this node has sent or received. */
+  protected readonly failOnStop: ((error: Error) => void)[] = []
   readonly #queued = new Map<NodeId, number>()
 
   constructor(network: FakeNetwork) {
@@ -71,7 +73,19 @@ export class FakeTransport implements Transport {
     for (const message of messages) this.enqueue(message)
   }
 
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      signal?.addEventListener('abort', () => reject(new Error('aborted')))
+      this.failOnStop.push(reject)
+      const target = this.network.running.get(to)
+      if (target?.handler?.handleRequest === undefined) return reject(new Error('not running'))
+      target.failOnStop.push(reject)
+      target.handler.handleRequest(this.self, request).then(resolve, reject)
+    })
+  }
+
   stop(): Promise<void> {
+    for (const fail of this.failOnStop) fail(new Error('stopped'))
     if (this.network.running.get(this.self) === this) this.network.running.delete(this.self)
     this.handler = null
     return Promise.resolve()

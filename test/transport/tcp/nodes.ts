@@ -3,9 +3,10 @@
 import { connect, type Socket } from 'node:net'
 import type { NodeId } from 'quorate'
 import { TcpTransport, type PeerAddress, type TcpOptions, type TransportError } from 'quorate/tcp'
-import { onTestFinished } from 'vitest'
-import type { Hello } from '../../../src/transport/tcp/handshake.ts'
-import { Recorder } from '../../support/recorder.ts'
+import { expect, onTestFinished } from 'vitest'
+import { FrameBatch, type FrameType } from '../../../src/transport/tcp/framing.ts'
+import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'
+import { Recorder, until } from '../../support/recorder.ts'
 import { freePorts } from '../../support/tcp-network.ts'
 import { testCodec } from '../../support/test-codec.ts'
 
@@ -87,4 +88,19 @@ export class RawClient {
   write(bytes: Uint8Array | string): void {
     this.socket.write(bytes)
   }
+}
+
+export function frame(type: FrameType, payload: Uint8Array): Buffer {
+  const batch = new FrameBatch()
+  batch.add(type, payload)
+  return Buffer.concat(batch.take())
+}
+
+/** Returns a raw client that has completed the handshake as node 2. */
+export async function connectAsPeer(node: TestNode, overrides: Partial<Hello> = {}): Promise<RawClient> {
+  const client = new RawClient(node.port)
+  client.write(encodeHello({ ...hello, ...overrides }))
+  await until(() => client.received.length > 0, 'a reply')
+  expect(decodeReply(client.received)).toMatchObject({ status: 'accepted', from: node.id })
+  return client
 }

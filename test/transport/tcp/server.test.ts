@@ -3,30 +3,24 @@
 import { connect } from 'node:net'
 import { setTimeout } from 'node:timers/promises'
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
-import { FrameBatch, FrameType, headerSize } from '../../../src/transport/tcp/framing.ts'
-import { decodeReply, encodeHello, type Hello } from '../../../src/transport/tcp/handshake.ts'
+import { FrameType, headerSize } from '../../../src/transport/tcp/framing.ts'
+import { encodeHello } from '../../../src/transport/tcp/handshake.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { append, heartbeat, until } from '../../support/recorder.ts'
 import { testCodec } from '../../support/test-codec.ts'
-import { hello, local, RawClient, startNode, startPair, type TestNode } from './nodes.ts'
+import {
+  connectAsPeer,
+  frame,
+  hello,
+  local,
+  RawClient,
+  startNode,
+  startPair,
+  type TestNode,
+} from './nodes.ts'
 
 /** Shorter than the default idle timeout, which would also close the connection. */
 const closeTimeoutMs = 2000
-
-function frame(type: FrameType, payload: Uint8Array): Buffer {
-  const batch = new FrameBatch()
-  batch.add(type, payload)
-  return Buffer.concat(batch.take())
-}
-
-/** Returns a raw client that has completed the handshake as node 2. */
-async function connectAsPeer(node: TestNode, overrides: Partial<Hello> = {}): Promise<RawClient> {
-  const client = new RawClient(node.port)
-  client.write(encodeHello({ ...hello, ...overrides }))
-  await until(() => client.received.length > 0, 'a reply')
-  expect(decodeReply(client.received)).toMatchObject({ status: 'accepted', from: node.id })
-  return client
-}
 
 /** Expects the node to close the connection, report the reason, and still accept a real node. */
 async function expectRejected(node: TestNode, client: RawClient, reason: RegExp): Promise<void> {

@@ -1,0 +1,52 @@
+/** Deliberately broken transports that mishandle requests. */
+
+import type { NodeId } from 'quorate'
+import { type BrokenTransport, FakeTransport } from './fake-transport.ts'
+
+class TruncatesRequests extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return super.request(to, request.subarray(0, 2 ** 20), signal)
+  }
+}
+
+class RetriesRequests extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return super.request(to, request, signal).catch(() => super.request(to, request, signal))
+  }
+}
+
+class ClaimsNoArrival extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return super.request(to, request, signal).catch(() => {
+      throw Object.assign(new Error('failed'), { mayHaveArrived: false })
+    })
+  }
+}
+
+class IgnoresSignal extends FakeTransport {
+  override request(to: NodeId, request: Uint8Array): Promise<Uint8Array> {
+    return super.request(to, request)
+  }
+}
+
+class KeepsRequestsPending extends FakeTransport {
+  override stop(): Promise<void> {
+    this.failOnStop.length = 0
+    return super.stop()
+  }
+}
+
+const handlerThrows = 'fails a request whose handler throws, without retrying it'
+const pending = 'fails a pending request when it is aborted or either node stops'
+
+export const brokenRequests: readonly BrokenTransport[] = [
+  [
+    'truncates requests',
+    TruncatesRequests,
+    'matches concurrent requests of up to 1.1 MiB with their responses',
+  ],
+  ['retries requests', RetriesRequests, handlerThrows],
+  ['claims that a handled request never arrived', ClaimsNoArrival, handlerThrows],
+  ['ignores the abort signal', IgnoresSignal, pending],
+  ['leaves requests pending on stop', KeepsRequestsPending, pending],
+]

@@ -1,0 +1,63 @@
+/** A peer that has completed the handshake, such as a removed node, must not crash a node or exhaust it. */
+
+import { expect, test } from 'vitest'
+import { FrameType } from '../../../src/transport/tcp/framing.ts'
+import { heartbeat, until } from '../../support/recorder.ts'
+import { testCodec } from '../../support/test-codec.ts'
+import { fuzzDialer, fuzzListener } from './frame-fuzzer.ts'
+import { connectAsPeer, frame, local, startNode } from './nodes.ts'
+
+const lastFrame = (term: number, from = 2): Buffer =>
+  frame(FrameType.message, testCodec.encode(heartbeat(from, 1, term)))
+
+test('the listener survives arbitrary frames', () => fuzzListener(200))
+
+test('the dialer survives arbitrary frames', () => fuzzDialer(150))
+
+test('reconnecting does not reset the limit on active requests', async () => {
+  const node = await startNode(1, { maxMessageBytes: 1024, maxQueueBytes: 4096 })
+  const responders: (() => void)[] = []
+  node.recorder.handleRequest = (_, request) =>
+    new Promise((resolve) => void responders.push(() => resolve(request)))
+  const sendRequests = async (term: number, from = 2): Promise<void> => {
+    const client = await connectAsPeer(node, { from })
+    for (let i = 0; i < 5; i++) client.write(frame(FrameType.request, new Uint8Array(1024)))
+    client.write(lastFrame(term, from))
+    await until(() => node.recorder.heartbeatTerms.includes(term), 'the requests')
+  }
+  await sendRequests(1)
+  await sendRequests(2)
+  expect(responders).toHaveLength(4)
+  // Each peer has its own limit, and a response frees capacity.
+  await sendRequests(3, 3)
+  responders[0]!()
+  await sendRequests(4)
+  expect(responders).toHaveLength(9)
+})
+
+test('limits the rate of distinct error reports for each peer', async () => {
+  const node = await startNode(1)
+  for (const from of [2, 3]) {
+    const client = await connectAsPeer(node, { from })
+    for (let size = 1; size <= 200; size++) client.write(frame(FrameType.message, new Uint8Array(size)))
+    client.write(lastFrame(from, from))
+    await until(() => node.recorder.heartbeatTerms.includes(from), 'the messages')
+  }
+  expect(node.errors).toHaveLength(2 * 64)
+})
+
+test('responses to forged node ids do not accumulate state', async () => {
+  const node2 = await startNode(2)
+  const node1 = await startNode(1, { peers: new Map([[2, local(node2.port)]]) })
+  // A leader responds to the `from` of a MsgReadIndex, which the transport cannot verify.
+  node1.transport.send(Array.from({ length: 5000 }, (_, i) => heartbeat(1, 100 + i)))
+  const ids = node1.transport.status().map(({ id }) => id)
+  expect(ids.length).toBeLessThanOrEqual(4096)
+  expect(ids).toContain(2)
+})
+
+test.each(['a\0b', 'a b', 'é'])('ignores the invalid advertised host %j', async (host) => {
+  const node = await startNode(1, { insecure: true })
+  await connectAsPeer(node, { host, port: 7000 })
+  await expect(node.transport.request(2, new Uint8Array())).rejects.toThrow(/no address for node 2/)
+})
