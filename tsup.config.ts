@@ -10,6 +10,7 @@ export default defineConfig({
     events: 'src/events/index.ts',
     recovery: 'src/recovery/index.ts',
     sim: 'src/sim/index.ts',
+    'sim-raw-node': 'src/sim/raw-node/index.ts',
     tcp: 'src/transport/tcp/index.ts',
     testing: 'src/testing/index.ts',
     wal: 'src/storage/wal/index.ts',

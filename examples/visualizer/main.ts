@@ -1,6 +1,6 @@
 /** Entry point: builds the page and opens the route in the URL fragment. */
 
-import type { Recording } from 'quorate/sim'
+import type { Recording } from 'quorate/sim/raw-node'
 import { App } from './app.ts'
 import { bindKeys } from './keys.ts'
 import { Header } from './panels/header.ts'

@@ -160,7 +160,7 @@ describe('the packed tarball, in an empty project', () => {
     return outputFiles[0]!.text
   }
 
-  test.each(['quorate', 'quorate/codec'])('bundles %s for a browser', (entry) => {
+  test.each(['quorate', 'quorate/codec', 'quorate/sim/raw-node'])('bundles %s for a browser', (entry) => {
     expect(bundleForBrowser(`export * from '${entry}'`)).toContain('export{')
   })
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { randomConfig } from '../../src/sim/config.ts'
+import { randomConfig } from '../../src/sim/raw-node/config.ts'
 import { recordEtcdTrace } from './etcd-trace.ts'
 
 const seeds = [1, 2, 3, 4, 5, 6]

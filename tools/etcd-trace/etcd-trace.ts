@@ -9,12 +9,12 @@ import type { RaftErrorCode } from '../../src/core/errors.ts'
 import type { Message, PeerMessage } from '../../src/core/messages.ts'
 import type { TraceEvent } from '../../src/core/trace.ts'
 import type { ConfState, Entry, EntryId, LogIndex, NodeId, RoleName, Term } from '../../src/core/types.ts'
-import { randomConfig, type SimConfig } from '../../src/sim/config.ts'
-import type { Disk } from '../../src/sim/env/disk.ts'
-import type { FaultKind, FaultRates } from '../../src/sim/faults/faults.ts'
-import { AbstractLog } from '../../src/sim/model/abstract-log.ts'
-import { Simulation } from '../../src/sim/simulation.ts'
-import type { Observer } from '../../src/sim/world.ts'
+import { randomConfig, type SimConfig } from '../../src/sim/raw-node/config.ts'
+import type { Disk } from '../../src/sim/raw-node/env/disk.ts'
+import type { FaultKind, FaultRates } from '../../src/sim/raw-node/faults/faults.ts'
+import { AbstractLog } from '../../src/sim/raw-node/model/abstract-log.ts'
+import { Simulation } from '../../src/sim/raw-node/simulation.ts'
+import type { Observer } from '../../src/sim/raw-node/world.ts'
 import {
   responseKey,
   emptyMessage,

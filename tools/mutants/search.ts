@@ -1,8 +1,8 @@
 /** Child process of `main.ts`, bundled with one mutant. Simulates seeds until one fails and prints the result as JSON. */
 
-import { simulate } from '../../src/sim/simulate.ts'
-import { randomConfig } from '../../src/sim/config.ts'
-import { shrink } from '../../src/sim/shrink.ts'
+import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
+import { randomConfig } from '../../src/sim/raw-node/config.ts'
+import { shrink } from '../../src/sim/raw-node/shrink.ts'
 
 /** The first failure that a search found. */
 export interface Detection {
@@ -19,7 +19,7 @@ process.stdout.write(`${JSON.stringify(search())}\n`)
 
 function search(): Detection | null {
   for (let i = 0; i < maxSeeds; i++) {
-    const result = simulate({ ...randomConfig(firstSeed + i), faultPhaseMs })
+    const result = simulateRawNode({ ...randomConfig(firstSeed + i), faultPhaseMs })
     const { failure } = result
     if (failure === null) continue
     const events = shrinkFlag === 1 ? shrink(result).result.tracedSteps : null

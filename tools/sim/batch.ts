@@ -1,9 +1,9 @@
 /** Runs seeds and aggregates their results. */
 
-import { randomConfig } from '../../src/sim/config.ts'
-import { requiredCoverage } from '../../src/sim/coverage.ts'
-import { faultKinds } from '../../src/sim/faults/faults.ts'
-import { simulate } from '../../src/sim/simulate.ts'
+import { randomConfig } from '../../src/sim/raw-node/config.ts'
+import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
+import { faultKinds } from '../../src/sim/raw-node/faults/faults.ts'
+import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
 
 export interface FailedSeed {
   readonly seed: number
@@ -41,7 +41,7 @@ export function emptyTotals(): Totals {
 /** Runs one seed and adds its result to `totals`. */
 export function runSeed(totals: Totals, seed: number, seconds: number, twice: boolean): void {
   const config = { ...randomConfig(seed), faultPhaseMs: seconds * 1000 }
-  const result = simulate(config)
+  const result = simulateRawNode(config)
   totals.seeds++
   totals.simulatedMs += result.simulatedMs
   totals.steps += result.steps
@@ -54,7 +54,7 @@ export function runSeed(totals: Totals, seed: number, seconds: number, twice: bo
   if (result.failure !== null) {
     const { invariant, message, atMs } = result.failure
     totals.failures.push({ seed, invariant, message, atMs })
-  } else if (twice && simulate(config, { unchecked: true }).hash !== result.hash)
+  } else if (twice && simulateRawNode(config, { unchecked: true }).hash !== result.hash)
     totals.failures.push({ seed, invariant: 'Determinism', message: 'two runs of the seed differ', atMs: 0 })
 }
 

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
 import { toFragment, serializeRun } from '../../examples/visualizer/session/link.ts'
 import { pageAddress } from '../../examples/visualizer/url.ts'
-import { randomConfig } from '../../src/sim/config.ts'
-import { shrink } from '../../src/sim/shrink.ts'
-import { simulate } from '../../src/sim/simulate.ts'
+import { randomConfig } from '../../src/sim/raw-node/config.ts'
+import { shrink } from '../../src/sim/raw-node/shrink.ts'
+import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
 import type { FailedSeed } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */
@@ -22,14 +22,14 @@ export function failureLines(
     `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}`,
   ]
   if (invariant === 'Determinism') return lines
-  const original = simulate({ ...randomConfig(seed), faultPhaseMs: options.seconds * 1000 })
+  const original = simulateRawNode({ ...randomConfig(seed), faultPhaseMs: options.seconds * 1000 })
   if (original.failure?.invariant !== invariant)
     return [...lines, '  the failure did not reproduce; the source may have changed during the run']
   const { config, excludedFaults, runs } = options.shrink
     ? shrink(original, { maxRuns: options.maxRuns })
     : { config: original.config, excludedFaults: new Set<string>(), runs: 0 }
   const events: string[] = []
-  const replay = simulate(config, {
+  const replay = simulateRawNode(config, {
     excludedFaults,
     recordFaults: true,
     sink: (line) => {

@@ -1,4 +1,4 @@
-import { requiredCoverage } from '../../src/sim/coverage.ts'
+import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
 import type { Totals } from './batch.ts'
 
 /** Formats the summary of a batch that took `seconds` of wall-clock time. */

@@ -1,6 +1,6 @@
 /** Lessons about leader election. */
 
-import { faultFreeConfig } from 'quorate/sim'
+import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { leaderOf, termOf } from '../trace/view.ts'
 import { actionTaken, sent, type Lesson, scenario, step, submit, traced } from './lesson.ts'
 

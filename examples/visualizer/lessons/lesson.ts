@@ -1,6 +1,12 @@
 /** A lesson is a scripted run with explanations attached to selected events. */
 
-import { type Action, faultFreeConfig, type Recording, InteractiveSim, type SimConfig } from 'quorate/sim'
+import {
+  type Action,
+  faultFreeConfig,
+  type Recording,
+  InteractiveSim,
+  type SimConfig,
+} from 'quorate/sim/raw-node'
 import { encodeKey, encodeValue } from '../session/key-codec.ts'
 import type { TraceRecord } from '../trace/record.ts'
 import { Trace } from '../trace/trace.ts'

@@ -1,6 +1,6 @@
 /** Lessons about replication, commitment and snapshots. */
 
-import { faultFreeConfig } from 'quorate/sim'
+import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { slotAt } from '../trace/log.ts'
 import { leaderOf, type NodeView } from '../trace/view.ts'
 import { actionTaken, sent, type Lesson, scenario, step, submit, traced } from './lesson.ts'

@@ -1,6 +1,6 @@
 /** The run that the page opens with. */
 
-import { faultFreeConfig, type Recording, InteractiveSim } from 'quorate/sim'
+import { faultFreeConfig, type Recording, InteractiveSim } from 'quorate/sim/raw-node'
 
 export function defaultRecording(seed: number): Recording {
   return { config: faultFreeConfig(seed), excludedFaults: [], script: [], checkRecovery: false }

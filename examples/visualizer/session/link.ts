@@ -3,7 +3,13 @@
  * base64url. To keep links short, the config is stored as a diff against one derived from the seed.
  */
 
-import { faultFreeConfig, randomConfig, type Recording, type SimConfig, validateRecording } from 'quorate/sim'
+import {
+  faultFreeConfig,
+  randomConfig,
+  type Recording,
+  type SimConfig,
+  validateRecording,
+} from 'quorate/sim/raw-node'
 
 const version = 1
 

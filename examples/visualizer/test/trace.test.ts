@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { InteractiveSim } from 'quorate/sim'
+import { InteractiveSim } from 'quorate/sim/raw-node'
 import { runLesson } from '../lessons/lesson.ts'
 import { figure8 } from '../lessons/replication.ts'
 import { firstElectionTime, defaultRecording } from '../session/default-run.ts'

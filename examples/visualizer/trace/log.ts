@@ -4,7 +4,7 @@
  */
 
 import type { Entry } from 'quorate'
-import { type Command, readCommand } from 'quorate/sim'
+import { type Command, readCommand } from 'quorate/sim/raw-node'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 
 /** The displayed form of a log entry. */

@@ -1,4 +1,4 @@
-import type { SimEvent } from 'quorate/sim'
+import type { SimEvent } from 'quorate/sim/raw-node'
 
 /** An event in the trace. Live feeds are converted to the simulator's event types. */
 export type TraceRecord =

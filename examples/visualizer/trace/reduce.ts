@@ -1,6 +1,6 @@
 /** The pure reducer from trace records to cluster views. */
 
-import type { Action } from 'quorate/sim'
+import type { Action } from 'quorate/sim/raw-node'
 import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
 import type { ClusterView, FlightView, LinkView, LossView, NodeView } from './view.ts'

@@ -1,7 +1,7 @@
 /** The immutable state of the cluster at one point in time. */
 
 import type { ConfState, PeerMessage, Status } from 'quorate'
-import type { NodeCondition, PendingIo } from 'quorate/sim'
+import type { NodeCondition, PendingIo } from 'quorate/sim/raw-node'
 import type { LogView } from './log.ts'
 
 /** A message that is in flight or queued at its receiver. */

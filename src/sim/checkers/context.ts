@@ -1,25 +1,40 @@
-import type { RawNode } from '../../core/raw-node.ts'
-import type { NodeId } from '../../core/types.ts'
-import type { SimConfig } from '../config.ts'
-import type { CoveragePoint } from '../coverage.ts'
-import type { Disk } from '../env/disk.ts'
-import type { Scheduler } from '../env/scheduler.ts'
-import type { Invariant } from '../world.ts'
+import type { EntryId, HardState, LogIndex, NodeId, Term } from '../../core/types.ts'
 
-/** The parts of the simulation that the checkers use. */
-export interface CheckerContext {
-  readonly config: SimConfig
-  readonly scheduler: Scheduler
-  /** If false, only logs and membership are tracked, because fault injection depends on them. */
-  readonly isChecked: boolean
-  /** Returns a node's disk, even if the node is down. */
-  disk(id: NodeId): Disk | undefined
-  /** Returns null if the node is down. */
-  raw(id: NodeId): RawNode | null
+/** A property of Raft that both simulators check. docs/internals/simulator.md defines each one. */
+export type RaftInvariant =
+  | 'ElectionSafety'
+  | 'LeaderAppendOnly'
+  | 'LogMatching'
+  | 'LeaderCompleteness'
+  | 'StateMachineSafety'
+  | 'MonotonicCommit'
+  | 'MonotonicTermAndVote'
+  | 'PersistBeforeSend'
+  | 'CommitDurability'
+  | 'CommittedEntriesSurvive'
+
+/** The contents of a node's storage. */
+export interface LogImage {
+  readonly hardState: HardState | null
+  readonly snapshot: { readonly index: LogIndex } | null
+  readonly firstIndex: LogIndex
+  readonly last: EntryId
+  term(index: LogIndex): Term | 'compacted' | 'unavailable'
+  /** Returns whether the given entry is in the log or has been compacted. */
+  holds(index: LogIndex, term: Term): boolean
+}
+
+/** The parts of a simulation that the checkers of one cluster use. */
+export interface ClusterContext {
+  /** Returns the durable contents of a node's storage, even if the node is down. */
+  durable(id: NodeId): LogImage | undefined
   /** Reports that a node has won an election. */
   elected(id: NodeId): void
-  /** Reports the first node to apply a new configuration. */
-  configured(id: NodeId): void
-  cover(point: CoveragePoint): void
-  violated(invariant: Invariant, message: string): never
+  cover(
+    point:
+      | 'conflict truncated'
+      | 'conflict of three or more entries truncated'
+      | 'entries of an earlier term committed with a later one',
+  ): void
+  violated(invariant: RaftInvariant, message: string): never
 }

@@ -2,26 +2,26 @@ import type { Message, PeerMessage } from '../../core/messages.ts'
 import { majoritySize } from '../../core/quorum/majority.ts'
 import { isUpToDate } from '../../core/raft/election.ts'
 import type { ConfState, HardState, LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { DiskImage } from '../env/disk-image.ts'
-import type { Disk } from '../env/disk.ts'
-import type { CheckerContext } from './context.ts'
+import type { ClusterContext, LogImage } from './context.ts'
 import type { LogChecker } from './logs.ts'
 
 /** Checks messages and commits against the durable contents of the disks. */
 export class DurabilityChecker {
-  readonly #context: CheckerContext
+  readonly #context: ClusterContext
   readonly #logs: LogChecker
+  readonly #usesLeases: boolean
   /** The last durable hard state of each node. */
   readonly #hardStates = new Map<NodeId, HardState>()
 
-  constructor(context: CheckerContext, logs: LogChecker) {
+  constructor(context: ClusterContext, logs: LogChecker, usesLeases: boolean) {
+    this.#usesLeases = usesLeases
     this.#context = context
     this.#logs = logs
   }
 
   /** Checks that the durable term and vote never regress, even across restarts. */
-  synced(id: NodeId, disk: Disk): void {
-    const current = disk.durable.hardState
+  synced(id: NodeId, image: LogImage): void {
+    const current = image.hardState
     const before = this.#hardStates.get(id)
     if (current === null || current === before) return
     this.#hardStates.set(id, current)
@@ -40,18 +40,14 @@ export class DurabilityChecker {
 
   /** Checks that the state a message reports is durable (figure 2, "before responding to RPCs"). */
   sent(id: NodeId, m: PeerMessage): void {
-    const durable = this.#context.disk(id)?.durable
+    const durable = this.#context.durable(id)
     if (durable === undefined) return
     if (m.type === 'MsgProp' || m.type === 'MsgReadIndex' || m.type === 'MsgPreVote') return
     // A granted pre-vote carries the candidate's next term, not the sender's term (thesis §9.6).
     if (m.type === 'MsgPreVoteResp' && !m.reject) return
     // These need no durable state, unless a lease depends on the heartbeat response (thesis §6.4.1).
     if (m.type === 'MsgTransferLeader') return
-    if (
-      m.type === 'MsgHeartbeatResp' &&
-      (m.context === null || this.#context.config.raft.readOnly === 'safe')
-    )
-      return
+    if (m.type === 'MsgHeartbeatResp' && (m.context === null || !this.#usesLeases)) return
     this.#checkTerm(id, m, durable)
     if (m.type === 'MsgVoteResp' && !m.reject) this.#checkVote(id, m.to, m.term, durable)
     else if (m.type === 'MsgVote') {
@@ -65,7 +61,7 @@ export class DurabilityChecker {
 
   /** Applies the same check to the responses that a node sends itself with asynchronous writes. */
   received(id: NodeId, m: Message): void {
-    const durable = this.#context.disk(id)?.durable
+    const durable = this.#context.durable(id)
     if (durable === undefined || m.from !== id || m.to !== id) return
     if (m.type === 'MsgAppResp') this.#checkAcknowledged(id, m, durable)
     else if (m.type === 'MsgVoteResp') this.#checkVote(id, id, m.term, durable)
@@ -73,7 +69,7 @@ export class DurabilityChecker {
 
   /** Checks that a restart cannot undo an applied configuration: removed nodes may now be shut down. */
   configured(id: NodeId, index: LogIndex): void {
-    const durable = this.#context.disk(id)?.durable
+    const durable = this.#context.durable(id)
     const commit = Math.max(durable?.hardState?.commit ?? 0, durable?.snapshot?.index ?? 0)
     if (commit < index)
       this.#context.violated(
@@ -104,11 +100,11 @@ export class DurabilityChecker {
    */
   #checkElectable(index: LogIndex, term: Term, { voters, votersOutgoing }: ConfState): void {
     for (const candidate of voters) {
-      const candidateLog = this.#context.disk(candidate)?.durable
+      const candidateLog = this.#context.durable(candidate)
       if (candidateLog === undefined || candidateLog.holds(index, term)) continue
       const wins = [voters, votersOutgoing].every((voterSet) => {
         const grants = voterSet.filter((voter) => {
-          const durable = this.#context.disk(voter)?.durable
+          const durable = this.#context.durable(voter)
           return durable !== undefined && isUpToDate(candidateLog.last, durable.last)
         })
         return voterSet.length === 0 || grants.length >= majoritySize(voterSet.length)
@@ -136,13 +132,13 @@ export class DurabilityChecker {
   }
 
   #holds(id: NodeId, index: LogIndex, term: Term): boolean {
-    return this.#context.disk(id)?.durable.holds(index, term) ?? false
+    return this.#context.durable(id)?.holds(index, term) ?? false
   }
 
   #checkTerm(
     id: NodeId,
     m: Exclude<PeerMessage, { type: 'MsgProp' | 'MsgReadIndex' }>,
-    durable: DiskImage,
+    durable: LogImage,
   ): void {
     const term = durable.hardState?.term ?? 0
     if (term < m.term)
@@ -152,7 +148,7 @@ export class DurabilityChecker {
       )
   }
 
-  #checkVote(id: NodeId, to: NodeId, term: Term, { hardState }: DiskImage): void {
+  #checkVote(id: NodeId, to: NodeId, term: Term, { hardState }: LogImage): void {
     if (hardState !== null && (hardState.term > term || (hardState.term === term && hardState.vote === to)))
       return
     this.#context.violated(
@@ -161,7 +157,7 @@ export class DurabilityChecker {
     )
   }
 
-  #checkAcknowledged(id: NodeId, m: Extract<PeerMessage, { type: 'MsgAppResp' }>, durable: DiskImage): void {
+  #checkAcknowledged(id: NodeId, m: Extract<PeerMessage, { type: 'MsgAppResp' }>, durable: LogImage): void {
     const node = this.#logs.node(id)
     // The entry may have been overwritten in a later term, which is harmless.
     if (m.reject || m.match === 0 || node?.term !== m.term) return
@@ -169,7 +165,7 @@ export class DurabilityChecker {
     if (term !== null) this.#checkDurable(id, m, m.match, term, durable)
   }
 
-  #checkDurable(id: NodeId, m: PeerMessage, index: LogIndex, term: Term, durable: DiskImage): void {
+  #checkDurable(id: NodeId, m: PeerMessage, index: LogIndex, term: Term, durable: LogImage): void {
     if (!durable.holds(index, term))
       this.#context.violated(
         'PersistBeforeSend',

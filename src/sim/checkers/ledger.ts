@@ -1,5 +1,5 @@
 import type { Entry, LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { DiskImage } from '../env/disk-image.ts'
+import type { LogImage } from './context.ts'
 
 /** A copy of one node's log. It stores only terms, which identify entries by Log Matching (§5.3). */
 export class ShadowLog {
@@ -9,11 +9,11 @@ export class ShadowLog {
   committed: LogIndex = 0
   applied: LogIndex = 0
 
-  static of(image: DiskImage): ShadowLog {
+  static of(image: LogImage): ShadowLog {
     const log = new ShadowLog()
-    const { firstIndex, lastIndex } = image
+    const { firstIndex, last } = image
     log.base = { index: firstIndex - 1, term: image.term(firstIndex - 1) as Term }
-    for (let index = firstIndex; index <= lastIndex; index++) log.#terms.push(image.term(index) as Term)
+    for (let index = firstIndex; index <= last.index; index++) log.#terms.push(image.term(index) as Term)
     return log
   }
 

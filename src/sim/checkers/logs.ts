@@ -1,7 +1,6 @@
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
-import type { Disk } from '../env/disk.ts'
-import type { CheckerContext } from './context.ts'
+import type { ClusterContext, LogImage } from './context.ts'
 import { type Ledger, ShadowLog } from './ledger.ts'
 
 /** A node's state, reconstructed from its trace events. */
@@ -15,11 +14,11 @@ export interface NodeView {
 
 /** Tracks each node's log and checks the safety properties of figure 3. */
 export class LogChecker {
-  readonly #context: CheckerContext
+  readonly #context: ClusterContext
   readonly #ledger: Ledger
   readonly #nodes = new Map<NodeId, NodeView>()
 
-  constructor(context: CheckerContext, ledger: Ledger) {
+  constructor(context: ClusterContext, ledger: Ledger) {
     this.#context = context
     this.#ledger = ledger
   }
@@ -34,15 +33,10 @@ export class LogChecker {
     return this.#nodes.size
   }
 
-  started(id: NodeId, disk: Disk, confState: ConfState, applied: LogIndex): void {
-    const log = ShadowLog.of(disk.visible)
-    const { hardState } = disk.visible
-    log.committed = Math.max(
-      hardState?.commit ?? 0,
-      applied,
-      disk.visible.snapshot?.index ?? 0,
-      log.base.index,
-    )
+  started(id: NodeId, image: LogImage, confState: ConfState, applied: LogIndex): void {
+    const log = ShadowLog.of(image)
+    const { hardState } = image
+    log.committed = Math.max(hardState?.commit ?? 0, applied, image.snapshot?.index ?? 0, log.base.index)
     log.applied = applied
     this.#nodes.set(id, { id, log, term: hardState?.term ?? 0, role: 'follower', confState })
     this.#checkCommitted(id, log)

@@ -1,24 +1,36 @@
 import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { SimConfig } from '../config.ts'
-import type { Faults } from '../faults/faults.ts'
 import { Rng, type Ppm } from './rng.ts'
 import type { Scheduler, Micros } from './scheduler.ts'
 
+export interface NetworkConfig {
+  readonly seed: number
+  readonly minDelayMs: number
+  readonly meanDelayMs: number
+  readonly fifo: boolean
+  readonly linkCapacity: number
+}
+
+type NetworkFaultKind = 'drop' | 'duplicate' | 'replay' | 'straggle' | 'misroute'
+
+interface NetworkFaults {
+  shouldInject(kind: NetworkFaultKind, rng: Rng, from: NodeId, to: NodeId): boolean
+}
+
 /** Receives the outcome of each message. */
-export interface Delivery {
+export interface Delivery<M = PeerMessage> {
   /** Delivers a message. `to` differs from `message.to` if the message was misrouted. */
-  arrive(to: NodeId, message: PeerMessage): void
-  lost(message: PeerMessage): void
+  arrive(to: NodeId, message: M): void
+  lost(message: M): void
 }
 
 /** A message in flight. */
-export interface Flight {
+export interface Flight<M = PeerMessage> {
   /** Sequence number, starting at 1. */
   readonly id: number
   /** The sending node. Differs from `message.from` for a forwarded message. */
   readonly sender: NodeId
-  readonly message: PeerMessage
+  readonly message: M
   /** Scheduled arrival time. May be postponed. */
   arrival: Micros
   /** Set to drop the message in flight. */
@@ -28,11 +40,11 @@ export interface Flight {
 }
 
 /** Observes network traffic. */
-export interface Traffic {
-  departed(flight: Flight): void
-  arrived(flight: Flight): void
+export interface Traffic<M = PeerMessage> {
+  departed(flight: Flight<M>): void
+  arrived(flight: Flight<M>): void
   /** Reports a lost message. `flight` is null if it was dropped before departure. */
-  lost(message: PeerMessage, sender: NodeId, flight: Flight | null): void
+  lost(message: M, sender: NodeId, flight: Flight<M> | null): void
 }
 
 interface Link {
@@ -51,28 +63,28 @@ interface Link {
 }
 
 /** The simulated network. Each direction between two nodes is a separate link with independent faults. */
-export class Network {
+export class Network<M extends { readonly type: string; readonly to: NodeId } = PeerMessage> {
   readonly #scheduler: Scheduler
-  readonly #config: SimConfig
-  readonly #faults: Faults
+  readonly #config: NetworkConfig
+  readonly #faults: NetworkFaults
   readonly #rng: Rng
-  readonly #delivery: Delivery
+  readonly #delivery: Delivery<M>
   readonly #links = new Map<number, Link>()
   /** The keys of the links that are cut. */
   #cut: ReadonlySet<number> = new Set()
   /** Nodes that can neither send nor receive. */
   readonly #isolated = new Set<NodeId>()
   /** A message type that is dropped on all links. */
-  #filteredType: PeerMessage['type'] | null = null
-  readonly #traffic: Traffic | null
+  #filteredType: M['type'] | null = null
+  readonly #traffic: Traffic<M> | null
   #lastFlightId = 0
 
   constructor(
     scheduler: Scheduler,
-    config: SimConfig,
-    faults: Faults,
-    delivery: Delivery,
-    traffic: Traffic | null = null,
+    config: NetworkConfig,
+    faults: NetworkFaults,
+    delivery: Delivery<M>,
+    traffic: Traffic<M> | null = null,
   ) {
     this.#traffic = traffic
     this.#scheduler = scheduler
@@ -82,7 +94,7 @@ export class Network {
     this.#delivery = delivery
   }
 
-  send(message: PeerMessage, sender: NodeId): void {
+  send(message: M, sender: NodeId): void {
     const link = this.#link(sender, message.to)
     const { rng } = link
     if (!this.isOpen(sender, message.to) || message.type === this.#filteredType)
@@ -116,7 +128,7 @@ export class Network {
   }
 
   /** Drops all messages of a type. `null` removes the filter. */
-  filter(type: PeerMessage['type'] | null): void {
+  filter(type: M['type'] | null): void {
     this.#filteredType = type
   }
 
@@ -133,7 +145,7 @@ export class Network {
   }
 
   /** Sends a copy of a message in flight, which arrives after `delay`. */
-  repeat({ sender, message }: Flight, delay: Micros): void {
+  repeat({ sender, message }: Flight<M>, delay: Micros): void {
     this.#transmit(this.#link(sender, message.to), sender, message, delay)
   }
 
@@ -158,7 +170,7 @@ export class Network {
     }
   }
 
-  #transmit(link: Link, sender: NodeId, message: PeerMessage, delay: Micros): void {
+  #transmit(link: Link, sender: NodeId, message: M, delay: Micros): void {
     const { now } = this.#scheduler
     let arrival = Math.max(now + delay, link.cloggedUntil)
     if (this.#config.fifo && delay < 1_000_000) {
@@ -166,7 +178,7 @@ export class Network {
       link.lastArrival = arrival
     }
     const id = ++this.#lastFlightId
-    const flight: Flight = { id, sender, message, arrival, isDropped: false, epoch: link.epoch }
+    const flight: Flight<M> = { id, sender, message, arrival, isDropped: false, epoch: link.epoch }
     link.inFlight++
     this.#traffic?.departed(flight)
     this.#scheduler.after(arrival - now, () => {
@@ -174,7 +186,7 @@ export class Network {
     })
   }
 
-  #deliver(link: Link, flight: Flight): void {
+  #deliver(link: Link, flight: Flight<M>): void {
     const { sender, message, arrival } = flight
     const { now } = this.#scheduler
     // The arrival was postponed.
@@ -193,7 +205,7 @@ export class Network {
     this.#delivery.arrive(to, message)
   }
 
-  #drop(message: PeerMessage, sender: NodeId, flight: Flight | null = null): void {
+  #drop(message: M, sender: NodeId, flight: Flight<M> | null = null): void {
     this.#traffic?.lost(message, sender, flight)
     this.#delivery.lost(message)
   }
@@ -208,12 +220,7 @@ export class Network {
     return 1 + ((id - 1 + link.rng.between(1, 6)) % 7)
   }
 
-  #shouldInject(
-    kind: 'drop' | 'duplicate' | 'replay' | 'straggle' | 'misroute',
-    link: Link,
-    from: NodeId,
-    to: NodeId,
-  ): boolean {
+  #shouldInject(kind: NetworkFaultKind, link: Link, from: NodeId, to: NodeId): boolean {
     return this.#faults.shouldInject(kind, link.rng, from, to)
   }
 

@@ -55,7 +55,7 @@ export class VirtualTime {
           else if (scheduler.steps % eventsPerTurn === 0) setImmediate(drain)
           else drain()
         } catch (error) {
-          reject(error as Error)
+          reject(error)
         }
       }
       drain()

@@ -1,10 +1,10 @@
 /** Browser entry point that exposes the simulator to the test. */
 
-import { randomConfig, simulate } from '../../../src/sim/index.ts'
+import { randomConfig, simulateRawNode } from '../../../src/sim/raw-node/index.ts'
 
 const runner = globalThis as typeof globalThis & {
   hashesOf: (seeds: readonly number[], ms: number) => string[]
 }
 
 runner.hashesOf = (seeds, ms) =>
-  seeds.map((seed) => simulate({ ...randomConfig(seed), faultPhaseMs: ms }).hash)
+  seeds.map((seed) => simulateRawNode({ ...randomConfig(seed), faultPhaseMs: ms }).hash)

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { describe, expect, test } from 'vitest'
-import { randomConfig, simulate } from '../../../src/sim/index.ts'
+import { randomConfig, simulateRawNode } from '../../../src/sim/raw-node/index.ts'
 import { chromiumPath, launch } from '../../support/browser/chromium.ts'
 
 const path = chromiumPath()
@@ -24,7 +24,7 @@ describe.skipIf(path === null)('the simulator in a browser (needs Chromium, or C
       const page = await browser.newPage()
       await page.addScriptTag({ content: bundled.outputFiles[0]?.text ?? '' })
       const inBrowser = await page.evaluate(`hashesOf(${JSON.stringify(seeds)}, ${ms})`)
-      const inNode = seeds.map((seed) => simulate({ ...randomConfig(seed), faultPhaseMs: ms }).hash)
+      const inNode = seeds.map((seed) => simulateRawNode({ ...randomConfig(seed), faultPhaseMs: ms }).hash)
       expect(inBrowser).toEqual(inNode)
       expect(new Set(inNode).size).toBe(seeds.length)
     } finally {

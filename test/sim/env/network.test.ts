@@ -2,12 +2,12 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import type { PeerMessage } from '../../../src/core/messages.ts'
 import type { NodeId } from '../../../src/core/types.ts'
-import type { SimConfig } from '../../../src/sim/config.ts'
+import type { SimConfig } from '../../../src/sim/raw-node/config.ts'
 import { Network } from '../../../src/sim/env/network.ts'
 import { Scheduler } from '../../../src/sim/env/scheduler.ts'
-import type { FaultRates, Faults } from '../../../src/sim/faults/faults.ts'
+import type { FaultRates, Faults } from '../../../src/sim/raw-node/faults/faults.ts'
 import { message } from '../../support/messages.ts'
-import { always, testConfig, faultsWith } from '../fixtures.ts'
+import { always, testConfig, faultsWith } from '../raw-node/fixtures.ts'
 
 interface Arrival {
   readonly at: number

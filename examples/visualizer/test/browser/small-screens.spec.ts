@@ -1,7 +1,7 @@
 /** Layout from phone to desktop sizes. */
 
 import { deflateRawSync } from 'node:zlib'
-import { faultFreeConfig } from 'quorate/sim'
+import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { toFragment, serializeRun } from '../../session/link.ts'
 import { waitForLeader, Site } from './site.ts'
