@@ -61,7 +61,7 @@ export function openRawFile(path: string, mode: WriteMode): Store {
     batch: () => {
       const position = nextPosition()
       return mode === 'synchronous'
-        ? () => void nodeFileSystem.callSync({ op: 'writeThrough', file: syncedFile, bytes, position })
+        ? () => void nodeFileSystem.callSync({ op: 'write', file: syncedFile, bytes, position })
         : () => writeAsync(syncedFile, bytes, position)
     },
     close: () => {
@@ -72,7 +72,7 @@ export function openRawFile(path: string, mode: WriteMode): Store {
 
 function writeAsync(file: number, bytes: Uint8Array, position: number): Promise<void> {
   return new Promise((resolve, reject) => {
-    nodeFileSystem.call({ op: 'writeThrough', file, bytes, position }, (error) => {
+    nodeFileSystem.call({ op: 'write', file, bytes, position }, (error) => {
       if (error === null) resolve()
       else reject(new Error('Cannot write to the raw file', { cause: error }))
     })

@@ -36,8 +36,9 @@ interface Database {
 
 const { open } = createRequire(import.meta.url)('lmdb') as { open: (options: object) => Database }
 
-// Metadata keys. Log entries use `['entry', index]`, which sorts by index.
+// Fixed keys. Log entries use `['entry', index]`, which sorts by index.
 const keys = {
+  metadata: ['metadata'],
   hardState: ['hardState'],
   snapshot: ['snapshot'],
   /** Index and term of the last compacted entry. */
@@ -76,6 +77,17 @@ export class LmdbStorage implements Storage {
 
   async close(): Promise<void> {
     await this.#db.close()
+  }
+
+  metadata(): Uint8Array | null {
+    return this.#mirror().metadata()
+  }
+
+  saveMetadata(data: Uint8Array): void {
+    this.#mirror().saveMetadata(data)
+    this.#write(() => {
+      this.#db.putSync(keys.metadata, data)
+    })
   }
 
   hardState(): HardState | null {
@@ -197,6 +209,8 @@ function load(db: Database): MemStorage {
     memory.createSnapshot(snapshot.index, snapshot.confState, snapshot.data)
   const saved = readValue(db, keys.confState, decodeSnapshot)
   if (saved !== null) memory.saveConfState(saved.confState, saved.index)
+  const metadata = db.get(keys.metadata)
+  if (metadata !== undefined) memory.saveMetadata(metadata)
   return memory
 }
 

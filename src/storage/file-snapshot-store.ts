@@ -1,29 +1,27 @@
-/** Stores each large snapshot in a file, and streams it in chunks. */
-
-import { randomBytes } from 'node:crypto'
 import { resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { describeCause, describeValue, OptionsError, UsageError } from '../core/errors.ts'
-import type { ByteCount, Snapshot } from '../core/types.ts'
-import { isBytes } from '../core/validate.ts'
+import type { Random } from '../core/random.ts'
+import type { ByteCount } from '../core/types.ts'
+import { assertMethods, checkBytes, isBytes, withDefaults } from '../core/validate.ts'
+import type { DirectoryLock, FileHandle, FileSystem, OpenMode } from './fs/file-system.ts'
+import { nodeFileSystem } from './fs/node-fs.ts'
+import { randomHex, secureRandom } from './fs/random-id.ts'
 import {
-  discardFile,
   bytesPerSync,
-  createFile,
-  type DirectoryLock,
-  type FileCall,
-  type FileHandle,
-  type FileSystem,
+  ignoreFailure,
   listDirectory,
   makeDirectory,
+  openFile,
   removeIncrementally,
   runAsync,
   type Steps,
+  syncDirectory,
+  withLockCheck,
   writeAll,
-} from './fs/file-system.ts'
-import type { SnapshotStore } from './snapshot-store.ts'
-import { nodeFileSystem } from './fs/node-fs.ts'
-import { WalError } from './fs/wal-error.ts'
+} from './fs/steps.ts'
+import { errorCode, toWalError, WalError } from './fs/wal-error.ts'
+import type { SnapshotRef, SnapshotStore } from './snapshot-store.ts'
 
 /** Options of {@link FileSnapshotStore.open}. */
 export interface FileSnapshotStoreOptions {
@@ -35,23 +33,32 @@ export interface FileSnapshotStoreOptions {
    */
   readonly chunkSize?: ByteCount | undefined
   /**
-   * Replaces the file system, for tests.
+   * Replaces the file system, for example with the `SimulatedFileSystem` of `quorate/sim`.
    * @defaultValue {@link nodeFileSystem}
    */
   readonly fileSystem?: FileSystem | undefined
+  /**
+   * Returns a number in `[0, 1)`, for file names.
+   * @defaultValue a cryptographically secure generator
+   */
+  readonly random?: Random | undefined
 }
 
-type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+type ResolvedOptions = {
+  readonly [Name in keyof FileSnapshotStoreOptions]-?: NonNullable<FileSnapshotStoreOptions[Name]>
+}
 
-const snapshotPattern = /^[0-9a-f]{32}\.(snapshot|orphan)$/
+export const defaultChunkSize: ByteCount = 256 * 1024
+
+const snapshotPattern = /^[0-9a-f]{32}\.snapshot$/
 const tempPattern = /^[0-9a-f]{32}\.snapshot\.tmp$/
 
 /**
- * A {@link SnapshotStore} backed by a directory. Files are created atomically. A reference is 40 bytes and holds the file's
- * name, size and CRC-32. The checksum is verified when a snapshot is received and whenever it is read in full.
+ * A {@link SnapshotStore} with one file per snapshot. `WalStorage` has its own; open one to give a custom storage a
+ * `snapshotStore`. A reference is 40 bytes and holds the file's name, size and CRC-32.
  *
- * Failures are reported as `WalError`: `ERR_WAL_FULL` if the disk is full, `ERR_WAL_CORRUPT` if the data does not match its
- * reference, and `ERR_WAL_FAILED` for other I/O errors. A failed write does not affect stored snapshots.
+ * Failures are reported as `WalError`: `ERR_WAL_FULL` if the disk is full, `ERR_WAL_CORRUPT` if the data is unreadable or
+ * does not match its reference, and `ERR_WAL_FAILED` for other I/O errors. The store remains usable after any of them.
  *
  * @example
  * ```ts
@@ -62,323 +69,276 @@ const tempPattern = /^[0-9a-f]{32}\.snapshot\.tmp$/
  * ```
  */
 export class FileSnapshotStore implements SnapshotStore {
-  readonly #directory: string
-  readonly #chunkSize: number
-  readonly #fileSystem: FileSystem
-  /** Size of each stored file, by name. */
-  readonly #sizes: Map<string, ByteCount>
+  readonly #options: ResolvedOptions
+  /** `null` if the store shares the lock of a WAL. */
+  readonly #lock: DirectoryLock | null
+  /** The names of the stored snapshots. */
+  readonly #stored: Set<string>
+  /** The names of the snapshots being saved. */
+  readonly #saving = new Set<string>()
+  /** Files to delete. A file stays here while it has readers, or until its deletion succeeds. */
+  readonly #obsolete = new Set<string>()
   /** Number of active readers, by file name. */
   readonly #readers = new Map<string, number>()
-  /** Files to delete when their last reader finishes. */
-  readonly #pendingDelete = new Set<string>()
-  /** Counts calls to `retain`. Files created in the current generation survive the next call. */
-  #generation = 0
-  readonly #createdIn = new Map<string, number>()
-  /** The files present at open. Cleared by the first `retain`. */
-  #initialFiles: readonly string[]
-  readonly #lock: DirectoryLock
-  #isClosed = false
+  /** The descriptors of readers and unfinished saves. */
+  readonly #openFiles = new Set<FileHandle>()
+  readonly #inFlight = new Set<Promise<unknown>>()
+  #nextSequence = 0
+  #closing: Promise<void> | null = null
 
-  private constructor(
-    options: Required<FileSnapshotStoreOptions>,
-    sizes: Map<string, ByteCount>,
-    lock: DirectoryLock,
-  ) {
+  private constructor(options: ResolvedOptions, lock: DirectoryLock | null, names: readonly string[]) {
+    this.#options = options
     this.#lock = lock
-    this.#directory = options.directory
-    this.#chunkSize = options.chunkSize as number
-    this.#fileSystem = options.fileSystem as FileSystem
-    this.#sizes = sizes
-    // Existing files survive the first `retain`: a node that starts without its log has no references to them.
-    for (const name of sizes.keys()) this.#createdIn.set(name, 0)
-    this.#initialFiles = [...sizes.keys()].filter((name) => !isOrphan(name))
+    this.#stored = new Set(names)
   }
 
   /**
    * Opens the store and deletes partially written files.
-   * @throws OptionsError if an option is invalid
+   * @throws OptionsError if an option is unknown or invalid
    * @throws WalError if the directory cannot be read or created, or another store has it open
    */
   static async open(options: FileSnapshotStoreOptions): Promise<FileSnapshotStore> {
-    const { chunkSize = 256 * 1024, fileSystem = nodeFileSystem } = options
-    if (typeof (options.directory as unknown) !== 'string' || options.directory === '')
-      throw new OptionsError('directory', 'a path', options.directory)
-    // Resolve now, in case the working directory changes.
-    const directory = resolve(options.directory)
-    if (!Number.isSafeInteger(chunkSize) || chunkSize < 1 || chunkSize > 2 ** 26)
-      throw new OptionsError('chunkSize', 'an integer from 1 to 2^26', chunkSize)
-    await wrapIoError(directory, runAsync(fileSystem, makeDirectory(directory)))
-    const lock = await wrapIoError(
-      directory,
-      Promise.resolve().then(() => fileSystem.lock(directory)),
-    )
+    const resolved = resolveOptions(options)
+    const { directory, fileSystem } = resolved
+    let lock: DirectoryLock | undefined
     try {
-      const sizes = await wrapIoError(directory, runAsync(fileSystem, scanDirectory(directory)))
-      return new FileSnapshotStore({ directory, chunkSize, fileSystem }, sizes, lock)
+      await runAsync(fileSystem, makeDirectory(directory))
+      lock = fileSystem.lock(directory)
+      const locked = withLockCheck(fileSystem, directory, lock)
+      return await runAsync(locked, FileSnapshotStore.load({ ...resolved, fileSystem: locked }, lock))
     } catch (error) {
-      lock.release()
-      throw error
+      lock?.release()
+      throw toWalError('Cannot open the snapshot store', error, directory)
     }
-  }
-
-  /** Releases the directory lock. Call it after the node has stopped. Later writes fail with `ERR_WAL_CLOSED`. */
-  close(): Promise<void> {
-    if (!this.#isClosed) this.#lock.release()
-    this.#isClosed = true
-    return Promise.resolve()
-  }
-
-  async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<Uint8Array> {
-    return encodeRef(await this.#store(chunks, null))
-  }
-
-  size(ref: Uint8Array): ByteCount {
-    const { name, size } = this.#find(ref)
-    if (this.#sizes.get(name) === size) return size
-    throw this.#corrupt(name, `Expected ${size} bytes, got ${this.#sizes.get(name)}`)
-  }
-
-  /** See {@link SnapshotStore.read}. A read from offset 0 throws at the end if the checksum does not match. */
-  async *read(
-    ref: Uint8Array,
-    start = 0,
-    getBuffer?: () => Uint8Array,
-  ): AsyncGenerator<Uint8Array, void, undefined> {
-    const size = this.size(ref)
-    const { name, checksum } = this.#find(ref)
-    if (!Number.isSafeInteger(start) || start < 0 || start > size)
-      throw new UsageError(
-        'ERR_INVALID_ARGUMENT',
-        `Expected \`start\` to be from 0 to ${size}, got ${describeValue(start)}`,
-        'Pass a byte offset within the snapshot',
-        start,
-      )
-    this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1)
-    try {
-      let actualChecksum = 0
-      for await (const chunk of this.#readChunks(name, start, size, getBuffer)) {
-        actualChecksum = crc32(chunk, actualChecksum)
-        yield chunk
-      }
-      if (start === 0 && actualChecksum !== checksum) throw this.#corrupt(name, 'Snapshot checksum mismatch')
-    } finally {
-      await this.#release(name)
-    }
-  }
-
-  async receive(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<Snapshot> {
-    const stored = await this.#store(chunks, decodeRef(snapshot.data))
-    return { ...snapshot, data: encodeRef(stored) }
   }
 
   /**
-   * See {@link SnapshotStore.retain}. If a node bootstraps while snapshots exist, its log may just be on an unmounted disk.
-   * Those snapshots are renamed to `*.orphan` and are not deleted.
+   * Opens the store in an existing directory that is already locked.
+   * @internal
    */
-  async retain(refs: readonly Uint8Array[]): Promise<void> {
-    this.#checkOpen()
-    if (refs.length === 0) for (const name of this.#initialFiles) await this.#rename(name, orphanName(name))
-    this.#initialFiles = []
-    const retained = new Set(refs.map((ref) => decodeRef(ref).name))
-    // A reference to an orphan means that its log is available again.
-    for (const name of retained)
-      if (this.#sizes.has(orphanName(name))) await this.#rename(orphanName(name), name)
-    // Do this before deleting anything, or a reader that finishes meanwhile could delete a retained file.
-    for (const name of retained) this.#pendingDelete.delete(name)
-    const generation = this.#generation++
-    const unreferenced = [...this.#sizes.keys()].filter((name) => !retained.has(name) && !isOrphan(name))
-    for (const name of unreferenced) {
-      // The caller may not have received this reference yet.
-      if ((this.#createdIn.get(name) ?? -1) >= generation) continue
-      this.#pendingDelete.add(name)
-      if (!this.#readers.has(name)) await this.#remove(name)
-    }
+  static *load(options: ResolvedOptions, lock: DirectoryLock | null): Steps<FileSnapshotStore> {
+    const names = yield* listDirectory(options.directory)
+    for (const name of names)
+      if (tempPattern.test(name)) yield* ignoreFailure({ op: 'remove', path: `${options.directory}/${name}` })
+    const stored = names.filter((name) => snapshotPattern.test(name))
+    return new FileSnapshotStore(options, lock, stored)
   }
 
-  async #rename(from: string, to: string): Promise<void> {
-    const path = `${this.#directory}/${from}`
-    await this.#call(path, { op: 'rename', from: path, to: `${this.#directory}/${to}` })
-    await this.#call(path, { op: 'syncDirectory', path: this.#directory })
-    this.#sizes.set(to, this.#sizes.get(from) ?? 0)
-    this.#sizes.delete(from)
-    this.#createdIn.delete(from)
+  /**
+   * Closes all files, deletes unfinished ones and releases the directory lock. Call it after the node has stopped.
+   * Unfinished saves and reads, and all later calls, fail with `ERR_WAL_CLOSED`.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
   }
 
-  async *#readChunks(
-    name: string,
-    start: number,
-    size: number,
-    getBuffer: (() => Uint8Array) | undefined,
-  ): AsyncGenerator<Uint8Array, void, undefined> {
-    const path = `${this.#directory}/${name}`
-    const file = (await this.#call(path, { op: 'open', path, mode: 'read' })) as FileHandle
+  async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef> {
+    const name = this.#newName()
+    const tempName = `${name}.tmp`
+    let file: FileHandle | null = null
+    this.#saving.add(name)
     try {
-      for (let offset = start; offset < size;) {
-        const remaining = size - offset
-        const chunk =
-          getBuffer?.().subarray(0, remaining) ?? new Uint8Array(Math.min(this.#chunkSize, remaining))
-        const count = (await this.#call(path, {
-          op: 'read',
-          file,
-          buffer: chunk,
-          position: offset,
-        })) as number
-        if (count === 0)
-          throw this.#corrupt(name, `The snapshot is truncated: expected ${size} bytes, got ${offset}`)
-        yield count === chunk.length ? chunk : chunk.subarray(0, count)
-        offset += count
+      file = await this.#run('write', name, this.#open(tempName, 'create'))
+      const written = { name, size: 0, checksum: 0 }
+      for await (const chunk of chunks) {
+        checkBytes('chunk', chunk)
+        await this.#run('write', name, appendChunk(file, chunk, written))
       }
+      await this.#run('write', name, this.#commit(file, name))
+      return encodeRef(written)
+    } catch (error) {
+      this.#obsolete.add(tempName).add(name)
+      await this.#cleanUp(file)
+      throw error
     } finally {
-      await this.#call(path, { op: 'close', file })
+      this.#saving.delete(name)
     }
   }
 
-  #run<Result>(path: string, steps: Steps<Result>): Promise<Result> {
-    return wrapIoError(path, runAsync(this.#fileSystem, steps))
+  async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array, void, undefined> {
+    const { name, size, checksum } = decodeRef(ref)
+    this.#checkOpen()
+    if (this.#obsolete.has(name)) throw this.#corrupt(name, 'The snapshot file is missing')
+    this.#readers.set(name, (this.#readers.get(name) ?? 0) + 1)
+    let file: FileHandle | null = null
+    try {
+      file = await this.#run('read', name, this.#open(name, 'read'))
+      let actualChecksum = 0
+      for (let position = 0; position < size;) {
+        const length = Math.min(this.#options.chunkSize, size - position)
+        const chunk = await this.#run('read', name, readChunk(file, position, length))
+        if (chunk.length === 0)
+          throw this.#corrupt(name, `The snapshot is truncated: expected ${size} bytes, got ${position}`)
+        actualChecksum = crc32(chunk, actualChecksum)
+        position += chunk.length
+        yield chunk
+      }
+      if (actualChecksum !== checksum) throw this.#corrupt(name, 'The snapshot does not match its checksum')
+    } finally {
+      const others = (this.#readers.get(name) as number) - 1
+      if (others > 0) this.#readers.set(name, others)
+      else this.#readers.delete(name)
+      await this.#cleanUp(file)
+    }
   }
 
-  #call(path: string, call: FileCall): Promise<unknown> {
-    return this.#run(path, singleStep(call))
+  async delete(ref: SnapshotRef): Promise<void> {
+    await this.#delete([decodeRef(ref).name])
+  }
+
+  async prune(keep: SnapshotRef | null): Promise<void> {
+    const kept = keep === null ? null : decodeRef(keep).name
+    await this.#delete([...this.#stored].filter((name) => name !== kept))
+  }
+
+  async #delete(names: readonly string[]): Promise<void> {
+    this.#checkOpen()
+    for (const name of names) if (this.#stored.delete(name)) this.#obsolete.add(name)
+    await this.#run('delete', '', this.#removeObsolete())
+  }
+
+  /** The sequence number keeps names unique even if `random` repeats its output after a restart. */
+  #newName(): string {
+    const prefix = randomHex(this.#options.random, 12)
+    for (;;) {
+      const name = `${prefix}${(this.#nextSequence++).toString(16).padStart(8, '0')}.snapshot`
+      if (!this.#stored.has(name)) return name
+    }
+  }
+
+  *#open(name: string, mode: OpenMode): Steps<FileHandle> {
+    const file = yield* openFile(`${this.#options.directory}/${name}`, mode)
+    this.#openFiles.add(file)
+    return file
+  }
+
+  *#closeFile(file: FileHandle | null): Steps {
+    if (file !== null && this.#openFiles.delete(file)) yield* ignoreFailure({ op: 'close', file })
+  }
+
+  *#commit(file: FileHandle, name: string): Steps {
+    const { directory } = this.#options
+    yield { op: 'sync', file }
+    yield* this.#closeFile(file)
+    yield { op: 'rename', from: `${directory}/${name}.tmp`, to: `${directory}/${name}` }
+    yield* syncDirectory(directory)
+    this.#saving.delete(name)
+    this.#stored.add(name)
+  }
+
+  /** Deletes the obsolete files that have no readers, and then throws the first error, if any. */
+  *#removeObsolete(): Steps {
+    const errors: unknown[] = []
+    for (const name of [...this.#obsolete]) {
+      if (this.#readers.has(name) || !this.#obsolete.delete(name)) continue
+      try {
+        yield* removeIncrementally(this.#options.directory, name)
+      } catch (error) {
+        this.#obsolete.add(name)
+        errors.push(error)
+      }
+    }
+    if (errors.length > 0) throw errors[0]
+  }
+
+  *#release(files: readonly (FileHandle | null)[]): Steps {
+    for (const file of files) yield* this.#closeFile(file)
+    try {
+      yield* this.#removeObsolete()
+    } catch {
+      // The caller did not ask for this deletion. The next one tries again.
+    }
+  }
+
+  /** Ends a read or a failed save. After `close` there is nothing left to do, and another store may own the directory. */
+  async #cleanUp(file: FileHandle | null): Promise<void> {
+    if (this.#closing === null) await this.#run('delete', '', this.#release([file]))
+  }
+
+  async #close(): Promise<void> {
+    // An unfinished save or read may be waiting for its caller, so wait only for the calls in flight.
+    await Promise.allSettled(this.#inFlight)
+    for (const name of this.#saving) this.#obsolete.add(`${name}.tmp`).add(name)
+    this.#readers.clear()
+    await runAsync(this.#options.fileSystem, this.#release([...this.#openFiles]))
+    this.#lock?.release()
+  }
+
+  async #run<Result>(
+    action: 'read' | 'write' | 'delete',
+    name: string,
+    steps: Steps<Result>,
+  ): Promise<Result> {
+    this.#checkOpen()
+    const result = runAsync(this.#options.fileSystem, steps)
+    this.#inFlight.add(result)
+    try {
+      return await result
+    } catch (error) {
+      const code = action === 'read' ? errorCode(error) : null
+      if (code === 'ENOENT') throw this.#corrupt(name, 'The snapshot file is missing', error)
+      if (code === 'EIO')
+        throw this.#corrupt(name, `The snapshot is unreadable: ${describeCause(error)}`, error)
+      throw toWalError(`Cannot ${action} a snapshot`, error, `${this.#options.directory}/${name}`)
+    } finally {
+      this.#inFlight.delete(result)
+    }
   }
 
   #checkOpen(): void {
-    if (this.#isClosed)
-      throw new WalError('ERR_WAL_CLOSED', 'The snapshot store is closed', { file: this.#directory })
+    if (this.#closing !== null)
+      throw new WalError('ERR_WAL_CLOSED', 'The snapshot store is closed', { file: this.#options.directory })
   }
 
-  async #store(chunks: Chunks, expected: DecodedRef | null): Promise<DecodedRef> {
-    this.#checkOpen()
-    const name = `${randomBytes(16).toString('hex')}.snapshot`
-    const path = `${this.#directory}/${name}`
-    const tempPath = `${path}.tmp`
-    const file = await this.#run(path, createFile(tempPath))
-    let size = 0
-    let synced = 0
-    let checksum = 0
-    try {
-      for await (const chunk of chunks) {
-        checkChunk(chunk)
-        if (expected !== null && size + chunk.length > expected.size)
-          throw mismatchError(path, expected, size + chunk.length)
-        await this.#run(path, writeAll(file, chunk, size))
-        checksum = crc32(chunk, checksum)
-        size += chunk.length
-        // One large fsync at the end could stall WAL writes for seconds.
-        if (size - synced < bytesPerSync) continue
-        await this.#call(path, { op: 'sync', file })
-        synced = size
-      }
-      if (expected !== null && (size !== expected.size || checksum !== expected.checksum))
-        throw mismatchError(path, expected, size)
-      await this.#call(path, { op: 'sync', file })
-    } catch (error) {
-      await runAsync(this.#fileSystem, discardFile(file, tempPath))
-      throw error
-    }
-    await this.#run(path, commitFile(this.#directory, file, tempPath, path))
-    this.#sizes.set(name, size)
-    this.#createdIn.set(name, this.#generation)
-    return { name, size, checksum }
-  }
-
-  #find(value: Uint8Array): DecodedRef {
-    const ref = decodeRef(value)
-    for (const name of [ref.name, orphanName(ref.name)]) if (this.#sizes.has(name)) return { ...ref, name }
-    throw this.#corrupt(ref.name, 'The snapshot file is missing')
-  }
-
-  #corrupt(name: string, message: string): WalError {
-    const fix =
-      'Check that its disk is mounted. If the file is lost, replace this member with one that has a new id'
-    return new WalError('ERR_WAL_CORRUPT', message, { file: `${this.#directory}/${name}` }, undefined, fix)
-  }
-
-  async #release(name: string): Promise<void> {
-    const count = (this.#readers.get(name) ?? 1) - 1
-    if (count > 0) {
-      this.#readers.set(name, count)
-      return
-    }
-    this.#readers.delete(name)
-    // After `close`, another store may own the directory.
-    if (this.#pendingDelete.has(name) && !this.#isClosed) await this.#remove(name)
-  }
-
-  async #remove(name: string): Promise<void> {
-    this.#sizes.delete(name)
-    this.#pendingDelete.delete(name)
-    this.#createdIn.delete(name)
-    await this.#run(`${this.#directory}/${name}`, removeIncrementally(this.#directory, name))
+  #corrupt(name: string, message: string, cause?: unknown): WalError {
+    const fix = 'If the node cannot start without this snapshot, replace it with a member that has a new id'
+    return new WalError(
+      'ERR_WAL_CORRUPT',
+      message,
+      { file: `${this.#options.directory}/${name}` },
+      cause,
+      fix,
+    )
   }
 }
 
-function checkChunk(chunk: unknown): void {
-  if (isBytes(chunk)) return
-  throw new UsageError(
-    'ERR_INVALID_ARGUMENT',
-    `Expected chunks of bytes, got ${describeValue(chunk)}`,
-    'Pass Uint8Arrays',
-    chunk,
-  )
+function resolveOptions(value: FileSnapshotStoreOptions): ResolvedOptions {
+  const options = withDefaults(value, () => ({
+    directory: undefined,
+    chunkSize: defaultChunkSize,
+    fileSystem: nodeFileSystem,
+    random: secureRandom,
+  }))
+  const { directory, chunkSize, fileSystem } = options
+  if (typeof (directory as unknown) !== 'string' || directory === '')
+    throw new OptionsError('directory', 'a path', directory)
+  if (!Number.isSafeInteger(chunkSize) || chunkSize < 1 || chunkSize > 2 ** 26)
+    throw new OptionsError('chunkSize', 'an integer from 1 to 2^26', chunkSize)
+  assertMethods('fileSystem', fileSystem, ['call', 'callSync', 'lock'])
+  // Resolve now, in case the working directory changes.
+  return { ...options, directory: resolve(directory) }
 }
 
-function orphanName(name: string): string {
-  return name.replace(/snapshot$/, 'orphan')
-}
-
-function isOrphan(name: string): boolean {
-  return name.endsWith('.orphan')
-}
-
-/** Deletes temporary files and returns the size of each snapshot file. */
-function* scanDirectory(directory: string): Steps<Map<string, ByteCount>> {
-  const sizes = new Map<string, ByteCount>()
-  for (const name of yield* listDirectory(directory)) {
-    const path = `${directory}/${name}`
-    if (tempPattern.test(name)) yield { op: 'remove', path }
-    if (snapshotPattern.test(name)) sizes.set(name, (yield { op: 'size', path }) as ByteCount)
+/** Appends a chunk and updates `written`. Syncs as it goes, because one large fsync could stall WAL writes for seconds. */
+function* appendChunk(
+  file: FileHandle,
+  chunk: Uint8Array,
+  written: { size: number; checksum: number },
+): Steps {
+  for (let offset = 0; offset < chunk.length;) {
+    const part = chunk.subarray(offset, offset + bytesPerSync - (written.size % bytesPerSync))
+    yield* writeAll(file, part, written.size)
+    written.checksum = crc32(part, written.checksum)
+    written.size += part.length
+    offset += part.length
+    if (written.size % bytesPerSync === 0) yield { op: 'sync', file }
   }
-  return sizes
 }
 
-function* singleStep(call: FileCall): Steps<unknown> {
-  return yield call
-}
-
-/** Closes and durably renames a file. A failed close is not retried, because the descriptor may have been reused. */
-function* commitFile(directory: string, file: FileHandle, tempPath: string, path: string): Steps {
-  try {
-    yield { op: 'close', file }
-    yield { op: 'rename', from: tempPath, to: path }
-  } catch (error) {
-    try {
-      yield { op: 'remove', path: tempPath }
-    } catch {
-      // The next `open` deletes it.
-    }
-    throw error
-  }
-  yield { op: 'syncDirectory', path: directory }
-}
-
-function mismatchError(file: string, { size }: DecodedRef, receivedSize: number): WalError {
-  const message =
-    receivedSize === size
-      ? 'Checksum mismatch in the received snapshot'
-      : `Expected a snapshot of ${size} bytes, got ${receivedSize > size ? 'more' : receivedSize}`
-  return new WalError('ERR_WAL_CORRUPT', message, { file })
-}
-
-/** Converts an operating system error to a `WalError` that names the file. */
-async function wrapIoError<Result>(file: string, result: Promise<Result>): Promise<Result> {
-  try {
-    return await result
-  } catch (error) {
-    if (error instanceof WalError) throw error
-    const isFullDisk = ['ENOSPC', 'EDQUOT'].includes(String((error as { code?: unknown } | null)?.code))
-    const code = isFullDisk ? 'ERR_WAL_FULL' : 'ERR_WAL_FAILED'
-    throw new WalError(code, `Snapshot I/O failed: ${describeCause(error)}`, { file }, error)
-  }
+function* readChunk(file: FileHandle, position: number, length: number): Steps<Uint8Array> {
+  const buffer = new Uint8Array(length)
+  return buffer.subarray(0, (yield { op: 'read', file, buffer, position }) as number)
 }
 
 /**
@@ -427,7 +387,7 @@ function decodeRef(value: unknown): DecodedRef {
   throw new UsageError(
     'ERR_INVALID_ARGUMENT',
     `Expected a snapshot reference, got ${isBytes(value) ? `${value.length} unrecognized bytes` : describeValue(value)}`,
-    'Pass the `data` of a snapshot created by a FileSnapshotStore',
+    'Pass a reference that `save` returned',
     value,
   )
 }

@@ -18,6 +18,7 @@ import {
   checkConfState,
   checkIndex,
   checkMaxSize,
+  checkMetadata,
   checkLocalSnapshot,
   type InitialMembership,
   validateInitialMembership,
@@ -58,6 +59,7 @@ class MemLog implements LogBounds {
  */
 export class MemStorage implements Storage {
   readonly #log = new MemLog()
+  #metadata: Uint8Array | null = null
 
   /**
    * Creates the storage of an initial cluster member. The configuration is stored as a snapshot at index 1, so a node
@@ -81,6 +83,16 @@ export class MemStorage implements Storage {
       mustSync: true,
     })
     return storage
+  }
+
+  metadata(): Uint8Array | null {
+    return this.#metadata
+  }
+
+  /** @throws UsageError if `data` is not a Uint8Array of at most 32 KiB */
+  saveMetadata(data: Uint8Array): void {
+    checkMetadata(data)
+    this.#metadata = new Uint8Array(data)
   }
 
   hardState(): HardState | null {

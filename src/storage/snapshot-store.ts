@@ -1,32 +1,26 @@
-import type { Snapshot } from '../core/types.ts'
-
 /** A few opaque bytes that identify snapshot data in a {@link SnapshotStore} and allow the store to verify it. */
 export type SnapshotRef = Uint8Array
 
 /**
- * Stores snapshots that are too large for memory or for one message. {@link Snapshot.data} then holds only a
- * {@link SnapshotRef}. The transport streams the data along with MsgSnap, and the receiver saves it to its own store
- * before delivering the message.
+ * Stores snapshot data outside the log, so that it never has to fit in memory or in one message. `Snapshot.data` then
+ * holds only a {@link SnapshotRef}. A failed call affects neither the log nor other snapshots, and may be retried.
  */
 export interface SnapshotStore {
-  /** Stores a local snapshot. Resolves to its reference when the data is durable. */
+  /**
+   * Stores a snapshot, and resolves to its reference when the data is durable. Consumes each chunk before pulling the
+   * next, so the caller may reuse a buffer. Stores nothing on failure. An error thrown by `chunks` is rethrown unchanged.
+   */
   save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef>
-  /** Returns the size in bytes. Throws if the data is missing or does not match the reference. */
-  size(ref: SnapshotRef): number
   /**
-   * Reads the data in chunks, which the caller owns.
-   * @param start - byte offset; 0 by default
-   * @param getBuffer - supplies the buffer for the next chunk, so that the caller can reuse buffers. A store may ignore it
+   * Reads a snapshot in chunks, which the caller owns. The data is verified only when the iteration completes: it throws
+   * an error with the code `ERR_WAL_CORRUPT` if the data is missing or truncated, or its checksum differs.
    */
-  read(ref: SnapshotRef, start?: number, getBuffer?: () => Uint8Array): AsyncIterable<Uint8Array>
+  read(ref: SnapshotRef): AsyncIterable<Uint8Array>
   /**
-   * Stores a snapshot from a peer. Rejects and stores nothing if the stream fails or does not match the peer's reference.
-   * @returns the snapshot with a reference into this store, when the data is durable
+   * Deletes a snapshot. Idempotent. If it has active readers, resolves without waiting and deletes it when they finish.
+   * A reader is active from its first `next()` until it completes, throws or returns.
    */
-  receive(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<Snapshot>
-  /**
-   * Deletes all snapshots except `refs`, those being read or received, and those stored since the previous call, which the
-   * node may not know of yet. An empty list means that the node is bootstrapping, so existing snapshots belong to another log.
-   */
-  retain(refs: readonly SnapshotRef[]): Promise<void>
+  delete(ref: SnapshotRef): Promise<void>
+  /** Deletes every stored snapshot except `keep`. `RaftNode` calls it once at start, to delete what a crash left behind. */
+  prune(keep: SnapshotRef | null): Promise<void>
 }

@@ -2,6 +2,7 @@
 
 import type { LogReader } from '../core/log/log-reader.ts'
 import type { ConfState, Entry, HardState, LogIndex, Snapshot } from '../core/types.ts'
+import type { SnapshotStore } from './snapshot-store.ts'
 
 /** The contents of one atomic write. A `Ready` is a valid batch. */
 export interface WriteBatch {
@@ -24,6 +25,15 @@ export interface WriteBatch {
  * - **Fail-stop.** If a write fails, throw and let the node stop. Do not retry: the data is unknown after a failed fsync.
  */
 export interface Storage extends LogReader {
+  /** Where `RaftNode` keeps snapshot data. If absent, the data is inline in `Snapshot.data`. */
+  readonly snapshotStore?: SnapshotStore
+  /**
+   * Returns the driver's node-local metadata, such as the cluster identity, or `null` if none was ever saved.
+   * Snapshots and compaction do not affect it.
+   */
+  metadata(): Uint8Array | null
+  /** Replaces the metadata atomically and durably. `data` is opaque and has at most 32 KiB. */
+  saveMetadata(data: Uint8Array): void
   /**
    * Writes a batch. Throws without writing if the entries leave a gap or their terms decrease, or the snapshot is not
    * newer than the stored one.
@@ -52,6 +62,12 @@ export interface Storage extends LogReader {
  * - An invalid write is rejected. After a failed write, all later writes are rejected.
  */
 export interface AsyncStorage extends LogReader {
+  /** See {@link Storage.snapshotStore}. */
+  readonly snapshotStore?: SnapshotStore
+  /** See {@link Storage.metadata}. */
+  metadata(): Uint8Array | null
+  /** See {@link Storage.saveMetadata}. Resolves when the metadata is durable. */
+  writeMetadata(data: Uint8Array): Promise<void>
   /** Resolves when the batch is durable. May resolve earlier if `mustSync` is false and there is no snapshot. */
   write(batch: WriteBatch): Promise<void>
   /** See {@link Storage.createSnapshot}. Resolves when the snapshot is durable. */

@@ -5,6 +5,7 @@ import { assertValid, unexpectedArgumentError, UsageError } from '../core/errors
 import type { ConfState, Entry, EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
 import type { Compacted, Unavailable } from '../core/log/log-reader.ts'
 import {
+  checkBytes,
   describeIntegerRange,
   isBytes,
   isObject,
@@ -30,6 +31,20 @@ export function checkIndex(name: string, index: unknown): void {
 export function checkMaxSize(maxSize: unknown): void {
   if (typeof maxSize === 'number' && maxSize >= 0) return
   throw unexpectedArgumentError('maxSize', 'a number >= 0', 'Pass a number of bytes', maxSize)
+}
+
+const maxMetadataSize = 32 * 1024
+
+/** Validates the argument of `saveMetadata`. */
+export function checkMetadata(data: unknown): void {
+  checkBytes('data', data)
+  checkAtMost('metadata', data.length, maxMetadataSize, 'Keep larger data in the state machine')
+}
+
+export function checkAtMost(subject: string, bytes: number, maxBytes: number, fix: string): void {
+  if (bytes <= maxBytes) return
+  const message = `Expected ${subject} of at most ${maxBytes} bytes, got ${bytes}`
+  throw new UsageError('ERR_INVALID_ARGUMENT', message, fix, bytes)
 }
 
 /** Returns a description of the problem, or `null` if `value` is valid. */

@@ -15,8 +15,8 @@ export type MaybePromise<Value> = Value | PromiseLike<Value>
 export interface TestCase<Fixture> {
   /** Part of the public API, because users skip tests by name. */
   readonly name: string
-  /** The optional hook that the test requires. */
-  readonly needs?: string | undefined
+  /** The optional hooks that the test requires. */
+  readonly needs?: string | readonly string[] | undefined
   readonly run: (fixture: Fixture) => Promise<void>
 }
 
@@ -86,7 +86,8 @@ export function parseSkips<Fixture>(
       )
     missing.set(name, effectiveReason)
   }
-  return ({ name, needs }) => reasons.get(name) ?? missing.get(needs ?? '') ?? null
+  return ({ name, needs = [] }) =>
+    reasons.get(name) ?? [needs].flat().flatMap((hook) => missing.get(hook) ?? [])[0] ?? null
 }
 
 function parseReasons<Fixture>(

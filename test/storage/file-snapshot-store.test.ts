@@ -1,25 +1,16 @@
+/** Tests what `storageSuite` cannot observe: files, descriptors, damage and I/O errors. */
+
 import { deepStrictEqual } from 'node:assert'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { FileSnapshotStore } from 'quorate/wal'
+import { OptionsError } from 'quorate'
+import { FileSnapshotStore, type FileSnapshotStoreOptions } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { snapshotAt } from '../support/entries.ts'
+import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { errorCodeOf } from '../support/wal.ts'
-import { systemError, WalDisk } from '../support/wal-disk.ts'
+import { batchOf, diskIdle, entryOf, errorCodeOf, observe, openOn, recordCalls } from '../support/wal.ts'
 
 const body = Uint8Array.from({ length: 70_001 }, (_, offset) => (offset * 7) & 0xff)
-
-function* chunksOf(bytes: Uint8Array, size: number): Generator<Uint8Array> {
-  for (let offset = 0; offset < bytes.length; offset += size) yield bytes.subarray(offset, offset + size)
-}
-
-async function* streamOf(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Array> {
-  for (const chunk of chunksOf(bytes, size)) {
-    await Promise.resolve()
-    yield chunk
-  }
-}
 
 async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const parts: Uint8Array[] = []
@@ -27,8 +18,16 @@ async function collect(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   return new Uint8Array(Buffer.concat(parts))
 }
 
-function snapshotFiles(directory: string): string[] {
-  return readdirSync(directory).filter((name) => name.includes('.snapshot'))
+function openStore(fileSystem: SimulatedFileSystem, options: Partial<FileSnapshotStoreOptions> = {}) {
+  return FileSnapshotStore.open({ directory: '/snapshots', chunkSize: 10_000, fileSystem, ...options })
+}
+
+/** Returns a disk with one saved snapshot. */
+async function setUp() {
+  const disk = new SimulatedFileSystem()
+  const store = await openStore(disk)
+  const ref = await store.save([body])
+  return { disk, store, ref, path: disk.paths()[0]! }
 }
 
 describe('FileSnapshotStore', () => {
@@ -37,78 +36,20 @@ describe('FileSnapshotStore', () => {
     const directory = temporaryDirectory()
     const store = await FileSnapshotStore.open({ directory })
     const ref = await store.save([body])
+    expect(ref).toHaveLength(40)
     expect(await errorCodeOf(FileSnapshotStore.open({ directory }))).toBe('ERR_WAL_LOCKED')
     await store.close()
     await store.close()
-    expect(await errorCodeOf(store.save([body]))).toBe('ERR_WAL_CLOSED')
-    expect(await errorCodeOf(store.retain([]))).toBe('ERR_WAL_CLOSED')
+    for (const call of [
+      store.save([body]),
+      store.prune(null),
+      store.delete(ref),
+      collect(store.read(ref)),
+    ].map(errorCodeOf))
+      expect(await call).toBe('ERR_WAL_CLOSED')
     const next = await FileSnapshotStore.open({ directory })
     deepStrictEqual(await collect(next.read(ref)), body)
-  })
-
-  test('tolerates an obsolete file that was already deleted', async () => {
-    const directory = temporaryDirectory()
-    const store = await FileSnapshotStore.open({ directory })
-    await store.save([body])
-    await store.retain([])
-    for (const name of snapshotFiles(directory)) rmSync(join(directory, name))
-    await store.retain([])
-    expect(snapshotFiles(directory)).toEqual([])
-  })
-
-  test('reads from any offset, before and after reopening', async () => {
-    const directory = temporaryDirectory()
-    const store = await FileSnapshotStore.open({ directory, chunkSize: 10_000 })
-    const ref = await store.save(chunksOf(body, 6400))
-    await store.close()
-    for (const opened of [store, await FileSnapshotStore.open({ directory, chunkSize: 10_000 })]) {
-      expect(opened.size(ref)).toBe(body.length)
-      deepStrictEqual(await collect(opened.read(ref)), body)
-      deepStrictEqual(await collect(opened.read(ref, 30_000)), body.subarray(30_000))
-      deepStrictEqual(await collect(opened.read(ref, body.length)), new Uint8Array())
-    }
-  })
-
-  test('receives a snapshot only if the data matches its reference', async () => {
-    const source = await FileSnapshotStore.open({ directory: temporaryDirectory() })
-    const directory = temporaryDirectory()
-    const target = await FileSnapshotStore.open({ directory })
-    const sent = { ...snapshotAt(9, 2), data: await source.save([body]) }
-    const received = await target.receive(sent, streamOf(body))
-    expect({ ...received, data: null }).toEqual({ ...sent, data: null })
-    deepStrictEqual(await collect(target.read(received.data)), body)
-    const wrong = body.slice()
-    wrong[77] = 1
-    async function* broken(): AsyncGenerator<Uint8Array> {
-      yield* streamOf(body.subarray(0, 5000))
-      throw new Error('the connection broke')
-    }
-    const attempts = [
-      streamOf(wrong),
-      streamOf(body.subarray(1)),
-      streamOf(Buffer.concat([body, body])),
-      broken(),
-    ]
-    const codes: unknown[] = []
-    for (const chunks of attempts) codes.push(await errorCodeOf(target.receive(sent, chunks)))
-    expect(codes).toEqual(['ERR_WAL_CORRUPT', 'ERR_WAL_CORRUPT', 'ERR_WAL_CORRUPT', 'the connection broke'])
-    expect(snapshotFiles(directory).length).toBe(1)
-  })
-
-  test('retains referenced snapshots, new ones, and those being read', async () => {
-    const directory = temporaryDirectory()
-    const store = await FileSnapshotStore.open({ directory, chunkSize: 1000 })
-    const [first, second] = [await store.save([body]), await store.save([body])]
-    await store.retain([first])
-    expect(snapshotFiles(directory).length).toBe(2)
-    const reading = store.read(second)
-    await reading.next()
-    await store.retain([first])
-    expect(snapshotFiles(directory).length).toBe(2)
-    expect((await collect(reading)).length).toBe(body.length - 1000)
-    expect(snapshotFiles(directory).length).toBe(1)
-    expect(() => store.size(second)).toThrow(expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }) as Error)
-    expect(store.size(first)).toBe(body.length)
+    await next.close()
   })
 
   test('deletes temporary files at open and keeps unrelated ones', async () => {
@@ -116,76 +57,185 @@ describe('FileSnapshotStore', () => {
     writeFileSync(join(directory, `${'a'.repeat(32)}.snapshot.tmp`), 'half')
     writeFileSync(join(directory, 'notes.txt'), 'mine')
     const store = await FileSnapshotStore.open({ directory })
+    await store.prune(null)
     await store.close()
     expect(readdirSync(directory)).toEqual(['notes.txt'])
   })
 
-  test('detects corrupted and truncated files', async () => {
-    const directory = temporaryDirectory()
-    const store = await FileSnapshotStore.open({ directory })
-    const ref = await store.save([body])
-    const file = join(directory, snapshotFiles(directory)[0] as string)
-    const bytes = readFileSync(file)
-    bytes[50_000] = 1
-    writeFileSync(file, bytes)
+  test('tolerates deleting a file that is already gone', async () => {
+    const { disk, store, ref, path } = await setUp()
+    disk.callSync({ op: 'remove', path })
+    expect(await errorCodeOf(store.delete(ref))).toBe('resolved')
+  })
+
+  test('deletes a file when its last reader finishes', async () => {
+    const { disk, store, ref, path } = await setUp()
+    const [first, second] = [store.read(ref), store.read(ref)]
+    await Promise.all([first.next(), second.next()])
+    await store.delete(ref)
+    await first.return()
+    expect(disk.paths()).toEqual([path])
     expect(await errorCodeOf(collect(store.read(ref)))).toBe('ERR_WAL_CORRUPT')
-    writeFileSync(file, bytes.subarray(0, 5))
-    await store.close()
-    const reopened = await FileSnapshotStore.open({ directory })
-    expect(() => reopened.size(ref)).toThrow(/70001 bytes, got 5/)
+    expect(await collect(second)).toHaveLength(body.length - 10_000)
+    expect([disk.paths(), disk.openFiles]).toEqual([[], 0])
   })
 
-  test('rejects an invalid reference, offset or chunk', async () => {
-    const directory = temporaryDirectory()
-    const store = await FileSnapshotStore.open({ directory })
-    const ref = await store.save([body])
-    const flipped = ref.slice()
-    flipped[30] = 1
-    for (const wrong of [flipped, new Uint8Array(), null, 'ref'])
-      expect(() => store.size(wrong as Uint8Array)).toThrow(/a snapshot reference/)
-    expect(await errorCodeOf(collect(store.read(ref, -1)))).toBe('ERR_INVALID_ARGUMENT')
-    expect(await errorCodeOf(store.save(['text'] as unknown as Uint8Array[]))).toBe('ERR_INVALID_ARGUMENT')
-    expect(snapshotFiles(directory).length).toBe(1)
+  test('retries a failed deletion with the next one', async () => {
+    const { disk, store, ref } = await setUp()
+    const other = await store.save([body])
+    disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
+    expect(await errorCodeOf(store.delete(ref))).toBe('ERR_WAL_FAILED')
+    disk.fault = null
+    await store.delete(other)
+    expect(disk.paths()).toEqual([])
   })
 
-  test('cleans up after a full disk or an I/O error and remains usable', async () => {
-    const disk = new WalDisk()
-    const store = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk })
-    for (const [op, code, expected] of [
-      ['write', 'ENOSPC', 'ERR_WAL_FULL'],
-      ['sync', 'EIO', 'ERR_WAL_FAILED'],
-    ] as const) {
-      disk.fault = (call) => {
-        if (call.op === op) throw systemError(code)
-        return undefined
-      }
-      expect(await errorCodeOf(store.save([body]))).toBe(expected)
-    }
-    // Short writes.
-    disk.fault = (call) => (call.op === 'write' ? Math.ceil(call.bytes.length / 3) : undefined)
-    const ref = await store.save([body])
-    expect(disk.files().size).toBe(1)
+  test('deletes a large file without a free descriptor', async () => {
+    const disk = new SimulatedFileSystem()
+    const store = await openStore(disk)
+    const ref = await store.save([new Uint8Array(2 ** 21)])
+    disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
+    await store.delete(ref)
+    expect(disk.paths()).toEqual([])
+  })
+
+  test('does not prune a snapshot that is being saved', async () => {
+    const disk = new SimulatedFileSystem()
+    const store = await openStore(disk)
+    observe(disk, (call) => call.op === 'syncDirectory' && store.prune(null))
+    deepStrictEqual(await collect(store.read(await store.save([body]))), body)
+  })
+
+  test('does not overwrite a snapshot when the random numbers repeat after a restart', async () => {
+    const disk = new SimulatedFileSystem()
+    const ref = await (await openStore(disk, { random: () => 0.5 })).save([body])
+    disk.powerLoss()
+    const store = await openStore(disk, { random: () => 0.5 })
+    await store.save([new Uint8Array(1)])
     deepStrictEqual(await collect(store.read(ref)), body)
   })
 
-  test('keeps a saved snapshot across power loss', async () => {
-    const disk = new WalDisk()
-    const store = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk })
-    const ref = await store.save([body])
-    const after = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk.afterPowerCut() })
-    deepStrictEqual(await collect(after.read(ref)), body)
+  test.each<[string, (disk: SimulatedFileSystem, path: string) => void, RegExp]>([
+    ['corrupted', (disk, path) => disk.flipBit(path), /does not match its checksum/],
+    ['missing', (disk, path) => disk.callSync({ op: 'remove', path }), /is missing/],
+    [
+      'truncated',
+      (disk, path) =>
+        disk.callSync({ op: 'close', file: disk.callSync({ op: 'open', path, mode: 'create' }) as number }),
+      /expected 70001 bytes, got 0/,
+    ],
+    [
+      'unreadable',
+      (disk) => (disk.fault = (call) => (call.op === 'read' ? 'EIO' : undefined)),
+      /unreadable: .*EIO/,
+    ],
+  ])('reports a %s file as corrupt', async (_, damage, message) => {
+    const { disk, store, ref, path } = await setUp()
+    damage(disk, path)
+    const reading = collect(store.read(ref))
+    await expect(reading).rejects.toMatchObject({ code: 'ERR_WAL_CORRUPT', file: path })
+    await expect(reading).rejects.toThrow(message)
+    expect(disk.openFiles).toBe(0)
   })
 
-  test('syncs a large snapshot incrementally, so that it does not stall the WAL', async () => {
-    const disk = new WalDisk()
+  test('does not report running out of descriptors as corruption', async () => {
+    const { disk, store, ref } = await setUp()
+    disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
+    expect(await errorCodeOf(collect(store.read(ref)))).toBe('ERR_WAL_FAILED')
+    disk.fault = null
+    deepStrictEqual(await collect(store.read(ref)), body)
+  })
+
+  test('rejects an invalid reference, chunk or option', async () => {
+    const { disk, store, ref, path } = await setUp()
+    const flipped = ref.slice()
+    flipped[30] = 1
+    for (const wrong of [flipped, new Uint8Array(), 'ref' as never])
+      for (const call of [collect(store.read(wrong)), store.delete(wrong), store.prune(wrong)].map(
+        errorCodeOf,
+      ))
+        expect(await call).toBe('ERR_INVALID_ARGUMENT')
+    expect(await errorCodeOf(store.save(['text' as never]))).toBe('ERR_INVALID_ARGUMENT')
+    expect(disk.paths()).toEqual([path])
+    for (const option of [{ directory: '' }, { chunkSize: 0 }, { chunksize: 1 }, { fileSystem: {} }])
+      await expect(openStore(disk, option as never)).rejects.toThrow(OptionsError)
+  })
+
+  test('continues after short writes', async () => {
+    const { disk, store } = await setUp()
+    disk.fault = (call) => (call.op === 'write' ? Math.ceil(call.bytes.length / 3) : undefined)
+    deepStrictEqual(await collect(store.read(await store.save([body]))), body)
+  })
+
+  test('syncs a large chunk incrementally, so that it does not stall the WAL', async () => {
+    const { disk, store } = await setUp()
     let [unsynced, maxUnsynced] = [0, 0]
-    disk.onMutation = (call) => {
+    observe(disk, (call) => {
       if (call.op === 'write') unsynced += call.bytes.length
       if (call.op === 'sync') unsynced = 0
       maxUnsynced = Math.max(maxUnsynced, unsynced)
+    })
+    await store.save([body, new Uint8Array(3_000_000)])
+    expect(maxUnsynced).toBe(256 * 1024)
+  })
+})
+
+describe('WalStorage.snapshotStore', () => {
+  test.each([
+    ['EIO', 'ERR_WAL_FAILED'],
+    ['EMFILE', 'ERR_WAL_FAILED'],
+    ['ENOSPC', 'ERR_WAL_FULL'],
+  ])('leaves nothing behind and does not affect the log after %s in any call', async (code, expected) => {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk)
+    const [paths, openFiles] = [disk.paths(), disk.openFiles]
+    const calls = recordCalls(disk)
+    const ref = await storage.snapshotStore.save([body])
+    const ops = calls.map(({ op }) => op)
+    await storage.snapshotStore.delete(ref)
+    for (const [failing, op] of ops.entries()) {
+      // The data is already durable when a file is closed.
+      if (op === 'close') continue
+      let count = 0
+      disk.fault = () => (count++ === failing ? code : undefined)
+      expect(await errorCodeOf(storage.snapshotStore.save([body])), op).toBe(expected)
+      expect([disk.paths(), disk.openFiles], op).toEqual([paths, openFiles])
+      await storage.write(batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1)] }))
     }
-    const store = await FileSnapshotStore.open({ directory: '/snapshots', fileSystem: disk })
-    await store.save(chunksOf(new Uint8Array(5_000_000), 100_000))
-    expect(maxUnsynced).toBeLessThan(1_000_000)
+    expect(storage.lastIndex()).toBeGreaterThan(4)
+  })
+
+  test('is closed with the log, without waiting for a stalled source or reader', async () => {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk)
+    const store = storage.snapshotStore
+    const ref = await store.save([new Uint8Array(300_000)])
+    const paths = disk.paths()
+    const reader = store.read(ref)[Symbol.asyncIterator]()
+    await reader.next()
+    let resume = (): void => {}
+    async function* stalled(): AsyncGenerator<Uint8Array> {
+      yield body
+      await new Promise<void>((resolve) => (resume = resolve))
+    }
+    const saved = errorCodeOf(store.save(stalled()))
+    await diskIdle()
+
+    await storage.close()
+    expect([disk.paths(), disk.openFiles]).toEqual([paths, 0])
+    const calls = recordCalls(disk)
+    resume()
+    expect([await saved, await errorCodeOf(reader.next())]).toEqual(['ERR_WAL_CLOSED', 'ERR_WAL_CLOSED'])
+    expect(calls).toEqual([])
+  })
+
+  test('cannot delete the files of its successor after the lock is lost', async () => {
+    const disk = new SimulatedFileSystem()
+    const { snapshotStore } = openOn(disk)
+    const ref = await snapshotStore.save([body])
+    disk.crash()
+    const successor = openOn(disk)
+    expect(await errorCodeOf(snapshotStore.delete(ref))).toBe('ERR_WAL_FAILED')
+    deepStrictEqual(await collect(successor.snapshotStore.read(ref)), body)
   })
 })

@@ -1,20 +1,76 @@
 /** Helpers for the WAL tests. */
 
 import type { AsyncStorage, Entry, Storage, WriteBatch } from 'quorate'
-import { WalError, type WalOptions, WalStorage } from 'quorate/wal'
-import type { WalDisk } from './wal-disk.ts'
+import { type FileCall, WalError, type WalOptions, WalStorage } from 'quorate/wal'
+import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 
 const directory = '/wal'
 
-export function openOn(disk: WalDisk, options: Partial<WalOptions> = {}): WalStorage {
+export function openOn(disk: SimulatedFileSystem, options: Partial<WalOptions> = {}): WalStorage {
   return WalStorage.openSync({
     directory,
     cluster: 'test',
     node: 1,
     segmentSize: 8192,
     fileSystem: disk,
+    onWarning: () => {},
     ...options,
   })
+}
+
+/** Returns a disk on which `files`, keyed by name in the log's directory, are durable. */
+export function diskWith(files: ReadonlyMap<string, Uint8Array>): SimulatedFileSystem {
+  const disk = new SimulatedFileSystem()
+  disk.callSync({ op: 'makeDirectory', path: directory })
+  for (const [name, bytes] of files) {
+    const file = disk.callSync({ op: 'open', path: `${directory}/${name}`, mode: 'create' }) as number
+    disk.callSync({ op: 'write', file, bytes, position: 0 })
+    disk.callSync({ op: 'sync', file })
+  }
+  return afterKill(disk)
+}
+
+/** Returns a copy of the disk with all unsynced changes. */
+export function afterKill(disk: SimulatedFileSystem): SimulatedFileSystem {
+  return disk.durableCopy(() => true)
+}
+
+/** Returns copies of the files, keyed by name in the log's directory. Does not invoke the disk's `fault` hook. */
+export function filesOf(disk: SimulatedFileSystem): Map<string, Uint8Array> {
+  const { fault } = disk
+  disk.fault = null
+  const read = (path: string) => disk.callSync({ op: 'readFile', path }) as Uint8Array
+  const files = new Map(disk.paths().map((path) => [path.slice(directory.length + 1), read(path)]))
+  disk.fault = fault
+  return files
+}
+
+export function segmentsOf(disk: SimulatedFileSystem): string[] {
+  return disk.paths().filter((path) => path.endsWith('.wal'))
+}
+
+/** Invokes `listener` before each call on the disk. Replaces the `fault` hook. */
+export function observe(
+  disk: SimulatedFileSystem,
+  listener: (call: FileCall, path: string) => unknown,
+): void {
+  disk.fault = (call, path) => void listener(call, path)
+}
+
+/** Returns an array that collects the later calls on the disk. Replaces the `fault` hook. */
+export function recordCalls(disk: SimulatedFileSystem): FileCall[] {
+  const calls: FileCall[] = []
+  observe(disk, (call) => calls.push(call))
+  return calls
+}
+
+/** Resolves when a disk with the default schedule has finished all background work. */
+export function diskIdle(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
+}
+
+export function systemError(code: string): NodeJS.ErrnoException {
+  return Object.assign(new Error(`${code}: injected`), { code })
 }
 
 export function batchOf(overrides: Partial<WriteBatch>): WriteBatch {
@@ -42,6 +98,7 @@ export function contentsOf(storage: Storage | AsyncStorage): string {
     first,
     last,
     before: storage.term(first - 1),
+    metadata: storage.metadata(),
     hardState: storage.hardState(),
     confState: storage.confState(),
     snapshot: storage.snapshot(),

@@ -4,6 +4,8 @@ import { storageSuite, type TestFunction, transportSuite } from 'quorate/testing
 import { brokenContents } from './storage-suite/broken-contents.ts'
 import { brokenDisks } from './storage-suite/broken-disks.ts'
 import { brokenLogs } from './storage-suite/broken-logs.ts'
+import { brokenMetadata } from './storage-suite/broken-metadata.ts'
+import { brokenSnapshotStores } from './storage-suite/broken-snapshot-stores.ts'
 import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
 import { hooksFor } from './storage-suite/journal-storage.ts'
@@ -18,13 +20,19 @@ type BrokenImplementation = readonly [
   detectedBy: string,
 ]
 
-const storages = [...brokenLogs, ...brokenWrites, ...brokenContents, ...brokenSnapshots, ...brokenDisks].map(
-  ([bug, Broken, detectedBy]): BrokenImplementation => [
-    `a storage that ${bug}`,
-    (test) => storageSuite({ test, ...hooksFor(() => new Broken()), seeds: [1] }),
-    detectedBy,
-  ],
-)
+const storages = [
+  ...brokenLogs,
+  ...brokenWrites,
+  ...brokenContents,
+  ...brokenSnapshots,
+  ...brokenDisks,
+  ...brokenMetadata,
+  ...brokenSnapshotStores,
+].map(([bug, Broken, detectedBy]): BrokenImplementation => [
+  `a storage that ${bug}`,
+  (test) => storageSuite({ test, ...hooksFor(() => new Broken()), seeds: [1] }),
+  detectedBy,
+])
 
 const transports = [...brokenTransports, ...brokenReports, ...brokenRequests].map(
   ([bug, Broken, detectedBy]): BrokenImplementation => [

@@ -150,7 +150,7 @@ const file = `
     }
   }
 
-  const skip = { reopen: 'it is in memory' }
+  const skip = { reopen: 'it is in memory', snapshotStore: 'snapshots are inline' }
   describe('good', () => {
     storageSuite({ test, create: () => new MemStorage(), skip, seeds: [1] })
     transportSuite({ test, create: () => new FakeNetwork({ schedule: setImmediate, wait }), wait, quietMs: 5, overloadBytes: 2 ** 24 })

@@ -44,7 +44,10 @@ describe('LmdbStorage', () => {
       await storage.close()
       rmSync(directoryOf(storage), { recursive: true })
     },
-    skip: { crashDuring: 'an LMDB transaction cannot be interrupted from JavaScript' },
+    skip: {
+      crashDuring: 'an LMDB transaction cannot be interrupted from JavaScript',
+      snapshotStore: 'snapshots are stored inline',
+    },
     seeds: [1, 2, 3],
   })
 

@@ -12,8 +12,8 @@ import { createServer } from 'node:net'
 import { hostname } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { describeCause } from '../../core/errors.ts'
-import { WalError } from './wal-error.ts'
-import { mapNoSpace, type DirectoryLock } from './file-system.ts'
+import { mapNoSpace, WalError } from './wal-error.ts'
+import type { DirectoryLock } from './file-system.ts'
 
 /** The contents of a lock file. */
 interface Holder {

@@ -1,6 +1,6 @@
 import fs from 'node:fs'
 import { dirname } from 'node:path'
-import type { FileCall, FileSystem } from './file-system.ts'
+import type { FileCall, FileHandle, FileSystem, OpenMode } from './file-system.ts'
 import { lockDirectory } from './lock.ts'
 
 type Done = (error: unknown, result?: unknown) => void
@@ -11,10 +11,12 @@ export const nodeFileSystem: FileSystem = { callSync, call: callAsync, lock: loc
 // O_DSYNC writes and syncs in one call. On macOS it does not flush the drive's cache, and Windows lacks it.
 const useDsync = process.platform === 'linux'
 const { O_RDWR, O_DSYNC } = fs.constants
-const flags = { create: 'w+', read: 'r', dsync: useDsync ? O_RDWR | O_DSYNC : O_RDWR } as const
+const flags = { create: 'w+', read: 'r', write: O_RDWR, dsync: useDsync ? O_RDWR | O_DSYNC : O_RDWR } as const
+/** The descriptors on which O_DSYNC is emulated by an fdatasync after each write. */
+const emulatedDsync = new Set<FileHandle>()
 const fileMode = 0o600
 const directoryMode = 0o700
-// Windows cannot open a directory. There, syncing a file also persists its name.
+// Windows cannot sync a directory. There, syncing a file also persists its name.
 const canSyncDirectory = process.platform !== 'win32'
 
 function callSync(call: FileCall): unknown {
@@ -30,14 +32,12 @@ function callSync(call: FileCall): unknown {
     case 'links':
       return fs.fstatSync(call.file).nlink
     case 'open':
-      return fs.openSync(call.path, flags[call.mode], fileMode)
+      return trackMode(fs.openSync(call.path, flags[call.mode], fileMode), call.mode)
     case 'read':
       return fs.readSync(call.file, call.buffer, 0, call.buffer.length, call.position)
-    case 'write':
-      return fs.writeSync(call.file, call.bytes, 0, call.bytes.length, call.position)
-    case 'writeThrough': {
+    case 'write': {
       const count = fs.writeSync(call.file, call.bytes, 0, call.bytes.length, call.position)
-      if (!useDsync) fs.fdatasyncSync(call.file)
+      if (emulatedDsync.has(call.file)) fs.fdatasyncSync(call.file)
       return count
     }
     case 'truncate':
@@ -56,9 +56,15 @@ function callSync(call: FileCall): unknown {
       fs.unlinkSync(call.path)
       return undefined
     case 'syncDirectory':
-      syncDirectory(call.path)
+      if (canSyncDirectory) fs.fsyncSync(call.file)
       return undefined
   }
+}
+
+function trackMode(file: FileHandle, mode: OpenMode): FileHandle {
+  if (mode === 'dsync' && !useDsync) emulatedDsync.add(file)
+  else emulatedDsync.delete(file)
+  return file
 }
 
 /** Creates a directory and its parents, and returns the first one created. Node's recursive mkdir hangs under /proc. */
@@ -89,16 +95,6 @@ function runAndCallBack(action: () => unknown, done: Done): void {
   setImmediate(done, error, result)
 }
 
-function syncDirectory(path: string): void {
-  if (!canSyncDirectory) return
-  const directory = fs.openSync(path, 'r')
-  try {
-    fs.fsyncSync(directory)
-  } finally {
-    fs.closeSync(directory)
-  }
-}
-
 function callAsync(call: FileCall, done: Done): void {
   switch (call.op) {
     case 'makeDirectory':
@@ -122,16 +118,15 @@ function callAsync(call: FileCall, done: Done): void {
       })
       return
     case 'open':
-      fs.open(call.path, flags[call.mode], fileMode, done)
+      fs.open(call.path, flags[call.mode], fileMode, (error, file) => {
+        done(error, error === null ? trackMode(file, call.mode) : undefined)
+      })
       return
     case 'read':
       fs.read(call.file, call.buffer, 0, call.buffer.length, call.position, done)
       return
     case 'write':
-      fs.write(call.file, call.bytes, 0, call.bytes.length, call.position, done)
-      return
-    case 'writeThrough':
-      writeThroughAsync(call, done)
+      writeAsync(call, done)
       return
     case 'truncate':
       fs.ftruncate(call.file, call.size, done)
@@ -149,12 +144,13 @@ function callAsync(call: FileCall, done: Done): void {
       fs.unlink(call.path, done)
       return
     case 'syncDirectory':
-      syncDirectoryAsync(call.path, done)
+      if (canSyncDirectory) fs.fsync(call.file, done)
+      else setImmediate(done, null)
   }
 }
 
-function writeThroughAsync({ file, bytes, position }: FileCall & { op: 'writeThrough' }, done: Done): void {
-  if (useDsync) {
+function writeAsync({ file, bytes, position }: FileCall & { op: 'write' }, done: Done): void {
+  if (!emulatedDsync.has(file)) {
     fs.write(file, bytes, 0, bytes.length, position, done)
     return
   }
@@ -165,24 +161,6 @@ function writeThroughAsync({ file, bytes, position }: FileCall & { op: 'writeThr
     }
     fs.fdatasync(file, (syncError) => {
       done(syncError, count)
-    })
-  })
-}
-
-function syncDirectoryAsync(path: string, done: Done): void {
-  if (!canSyncDirectory) {
-    setImmediate(done, null)
-    return
-  }
-  fs.open(path, 'r', (error, directory) => {
-    if (error !== null) {
-      done(error)
-      return
-    }
-    fs.fsync(directory, (syncError) => {
-      fs.close(directory, (closeError) => {
-        done(syncError ?? closeError)
-      })
     })
   })
 }

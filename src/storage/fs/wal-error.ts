@@ -1,4 +1,4 @@
-import { RaftError, type RaftErrorCode } from '../../core/errors.ts'
+import { describeCause, RaftError, type RaftErrorCode } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 
 /** The codes of a {@link WalError}. */
@@ -34,7 +34,8 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
  * - `ERR_WAL_VERSION`: the format version is not supported.
  * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
  * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
- * - `ERR_WAL_FAILED`: an I/O error occurred. Every later write to the WAL fails with the same error.
+ * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the same error.
+ *   A failed open or snapshot store call may be retried.
  * - `ERR_WAL_CLOSED`: the storage is closed.
  */
 export class WalError extends RaftError {
@@ -71,4 +72,36 @@ function describeLocation({ file, offset, indexes }: WalErrorLocation): string {
 
 export function isDiskFull(error: unknown): boolean {
   return error instanceof WalError && error.code === 'ERR_WAL_FULL'
+}
+
+/** Returns the `code` of an error, such as `ENOENT`. */
+export function errorCode(error: unknown): unknown {
+  return (error as { code?: unknown } | null)?.code
+}
+
+/**
+ * Returns whether a call on a file that the log does not depend on may be tried again: the error comes from the operating
+ * system, rather than from a lost lock, a change with an unknown outcome or a bug.
+ */
+export function isTransient(error: unknown): boolean {
+  return typeof errorCode(error) === 'string' && !(error instanceof RaftError)
+}
+
+/** Maps ENOSPC and EDQUOT to the recoverable `ERR_WAL_FULL`. Use it only for space that the log does not refer to yet. */
+export function mapNoSpace(error: unknown, file: string): unknown {
+  const code = errorCode(error)
+  if (code !== 'ENOSPC' && code !== 'EDQUOT') return error
+  return new WalError('ERR_WAL_FULL', 'The disk is full', { file }, error)
+}
+
+/** Converts the error of an operation that lost no data and may be tried again. `operation` starts the message. */
+export function toWalError(operation: string, error: unknown, file: string): WalError {
+  const mapped = mapNoSpace(error, file)
+  if (mapped instanceof WalError) return mapped
+  const code = errorCode(error)
+  const fix =
+    code === 'EMFILE' || code === 'ENFILE'
+      ? 'Close some files or raise the limit on open files'
+      : 'Check the disk and the directory permissions'
+  return new WalError('ERR_WAL_FAILED', `${operation}: ${describeCause(error)}`, { file }, error, fix)
 }

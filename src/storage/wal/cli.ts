@@ -3,7 +3,7 @@
 
 import { parseArgs } from 'node:util'
 import { describeCause } from '../../core/errors.ts'
-import { runSync } from '../fs/file-system.ts'
+import { runSync } from '../fs/steps.ts'
 import { inspect } from './inspect.ts'
 import { nodeFileSystem } from '../fs/node-fs.ts'
 import { WalError } from '../fs/wal-error.ts'

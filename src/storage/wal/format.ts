@@ -18,7 +18,7 @@
 
 import { crc32 } from 'node:zlib'
 import type { LogIndex, NodeId } from '../../core/types.ts'
-import { type Steps, writeAll, writeFileAtomic } from '../fs/file-system.ts'
+import { type Steps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { WalError } from '../fs/wal-error.ts'
 
@@ -180,7 +180,7 @@ export interface SegmentHeader {
   readonly firstNumber: number
   /** The checksum of the record before the first, or 0 if there is none. */
   readonly prevChecksum: number
-  /** File size in bytes. */
+  /** The initial file size in bytes. The file grows if the next segment cannot be created. */
   readonly size: number
 }
 
@@ -192,7 +192,7 @@ export interface SegmentName {
 }
 
 /** Formats a number for a file name. */
-export const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
+const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
 
 export function segmentFileName({ sequence, firstIndex }: SegmentName): string {
   return `${hex16(sequence)}-${hex16(firstIndex)}.wal`
@@ -237,20 +237,20 @@ export function decodeSegmentHeader(bytes: Uint8Array, file: string): SegmentHea
 }
 
 /** Writes the magic and the version. These and the final checksum must keep their positions in every format version. */
-export function beginHeader(writer: ByteWriter, magic: string): void {
+function beginHeader(writer: ByteWriter, magic: string): void {
   writer.raw(new TextEncoder().encode(magic))
   writer.raw(Uint8Array.of(formatVersion, 0, 0, 0))
 }
 
 /** Writes the checksum into the last four bytes. */
-export function finishHeader(bytes: Uint8Array): Uint8Array {
+function finishHeader(bytes: Uint8Array): Uint8Array {
   const end = bytes.length - 4
   new DataView(bytes.buffer, bytes.byteOffset).setUint32(end, crc32(bytes.subarray(0, end)), true)
   return bytes
 }
 
 /** Verifies a header's magic, checksum and version, then decodes its fields with `read`. */
-export function readHeader<Content>(
+function readHeader<Content>(
   bytes: Uint8Array,
   magic: string,
   file: string,
@@ -272,13 +272,13 @@ export function readHeader<Content>(
   return read(new ByteReader(bytes.subarray(12)))
 }
 
-export function writeIdentity(writer: ByteWriter, { cluster, node, logId }: LogIdentity): void {
+function writeIdentity(writer: ByteWriter, { cluster, node, logId }: LogIdentity): void {
   writer.text(cluster)
   writer.uvarint(node)
   writer.text(logId)
 }
 
-export function readIdentity(reader: ByteReader): LogIdentity {
+function readIdentity(reader: ByteReader): LogIdentity {
   return { cluster: reader.text(), node: reader.uvarint(), logId: reader.text() }
 }
 
@@ -302,8 +302,7 @@ export interface Manifest {
 
 /** Replaces the manifest atomically. */
 export function* writeManifest(directory: string, manifest: Manifest): Steps {
-  const bytes = encodeManifest(manifest)
-  yield* writeFileAtomic(directory, manifestFile, (file) => writeAll(file, bytes, 0))
+  yield* writeFileAtomic(directory, manifestFile, encodeManifest(manifest))
 }
 
 function encodeManifest({ identity, segments }: Manifest): Uint8Array {

@@ -1,37 +1,16 @@
 /** Group commit. Async writes that arrive during a flush share the next record and fsync. Synchronous writes are flushed inline. */
 
-import { describeCause, isRaftError, UsageError } from '../../core/errors.ts'
+import { describeCause, UsageError } from '../../core/errors.ts'
 import type { Compacted, Unavailable } from '../../core/log/log-reader.ts'
 import type { EntryId, LogIndex, Term } from '../../core/types.ts'
-import {
-  type DirectoryLock,
-  type FileSystem,
-  removeIncrementally,
-  runSync,
-  runAsync,
-  type Steps,
-} from '../fs/file-system.ts'
+import type { FileSystem } from '../fs/file-system.ts'
+import { runAsync, runSync, type Steps } from '../fs/steps.ts'
 import type { WriteBatch } from '../storage.ts'
 import type { LogBounds } from '../validate.ts'
-import {
-  SnapshotStager,
-  rollBackSnapshot,
-  type SnapshotBody,
-  snapshotFileName,
-  commitSnapshot,
-  writeSnapshotFile,
-} from './snapshot-file.ts'
 import type { ByteWriter } from '../../codec/bytes.ts'
 import { type SegmentWriter, newRecordBuffer } from './segment-writer.ts'
-import {
-  fileSnapshotOf,
-  type LogState,
-  type Operation,
-  type SnapshotMeta,
-  stateAfter,
-  writeOperation,
-} from './operations.ts'
-import { type LogIdentity, recordHeaderSize } from './format.ts'
+import { type LogState, type Operation, stateAfter, writeOperation } from './operations.ts'
+import { recordHeaderSize } from './format.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
 
 /** Changes that need no fsync stay buffered until the next record, up to this many bytes. */
@@ -45,8 +24,6 @@ const maxReusedCapacity = 2 ** 17
 /** The effect of one write call on `WalStorage`. */
 export interface Change<Result> {
   readonly operations: readonly Operation[]
-  /** Snapshot data that needs its own file. */
-  readonly body: SnapshotBody | null
   /** Used to validate later changes while this one is pending. */
   readonly batch: Pick<WriteBatch, 'entries' | 'snapshot'> | null
   /** Estimated size of the encoded operations in bytes. */
@@ -68,8 +45,6 @@ export interface CommitContext {
   readonly fileSystem: FileSystem
   readonly segments: SegmentWriter
   readonly directory: string
-  readonly identity: LogIdentity
-  readonly lock: DirectoryLock
 }
 
 /** Orders the writes of one log, and preallocates and deletes files in the background. */
@@ -78,14 +53,11 @@ export class GroupCommitter {
   readonly #queue: WriteQueue
   #flushing: Promise<void> | null = null
   #preallocating: Promise<void> | null = null
-  readonly #stager: SnapshotStager
   /** Unreferenced files awaiting deletion. */
   readonly #pendingDelete: string[] = []
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** The durable snapshot, if it has its own file. */
-  #fileSnapshot: SnapshotMeta | null
   /** The latest compaction, which may not be durable yet. */
   #compacted: EntryId
   /** The bounds of the log including pending changes, for validating new ones. */
@@ -97,10 +69,8 @@ export class GroupCommitter {
     storedTerm: (index: LogIndex) => Term | Compacted | Unavailable,
   ) {
     this.#context = context
-    this.#stager = new SnapshotStager(context.fileSystem, context.directory, context.identity)
     const queue = new WriteQueue(state)
     this.#queue = queue
-    this.#fileSnapshot = fileSnapshotOf(state)
     this.#compacted = state.compacted
     this.bounds = {
       get snapshot() {
@@ -126,7 +96,7 @@ export class GroupCommitter {
   /** Like `checkOpen`, but also throws a UsageError while asynchronous writes are in flight. */
   checkIdle(): void {
     this.checkOpen()
-    if (this.#queue.isIdle && this.#stager.isIdle) return
+    if (this.#queue.isIdle) return
     throw new UsageError(
       'ERR_WAL_BUSY',
       'Cannot write synchronously while asynchronous writes are in flight',
@@ -138,20 +108,20 @@ export class GroupCommitter {
   writeSync<Result>(change: Change<Result>): Result {
     const group = this.#queue.groupFor(change.size)
     while (this.#queue.hasQueued) this.#commitSync()
-    group.add(change)
+    group.add(change.operations)
     const shouldFlush = change.mustSync || group.bytes.length > maxUnsyncedBytes
     if (shouldFlush) this.#commitSync()
     const result = change.apply()
     group.markApplied()
     if (shouldFlush) this.#queue.reuse(group)
-    if (shouldFlush) this.#runOrFail(this.#remove(this.#takeObsoleteFiles(group.state)))
+    if (shouldFlush) this.#removeCompactedSync(group.state)
     return result
   }
 
   /** Queues a change and resolves when it has been applied. */
   enqueue<Result>(change: Change<Result>): Promise<Result> {
     const group = this.#queue.groupFor(change.size)
-    group.add(change)
+    group.add(change.operations)
     const mustSync = change.mustSync || group.bytes.length > maxUnsyncedBytes
     if (!mustSync && this.#queue.isIdle) {
       const result = change.apply()
@@ -172,56 +142,29 @@ export class GroupCommitter {
     })
   }
 
-  /**
-   * Stages a large snapshot, then queues its change. Other writes continue during staging, even if it fails on a full disk.
-   * @param check - revalidates the change after staging
-   */
-  async stageAndEnqueue<Result>(
-    change: Change<Result>,
-    body: SnapshotBody,
-    check: () => void,
-  ): Promise<Result> {
-    // Checked only here: a call made before `close` runs to completion.
-    this.checkOpen()
-    const throwIfFailed = (): void => {
-      if (this.#failure !== null) throw this.#failure
-    }
-    const commit = (): Promise<Result> => {
-      throwIfFailed()
-      check()
-      return this.enqueue({ ...change, body: { ...body, isStaged: true } })
-    }
-    try {
-      return await this.#stager.write(body, throwIfFailed, commit)
-    } catch (error) {
-      throw isRaftError(error) ? error : this.#fail(error)
-    }
-  }
-
   /** Adds a compaction that is already applied in memory to the next record. */
   addCompaction(upTo: EntryId): void {
     this.#compacted = upTo
-    this.#queue.current.add({ operations: [{ type: 'compact', upTo }], body: null })
+    this.#queue.current.add([{ type: 'compact', upTo }])
     if (this.#queue.isIdle) this.#queue.current.markApplied()
   }
 
-  /** Flushes pending changes, closes the files and releases the lock. */
+  /** Flushes pending changes and closes the files. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
   }
 
   async #close(): Promise<void> {
-    await this.#stager.drain()
     if (this.#flushing !== null) await this.#flushing
     if (this.#preallocating !== null) await this.#preallocating
     await this.#removing
-    const { fileSystem, segments, lock } = this.#context
+    const { fileSystem, segments } = this.#context
     try {
       if (this.#failure === null && !this.#queue.current.isEmpty) {
         const { state } = this.#queue.current
         this.#commitSync()
-        this.#runOrFail(this.#remove(this.#takeObsoleteFiles(state)))
+        this.#removeCompactedSync(state)
       }
       if (this.#failure === null) this.#runOrFail(segments.close())
     } finally {
@@ -230,7 +173,6 @@ export class GroupCommitter {
       } catch {
         // Files are still open only after a failure, which has already been reported.
       }
-      lock.release()
     }
   }
 
@@ -244,6 +186,12 @@ export class GroupCommitter {
       this.#queue.reset(group)
       throw error
     }
+  }
+
+  #removeCompactedSync(state: LogState): void {
+    const { segments } = this.#context
+    const names = segments.dropCompacted(state)
+    if (names.length > 0) this.#runOrFail(segments.remove(names))
   }
 
   #runOrFail(steps: Steps): void {
@@ -292,7 +240,7 @@ export class GroupCommitter {
   /** Starts deleting obsolete files and preallocating the next segment, as needed. */
   #startBackgroundWork(state: LogState): void {
     const { fileSystem, segments } = this.#context
-    this.#pendingDelete.push(...this.#takeObsoleteFiles(state))
+    this.#pendingDelete.push(...segments.dropCompacted(state))
     if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
     if (this.#preallocating !== null || !segments.shouldPreallocate) return
     this.#preallocating = runAsync(fileSystem, segments.preallocate())
@@ -314,46 +262,21 @@ export class GroupCommitter {
 
   /** Writes a group atomically. */
   *#commit(group: WriteGroup): Steps {
-    const { directory, identity, segments } = this.#context
-    const { body } = group
     // A background task may have failed while this group waited for it.
     if (this.#failure !== null) throw this.#failure
     // Skip empty records. A follower submits an empty batch with every heartbeat response.
     if (group.bytes.length === recordHeaderSize) return
-    if (body?.isStaged === true) yield* commitSnapshot(directory, body.meta)
-    else if (body !== null) yield* writeSnapshotFile(directory, identity, body)
-    try {
-      yield* segments.write(group)
-    } catch (error) {
-      // No record refers to the snapshot file, so free its space.
-      if (isDiskFull(error) && body !== null)
-        yield* body.isStaged
-          ? rollBackSnapshot(directory, body.meta)
-          : this.#remove([snapshotFileName(body.meta)])
-      throw error
-    }
-  }
-
-  /** Returns the files that became obsolete when `state` became durable, and stops tracking them. */
-  #takeObsoleteFiles(state: LogState): readonly string[] {
-    const old = this.#fileSnapshot
-    this.#fileSnapshot = fileSnapshotOf(state)
-    const isReplaced = old !== null && old !== state.snapshot
-    return [...(isReplaced ? [snapshotFileName(old)] : []), ...this.#context.segments.dropCompacted(state)]
+    yield* this.#context.segments.write(group)
   }
 
   async #removePending(): Promise<void> {
     try {
       while (this.#pendingDelete.length > 0)
-        await runAsync(this.#context.fileSystem, this.#remove(this.#pendingDelete.splice(0)))
+        await runAsync(this.#context.fileSystem, this.#context.segments.remove(this.#pendingDelete.splice(0)))
     } catch (error) {
       this.#fail(error)
     }
     this.#removing = null
-  }
-
-  *#remove(files: readonly string[]): Steps {
-    for (const name of files) yield* removeIncrementally(this.#context.directory, name)
   }
 
   /** Rejects the group and all later changes, which depend on it. Fails the log unless the cause is a full disk. */
@@ -476,6 +399,12 @@ function pendingTerm(waiters: readonly Waiter[], index: LogIndex): Term | Compac
   return null
 }
 
+/** A node with a full disk must be able to vote, and to free space by recording a snapshot reference and compacting. */
+function mayUseReserve(operation: Operation): boolean {
+  if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
+  return operation.type === 'hardState' || operation.type === 'compact'
+}
+
 /** Changes that are written as one record and become durable together. */
 export class WriteGroup {
   /** Space for the record header, followed by the encoded operations. */
@@ -483,7 +412,6 @@ export class WriteGroup {
   readonly stateBefore: LogState
   #state: LogState
   #mayUseReserve = true
-  #body: SnapshotBody | null = null
   waiters: Waiter[] = []
   mustSync = false
   /** The prefix of the group that is already visible to reads, and so survives `rollBack`. */
@@ -501,30 +429,21 @@ export class WriteGroup {
     return this.#state
   }
 
-  /** Whether the group contains only hard states and compactions. */
+  /** Whether the group may use the space that is reserved for a full disk. */
   get mayUseReserve(): boolean {
     return this.#mayUseReserve
-  }
-
-  /** Snapshot data that must be in its file before the record is written. */
-  get body(): SnapshotBody | null {
-    return this.#body
   }
 
   get isEmpty(): boolean {
     return this.#state === this.stateBefore
   }
 
-  add({ operations, body }: Pick<Change<unknown>, 'operations' | 'body'>): void {
+  add(operations: readonly Operation[]): void {
     for (const operation of operations) {
       writeOperation(this.bytes, operation)
       this.#state = stateAfter(this.#state, operation)
-      // A compaction takes a few bytes and frees space.
-      if (operation.type !== 'hardState' && operation.type !== 'compact') this.#mayUseReserve = false
+      if (!mayUseReserve(operation)) this.#mayUseReserve = false
     }
-    // Only the group's last snapshot needs a file.
-    const { snapshot } = this.#state
-    this.#body = [body, this.#body].find((candidate) => candidate?.meta === snapshot) ?? null
   }
 
   markApplied(): void {
@@ -536,7 +455,6 @@ export class WriteGroup {
     this.bytes.clear(this.#applied.length)
     this.#state = this.#applied.state
     this.#mayUseReserve = this.#applied.mayUseReserve
-    this.#body = null
     this.waiters = []
     this.mustSync = false
   }

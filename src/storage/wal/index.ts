@@ -7,6 +7,6 @@
 export { type WalOptions, WalStorage } from './wal-storage.ts'
 export { WalError, type WalErrorCode, type WalErrorLocation } from '../fs/wal-error.ts'
 export type { TornTail } from './recovery.ts'
-export type { DirectoryLock, FileCall, FileHandle, FileSystem } from '../fs/file-system.ts'
+export type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from '../fs/file-system.ts'
 export { FileSnapshotStore, type FileSnapshotStoreOptions } from '../file-snapshot-store.ts'
 export { nodeFileSystem } from '../fs/node-fs.ts'

@@ -1,7 +1,7 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
 import { describeCause } from '../../core/errors.ts'
-import { listDirectory, readFile, type Steps } from '../fs/file-system.ts'
+import { listDirectory, readFile, type Steps } from '../fs/steps.ts'
 import {
   decodeManifest,
   decodeSegmentHeader,
@@ -124,14 +124,22 @@ function describeOperation(operation: Operation): string {
       return `entries ${first?.index} to ${last?.index}, terms ${first?.term} to ${last?.term}`
     }
     case 'install':
-      return `installed snapshot at ${operation.meta.index}, ${operation.meta.size} bytes`
+      return `installed snapshot at ${operation.snapshot.index}, ${operation.snapshot.data.length} bytes`
     case 'snapshot':
-      return `local snapshot at ${operation.meta.index}, ${operation.meta.size} bytes`
+      return `local snapshot at ${operation.snapshot.index}, ${operation.snapshot.data.length} bytes`
     case 'confState':
       return `voters ${operation.confState.voters.join(' ')} as of ${operation.index}`
     case 'compact':
       return `compacted to ${operation.upTo.index}`
+    case 'metadata':
+      return describeMetadata(operation.data)
   }
+}
+
+/** The metadata is opaque to the log, so its first bytes are shown in hex. */
+function describeMetadata(data: Uint8Array): string {
+  const hex = Buffer.from(data.subarray(0, 64)).toString('hex')
+  return `metadata of ${data.length} bytes (${hex}${data.length > 64 ? '...' : ''})`
 }
 
 /** Runs recovery as `open` would, and returns whether it succeeds. */
@@ -142,6 +150,7 @@ function* tryRecovery(directory: string, { identity }: Manifest, lines: string[]
     lines.push(
       `entries ${state.compacted.index + 1} to ${state.lastIndex}; ${state.hardState === null ? 'no hard state' : describeOperation({ type: 'hardState', hardState: state.hardState })}; ${state.snapshot === null ? 'no snapshot' : `snapshot at ${state.snapshot.index}`}`,
     )
+    lines.push(state.metadata === null ? 'no metadata' : describeMetadata(state.metadata))
     if (torn !== null)
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,

@@ -22,26 +22,18 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
-/** The log's description of a snapshot. */
-export interface SnapshotMeta extends Omit<Snapshot, 'data'> {
-  readonly size: number
-  /** CRC-32 of the data. */
-  readonly checksum: number
-  /** The data of a small snapshot, or `null` if it has its own file. */
-  readonly inline: Uint8Array | null
-}
-
 export type Operation =
   /** The bounds of the log at the start of a segment. A record made by merging segments has one for each. */
   | { readonly type: 'base'; readonly compacted: EntryId; readonly lastIndex: LogIndex }
   | { readonly type: 'hardState'; readonly hardState: HardState }
   | { readonly type: 'entries'; readonly entries: readonly Entry[] }
   /** A snapshot from the leader, which replaces the entire log. */
-  | { readonly type: 'install'; readonly meta: SnapshotMeta }
+  | { readonly type: 'install'; readonly snapshot: Snapshot }
   /** A local snapshot. */
-  | { readonly type: 'snapshot'; readonly meta: SnapshotMeta }
+  | { readonly type: 'snapshot'; readonly snapshot: Snapshot }
   | ({ readonly type: 'confState' } & StoredConfState)
   | { readonly type: 'compact'; readonly upTo: EntryId }
+  | { readonly type: 'metadata'; readonly data: Uint8Array }
 
 const opcodes = {
   base: 1,
@@ -51,6 +43,7 @@ const opcodes = {
   snapshot: 5,
   confState: 6,
   compact: 7,
+  metadata: 8,
 } as const
 
 /** Returns whether this is the payload of a segment's first record. */
@@ -75,7 +68,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
       return
     case 'install':
     case 'snapshot':
-      writeSnapshotMeta(writer, operation.meta)
+      writeSnapshot(writer, operation.snapshot)
       return
     case 'confState':
       writer.uvarint(operation.index)
@@ -83,6 +76,9 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
       return
     case 'compact':
       writeEntryId(writer, operation.upTo)
+      return
+    case 'metadata':
+      writer.bytes(operation.data)
   }
 }
 
@@ -104,15 +100,17 @@ function readOperation(reader: ByteReader): Operation {
     case opcodes.entries:
       return { type: 'entries', entries: readEntries(reader) }
     case opcodes.install:
-      return { type: 'install', meta: readSnapshotMeta(reader) }
+      return { type: 'install', snapshot: readSnapshot(reader) }
     case opcodes.snapshot:
-      return { type: 'snapshot', meta: readSnapshotMeta(reader) }
+      return { type: 'snapshot', snapshot: readSnapshot(reader) }
     case opcodes.confState: {
       const index = reader.uvarint()
       return { type: 'confState', confState: readConfState(reader), index }
     }
     case opcodes.compact:
       return { type: 'compact', upTo: readEntryId(reader) }
+    case opcodes.metadata:
+      return { type: 'metadata', data: reader.raw(reader.uvarint()) }
     default:
       throw new MalformedError(`unknown operation ${code}`)
   }
@@ -133,22 +131,14 @@ function readEntryId(reader: ByteReader): EntryId {
   return { index, term: reader.uvarint() }
 }
 
-function writeSnapshotMeta(writer: ByteWriter, meta: SnapshotMeta): void {
-  writeEntryId(writer, meta)
-  writeConfState(writer, meta.confState)
-  writer.uvarint(meta.size)
-  writer.uvarint(meta.checksum)
-  writeOptionalBytes(writer, meta.inline)
+function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): void {
+  writeEntryId(writer, snapshot)
+  writeConfState(writer, snapshot.confState)
+  writer.bytes(snapshot.data)
 }
 
-function readSnapshotMeta(reader: ByteReader): SnapshotMeta {
-  return {
-    ...readEntryId(reader),
-    confState: readConfState(reader),
-    size: reader.uvarint(),
-    checksum: reader.uvarint(),
-    inline: readOptionalBytes(reader),
-  }
+function readSnapshot(reader: ByteReader): Snapshot {
+  return { ...readEntryId(reader), confState: readConfState(reader), data: reader.raw(reader.uvarint()) }
 }
 
 function writeConfState(writer: ByteWriter, confState: ConfState): void {
@@ -276,7 +266,7 @@ function readSingle(reader: ByteReader): ConfChangeSingle {
   return { type: reader.enum(changeTypes, 'a known conf change type'), nodeId: reader.uvarint() }
 }
 
-/** Everything in a log except its entries. The first record of each segment repeats it. */
+/** Everything in a log except its entries. */
 export interface LogState {
   readonly hardState: HardState | null
   /** Set by `saveConfState`. */
@@ -284,7 +274,8 @@ export interface LogState {
   /** The last compacted entry. */
   readonly compacted: EntryId
   readonly lastIndex: LogIndex
-  readonly snapshot: SnapshotMeta | null
+  readonly snapshot: Snapshot | null
+  readonly metadata: Uint8Array | null
 }
 
 export const emptyState: LogState = {
@@ -293,6 +284,7 @@ export const emptyState: LogState = {
   compacted: { index: 0, term: 0 },
   lastIndex: 0,
   snapshot: null,
+  metadata: null,
 }
 
 export function stateAfter(state: LogState, operation: Operation): LogState {
@@ -307,35 +299,35 @@ export function stateAfter(state: LogState, operation: Operation): LogState {
     case 'base':
       return { ...state, compacted: operation.compacted, lastIndex: operation.lastIndex }
     case 'install': {
-      const { index, term } = operation.meta
+      const { index, term } = operation.snapshot
       return {
         ...state,
-        snapshot: operation.meta,
+        snapshot: operation.snapshot,
         confState: null,
         compacted: { index, term },
         lastIndex: index,
       }
     }
     case 'snapshot':
-      return { ...state, snapshot: operation.meta }
+      return { ...state, snapshot: operation.snapshot }
     case 'confState':
       return { ...state, confState: { confState: operation.confState, index: operation.index } }
     case 'compact':
       // An installed snapshot may have overtaken this compaction.
       return operation.upTo.index > state.compacted.index ? { ...state, compacted: operation.upTo } : state
+    case 'metadata':
+      return { ...state, metadata: operation.data }
   }
 }
 
-/** Returns the operations that recreate `state`. */
+/**
+ * Returns the operations that start a segment, so that earlier segments can be deleted. They omit the snapshot, which may
+ * be larger than a segment. The segment that holds it is kept instead.
+ */
 export function operationsFor(state: LogState): Operation[] {
   const operations: Operation[] = [{ type: 'base', compacted: state.compacted, lastIndex: state.lastIndex }]
-  if (state.snapshot !== null) operations.push({ type: 'snapshot', meta: state.snapshot })
+  if (state.metadata !== null) operations.push({ type: 'metadata', data: state.metadata })
   if (state.confState !== null) operations.push({ type: 'confState', ...state.confState })
   if (state.hardState !== null) operations.push({ type: 'hardState', hardState: state.hardState })
   return operations
-}
-
-/** Returns the current snapshot if it has its own file. */
-export function fileSnapshotOf({ snapshot }: LogState): SnapshotMeta | null {
-  return snapshot !== null && snapshot.inline === null ? snapshot : null
 }

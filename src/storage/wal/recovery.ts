@@ -3,10 +3,9 @@
  * The only data it drops is a torn final record.
  */
 
-import { randomBytes } from 'node:crypto'
 import { describeCause } from '../../core/errors.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
-import { listDirectory, readFile, type Steps } from '../fs/file-system.ts'
+import { listDirectory, readFile, type Steps } from '../fs/steps.ts'
 import {
   decodeManifest,
   decodeSegmentHeader,
@@ -34,12 +33,12 @@ import {
   readOperations,
   stateAfter,
 } from './operations.ts'
-import { readSnapshotFile, snapshotFileName } from './snapshot-file.ts'
-import { WalError } from '../fs/wal-error.ts'
+import { errorCode, WalError } from '../fs/wal-error.ts'
 
 export interface RecoveryOptions {
   readonly directory: string
-  readonly identity: Omit<LogIdentity, 'logId'>
+  /** The expected cluster and node. The log id is used only if there is no log yet. */
+  readonly identity: LogIdentity
   /** See `WalOptions.tornTail`. */
   readonly tornTail: 'strict' | 'lenient'
   /** Trailing segments with at most this many payload bytes in total are merged into one record. */
@@ -65,7 +64,8 @@ export interface Recovered {
   readonly segments: readonly SegmentInfo[]
   readonly state: LogState
   readonly entries: readonly Entry[]
-  readonly snapshotData: Uint8Array | null
+  /** The number of the record that holds the snapshot, or 0. */
+  readonly snapshotRecord: number
   readonly rewritten: RewrittenRecord | null
   /** Unreferenced files, left by interrupted writes or deletions. */
   readonly leftovers: readonly string[]
@@ -91,7 +91,7 @@ export function* recover(options: RecoveryOptions): Steps<Recovered> {
     recovery.replaySegment(segment, following)
     segment = following
   }
-  return yield* recovery.result(names, manifest)
+  return recovery.result(names, manifest)
 }
 
 interface LoadedSegment {
@@ -109,6 +109,7 @@ class Recovery {
   #next: ChainPosition | null = null
   readonly #rewriter: TailRewriter
   #torn: TornTail | null = null
+  #snapshotRecord = 0
 
   constructor(options: RecoveryOptions) {
     this.#options = options
@@ -140,7 +141,7 @@ class Recovery {
     this.#segments.push({ ...name, firstNumber, baseIndex: this.#replay.baseIndex })
   }
 
-  *result(names: readonly string[], manifest: Manifest): Steps<Recovered> {
+  result(names: readonly string[], manifest: Manifest): Recovered {
     const { directory } = this.#options
     const { state } = this.#replay
     const gap = this.#replay.gap()
@@ -149,14 +150,19 @@ class Recovery {
         file: directory,
         indexes: gap,
       })
+    if (state.snapshot === null && state.compacted.index > 0)
+      throw new WalError('ERR_WAL_CORRUPT', 'The segment that holds the snapshot is missing', {
+        file: directory,
+        indexes: { from: 1, to: state.compacted.index },
+      })
     return {
       identity: manifest.identity,
       segments: this.#segments,
       state,
       entries: this.#replay.entries(),
-      snapshotData: yield* snapshotDataOf(directory, manifest.identity, state),
+      snapshotRecord: this.#snapshotRecord,
       rewritten: this.#rewriter.record(this.#torn !== null),
-      leftovers: findLeftovers(names, this.#segments, state),
+      leftovers: findLeftovers(names, this.#segments),
       torn: this.#torn,
     }
   }
@@ -169,7 +175,9 @@ class Recovery {
       const message = `Record ${record.number} is malformed: ${error.message}`
       throw this.#corrupt(message, file, record.offset, null, error)
     }
-    this.#rewriter.add(record, this.#replay.stateBefore, isFirst)
+    const { state, stateBefore } = this.#replay
+    if (state.snapshot !== stateBefore.snapshot) this.#snapshotRecord = record.number
+    this.#rewriter.add(record, stateBefore, isFirst)
   }
 
   #checkTail(scanner: SegmentScanner, file: string): void {
@@ -200,9 +208,8 @@ class Recovery {
 function* readManifest({ directory, identity }: RecoveryOptions, names: readonly string[]): Steps<Manifest> {
   const file = `${directory}/${manifestFile}`
   if (!names.includes(manifestFile)) {
-    const stray = names.find((name) => /\.(wal|snap)$/.test(name))
-    if (stray === undefined)
-      return { identity: { ...identity, logId: randomBytes(8).toString('hex') }, segments: [] }
+    const stray = names.find((name) => name.endsWith('.wal'))
+    if (stray === undefined) return { identity, segments: [] }
     throw new WalError('ERR_WAL_CORRUPT', `Found ${stray}, but ${manifestFile} is missing`, {
       file,
     })
@@ -243,44 +250,29 @@ function* readSegment(directory: string, manifest: Manifest, name: SegmentName):
       file,
       offset: 0,
     })
-  if (header.size !== bytes.length)
+  if (bytes.length < header.size)
     throw new WalError('ERR_WAL_CORRUPT', `Expected a segment of ${header.size} bytes, got ${bytes.length}`, {
       file,
     })
   return { name, file, bytes, header }
 }
 
-/** Reports any read error as `ERR_WAL_CORRUPT`. */
+/** Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not indicate damage. */
 function* wrapReadError<Result>(file: string, read: () => Steps<Result>): Steps<Result> {
   try {
     return yield* read()
   } catch (error) {
-    if (error instanceof WalError) throw error
-    const isMissing = (error as { code?: unknown }).code === 'ENOENT'
+    const isMissing = errorCode(error) === 'ENOENT'
+    if (!isMissing && errorCode(error) !== 'EIO') throw error
     const message = isMissing ? 'A log file is missing' : `Cannot read a log file: ${describeCause(error)}`
     throw new WalError('ERR_WAL_CORRUPT', message, { file }, error)
   }
 }
 
-function* snapshotDataOf(
-  directory: string,
-  identity: LogIdentity,
-  { snapshot }: LogState,
-): Steps<Uint8Array | null> {
-  if (snapshot === null) return null
-  return snapshot.inline ?? (yield* readSnapshotFile(directory, identity, snapshot))
-}
-
 /** Returns the unreferenced files, ignoring names that the WAL never creates. */
-function findLeftovers(
-  names: readonly string[],
-  segments: readonly SegmentName[],
-  { snapshot }: LogState,
-): readonly string[] {
+function findLeftovers(names: readonly string[], segments: readonly SegmentName[]): readonly string[] {
   const known = new Set(segments.map(segmentFileName))
-  if (snapshot !== null && snapshot.inline === null) known.add(snapshotFileName(snapshot))
-  const walFilePattern =
-    /^[0-9a-f]{16}-[0-9a-f]{16}\.(wal|snap)(\.tmp)?$|^(MANIFEST|next|segment|snapshot)\.tmp$/
+  const walFilePattern = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$|^(MANIFEST|next|segment)\.tmp$/
   return names.filter((name) => walFilePattern.test(name) && !known.has(name))
 }
 
@@ -337,7 +329,7 @@ export interface ChainPosition {
  * - `torn`: a final record with an unwritten sector.
  * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or durable data
  *   was corrupted.
- * - `corrupt`: a misplaced record, or a damaged one that later data proves was durable.
+ * - `corrupt`: a truncated file, a misplaced record, or a damaged one that later data proves was durable.
  */
 export type TailState = 'clean' | 'torn' | 'ambiguous' | 'corrupt'
 
@@ -374,12 +366,14 @@ export class SegmentScanner {
 
   /** Classifies the rest of the segment after `read` has returned `null`. */
   classifyTail(): TailState {
+    // The writer always leaves room for another header, so the file was truncated.
+    if (this.offset + recordHeaderSize > this.#bytes.length) return 'corrupt'
     const end = this.#endOfContent()
     if (end <= this.offset) return 'clean'
     if (this.#hasLaterRecord(end)) return 'corrupt'
     const header = readRecordHeader(this.#view, this.offset, this.#seed)
     if (header === null) {
-      const recordEnd = Math.min(Math.max(end, this.offset + recordHeaderSize), this.#bytes.length)
+      const recordEnd = Math.max(end, this.offset + recordHeaderSize)
       return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'
     }
     // A valid header that breaks the chain cannot result from a torn write.
@@ -468,7 +462,7 @@ class Replay {
     if (operation.type === 'entries') this.#replaceTail(operation.entries)
     if (operation.type !== 'install') return
     this.#entries = []
-    this.#firstIndex = operation.meta.index + 1
+    this.#firstIndex = operation.snapshot.index + 1
   }
 
   #checkBase({ compacted, lastIndex: last }: Operation & { readonly type: 'base' }): void {

@@ -1,18 +1,24 @@
 /**
  * Appends records and rotates segments. Recovery relies on two rules to distinguish a torn write from corruption:
  * a record is written only after the previous one is durable, and segments are zero-filled before use and never overwritten.
+ *
+ * A failure is fatal only if it concerns the active segment or leaves the manifest in an unknown state. Any other is
+ * reported as a warning, and the operation is tried again later.
  */
 
 import { ByteWriter } from '../../codec/bytes.ts'
+import type { FileHandle } from '../fs/file-system.ts'
 import {
+  bytesPerSync,
   discardFile,
-  mapNoSpace,
-  createFile,
-  type FileHandle,
   fillWithZeros,
+  ignoreFailure,
+  openFile,
+  removeIncrementally,
   type Steps,
+  syncDirectory,
   writeAll,
-} from '../fs/file-system.ts'
+} from '../fs/steps.ts'
 import { beginsWithBase, type LogState, operationsFor, writeOperation } from './operations.ts'
 import {
   encodeSegmentHeader,
@@ -26,30 +32,34 @@ import {
   writeManifest,
 } from './format.ts'
 import type { SegmentInfo, Recovered } from './recovery.ts'
-import { isDiskFull } from '../fs/wal-error.ts'
+import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
 export interface SegmentLayout {
   readonly directory: string
-  /** The maximum segment size, exceeded only for a single larger record. */
+  /** The maximum segment size, exceeded only for a single larger record or while rotation fails. */
   readonly segmentSize: number
   /** The size of the segment created at open. */
   readonly firstSegmentSize: number
 }
 
+/** Recovery reads a segment in one call, which Node limits to less than 2 GiB. */
+const maxGrownSize = 2 ** 31 - 4096
+
 export interface PendingRecord {
   /** Space for the record header, followed by the payload. */
   readonly bytes: ByteWriter
   readonly stateBefore: LogState
+  readonly state: LogState
   /** Whether the record may use the reserved space at the end of the segment. */
   readonly mayUseReserve: boolean
 }
 
 interface ActiveSegment {
   readonly file: FileHandle
-  readonly size: number
   readonly seed: number
+  size: number
   offset: number
-  /** Preallocation is tried once per segment. Retrying on a nearly full disk would keep taking the remaining space. */
+  /** Preallocation is tried once per segment, and again if it grows. Retrying on a nearly full disk would keep taking the remaining space. */
   preallocationStarted: boolean
 }
 
@@ -68,21 +78,28 @@ export class SegmentWriter {
   #preallocated: PreallocatedSegment | null = null
   #lastNumber: number
   #lastChecksum: number
+  /** The number of the record that holds the snapshot. Its segment must be kept. */
+  #snapshotRecord: number
+  /** Files that could not be deleted. They are tried again with the next deletion or rotation. */
+  readonly #undeleted: string[] = []
+  readonly #onWarning: (warning: WalError) => void
 
-  constructor(layout: SegmentLayout, recovered: Recovered) {
+  constructor(layout: SegmentLayout, recovered: Recovered, onWarning: (warning: WalError) => void) {
+    this.#onWarning = onWarning
     this.#layout = layout
     this.#identity = recovered.identity
     this.#segments = recovered.segments
     // The rewritten record takes the chain position of the original.
     this.#lastNumber = (recovered.rewritten?.number ?? 1) - 1
     this.#lastChecksum = recovered.rewritten?.prevChecksum ?? 0
+    this.#snapshotRecord = Math.min(recovered.snapshotRecord, this.#lastNumber + 1)
   }
 
   /** Starts a segment with the rewritten record, and deletes unreferenced files. */
   *begin({ rewritten, state, leftovers }: Recovered): Steps {
     const { directory, firstSegmentSize } = this.#layout
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
-    yield* removeAll(directory, unfinished)
+    for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
     if (this.#segments.length === 0) yield* this.#writeManifest([])
     const stateBefore = rewritten?.stateBefore ?? state
     // Segments whose records are all rewritten are replaced by the new one.
@@ -101,45 +118,81 @@ export class SegmentWriter {
     try {
       yield* begin()
     } catch (error) {
-      if (!isDiskFull(error) || dropped.length === 0) throw error
+      if (!isDiskFull(mapNoSpace(error, directory)) || dropped.length === 0) throw error
       // On a full disk, deleting them first is the only way to open the log.
-      yield* removeAll(directory, dropped.splice(0))
+      yield* this.remove(dropped.splice(0))
       yield* begin()
     }
-    const current = segmentFileName(this.#segments.at(-1) as SegmentInfo)
-    yield* removeAll(
-      directory,
-      [...dropped, ...obsolete.map(segmentFileName)].filter((name) => name !== current),
-    )
+    yield* this.remove([...dropped, ...obsolete.map(segmentFileName)])
   }
 
-  /** Returns whether the record requires a new segment. */
-  needsSegment({ bytes, mayUseReserve }: PendingRecord): boolean {
-    const active = this.#activeSegment()
-    const reserve = mayUseReserve ? 0 : reservedBytes(active.size)
-    return active.offset + recordSize(bytes.length - recordHeaderSize) > active.size - reserve
+  /** Returns whether the record does not fit in the active segment. */
+  needsSegment(pending: PendingRecord): boolean {
+    const { size } = this.#activeSegment()
+    // Room for one more header always remains, so that recovery can detect the truncation of a segment that has grown.
+    return this.#endOf(pending) > size - (pending.mayUseReserve ? recordHeaderSize : reservedBytes(size))
   }
 
   /**
    * Writes a record and makes it durable.
-   * @throws WalError `ERR_WAL_FULL` if a new segment cannot be allocated; nothing is written
+   * @throws WalError `ERR_WAL_FULL` if there is no space for it; nothing is written
    */
   *write(pending: PendingRecord): Steps {
-    if (this.needsSegment(pending)) {
-      const bytes = newRecordBuffer()
-      writeState(bytes, pending.stateBefore)
-      bytes.raw(pending.bytes.view(recordHeaderSize))
-      const old = this.#activeSegment()
-      yield* this.#createSegment(bytes, pending.stateBefore, this.#segments, this.#nextSize())
-      yield { op: 'close', file: old.file }
-      return
-    }
+    const isWritten = this.needsSegment(pending) && (yield* this.#rotateOrGrow(pending))
+    if (!isWritten) yield* this.#append(pending.bytes)
+    if (pending.state.snapshot !== pending.stateBefore.snapshot) this.#snapshotRecord = this.#lastNumber
+  }
+
+  *#append(bytes: ByteWriter): Steps {
     const active = this.#activeSegment()
-    const { record, checksum } = this.#finishRecord(pending.bytes, active.offset, active.seed)
-    yield* writeAll(active.file, record, active.offset, 'writeThrough')
+    const { record, checksum } = this.#finishRecord(bytes, active.offset, active.seed)
+    yield* writeAll(active.file, record, active.offset)
     active.offset += record.length
     this.#lastChecksum = checksum
     this.#lastNumber++
+  }
+
+  /** Writes the record to a new segment and returns true, or else makes room for it in the active segment. */
+  *#rotateOrGrow(pending: PendingRecord): Steps<boolean> {
+    yield* this.remove([])
+    const old = this.#activeSegment()
+    const bytes = newRecordBuffer()
+    writeState(bytes, pending.stateBefore)
+    bytes.raw(pending.bytes.view(recordHeaderSize))
+    try {
+      yield* this.#createSegment(bytes, pending.stateBefore, this.#segments, this.#nextSize())
+    } catch (error) {
+      // A quarter of a segment is written before the next attempt.
+      const size = alignToPage(
+        this.#endOf(pending) + reservedBytes(this.#endOf(pending) * 2) + this.#nextSize() / 4,
+      )
+      if (!isTransient(error) || size > maxGrownSize) throw error
+      yield* this.#grow(size, pending)
+      this.#warn('Cannot create a segment, so the current one grows', error)
+      return false
+    }
+    yield* ignoreFailure({ op: 'close', file: old.file })
+    return true
+  }
+
+  /** Extends the active segment with zeros, up to `size` bytes if the disk has the space. This needs no new descriptor. */
+  *#grow(size: number, pending: PendingRecord): Steps {
+    const active = this.#activeSegment()
+    try {
+      while (active.size < size) {
+        const end = Math.min(size, active.size + Math.min(bytesPerSync, alignToPage(active.size / 16)))
+        yield* fillWithZeros(active.file, active.size, end)
+        active.size = end
+      }
+      active.preallocationStarted = false
+    } catch (error) {
+      const mapped = mapNoSpace(error, this.#layout.directory)
+      if (!isDiskFull(mapped) || this.needsSegment(pending)) throw mapped
+    }
+  }
+
+  #endOf({ bytes }: PendingRecord): number {
+    return this.#activeSegment().offset + recordSize(bytes.length - recordHeaderSize)
   }
 
   get shouldPreallocate(): boolean {
@@ -147,22 +200,45 @@ export class SegmentWriter {
     return this.#preallocated === null && !active.preallocationStarted && active.offset > active.size / 2
   }
 
-  /** Preallocates the next segment. A lack of space or descriptors is ignored until the segment is needed. */
+  /** Preallocates the next segment. After a transient failure, it is allocated when it is needed. */
   *preallocate(): Steps {
     this.#activeSegment().preallocationStarted = true
     try {
       this.#preallocated = yield* this.#allocate('next.tmp', this.#nextSize())
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException
-      if (!isDiskFull(error) && code !== 'EMFILE' && code !== 'ENFILE') throw error
+      if (!isTransient(error)) throw error
+      this.#warn('Cannot preallocate a segment', error)
     }
   }
 
+  /** Deletes unreferenced segments, including those that could not be deleted earlier. */
+  *remove(names: readonly string[]): Steps {
+    for (const name of [...this.#undeleted.splice(0), ...names]) {
+      // A new segment may have replaced a leftover of the same name.
+      if (this.#segments.some((segment) => segmentFileName(segment) === name)) continue
+      try {
+        yield* removeIncrementally(this.#layout.directory, name)
+      } catch (error) {
+        if (!isTransient(error)) throw error
+        this.#undeleted.push(name)
+        this.#warn(`Cannot delete the segment ${name}`, error)
+      }
+    }
+  }
+
+  #warn(operation: string, error: unknown): void {
+    this.#onWarning(toWalError(operation, error, this.#layout.directory))
+  }
+
   /** Stops tracking fully compacted segments and returns their file names. */
-  dropCompacted({ compacted }: LogState): readonly string[] {
+  dropCompacted({ compacted, snapshot }: LogState): readonly string[] {
+    // A segment's records and live entries end where the next segment starts.
+    const isObsolete = (next: SegmentInfo | undefined): boolean =>
+      next !== undefined &&
+      next.baseIndex <= compacted.index &&
+      (snapshot === null || next.firstNumber <= this.#snapshotRecord)
     let count = 0
-    // A segment's live entries end at the next segment's base index.
-    while ((this.#segments[count + 1]?.baseIndex ?? Infinity) <= compacted.index) count++
+    while (isObsolete(this.#segments[count + 1])) count++
     const dropped = this.#segments.slice(0, count)
     // The manifest is not rewritten until the next rotation, because the disk may be full.
     this.#segments = this.#segments.slice(count)
@@ -204,7 +280,7 @@ export class SegmentWriter {
   ): Steps {
     const { directory } = this.#layout
     const needed = segmentHeaderSize + recordSize(bytes.length - recordHeaderSize)
-    const minSize = (needed + reservedBytes(targetSize) + 4095) & ~4095
+    const minSize = alignToPage(needed + reservedBytes(targetSize))
     const segment = yield* this.#takeOrAllocate(minSize, Math.max(targetSize, minSize))
     const name = {
       sequence: (this.#segments.at(-1)?.sequence ?? 0) + 1,
@@ -229,12 +305,13 @@ export class SegmentWriter {
     const path = `${directory}/${segmentFileName(name)}`
     try {
       yield { op: 'rename', from: segment.path, to: path }
-      yield { op: 'syncDirectory', path: directory }
+      yield* syncDirectory(directory)
       yield* this.#writeManifest([...kept, { ...name, firstNumber, baseIndex: stateBefore.lastIndex }])
     } catch (error) {
-      // On a full disk the manifest is known to be unchanged, so the segment can be deleted.
-      if (isDiskFull(error)) yield* discardFile(file, path)
-      else yield* closeQuietly(file)
+      yield* ignoreFailure({ op: 'close', file })
+      // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be deleted.
+      if (isTransient(error))
+        for (const leftover of [segment.path, path]) yield* ignoreFailure({ op: 'remove', path: leftover })
       throw error
     }
     const offset = segmentHeaderSize + record.length
@@ -243,17 +320,10 @@ export class SegmentWriter {
     this.#lastNumber++
   }
 
-  /** Reopens the file for write-through. */
+  /** Reopens the file so that each write is durable when it completes. */
   *#reopen(segment: PreallocatedSegment): Steps<FileHandle> {
-    const file = yield* discardOnError(segment, function* () {
-      return (yield { op: 'open', path: segment.path, mode: 'dsync' }) as FileHandle
-    })
-    try {
-      yield { op: 'close', file: segment.file }
-    } catch (error) {
-      yield* closeQuietly(file)
-      throw error
-    }
+    const file = yield* discardOnError(segment, () => openFile(segment.path, 'dsync'))
+    yield* ignoreFailure({ op: 'close', file: segment.file })
     return file
   }
 
@@ -269,9 +339,9 @@ export class SegmentWriter {
 
   *#allocate(name: string, size: number): Steps<PreallocatedSegment> {
     const path = `${this.#layout.directory}/${name}`
-    const file = yield* createFile(path)
+    const file = yield* openFile(path, 'create')
     const segment = { file, path, size }
-    yield* discardOnError(segment, () => fillWithZeros(file, size))
+    yield* discardOnError(segment, () => fillWithZeros(file, 0, size))
     return segment
   }
 
@@ -281,8 +351,8 @@ export class SegmentWriter {
   }
 }
 
-function* removeAll(directory: string, names: readonly string[]): Steps {
-  for (const name of names) yield { op: 'remove', path: `${directory}/${name}` }
+function alignToPage(size: number): number {
+  return Math.ceil(size / 4096) * 4096
 }
 
 /** Returns a buffer with space reserved for the record header. */
@@ -296,17 +366,9 @@ function writeState(bytes: ByteWriter, state: LogState): void {
   for (const operation of operationsFor(state)) writeOperation(bytes, operation)
 }
 
-/** Returns the space kept for hard states and compactions at the end of a segment, so that a node with a full disk can vote. */
+/** Returns the space kept at the end of a segment, so that a node with a full disk can vote and compact. */
 function reservedBytes(size: number): number {
   return Math.min(64 * 1024, size / 8)
-}
-
-function* closeQuietly(file: FileHandle): Steps {
-  try {
-    yield { op: 'close', file }
-  } catch {
-    // The caller is already handling an earlier error.
-  }
 }
 
 /** Runs `steps`, and deletes the file if they fail. */
@@ -318,6 +380,6 @@ function* discardOnError<Result>(
     return yield* steps()
   } catch (error) {
     yield* discardFile(file, path)
-    throw mapNoSpace(error, path)
+    throw error
   }
 }

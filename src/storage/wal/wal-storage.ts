@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { canonicalConfState } from '../../core/conf-state.ts'
-import { describeCause, OptionsError, UsageError } from '../../core/errors.ts'
+import { OptionsError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
 import type {
   ByteCount,
@@ -12,32 +13,26 @@ import type {
   Snapshot,
   Term,
 } from '../../core/types.ts'
-import { isNodeId } from '../../core/validate.ts'
-import {
-  mapNoSpace,
-  type DirectoryLock,
-  type FileSystem,
-  withLockCheck,
-  makeDirectory,
-  runSync,
-  runAsync,
-  type Steps,
-} from '../fs/file-system.ts'
+import { assertMethods, isNodeId, withDefaults } from '../../core/validate.ts'
+import { defaultChunkSize, FileSnapshotStore } from '../file-snapshot-store.ts'
+import type { DirectoryLock, FileSystem } from '../fs/file-system.ts'
+import { randomHex, secureRandom } from '../fs/random-id.ts'
+import { makeDirectory, runAsync, runSync, type Steps, withLockCheck } from '../fs/steps.ts'
 import { MemStorage } from '../mem-storage.ts'
+import type { SnapshotStore } from '../snapshot-store.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../storage.ts'
-import { checkBatch, checkConfState, checkLocalSnapshot } from '../validate.ts'
+import { checkAtMost, checkBatch, checkConfState, checkLocalSnapshot, checkMetadata } from '../validate.ts'
 import { SegmentWriter } from './segment-writer.ts'
 import { nodeFileSystem } from '../fs/node-fs.ts'
 import type { Operation } from './operations.ts'
 import { maxPayloadSize } from './format.ts'
 import { recover, type Recovered, type TornTail } from './recovery.ts'
-import { snapshotMeta } from './snapshot-file.ts'
-import { WalError } from '../fs/wal-error.ts'
+import { toWalError, type WalError } from '../fs/wal-error.ts'
 import { type Change, GroupCommitter } from './group-commit.ts'
 
 /** Options of {@link WalStorage.open}. */
 export interface WalOptions {
-  /** A directory used only by this log. It is created if missing. */
+  /** A directory used only by this log and its snapshot store. It is created if missing. */
   readonly directory: string
   /** The cluster name, 1 to 200 bytes of UTF-8. Must match an existing log. */
   readonly cluster: string
@@ -57,36 +52,40 @@ export interface WalOptions {
    */
   readonly tornTail?: 'strict' | 'lenient' | undefined
   /**
-   * Replaces the file system, for tests.
+   * Called when a segment cannot be preallocated, created or deleted. The log keeps working and tries again later.
+   * It must not throw.
+   * @defaultValue `process.emitWarning`
+   */
+  readonly onWarning?: ((warning: WalError) => void) | undefined
+  /**
+   * Replaces the file system, for example with the `SimulatedFileSystem` of `quorate/sim`.
    * @defaultValue {@link nodeFileSystem}
    */
   readonly fileSystem?: FileSystem | undefined
+  /**
+   * Returns a number in `[0, 1)`, for the log id and the names of snapshot files. With this option and `fileSystem`,
+   * the storage is deterministic.
+   * @defaultValue a cryptographically secure generator
+   */
+  readonly random?: Random | undefined
 }
 
 type ResolvedWalOptions = { readonly [Name in keyof WalOptions]-?: NonNullable<WalOptions[Name]> }
 
-const optionNames: readonly string[] = [
-  'directory',
-  'cluster',
-  'node',
-  'segmentSize',
-  'tornTail',
-  'fileSystem',
-]
-
 function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
-  if (typeof (value as unknown) !== 'object' || (value as unknown) === null)
-    throw new OptionsError('options', 'an object', value, 'Pass at least directory, cluster and node')
-  const unknown = Object.keys(value).find((name) => !optionNames.includes(name))
-  if (unknown !== undefined)
-    throw new OptionsError(
-      unknown,
-      `one of ${optionNames.join(', ')}`,
-      unknown,
-      'Correct the name or remove the option',
-    )
-  const { directory, cluster, node } = value
-  const { segmentSize = 64 * 2 ** 20, tornTail = 'strict', fileSystem = nodeFileSystem } = value
+  const options = withDefaults(value, () => ({
+    directory: undefined,
+    cluster: undefined,
+    node: undefined,
+    segmentSize: 64 * 2 ** 20,
+    tornTail: 'strict' as const,
+    onWarning: (warning: WalError) => {
+      process.emitWarning(warning)
+    },
+    fileSystem: nodeFileSystem,
+    random: secureRandom,
+  }))
+  const { directory, cluster, node, segmentSize, tornTail, fileSystem } = options
   checkString('directory', directory, 'a path', 4096)
   checkString('cluster', cluster, 'a string of 1 to 200 bytes', 200)
   if (!isNodeId(node)) throw new OptionsError('node', 'a safe integer >= 1', node)
@@ -94,10 +93,9 @@ function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
     throw new OptionsError('segmentSize', 'an integer from 4096 to 2^30', segmentSize)
   if (!['strict', 'lenient'].includes(tornTail))
     throw new OptionsError('tornTail', '"strict" or "lenient"', tornTail)
-  if (typeof (fileSystem as Partial<FileSystem>).callSync !== 'function')
-    throw new OptionsError('fileSystem', 'a FileSystem', fileSystem)
+  assertMethods('fileSystem', fileSystem, ['call', 'callSync', 'lock'])
   // Resolve now, in case the working directory changes.
-  return { directory: resolve(directory), cluster, node, segmentSize, tornTail, fileSystem }
+  return { ...options, directory: resolve(directory) }
 }
 
 function checkString(name: string, value: unknown, expected: string, maxBytes: number): void {
@@ -110,8 +108,11 @@ function checkString(name: string, value: unknown, expected: string, maxBytes: n
  * A write-ahead log on disk (docs/reference/storage-format.md). Reads are served from a copy in memory. It supports both
  * synchronous and asynchronous writes, but not at the same time.
  *
- * After an I/O error the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
- * `ERR_WAL_FULL` is recoverable: the call had no effect.
+ * After a failed write the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
+ * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect writes.
+ *
+ * `Snapshot.data` is stored in the log and limited to 64 MiB. Save larger snapshots to {@link WalStorage.snapshotStore}
+ * and pass the reference as the data, as `RaftNode` does.
  *
  * @example
  * ```ts
@@ -123,10 +124,18 @@ function checkString(name: string, value: unknown, expected: string, maxBytes: n
 export class WalStorage implements Storage, AsyncStorage {
   readonly #memory: MemStorage
   readonly #writer: GroupCommitter
+  readonly #snapshots: FileSnapshotStore
+  readonly #lock: DirectoryLock
+  #closing: Promise<void> | null = null
+  /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
+  readonly snapshotStore: SnapshotStore
   /** The incomplete final record that was dropped at open, or `null`. */
   readonly torn: TornTail | null
 
-  private constructor({ memory, writer, torn }: OpenLog) {
+  private constructor({ memory, writer, snapshots, lock, torn }: OpenLog) {
+    this.#snapshots = snapshots
+    this.snapshotStore = snapshots
+    this.#lock = lock
     this.#memory = memory
     this.#writer = writer
     this.torn = torn
@@ -146,6 +155,10 @@ export class WalStorage implements Storage, AsyncStorage {
   static openSync(options: WalOptions): WalStorage {
     const resolved = resolveWalOptions(options)
     return new WalStorage(runSync(resolved.fileSystem, openLog(resolved)))
+  }
+
+  metadata(): Uint8Array | null {
+    return this.#memory.metadata()
   }
 
   hardState(): HardState | null {
@@ -195,8 +208,8 @@ export class WalStorage implements Storage, AsyncStorage {
   }
 
   /**
-   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, or asynchronous
-   * writes are in flight
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, `data` exceeds
+   * 64 MiB, or asynchronous writes are in flight
    * @throws WalError if the write fails
    */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
@@ -207,11 +220,7 @@ export class WalStorage implements Storage, AsyncStorage {
   /** See {@link AsyncStorage.writeSnapshot}. */
   async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
     this.#writer.checkOpen()
-    const change = this.#snapshotChange(index, confState, data)
-    if (change.body === null) return this.#writer.enqueue(change)
-    return this.#writer.stageAndEnqueue(change, change.body, () => {
-      checkLocalSnapshot(this.#writer.bounds, index, confState, data)
-    })
+    return this.#writer.enqueue(this.#snapshotChange(index, confState, data))
   }
 
   /**
@@ -230,6 +239,21 @@ export class WalStorage implements Storage, AsyncStorage {
   }
 
   /**
+   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB, or asynchronous writes are in flight
+   * @throws WalError if the write fails
+   */
+  saveMetadata(data: Uint8Array): void {
+    this.#writer.checkIdle()
+    this.#writer.writeSync(this.#metadataChange(data))
+  }
+
+  /** See {@link AsyncStorage.writeMetadata}. */
+  async writeMetadata(data: Uint8Array): Promise<void> {
+    this.#writer.checkOpen()
+    await this.#writer.enqueue(this.#metadataChange(data))
+  }
+
+  /**
    * Discards the entries up to and including `index`. The compaction is persisted, and segments are deleted, with the
    * next write. A crash before then restores the entries.
    * @throws UsageError if `index` is already compacted or not covered by a durable snapshot
@@ -242,11 +266,22 @@ export class WalStorage implements Storage, AsyncStorage {
   }
 
   /**
-   * Flushes pending writes and releases the directory lock. Reads keep working.
+   * Flushes pending writes, closes the snapshot store and releases the directory lock. Reads of the log keep working.
    * Rejects with a WalError if the flush fails. After an earlier failure it only releases resources.
    */
   close(): Promise<void> {
-    return this.#writer.close()
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    const snapshotsClosed = this.#snapshots.close()
+    try {
+      await this.#writer.close()
+    } finally {
+      await snapshotsClosed
+      this.#lock.release()
+    }
   }
 
   #batchChange(input: WriteBatch): Change<void> {
@@ -257,18 +292,13 @@ export class WalStorage implements Storage, AsyncStorage {
     const size = checkedSize(entries)
     if (snapshot !== null) checkSnapshotSize(snapshot.data)
     const operations: Operation[] = []
-    const meta = snapshot === null ? null : snapshotMeta(canonicalSnapshot(snapshot), snapshot.data)
-    if (meta !== null) operations.push({ type: 'install', meta })
+    if (snapshot !== null) operations.push({ type: 'install', snapshot: canonicalSnapshot(snapshot) })
     if (entries.length > 0) operations.push({ type: 'entries', entries })
     if (hardState !== null) operations.push({ type: 'hardState', hardState })
     return {
       operations,
-      body:
-        meta === null || meta.inline !== null
-          ? null
-          : { meta, data: (snapshot as Snapshot).data, isStaged: false },
       batch,
-      size: size + stateSize,
+      size: size + (snapshot?.data.length ?? 0) + stateSize,
       mustSync,
       apply: () => {
         this.#memory.append(batch)
@@ -279,14 +309,28 @@ export class WalStorage implements Storage, AsyncStorage {
   #snapshotChange(index: LogIndex, confState: ConfState, data: Uint8Array): Change<Snapshot> {
     const term = checkLocalSnapshot(this.#writer.bounds, index, confState, data)
     checkSnapshotSize(data)
-    const meta = snapshotMeta({ index, term, confState: canonicalConfState(confState) }, data)
+    const snapshot = canonicalSnapshot({ index, term, confState, data })
     return {
-      operations: [{ type: 'snapshot', meta }],
-      body: meta.inline === null ? { meta, data, isStaged: false } : null,
+      operations: [{ type: 'snapshot', snapshot }],
+      batch: null,
+      size: data.length + stateSize,
+      mustSync: true,
+      apply: () => this.#memory.createSnapshot(index, snapshot.confState, data),
+    }
+  }
+
+  #metadataChange(input: Uint8Array): Change<void> {
+    checkMetadata(input)
+    // Every new segment repeats the metadata, long after the caller may have reused its buffer.
+    const data = new Uint8Array(input)
+    return {
+      operations: [{ type: 'metadata', data }],
       batch: null,
       size: stateSize,
       mustSync: true,
-      apply: () => this.#memory.createSnapshot(index, meta.confState, data),
+      apply: () => {
+        this.#memory.saveMetadata(data)
+      },
     }
   }
 
@@ -295,7 +339,6 @@ export class WalStorage implements Storage, AsyncStorage {
     const canonical = canonicalConfState(confState)
     return {
       operations: [{ type: 'confState', confState: canonical, index }],
-      body: null,
       batch: null,
       size: stateSize,
       mustSync: true,
@@ -310,36 +353,29 @@ function canonicalSnapshot(snapshot: Snapshot): Snapshot {
   return { ...snapshot, confState: canonicalConfState(snapshot.confState) }
 }
 
-/** A size allowance for everything but entries: hard state, configuration and an inline snapshot. */
+/** A size allowance for the hard state, a configuration or the metadata. */
 const stateSize = 64 * 1024
 
 function checkedSize(entries: readonly Entry[]): number {
   let size = 0
   for (const entry of entries) if (entry.type === 'EntryNormal') size += 16 + (entry.data?.length ?? 0)
-  checkAtMost('batch', size, maxPayloadSize, 'Append fewer entries per batch')
+  checkAtMost('a batch', size, maxPayloadSize, 'Append fewer entries per batch')
   return size
 }
 
-/** Node cannot read a file of 2 GiB or more in one call, so a larger snapshot would make the log unreadable. */
-const maxSnapshotSize = 2 ** 31 - 1024
+/** Other writes wait while a snapshot's record is written, so its size is limited. */
+const maxSnapshotSize = 64 * 2 ** 20
 
 function checkSnapshotSize({ length }: Uint8Array): void {
-  checkAtMost('snapshot', length, maxSnapshotSize, 'Use a `FileSnapshotStore` for large snapshots')
-}
-
-function checkAtMost(name: string, bytes: number, maxBytes: number, fix: string): void {
-  if (bytes <= maxBytes) return
-  throw new UsageError(
-    'ERR_INVALID_ARGUMENT',
-    `Expected a ${name} of at most ${maxBytes} bytes, got ${bytes}`,
-    fix,
-    bytes,
-  )
+  const fix = 'Save the data to `storage.snapshotStore` and pass its reference instead'
+  checkAtMost('snapshot data', length, maxSnapshotSize, fix)
 }
 
 interface OpenLog {
   readonly memory: MemStorage
   readonly writer: GroupCommitter
+  readonly snapshots: FileSnapshotStore
+  readonly lock: DirectoryLock
   readonly torn: TornTail | null
 }
 
@@ -348,49 +384,43 @@ const firstSegmentSize = 2 ** 20
 
 /** Locks the directory, recovers the log and starts a new segment. */
 function* openLog(options: ResolvedWalOptions): Steps<OpenLog> {
-  const { directory, cluster, node, tornTail, segmentSize, fileSystem } = options
+  const { directory, cluster, node, tornTail, segmentSize, random, onWarning } = options
   let lock: DirectoryLock | undefined
   try {
     yield* makeDirectory(directory)
-    lock = fileSystem.lock(directory)
+    lock = options.fileSystem.lock(directory)
+    const fileSystem = withLockCheck(options.fileSystem, directory, lock)
     const layout = { directory, segmentSize, firstSegmentSize: Math.min(segmentSize, firstSegmentSize) }
     const maxMergeBytes = layout.firstSegmentSize / 4
-    const recovered = yield* recover({ directory, identity: { cluster, node }, tornTail, maxMergeBytes })
+    const identity = { cluster, node, logId: randomHex(random, 8) }
+    const recovered = yield* recover({ directory, identity, tornTail, maxMergeBytes })
     const memory = toMemStorage(recovered)
-    const segments = new SegmentWriter(layout, recovered)
+    const snapshotDirectory = `${directory}/snapshots`
+    yield* makeDirectory(snapshotDirectory)
+    const snapshots = yield* FileSnapshotStore.load(
+      { directory: snapshotDirectory, chunkSize: defaultChunkSize, fileSystem, random },
+      null,
+    )
+    const segments = new SegmentWriter(layout, recovered, onWarning)
     yield* segments.begin(recovered)
-    const { identity, state, torn } = recovered
-    const context = {
-      fileSystem: withLockCheck(fileSystem, directory, lock),
-      segments,
-      directory,
-      identity,
-      lock,
-    }
-    return { memory, writer: new GroupCommitter(context, state, (index) => memory.term(index)), torn }
+    const context = { fileSystem, segments, directory }
+    const writer = new GroupCommitter(context, recovered.state, (index) => memory.term(index))
+    return { memory, writer, snapshots, lock, torn: recovered.torn }
   } catch (error) {
     lock?.release()
-    const mapped = mapNoSpace(error, directory)
-    if (mapped instanceof WalError) throw mapped
-    throw new WalError(
-      'ERR_WAL_FAILED',
-      `Cannot open the log: ${describeCause(error)}`,
-      { file: directory },
-      error,
-    )
+    throw toWalError('Cannot open the log', error, directory)
   }
 }
 
-function toMemStorage({ state, entries, snapshotData }: Recovered): MemStorage {
+function toMemStorage({ state, entries }: Recovered): MemStorage {
   const memory = new MemStorage()
-  const { compacted, hardState, confState, snapshot } = state
-  const data = snapshotData as Uint8Array
+  const { compacted, hardState, confState, snapshot, metadata } = state
   // Installing a snapshot at the compacted index sets the start of the log. If the real one is later, it replaces this one.
-  const base =
-    snapshot === null || compacted.index === 0 ? null : { ...compacted, confState: snapshot.confState, data }
+  const base = snapshot === null || compacted.index === 0 ? null : { ...snapshot, ...compacted }
   memory.append({ hardState, entries, snapshot: base, mustSync: true })
   if (snapshot !== null && snapshot.index > compacted.index)
-    memory.createSnapshot(snapshot.index, snapshot.confState, data)
+    memory.createSnapshot(snapshot.index, snapshot.confState, snapshot.data)
+  if (metadata !== null) memory.saveMetadata(metadata)
   if (confState !== null) memory.saveConfState(confState.confState, confState.index)
   return memory
 }

@@ -12,9 +12,11 @@ import { appendCases } from './append.ts'
 import { StorageFixture, type StorageCase, type StorageHooks } from './fixture.ts'
 import { durabilityCases } from './durability.ts'
 import { clusterCases } from './cluster.ts'
+import { metadataCases } from './metadata.ts'
 import { payloadCases } from './payloads.ts'
 import { randomCases } from './model.ts'
 import { readCases } from './read.ts'
+import { snapshotStoreCases } from './snapshot-store.ts'
 import { snapshotCases } from './snapshots.ts'
 
 /** Options of {@link storageSuite}. */
@@ -24,7 +26,7 @@ export interface StorageSuiteOptions<S extends Storage = Storage> extends Storag
   /**
    * Reasons for skipping tests, keyed by test name or by the name of an omitted hook: `reopen`, `crash` or
    * `crashDuring`. A reason for `reopen` also covers omitted crash hooks, and a reason for `crash` covers an omitted
-   * `crashDuring`.
+   * `crashDuring`. If the storage has no snapshot store, give a reason for `snapshotStore`.
    */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
@@ -39,6 +41,8 @@ const cases: readonly StorageCase[] = [
   ...appendCases,
   ...payloadCases,
   ...snapshotCases,
+  ...metadataCases,
+  ...snapshotStoreCases,
   ...randomCases,
   ...durabilityCases,
   ...clusterCases,
@@ -53,7 +57,7 @@ const cases: readonly StorageCase[] = [
  *   test,
  *   create: () => new MyStorage(tempDir()),
  *   reopen: (storage) => storage.reopen(),
- *   skip: { crash: 'power loss cannot be simulated' },
+ *   skip: { crash: 'power loss cannot be simulated', snapshotStore: 'snapshots are inline' },
  * })
  * ```
  *
@@ -71,14 +75,19 @@ export function storageSuite<S extends Storage>(options: StorageSuiteOptions<S>)
   registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: parseSkips(options.skip, cases, optionalHooks(hooks)),
+    reasonToSkip: parseSkips(options.skip, cases, optionalHooks(hooks, options.skip)),
     setUp: () => new StorageFixture(hooks, seeds),
     tearDown: (fixture) => fixture.destroyAll(),
   })
 }
 
-function optionalHooks({ reopen, crash, crashDuring }: StorageHooks<Storage>): readonly OptionalHook[] {
+function optionalHooks(
+  { reopen, crash, crashDuring }: StorageHooks<Storage>,
+  skip: StorageSuiteOptions['skip'],
+): readonly OptionalHook[] {
   return [
+    // Tests are registered before a storage exists. If it turns out to have no store, they fail and say what to pass.
+    { name: 'snapshotStore', isProvided: skip?.['snapshotStore'] === undefined },
     { name: 'reopen', isProvided: reopen !== undefined },
     { name: 'crash', isProvided: crash !== undefined, coveredBy: 'reopen' },
     { name: 'crashDuring', isProvided: crashDuring !== undefined, coveredBy: 'crash' },

@@ -4,9 +4,10 @@
  */
 
 import { MemStorage } from 'quorate'
-import type { WalStorage } from 'quorate/wal'
-import { batchOf, contentsOf, entryOf, openOn } from '../../support/wal.ts'
-import { PowerCut, type Pending, sectorsOf, type Survival, WalDisk } from '../../support/wal-disk.ts'
+import type { FileCall, WalStorage } from 'quorate/wal'
+import { afterKill, batchOf, contentsOf, entryOf, observe, openOn } from '../../support/wal.ts'
+import { seededRandom } from '../../../src/core/random.ts'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import type { Step } from './workload.ts'
 
 interface CrashOptions {
@@ -15,50 +16,62 @@ interface CrashOptions {
   readonly statesPerPoint: number
   /** Recovery itself is interrupted for every nth state. */
   readonly recoveryCrashInterval: number
+  /** Every nth attempt to create a segment fails, so that the active segment grows. */
+  readonly rotationFailureInterval?: number
+}
+
+type Survival = (change: number, sector: number) => boolean
+
+function isMutating(call: FileCall): boolean {
+  if (call.op === 'open') return call.mode === 'create'
+  return ['write', 'truncate', 'sync', 'rename', 'remove', 'syncDirectory'].includes(call.op)
+}
+
+/** Returns the number of sectors in each unsynced change. */
+function unsyncedChanges(disk: SimulatedFileSystem): number[] {
+  const sectors: number[] = []
+  disk.durableCopy((change, sector) => {
+    sectors[change] = sector + 1
+    return false
+  })
+  return sectors
 }
 
 /** Returns a seeded generator of integers in `[0, bound)`. */
 function createRandom(seed: number): (bound: number) => number {
-  let state = seed
-  return (bound) => {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
-    return Math.floor((state / 2 ** 32) * bound)
-  }
+  const random = seededRandom(seed)
+  return (bound) => Math.floor(random() * bound)
 }
 
 /** Yields subsets of the pending operations: none, all, each alone, each omitted, each prefix, then random ones. */
 function* survivingSubsets(
-  pending: readonly Pending[],
+  pending: readonly number[],
   random: (bound: number) => number,
 ): Generator<Survival> {
   yield () => false
   if (pending.length === 0) return
   yield () => true
   for (let i = 0; i < pending.length; i++) {
-    yield (_, index) => index === i
-    yield (_, index) => index !== i
-    yield (_, index) => index < i
+    yield (index) => index === i
+    yield (index) => index !== i
+    yield (index) => index < i
   }
   for (;;) {
     const seed = random(2 ** 31)
-    yield (_, index) => {
-      const choose = createRandom(seed + index)
-      const kind = choose(3)
-      return kind === 0 ? false : kind === 1 ? true : () => choose(2) === 0
+    yield (index, sector) => {
+      const kind = Math.floor(seededRandom(seed + index)() * 3)
+      return kind === 2 ? seededRandom(seed + 1000 * index + sector + 1)() < 0.5 : kind === 1
     }
   }
 }
 
 /** Yields ways to tear the last write: keep a prefix of its sectors, a suffix, or all but one. */
-function* tornWrites(pending: readonly Pending[]): Generator<Survival> {
-  const last = pending.findLastIndex((operation) => operation.kind === 'write')
-  const write = pending[last]
-  if (write?.kind !== 'write') return
-  const count = sectorsOf(write).length
-  for (let cut = 1; cut < Math.min(count, 40); cut++) {
-    yield (_, index) => (index === last ? (sector) => sector < cut : true)
-    yield (_, index) => (index === last ? (sector) => sector >= cut : true)
-    yield (_, index) => (index === last ? (sector) => sector !== cut : true)
+function* tornWrites(pending: readonly number[]): Generator<Survival> {
+  const last = pending.findLastIndex((sectors) => sectors > 1)
+  for (let cut = 1; cut < Math.min(pending[last] ?? 0, 40); cut++) {
+    yield (index, sector) => index !== last || sector < cut
+    yield (index, sector) => index !== last || sector >= cut
+    yield (index, sector) => index !== last || sector !== cut
   }
 }
 
@@ -90,13 +103,18 @@ export class CrashExplorer {
 
   /** Runs the steps and throws if any crash state recovers incorrectly. */
   run(steps: readonly Step[]): void {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     let storage: WalStorage | null = null
     const model = new MemStorage()
     // Recovery may yield any contents from the last durable step to the current one.
     let allowed: string[] = [contentsOf(model)]
-    disk.onMutation = () => {
-      this.#checkCrashPoint(disk, storage === null ? allowed.slice(0, 1) : allowed)
+    const { rotationFailureInterval = Infinity } = this.#options
+    let rotations = 0
+    disk.fault = (call, path) => {
+      if (isMutating(call)) this.#checkCrashPoint(disk, storage === null ? allowed.slice(0, 1) : allowed)
+      // Fail at the last step, when the new segment already has its name and its first record.
+      const isManifest = storage !== null && call.op === 'open' && path.endsWith('MANIFEST.tmp')
+      return isManifest && ++rotations % rotationFailureInterval === 0 ? 'EMFILE' : undefined
     }
     storage = this.#open(disk)
     for (const step of steps) {
@@ -110,48 +128,43 @@ export class CrashExplorer {
     this.#checkCrashPoint(disk, allowed)
   }
 
-  #open(disk: WalDisk): WalStorage {
+  #open(disk: SimulatedFileSystem): WalStorage {
     return openOn(disk, { segmentSize: this.#options.segmentSize })
   }
 
-  #checkCrashPoint(disk: WalDisk, allowed: readonly string[]): void {
+  #checkCrashPoint(disk: SimulatedFileSystem, allowed: readonly string[]): void {
     this.crashPoints++
+    const pending = unsyncedChanges(disk)
     const survivals = [
-      ...sample(survivingSubsets(disk.pending, this.#random), this.#options.statesPerPoint - 2, this.#random),
-      ...sample(tornWrites(disk.pending), 2, this.#random),
+      ...sample(survivingSubsets(pending, this.#random), this.#options.statesPerPoint - 2, this.#random),
+      ...sample(tornWrites(pending), 2, this.#random),
     ]
     for (const survives of survivals) this.#checkState(disk, survives, allowed)
   }
 
-  #checkState(disk: WalDisk, survives: Survival, allowed: readonly string[]): void {
+  #checkState(disk: SimulatedFileSystem, survives: Survival, allowed: readonly string[]): void {
     this.states++
-    const crashed = disk.afterPowerCut(survives)
+    const crashed = disk.durableCopy(survives)
     const storage = this.#open(crashed)
     const recovered = contentsOf(storage)
     if (storage.torn !== null) this.tornTails++
     assertOneOf(recovered, allowed)
-    if (this.states % 4 === 0) checkWritable(crashed.afterKill(), recovered, this.#options.segmentSize)
+    if (this.states % 4 === 0) checkWritable(afterKill(crashed), recovered, this.#options.segmentSize)
     if (this.states % this.#options.recoveryCrashInterval === 0)
       this.#crashDuringRecovery(disk, survives, recovered)
   }
 
   /** Cuts the power again before each disk call of recovery. */
-  #crashDuringRecovery(disk: WalDisk, survives: Survival, recovered: string): void {
-    for (let budget = 0; ; budget++) {
-      const crashed = disk.afterPowerCut(survives)
-      crashed.callsUntilPowerCut = budget
-      try {
-        this.#open(crashed)
-        return
-      } catch (error) {
-        if (!((error as Error).cause instanceof PowerCut)) throw error
-      }
+  #crashDuringRecovery(disk: SimulatedFileSystem, survives: Survival, recovered: string): void {
+    const crashed = disk.durableCopy(survives)
+    observe(crashed, (call) => {
+      if (!isMutating(call)) return
       this.states++
       const seed = this.#random(2 ** 31)
-      const kept: Survival = (_, index) =>
-        [false, true, (sector: number) => (sector + seed) % 2 === 0][(seed + index) % 3]!
-      assertOneOf(contentsOf(this.#open(crashed.afterPowerCut(kept))), [recovered])
-    }
+      const kept: Survival = (index, sector) => [false, true, (sector + seed) % 2 === 0][(seed + index) % 3]!
+      assertOneOf(contentsOf(this.#open(crashed.durableCopy(kept))), [recovered])
+    })
+    this.#open(crashed)
   }
 }
 
@@ -168,11 +181,11 @@ function assertOneOf(recovered: string, allowed: readonly string[]): void {
 }
 
 /** Checks that a recovered log accepts writes and survives another power loss. */
-function checkWritable(disk: WalDisk, recovered: string, segmentSize: number): void {
+function checkWritable(disk: SimulatedFileSystem, recovered: string, segmentSize: number): void {
   const storage = openOn(disk, { segmentSize })
   assertOneOf(contentsOf(storage), [recovered])
   const last = storage.lastIndex()
   for (const index of [1, 2, 3]) storage.append(batchOf({ entries: [entryOf(last + index, 100, 900)] }))
   const expected = contentsOf(storage)
-  assertOneOf(contentsOf(openOn(disk.afterPowerCut(), { segmentSize })), [expected])
+  assertOneOf(contentsOf(openOn(disk.durableCopy(), { segmentSize })), [expected])
 }

@@ -189,19 +189,20 @@ describe('system calls', () => {
   })
 
   // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real one on Linux.
-  test('fails the log and keeps earlier entries if any fsync fails during rotation', () => {
+  test('survives a failed fsync during rotation until the manifest is replaced', () => {
     const syncsAtOpen = countSyscalls('fsync', 'sync', 0)
     const steps = ['zeros', 'first record', 'segment directory entry', 'manifest', 'manifest directory entry']
-    const lastIndexes = steps.map((step, i) => {
+    for (const [i, step] of steps.entries()) {
       const directory = temporaryDirectory()
       const output = runWithFault(directory, 'sync', `fsync:error=EIO:when=${syncsAtOpen + i + 1}`, 60)
-      expect(output.lines.slice(-2), step).toEqual(['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'])
+      const isFatal = i === steps.length - 1
+      const ending = isFatal ? ['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'] : ['warning', '60']
+      expect(
+        output.lines.filter((line) => !/^(open|[1-5]?\d)$/.test(line)),
+        step,
+      ).toEqual(ending)
       expect(openPlain(directory).lastIndex(), step).toBeGreaterThanOrEqual(output.lastAcked)
-      return output.lastAcked
-    })
-    // Every run stops just before the first entry of the new segment.
-    expect(new Set(lastIndexes).size).toBe(1)
-    expect(lastIndexes[0]).toBeGreaterThan(0)
+    }
   })
 
   test.each([12, 30])('fails the log on ENOSPC within a preallocated segment (write %i)', (when) => {

@@ -31,6 +31,7 @@ const hardState = (term: number, vote: number | null, commit: number) => ({ term
 
 export const workload: readonly Step[] = [
   write({ hardState: hardState(1, 1, 0) }),
+  durable((storage) => storage.saveMetadata(new Uint8Array(40).fill(1))),
   write({ entries: entriesFrom(1, 3, 1, 1) }),
   write({ entries: entriesFrom(4, 8, 1, 100), hardState: hardState(1, 1, 3) }),
   write({ hardState: hardState(1, 1, 6), mustSync: false }),
@@ -63,6 +64,7 @@ export const workload: readonly Step[] = [
     },
   },
   write({ entries: entriesFrom(25, 26, 3, 10), hardState: hardState(3, 2, 24) }),
+  durable((storage) => storage.saveMetadata(new Uint8Array(700).fill(2))),
   write({ entries: entriesFrom(27, 40, 3, 500) }),
   write({ snapshot: snapshotOf(60, 4, 17_000), hardState: hardState(4, null, 60) }),
   write({ entries: entriesFrom(61, 64, 4, 200), hardState: hardState(4, 4, 60) }),

@@ -28,6 +28,7 @@ async function main(): Promise<void> {
     cluster: 'crash',
     node: 1,
     segmentSize: 64 * 1024,
+    onWarning: () => print('warning'),
     fileSystem: disk === 'plain' ? nodeFileSystem : new BufferedFileSystem(disk === 'no-sync'),
   })
   const write = async (index: number): Promise<void> => {

@@ -1,23 +1,34 @@
-import { MemStorage, type Snapshot, UsageError } from 'quorate'
+import { MemStorage, UsageError } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { WriteQueue } from '../../../src/storage/wal/group-commit.ts'
 import { emptyState } from '../../../src/storage/wal/operations.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
-import { systemError, WalDisk } from '../../support/wal-disk.ts'
-import { batchOf, contentsOf, entriesFrom, entryOf, errorCodeOf, openOn } from '../../support/wal.ts'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import {
+  batchOf,
+  contentsOf,
+  entriesFrom,
+  entryOf,
+  errorCodeOf,
+  observe,
+  openOn,
+  recordCalls,
+  segmentsOf,
+} from '../../support/wal.ts'
 
-function syncCount(disk: WalDisk): number {
-  return disk.counts.get('syncData') ?? 0
+function countWrites(disk: SimulatedFileSystem): () => number {
+  const calls = recordCalls(disk)
+  return () => calls.filter(({ op }) => op === 'write').length
 }
 
-function reopened(disk: WalDisk): WalStorage {
-  return openOn(disk.afterPowerCut())
+function reopened(disk: SimulatedFileSystem): WalStorage {
+  return openOn(disk.durableCopy())
 }
 
 describe('asynchronous writes', () => {
   test('makes a write visible only when it is durable', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const written = storage.write(batchOf({ entries: entriesFrom(1, 3, 1) }))
     expect(storage.lastIndex()).toBe(0)
@@ -28,34 +39,34 @@ describe('asynchronous writes', () => {
   })
 
   test('starts a write immediately when idle', async () => {
-    const disk = new WalDisk()
     const started: string[] = []
-    const intercept: WalDisk['call'] = (call, done) => {
-      started.push(call.op)
-      disk.call(call, done)
-    }
-    const fileSystem = { callSync: disk.callSync.bind(disk), call: intercept, lock: disk.lock.bind(disk) }
-    const storage = openOn(disk, { fileSystem })
+    const disk = new SimulatedFileSystem({
+      schedule(call, run) {
+        started.push(call.op)
+        queueMicrotask(run)
+      },
+    })
+    const storage = openOn(disk)
     const written = storage.write(batchOf({ entries: [entryOf(1, 1)] }))
-    expect(started).toEqual(['writeThrough'])
+    expect(started).toEqual(['write'])
     await written
   })
 
   test('skips the disk for an empty batch', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     await storage.write(batchOf({ entries: [entryOf(1, 1)] }))
-    const before = syncCount(disk)
+    const writes = countWrites(disk)
     for (let i = 0; i < 10; i++) await storage.write(batchOf({}))
-    expect(syncCount(disk)).toBe(before)
+    expect(writes()).toBe(0)
     await storage.write(batchOf({ entries: [entryOf(2, 1)] }))
     expect(reopened(disk).lastIndex()).toBe(2)
   })
 
   test('groups writes that arrive during a flush into one sync', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
-    const before = syncCount(disk)
+    const writes = countWrites(disk)
     const order: number[] = []
     const first = storage.write(batchOf({ entries: [entryOf(1, 1)] })).then(() => order.push(1))
     const others = [2, 3, 4, 5, 6].map((index) =>
@@ -63,12 +74,12 @@ describe('asynchronous writes', () => {
     )
     await Promise.all([first, ...others])
     expect(order).toEqual([1, 2, 3, 4, 5, 6])
-    expect(syncCount(disk) - before).toBe(2)
+    expect(writes()).toBe(2)
     expect(contentsOf(reopened(disk))).toBe(contentsOf(storage))
   })
 
   test('lets a write overwrite pending entries', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     await Promise.all([
       storage.write(batchOf({ entries: entriesFrom(1, 5, 1) })),
@@ -81,7 +92,7 @@ describe('asynchronous writes', () => {
   })
 
   test('rejects only the writes that are inconsistent with pending ones', async () => {
-    const storage = openOn(new WalDisk())
+    const storage = openOn(new SimulatedFileSystem())
     const first = storage.write(batchOf({ entries: entriesFrom(1, 5, 4) }))
     const gap = errorCodeOf(storage.write(batchOf({ entries: [entryOf(7, 4)] })))
     const lowerTerm = errorCodeOf(storage.write(batchOf({ entries: [entryOf(6, 3)] })))
@@ -92,12 +103,12 @@ describe('asynchronous writes', () => {
   })
 
   test('resolves a write without mustSync as soon as earlier writes are durable', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
-    const before = syncCount(disk)
+    const writes = countWrites(disk)
     const unsynced = { hardState: { term: 2, vote: null, commit: 0 }, mustSync: false }
     await storage.write(batchOf(unsynced))
-    expect([storage.hardState()?.term, syncCount(disk) - before]).toEqual([2, 0])
+    expect([storage.hardState()?.term, writes()]).toEqual([2, 0])
     const order: string[] = []
     await Promise.all([
       storage.write(batchOf({ entries: [entryOf(1, 2)] })).then(() => order.push('durable')),
@@ -110,7 +121,7 @@ describe('asynchronous writes', () => {
   })
 
   test('orders snapshots, configurations and compactions with other writes', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
     const large = new Uint8Array(40_000).fill(7)
@@ -125,98 +136,11 @@ describe('asynchronous writes', () => {
     await storage.write(batchOf({ snapshot: snapshotAt(20, 3), entries: [entryOf(21, 3)] }))
     expect([storage.firstIndex(), storage.lastIndex()]).toEqual([21, 21])
     await storage.close()
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
-    expect([...disk.files().keys()].filter((name) => name.endsWith('.snap'))).toEqual([])
-  })
-
-  test('keeps writing while a large snapshot is staged, and rejects it if a newer one commits first', async () => {
-    const disk = new WalDisk()
-    const storage = openOn(disk)
-    await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
-    const large = errorCodeOf(storage.writeSnapshot(5, confState({ voters: [1] }), new Uint8Array(300_000)))
-    const order: string[] = []
-    void large.then(() => order.push('large'))
-    await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
-    order.push('write')
-    await storage.writeSnapshot(6, confState({ voters: [1] }), Uint8Array.of(7))
-    expect(() => storage.createSnapshot(7, confState({ voters: [1] }), Uint8Array.of(7))).toThrow(
-      expect.objectContaining({ code: 'ERR_WAL_BUSY' }) as Error,
-    )
-    expect(await large).toBe('ERR_SNAPSHOT_OUT_OF_DATE')
-    expect(order).toEqual(['write', 'large'])
-    expect([...disk.files().keys()].filter((name) => /snap/.test(name))).toEqual([])
-    await storage.close()
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
-  })
-
-  test('keeps writing when the disk has no space for a snapshot, and accepts a later one', async () => {
-    const disk = new WalDisk()
-    const storage = openOn(disk)
-    await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
-    let writesLeft = 1
-    disk.fault = (call) => {
-      if (call.op === 'write' && call.bytes.length > 100_000 && writesLeft-- <= 0) throw systemError('ENOSPC')
-      return undefined
-    }
-    const data = new Uint8Array(600_000).fill(3)
-    const snapshot = errorCodeOf(storage.writeSnapshot(5, confState({ voters: [1] }), data))
-    for (let index = 10; index < 30; index++) await storage.write(batchOf({ entries: [entryOf(index, 1)] }))
-    expect(await snapshot).toBe('ERR_WAL_FULL')
-    expect([...disk.files().keys()].filter((name) => /snap/.test(name))).toEqual([])
-    disk.fault = () => undefined
-    await storage.writeSnapshot(20, confState({ voters: [1] }), data)
-    const found = reopened(disk).snapshot() as Snapshot
-    expect(found.index).toBe(20)
-    expect(Buffer.compare(found.data, data)).toBe(0)
-  })
-
-  test('writes large snapshots in order and finishes them before closing', async () => {
-    const disk = new WalDisk()
-    const storage = openOn(disk)
-    await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
-    const dataOf = (index: number) => new Uint8Array(50_000).fill(index)
-    const take = (index: number) => errorCodeOf(storage.writeSnapshot(index, confState({}), dataOf(index)))
-    const taken = Promise.all([2, 3, 4, 5].map(take))
-    expect(await taken).toEqual(Array.from({ length: 4 }, () => 'resolved'))
-    const last = Promise.all([6, 7].map(take))
-    await storage.close()
-    expect(await last).toEqual(['resolved', 'resolved'])
-    expect(await take(8)).toBe('ERR_WAL_CLOSED')
-    const found = reopened(disk).snapshot() as Snapshot
-    expect([found.index, Buffer.compare(found.data, dataOf(7))]).toEqual([7, 0])
-  })
-
-  test('writes a large snapshot atomically under power loss', async () => {
-    const disk = new WalDisk()
-    const states: WalDisk[] = []
-    const intercept: WalDisk['call'] = (call, done) => {
-      states.push(
-        disk.afterPowerCut(() => true),
-        disk.afterPowerCut(() => false),
-      )
-      disk.call(call, done)
-    }
-    const fileSystem = { callSync: disk.callSync.bind(disk), call: intercept, lock: disk.lock.bind(disk) }
-    const storage = openOn(disk, { fileSystem })
-    await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
-    await storage.writeSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000).fill(1))
-    states.length = 0
-    const second = new Uint8Array(600_000).fill(2)
-    const written = storage.writeSnapshot(5, confState({ voters: [1] }), second)
-    await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
-    await written
-    const indexes = states.map((state) => {
-      const found = openOn(state).snapshot()
-      if (typeof found === 'string') throw new Error('the previous snapshot was lost')
-      expect(found.data.length).toBe(found.index === 5 ? second.length : 20_000)
-      return found.index
-    })
-    expect(new Set(indexes)).toEqual(new Set([3, 5]))
-    expect(indexes.length).toBeGreaterThan(12)
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
   test('rejects a synchronous call while writes are in flight', async () => {
-    const storage = openOn(new WalDisk())
+    const storage = openOn(new SimulatedFileSystem())
     const written = storage.write(batchOf({ entries: [entryOf(1, 1)] }))
     const busy = expect.objectContaining({ code: 'ERR_WAL_BUSY' }) as Error
     const batch = batchOf({ entries: [entryOf(1, 1), entryOf(2, 1)] })
@@ -234,13 +158,13 @@ describe('asynchronous writes', () => {
   })
 
   test('rejects all pending and later writes after an I/O error', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     await storage.write(batchOf({ entries: [entryOf(1, 1)] }))
     disk.fault = (call) => {
-      if (call.op !== 'syncData') return undefined
-      disk.fault = () => undefined
-      throw systemError('EIO')
+      if (call.op !== 'write') return undefined
+      disk.fault = null
+      return 'EIO'
     }
     const codes = [2, 3].map((index) => errorCodeOf(storage.write(batchOf({ entries: [entryOf(index, 1)] }))))
     await Promise.resolve()
@@ -250,21 +174,21 @@ describe('asynchronous writes', () => {
       'ERR_WAL_FAILED',
       'ERR_WAL_FAILED',
     ])
-    const syncs = syncCount(disk)
+    const writes = countWrites(disk)
     expect(await errorCodeOf(storage.write(batchOf({})))).toBe('ERR_WAL_FAILED')
-    expect(syncCount(disk)).toBe(syncs)
+    expect(writes()).toBe(0)
     expect(storage.lastIndex()).toBe(1)
     await storage.close()
   })
 
   test('limits a group to 16 MiB and preserves the order', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const mebibytes = 5
     const lengths: number[] = []
-    disk.onMutation = (call) => {
+    observe(disk, (call) => {
       if (call.op === 'write' && call.bytes.length > 2 ** 20) lengths.push(call.bytes.length)
-    }
+    })
     const order: number[] = []
     const write = async (index: number): Promise<void> => {
       const entry = entryOf(index, 1, mebibytes * 2 ** 20)
@@ -282,23 +206,20 @@ describe('asynchronous writes', () => {
   })
 
   test('rejects all queued groups on a full disk, and accepts them on retry', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const large = (index: number) => batchOf({ entries: [entryOf(index, 1, 12 * 2 ** 20)] })
-    disk.fault = (call) => {
-      if (call.op === 'open' && call.mode === 'create') throw systemError('ENOSPC')
-      return undefined
-    }
+    disk.capacity = 0
     const codes = await Promise.all([1, 2, 3].map((index) => errorCodeOf(storage.write(large(index)))))
     expect(codes).toEqual(['ERR_WAL_FULL', 'ERR_WAL_FULL', 'ERR_WAL_FULL'])
-    disk.fault = () => undefined
+    disk.capacity = Infinity
     await Promise.all([1, 2, 3].map((index) => storage.write(large(index))))
     await storage.close()
     expect(reopened(disk).lastIndex()).toBe(3)
   })
 
   test('waits for pending writes on close', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const order: string[] = []
     const written = storage.write(batchOf({ entries: [entryOf(1, 1)] })).then(() => order.push('written'))
@@ -310,7 +231,7 @@ describe('asynchronous writes', () => {
   })
 
   test('matches MemStorage after many writes across segments', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const memory = new MemStorage()
     const written: Promise<void>[] = []
@@ -326,8 +247,8 @@ describe('asynchronous writes', () => {
     await Promise.all(written)
     expect(contentsOf(storage)).toBe(contentsOf(memory))
     await storage.close()
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(memory))
-    expect([...disk.files().keys()].filter((name) => name.endsWith('.wal')).length).toBeGreaterThan(10)
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(memory))
+    expect(segmentsOf(disk).length).toBeGreaterThan(10)
   })
 })
 

@@ -6,12 +6,12 @@ import { crc32 } from 'node:zlib'
 import { buildSync } from 'esbuild'
 import { WalStorage } from 'quorate/wal'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { type FileSystem, runSync } from '../../../src/storage/fs/file-system.ts'
+import { runSync } from '../../../src/storage/fs/steps.ts'
 import { inspect } from '../../../src/storage/wal/inspect.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { batchOf, entriesFrom, entryOf, openOn } from '../../support/wal.ts'
-import { WalDisk } from '../../support/wal-disk.ts'
+import { batchOf, entriesFrom, entryOf, filesOf, observe, openOn } from '../../support/wal.ts'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 
 const tempDir = mkdtempSync(join(tmpdir(), 'quorate-inspect-'))
 const main = join(tempDir, 'quorate-wal.mjs')
@@ -42,31 +42,39 @@ async function createLog(): Promise<string> {
   const storage = WalStorage.openSync({ directory, cluster: 'test', node: 7, segmentSize: 4096 })
   storage.append(batchOf({ entries: entriesFrom(1, 5, 2), hardState: { term: 2, vote: 3, commit: 1 } }))
   storage.append(batchOf({ entries: entriesFrom(4, 9, 3) }))
+  storage.saveMetadata(Uint8Array.of(0xca, 0xfe))
   await storage.close()
   return directory
 }
 
+function filesIn(directory: string): Buffer[] {
+  const files = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile())
+  return files.map(({ name }) => readFileSync(join(directory, name)))
+}
+
 test('prints the records of an intact log without modifying it', async () => {
   const directory = await createLog()
-  const before = readdirSync(directory).map((name) => readFileSync(join(directory, name)))
+  const before = filesIn(directory)
   const { code, out } = await run('inspect', directory, '--records')
   expect(out).toContain('node 7, cluster "test"')
   expect(out).toContain('entries 1 to 5, terms 2 to 2, term 2, vote 3, commit 1')
   expect(out).toContain('entries 1 to 9; term 2, vote 3, commit 1; no snapshot')
+  expect(out).toContain('bytes: metadata of 2 bytes (cafe)')
+  expect(out).toMatch(/^metadata of 2 bytes \(cafe\)$/m)
   expect(out).toMatch(/INTACT: the log can be opened\n$/)
   expect(code).toBe(0)
-  expect(readdirSync(directory).map((name) => readFileSync(join(directory, name)))).toEqual(before)
+  expect(filesIn(directory)).toEqual(before)
 })
 
 test('prints a segment of 150,000 records without overflowing the stack', async () => {
-  const disk = new WalDisk()
+  const disk = new SimulatedFileSystem()
   const storage = openOn(disk, { segmentSize: 10 * 2 ** 20 })
   // Two large entries rotate the log to a full-size segment.
   for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1, 2 * 2 ** 20)] }))
   for (let term = 2; term <= 150_000; term++)
     storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
   const directory = temporaryDirectory()
-  for (const [name, bytes] of disk.files()) writeFileSync(join(directory, name), bytes)
+  for (const [name, bytes] of filesOf(disk)) writeFileSync(join(directory, name), bytes)
 
   const { code, out } = await run('inspect', directory, '--records')
   expect(out.match(/DAMAGED.*/)).toBeNull()
@@ -77,7 +85,7 @@ test('prints a segment of 150,000 records without overflowing the stack', async 
 
 test('reports no damage when a running node replaces files at any point of the inspection', () => {
   for (let interruptAt = 0; ; interruptAt++) {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
     const rotateAndCompact = (): void => {
       const index = storage.lastIndex() + 1
@@ -88,15 +96,10 @@ test('reports no damage when a running node replaces files at any point of the i
     }
     rotateAndCompact()
     let calls = 0
-    const fileSystem: FileSystem = {
-      callSync(call) {
-        if (calls++ === interruptAt) rotateAndCompact()
-        return disk.callSync(call)
-      },
-      call: disk.call.bind(disk),
-      lock: disk.lock.bind(disk),
-    }
-    expect(runSync(fileSystem, inspect('/wal', false)).lines.at(-1)).toBe('INTACT: the log can be opened')
+    observe(disk, () => {
+      if (calls++ === interruptAt) rotateAndCompact()
+    })
+    expect(runSync(disk, inspect('/wal', false)).lines.at(-1)).toBe('INTACT: the log can be opened')
     if (calls <= interruptAt) break
   }
 })

@@ -1,16 +1,16 @@
 /** Tests the WAL and the snapshot store on real directories, including ones that an operator moves, cleans or backs up. */
 
 import { deepStrictEqual } from 'node:assert'
+import fs, { rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, relative } from 'node:path'
 import { type FileCall, FileSnapshotStore, type FileSystem, WalStorage } from 'quorate/wal'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
+import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { systemError, WalDisk } from '../../support/wal-disk.ts'
-import { batchOf, contentsOf, entriesFrom, openOn } from '../../support/wal.ts'
-
-import fs, { rmSync } from 'node:fs'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { batchOf, contentsOf, entriesFrom, filesOf, openOn, systemError } from '../../support/wal.ts'
 
 let tempDir: string
 let directory: string
@@ -39,22 +39,26 @@ function watched(watch: (call: FileCall) => void): FileSystem {
   }
 }
 
-function recording(): { readonly calls: FileCall[]; readonly fileSystem: FileSystem } {
-  const calls: FileCall[] = []
-  return { calls, fileSystem: watched((call) => void calls.push(call)) }
+/** Records the directories that are synced before the first file is created. */
+function recording(): { readonly synced: string[]; readonly fileSystem: FileSystem } {
+  const synced: string[] = []
+  let opened = ''
+  let hasCreatedFile = false
+  const fileSystem = watched((call) => {
+    if (call.op === 'open') opened = call.path
+    if (call.op === 'open' && call.mode === 'create') hasCreatedFile = true
+    if (call.op === 'syncDirectory' && !hasCreatedFile) synced.push(opened)
+  })
+  return { synced, fileSystem }
 }
 
-const syncedDirectories = (calls: readonly FileCall[]): readonly string[] =>
-  calls.flatMap((call) => (call.op === 'syncDirectory' ? [call.path] : []))
-
 test('the WAL syncs the parent of each directory it creates before writing any file', async () => {
-  const { calls, fileSystem } = recording()
+  const { synced, fileSystem } = recording()
   directory = join(tempDir, 'data', 'node', 'log')
   const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, fileSystem })
   await storage.close()
-  const first = calls.findIndex(({ op }) => op === 'open')
   const parents = [join(tempDir, 'data', 'node'), join(tempDir, 'data'), tempDir]
-  expect(syncedDirectories(calls.slice(0, first))).toEqual(parents)
+  expect(synced).toEqual([...parents, directory])
 })
 
 test('the snapshot store syncs the parent of its directory and of each one it creates', async () => {
@@ -62,10 +66,10 @@ test('the snapshot store syncs the parent of its directory and of each one it cr
   directory = join(tempDir, 'data', 'snapshots')
   const store = await FileSnapshotStore.open({ directory, fileSystem: first.fileSystem })
   await store.close()
-  expect(syncedDirectories(first.calls)).toEqual([join(tempDir, 'data'), tempDir])
+  expect(first.synced).toEqual([join(tempDir, 'data'), tempDir])
   const second = recording()
   await FileSnapshotStore.open({ directory, fileSystem: second.fileSystem })
-  expect(syncedDirectories(second.calls)).toEqual([dirname(directory)])
+  expect(second.synced).toEqual([dirname(directory)])
 })
 
 test('syncs the lock file before linking it, so power loss cannot leave an empty one', () => {
@@ -87,34 +91,46 @@ test('syncs the lock file before linking it, so power loss cannot leave an empty
   expect(fs.readdirSync(tempDir)).toEqual([])
 })
 
-test.each(['close', 'rename'] as const)(
-  'closes a snapshot file exactly once and deletes it if %s fails',
-  async (failing) => {
-    let isFailing = false
-    const closed: number[] = []
-    const fileSystem = watched((call) => {
-      if (!isFailing) return
-      if (call.op === 'close') closed.push(call.file)
-      if (call.op === failing) throw systemError('EIO')
-    })
-    const store = await FileSnapshotStore.open({ directory: tempDir, fileSystem })
-    isFailing = true
-    await expect(store.save([new Uint8Array(10)])).rejects.toMatchObject({ code: 'ERR_WAL_FAILED' })
-    expect(closed).toHaveLength(1)
-    isFailing = false
-    await store.close()
-    expect(fs.readdirSync(tempDir)).toEqual([])
-    if (failing === 'close') fs.closeSync(closed[0] as number)
+test.skipIf(process.platform !== 'linux').each(['open', 'openSync'] as const)(
+  '%s opens every segment with O_DSYNC (requires /proc)',
+  async (method) => {
+    const storage = await WalStorage[method]({ directory, cluster: 'c', node: 1, segmentSize: 8192 })
+    const seen = new Set<string>()
+    for (let index = 1; index <= 20; index++) {
+      const batch = batchOf({ entries: entriesFrom(index, index, 1, 1000) })
+      if (method === 'open') await storage.write(batch)
+      else storage.append(batch)
+      for (const [path, flags] of openSegments()) {
+        expect(flags & fs.constants.O_DSYNC, path).toBe(fs.constants.O_DSYNC)
+        seen.add(path)
+      }
+    }
+    await storage.close()
+    expect(seen.size).toBeGreaterThan(2)
   },
 )
+
+/** Returns the path and the kernel's open flags of each open segment. */
+function openSegments(): [string, number][] {
+  return fs.readdirSync('/proc/self/fd').flatMap((fd): [string, number][] => {
+    try {
+      const path = fs.readlinkSync(`/proc/self/fd/${fd}`)
+      if (!path.startsWith(fs.realpathSync(directory)) || !path.endsWith('.wal')) return []
+      const flags = /^flags:\s+(\d+)$/m.exec(fs.readFileSync(`/proc/self/fdinfo/${fd}`, 'utf8'))![1]!
+      return [[path, Number.parseInt(flags, 8)]]
+    } catch {
+      // The descriptor was closed after the listing.
+      return []
+    }
+  })
+}
 
 test.skipIf(process.platform === 'win32')(
   'creates files that only their owner can access (requires POSIX file modes)',
   async () => {
-    const snapshots = join(tempDir, 'snapshots')
+    const snapshots = join(directory, 'snapshots')
     const storage = await WalStorage.open({ directory, cluster: 'c', node: 1 })
-    const store = await FileSnapshotStore.open({ directory: snapshots })
-    await store.save([new Uint8Array(10)])
+    await storage.snapshotStore.save([new Uint8Array(10)])
     const paths = [directory, snapshots]
     for (const parent of [directory, snapshots])
       for (const name of fs.readdirSync(parent)) paths.push(join(parent, name))
@@ -136,23 +152,8 @@ test('leaks no descriptor when a rename fails during open', async () => {
   expect(count).toBe(0)
 })
 
-test('rejects a 2 GiB snapshot before writing it', async () => {
-  const storage = WalStorage.openSync({ directory, cluster: 'c', node: 1 })
-  const entry = { type: 'EntryNormal' as const, term: 1, index: 1, data: null }
-  storage.append({ hardState: null, entries: [entry], snapshot: null, mustSync: true })
-  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
-  // The pages are never touched, so this uses no memory.
-  const data = new Uint8Array(2 ** 31)
-  expect(() => storage.createSnapshot(1, confState, data)).toThrow(/at most 2147482624 bytes, got 2147483648/)
-  const snapshot = { index: 5, term: 1, confState, data }
-  const batch = { hardState: null, entries: [], snapshot, mustSync: true }
-  expect(() => storage.append(batch)).toThrow(/FileSnapshotStore/)
-  storage.createSnapshot(1, confState, new Uint8Array(5))
-  await storage.close()
-})
-
 test('reopens a log whose cluster name starts with a byte order mark', async () => {
-  const disk = new WalDisk()
+  const disk = new SimulatedFileSystem()
   await openOn(disk, { cluster: '\uFEFFkv' }).close()
   expect(openOn(disk, { cluster: '\uFEFFkv' }).lastIndex()).toBe(0)
 })
@@ -259,89 +260,49 @@ test('leaves a segment unchanged when lenient recovery drops its last record', a
   await lenient.close()
 })
 
-test('keeps orphaned snapshots across restarts until their log returns', async () => {
-  const first = await FileSnapshotStore.open({ directory })
-  const ref = await first.save([new Uint8Array(10)])
-  await first.close()
-  for (let start = 0; start < 2; start++) {
-    const withoutLog = await FileSnapshotStore.open({ directory })
-    await withoutLog.retain([])
-    const newRef = await withoutLog.save([new Uint8Array(start + 1)])
-    for (let i = 0; i < 3; i++) await withoutLog.retain([newRef])
-    expect(withoutLog.size(ref)).toBe(10)
-    await withoutLog.close()
-  }
-  const withLog = await FileSnapshotStore.open({ directory })
-  await withLog.retain([ref])
-  await withLog.retain([ref])
-  expect(withLog.size(ref)).toBe(10)
-  await withLog.close()
-})
-
 test('does not truncate files that a hard-link backup shares', async () => {
-  const snapshots = join(tempDir, 'snapshots')
   const storage = WalStorage.openSync({ directory, cluster: 'c', node: 1, segmentSize: 4 * 2 ** 20 })
-  const store = await FileSnapshotStore.open({ directory: snapshots })
-  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   for (let i = 1; i < 10; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 2 ** 20) }))
-  storage.createSnapshot(4, confState, new Uint8Array(5 * 2 ** 20).fill(4))
-  const ref = await store.save([new Uint8Array(5 * 2 ** 20).fill(5)])
+  const ref = await storage.snapshotStore.save([new Uint8Array(5 * 2 ** 20).fill(5)])
+  storage.createSnapshot(4, confState(), ref)
   const before = contentsOf(storage)
   await storage.close()
 
-  for (const from of [directory, snapshots]) {
-    fs.mkdirSync(`${from}-copy`)
-    for (const name of fs.readdirSync(from))
-      if (!name.startsWith('LOCK')) fs.linkSync(join(from, name), join(`${from}-copy`, name))
-  }
+  const backup = join(tempDir, 'backup')
+  fs.mkdirSync(join(backup, 'snapshots'), { recursive: true })
+  for (const name of fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }))
+    if (name !== 'snapshots') fs.linkSync(join(directory, name), join(backup, name))
   const reopened = open()
-  reopened.createSnapshot(9, confState, new Uint8Array(5 * 2 ** 20).fill(9))
+  reopened.createSnapshot(9, confState(), new Uint8Array(1))
   reopened.compact(9)
-  await store.retain([])
-  await store.retain([])
-  expect(fs.readdirSync(snapshots).filter((name) => name.endsWith('.snapshot'))).toEqual([])
+  await reopened.snapshotStore.delete(ref)
+  await reopened.close()
+  expect(fs.readdirSync(join(directory, 'snapshots'))).toEqual([])
 
-  expect(contentsOf(open(`${directory}-copy`))).toBe(before)
-  const copy = await FileSnapshotStore.open({ directory: `${snapshots}-copy` })
-  expect(copy.size(ref)).toBe(5 * 2 ** 20)
+  const restored = open(backup)
+  expect(contentsOf(restored)).toBe(before)
+  let size = 0
+  for await (const chunk of restored.snapshotStore.read(ref)) size += chunk.length
+  expect(size).toBe(5 * 2 ** 20)
 })
 
 test('persists votes and compacts on a full disk', async () => {
-  const disk = new WalDisk()
+  const disk = new SimulatedFileSystem()
   const storage = openOn(disk)
-  const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const vote = (term: number) => storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
   for (let i = 1; i <= 60; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
-  storage.createSnapshot(50, confState, new Uint8Array(10))
-  disk.fault = (call) => {
-    if (call.op === 'open' && call.mode === 'create') throw systemError('ENOSPC')
-    return undefined
-  }
+  storage.createSnapshot(50, confState(), new Uint8Array(10))
+  disk.capacity = 0
   expect(() => {
     for (let i = 61; ; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
   }).toThrow(/disk is full/)
   vote(2)
-  const before = disk.files().size
+  const before = filesOf(disk).size
   storage.compact(50)
   vote(3)
   vote(4)
-  expect(disk.files().size).toBeLessThan(before)
+  expect(filesOf(disk).size).toBeLessThan(before)
   await storage.close()
-})
-
-test('does not delete a snapshot when its last reader finishes after the store is closed', async () => {
-  const first = await FileSnapshotStore.open({ directory, chunkSize: 4 })
-  const old = await first.save([new Uint8Array(64)])
-  await first.retain([old])
-  const next = await first.save([new Uint8Array(64)])
-  const reader = first.read(old)[Symbol.asyncIterator]()
-  await reader.next()
-  await first.retain([next])
-  await first.close()
-  const second = await FileSnapshotStore.open({ directory })
-  await reader.return(undefined)
-  for await (const _ of second.read(old));
-  await second.close()
 })
 
 test('stores a payload crafted to defeat the first 4,096 masks', async () => {

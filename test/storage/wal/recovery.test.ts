@@ -10,8 +10,8 @@ import { WalError, WalStorage } from 'quorate/wal'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { WalDisk } from '../../support/wal-disk.ts'
-import { batchOf, contentsOf, entriesFrom, entryOf, openOn } from '../../support/wal.ts'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { batchOf, contentsOf, diskWith, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 
 const recoveryErrors = new Set(['ERR_WAL_CORRUPT', 'ERR_WAL_VERSION', 'ERR_WAL_ID_MISMATCH'])
 /** Distance between corrupted bytes. Set `QUORATE_FLIPS=1` to corrupt every byte. */
@@ -19,25 +19,25 @@ const stride = process.env['QUORATE_FLIPS'] === undefined ? 7 : 1
 
 type Files = Map<string, Uint8Array>
 
-/** Creates a log with several segments and a snapshot file. Its last record is a vote. */
+/** Creates a log with several segments and a snapshot. Its last record is a vote. */
 async function createLog(): Promise<{ files: Files; contents: string }> {
-  const disk = new WalDisk()
+  const disk = new SimulatedFileSystem()
   const storage = openOn(disk, { segmentSize: 4096 })
   storage.append(batchOf({ entries: entriesFrom(1, 6, 1, 200), hardState: { term: 1, vote: 1, commit: 0 } }))
   storage.append(batchOf({ entries: entriesFrom(7, 12, 1, 200) }))
-  storage.createSnapshot(3, confState({ voters: [1, 2, 3] }), new Uint8Array(17_000).fill(9))
+  storage.createSnapshot(3, confState({ voters: [1, 2, 3] }), new Uint8Array(3000).fill(9))
   storage.append(
     batchOf({ entries: entriesFrom(11, 20, 2, 150), hardState: { term: 2, vote: null, commit: 9 } }),
   )
   storage.append(batchOf({ entries: entriesFrom(21, 22, 2, 30) }))
   storage.append(batchOf({ hardState: { term: 3, vote: 2, commit: 15 } }))
   await storage.close()
-  return { files: disk.files(), contents: contentsOf(storage) }
+  return { files: filesOf(disk), contents: contentsOf(storage) }
 }
 
 function tryOpen(files: Files): { contents: string; torn: boolean } | WalError {
   try {
-    const storage: WalStorage = openOn(WalDisk.of(files), { segmentSize: 4096 })
+    const storage: WalStorage = openOn(diskWith(files), { segmentSize: 4096 })
     return { contents: contentsOf(storage), torn: storage.torn !== null }
   } catch (error) {
     if (error instanceof WalError && recoveryErrors.has(error.code)) return error
@@ -79,7 +79,7 @@ describe('bit flips', () => {
     let rejected = 0
     for (const name of names) {
       const size = (files.get(name) as Uint8Array).length
-      for (let offset = 0; offset < size; offset += name.endsWith('.snap') ? 61 * stride : stride) {
+      for (let offset = 0; offset < size; offset += stride) {
         const result = tryOpen(
           withModifiedFile(files, name, (bytes) => {
             bytes[offset] = (bytes[offset] as number) ^ (1 << (offset & 7))
@@ -116,23 +116,23 @@ describe('bit flips', () => {
       return bytes
     })
     expect(tryOpen(damaged)).toMatchObject({ code: 'ERR_WAL_CORRUPT', offset: start })
-    const storage = openOn(WalDisk.of(damaged), { segmentSize: 4096, tornTail: 'lenient' })
+    const storage = openOn(diskWith(damaged), { segmentSize: 4096, tornTail: 'lenient' })
     expect(storage.torn).toEqual({ file: `/wal/${name}`, offset: start, kind: 'ambiguous' })
     expect(storage.hardState()).toEqual({ term: 2, vote: null, commit: 9 })
   })
 
   test('does not mistake a damaged last record with an all-zero payload for a torn write', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk, { segmentSize: 16_384 })
     for (const index of [1, 2])
       storage.append(
         batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: new Uint8Array(3000) }] }),
       )
     await storage.close()
-    const name = [...disk.files().keys()].find((file) => file.endsWith('.wal')) ?? ''
-    const [start, end] = recordsOf(disk.files().get(name) as Uint8Array).at(-1) as [number, number]
+    const name = [...filesOf(disk).keys()].find((file) => file.endsWith('.wal')) ?? ''
+    const [start, end] = recordsOf(filesOf(disk).get(name) as Uint8Array).at(-1) as [number, number]
     for (let offset = start; offset < end; offset += 97) {
-      const damaged = withModifiedFile(disk.files(), name, (bytes) => {
+      const damaged = withModifiedFile(filesOf(disk), name, (bytes) => {
         bytes[offset] = (bytes[offset] as number) ^ 4
         return bytes
       })
@@ -147,9 +147,9 @@ describe('bit flips', () => {
   test('does not modify a damaged log', () => {
     const name = segments()[0] as string
     const damaged = withModifiedFile(files, name, (bytes) => bytes.fill(1, 600, 700))
-    const disk = WalDisk.of(damaged)
+    const disk = diskWith(damaged)
     expect(() => openOn(disk)).toThrow(WalError)
-    expect(disk.files()).toEqual(damaged)
+    expect(filesOf(disk)).toEqual(damaged)
   })
 })
 
@@ -200,12 +200,12 @@ describe('misplaced records', () => {
 
 /** Returns a copy of the log with more entries, the first of which has `term`. */
 async function divergedCopy(term: number): Promise<Files> {
-  const disk = WalDisk.of(new Map([...files].map(([name, bytes]) => [name, bytes.slice()])))
+  const disk = diskWith(new Map([...files].map(([name, bytes]) => [name, bytes.slice()])))
   const storage = openOn(disk, { segmentSize: 4096 })
   storage.append(batchOf({ entries: [entryOf(23, term, 100)] }))
   for (let index = 24; index < 30; index++) storage.append(batchOf({ entries: [entryOf(index, 9, 900)] }))
   await storage.close()
-  return disk.files()
+  return filesOf(disk)
 }
 
 describe('diverged copies of a log', () => {
@@ -288,47 +288,47 @@ describe('missing and misplaced files', () => {
   })
 
   test('ignores a compacted segment that reappears', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk, { segmentSize: 4096 })
     storage.append(batchOf({ entries: entriesFrom(1, 40, 1, 300) }))
     for (let index = 41; index < 60; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
-    const old = new Map([...disk.files()].map(([name, bytes]) => [name, bytes.slice()]))
+    const old = new Map([...filesOf(disk)].map(([name, bytes]) => [name, bytes.slice()]))
     storage.createSnapshot(50, confState({ voters: [1] }), new Uint8Array(1))
     storage.compact(50)
     for (let index = 60; index < 70; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
     await storage.close()
-    const deleted = [...old.keys()].filter((name) => name.endsWith('.wal') && !disk.files().has(name))
+    const deleted = [...old.keys()].filter((name) => name.endsWith('.wal') && !filesOf(disk).has(name))
     expect(deleted.length).toBeGreaterThan(2)
     for (const name of deleted) {
-      const result = tryOpen(new Map(disk.files()).set(name, old.get(name) as Uint8Array))
+      const result = tryOpen(new Map(filesOf(disk)).set(name, old.get(name) as Uint8Array))
       expect(result).toMatchObject({ contents: contentsOf(storage) })
     }
   })
 
   test('keeps unrelated files', () => {
-    const disk = WalDisk.of(new Map(files).set('notes.txt', Uint8Array.of(1)))
+    const disk = diskWith(new Map(files).set('notes.txt', Uint8Array.of(1)))
     openOn(disk, { segmentSize: 4096 })
-    expect(disk.files().get('notes.txt')).toEqual(Uint8Array.of(1))
+    expect(filesOf(disk).get('notes.txt')).toEqual(Uint8Array.of(1))
   })
   test('rejects a rolled-back manifest and keeps the newer segments', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openOn(disk, { segmentSize: 4096 })
     storage.append(batchOf({ entries: entriesFrom(1, 10, 1), hardState: { term: 1, vote: 1, commit: 0 } }))
-    const earlier = disk.files().get('MANIFEST') as Uint8Array
+    const earlier = filesOf(disk).get('MANIFEST') as Uint8Array
     for (let index = 11; index <= 60; index++)
       storage.append(
         batchOf({ entries: entriesFrom(index, index, 5, 200), hardState: { term: 5, vote: 3, commit: 9 } }),
       )
     await storage.close()
-    const rolledBack = WalDisk.of(new Map(disk.files()).set('MANIFEST', earlier))
-    const before = rolledBack.files()
+    const rolledBack = diskWith(new Map(filesOf(disk)).set('MANIFEST', earlier))
+    const before = filesOf(rolledBack)
     expect(() => openOn(rolledBack, { segmentSize: 4096 })).toThrow(/does not list a segment that was in use/)
-    expect(rolledBack.files()).toEqual(before)
+    expect(filesOf(rolledBack)).toEqual(before)
   })
 })
 
 function filesIn(directory: string): Record<string, string> {
-  const fileNames = readdirSync(directory).filter((name) => !name.startsWith('LOCK'))
+  const fileNames = readdirSync(directory).filter((name) => !/^(LOCK|snapshots)/.test(name))
   return Object.fromEntries(fileNames.map((name) => [name, readFileSync(join(directory, name), 'base64')]))
 }
 
@@ -340,7 +340,7 @@ function setVersion(file: string, version: number): void {
   writeFileSync(file, bytes)
 }
 
-test.each(['MANIFEST', '.wal', '.snap'])(
+test.each(['MANIFEST', '.wal'])(
   'rejects a %s file of a newer format version without modifying the log',
   async (kind) => {
     const directory = temporaryDirectory()

@@ -1,14 +1,29 @@
-import { OptionsError, type WriteBatch } from 'quorate'
+import { crc32 } from 'node:zlib'
+import { MemStorage, OptionsError, UsageError, type WriteBatch } from 'quorate'
 import { storageSuite } from 'quorate/testing'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { confState, snapshotAt } from '../../support/entries.ts'
-import { PowerCut, systemError, WalDisk } from '../../support/wal-disk.ts'
-import { batchOf, contentsOf, entriesFrom, entryOf, openOn, walErrorOf } from '../../support/wal.ts'
+import { seededRandom } from '../../../src/core/random.ts'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import {
+  afterKill,
+  batchOf,
+  contentsOf,
+  entriesFrom,
+  entryOf,
+  errorCodeOf,
+  filesOf,
+  observe,
+  openOn,
+  recordCalls,
+  segmentsOf,
+  walErrorOf,
+} from '../../support/wal.ts'
 
-const disks = new WeakMap<WalStorage, WalDisk>()
+const disks = new WeakMap<WalStorage, SimulatedFileSystem>()
 
-function open(fileSystem: WalDisk): WalStorage {
+function open(fileSystem: SimulatedFileSystem): WalStorage {
   const storage = WalStorage.openSync({
     directory: '/wal',
     cluster: 'suite',
@@ -20,104 +35,105 @@ function open(fileSystem: WalDisk): WalStorage {
   return storage
 }
 
-function diskOf(storage: WalStorage): WalDisk {
-  return disks.get(storage) as WalDisk
+function diskOf(storage: WalStorage): SimulatedFileSystem {
+  return disks.get(storage) as SimulatedFileSystem
 }
 
 describe('storage contract', () => {
   storageSuite({
     test,
-    create: () => open(new WalDisk()),
+    create: () => open(new SimulatedFileSystem()),
     async reopen(storage) {
       await storage.close()
       return open(diskOf(storage))
     },
-    crash: (storage) => open(diskOf(storage).afterPowerCut()),
+    crash: (storage) => open(diskOf(storage).durableCopy()),
     crashDuring(storage, batch, steps) {
-      const disk = diskOf(storage)
-      if (!appendUntilPowerCut(storage, disk, batch, steps)) return null
       // Rotate through keeping none, all, and alternate sectors of the unsynced writes.
-      const survivals = [() => false, () => true, () => (sector: number) => sector % 2 === steps % 2]
-      return open(disk.afterPowerCut(survivals[steps % 3]))
+      const survivals = [() => false, () => true, (_: number, sector: number) => sector % 2 === steps % 2]
+      const crashed = appendUntilPowerLoss(storage, batch, steps, survivals[steps % 3]!)
+      return crashed === null ? null : open(crashed)
     },
   })
 })
 
-/** Appends a batch and returns whether a power loss after `steps` disk calls interrupted it. */
-function appendUntilPowerCut(storage: WalStorage, disk: WalDisk, batch: WriteBatch, steps: number): boolean {
-  disk.callsUntilPowerCut = steps
-  try {
-    storage.append(batch)
-  } catch (error) {
-    if ((error as Error).cause instanceof PowerCut) return true
-    throw error
-  }
-  disk.callsUntilPowerCut = Infinity
-  return false
+/** Appends a batch. Returns the disk after a power loss in call number `steps`, or `null` if there were fewer calls. */
+function appendUntilPowerLoss(
+  storage: WalStorage,
+  batch: WriteBatch,
+  steps: number,
+  survives: (change: number, sector: number) => boolean,
+): SimulatedFileSystem | null {
+  const disk = diskOf(storage)
+  let crashed: SimulatedFileSystem | null = null
+  let calls = 0
+  observe(disk, () => {
+    if (calls++ === steps) crashed = disk.durableCopy(survives)
+  })
+  storage.append(batch)
+  disk.fault = null
+  return crashed
 }
 
-function openWithEntries(disk: WalDisk): WalStorage {
+function openWithEntries(disk: SimulatedFileSystem): WalStorage {
   const storage = openOn(disk)
   storage.append(batchOf({ entries: entriesFrom(1, 5, 1), hardState: { term: 1, vote: 1, commit: 3 } }))
   return storage
 }
 
 describe('I/O errors', () => {
-  test.each(['write', 'syncData'] as const)(
-    'fails permanently, without retrying, after a failed %s',
-    (op) => {
-      const disk = new WalDisk()
-      const storage = openWithEntries(disk)
-      const before = contentsOf(storage)
-      disk.fault = (call) => {
-        if (call.op !== op) return undefined
-        // Fail only once, like fsync on Linux, which succeeds on retry although the data is lost.
-        disk.fault = () => undefined
-        throw systemError('EIO')
-      }
-      const append = (): void => {
-        storage.append(batchOf({ entries: [entryOf(6, 1)] }))
-      }
-      const error = walErrorOf(append)
-      expect([error.code, (error.cause as NodeJS.ErrnoException).code]).toEqual(['ERR_WAL_FAILED', 'EIO'])
-      const calls = JSON.stringify([...disk.counts])
-      expect(walErrorOf(append)).toBe(error)
-      expect(walErrorOf(() => storage.createSnapshot(3, confState({}), new Uint8Array()))).toBe(error)
-      expect(JSON.stringify([...disk.counts])).toBe(calls)
-      expect(contentsOf(storage)).toBe(before)
-    },
-  )
+  test.each(['EIO', 'ENOSPC'])('fails permanently, without retrying, after a write fails with %s', (code) => {
+    const disk = new SimulatedFileSystem()
+    const storage = openWithEntries(disk)
+    const before = contentsOf(storage)
+    disk.fault = (call) => {
+      if (call.op !== 'write') return undefined
+      // Fail only once, like fsync on Linux, which succeeds on retry although the data is lost.
+      disk.fault = null
+      return code
+    }
+    const append = (): void => {
+      storage.append(batchOf({ entries: [entryOf(6, 1)] }))
+    }
+    const error = walErrorOf(append)
+    expect([error.code, (error.cause as NodeJS.ErrnoException).code]).toEqual(['ERR_WAL_FAILED', code])
+    const calls = recordCalls(disk)
+    expect(walErrorOf(append)).toBe(error)
+    expect(walErrorOf(() => storage.createSnapshot(3, confState({}), new Uint8Array()))).toBe(error)
+    expect(calls).toEqual([])
+    expect(contentsOf(storage)).toBe(before)
+  })
 
   test('rewrites a record that a failed sync left readable but not durable', () => {
-    const disk = new WalDisk()
+    // With this generator no unsynced data survives.
+    const disk = new SimulatedFileSystem({ random: () => 0 })
     const storage = openWithEntries(disk)
-    disk.fault = (call) => {
-      if (call.op === 'syncData') throw systemError('EIO')
-      return undefined
-    }
+    disk.fault = (call) => (call.op === 'write' ? 'EIO' : undefined)
     expect(
       walErrorOf(() => {
         storage.append(batchOf({ entries: [entryOf(6, 1)] }))
       }).code,
     ).toBe('ERR_WAL_FAILED')
-    const restarted = disk.afterFailedSync()
-    const reopened = openOn(restarted)
+    disk.fault = null
+    disk.crash()
+    expect(openOn(disk.durableCopy()).lastIndex()).toBe(5)
+    const reopened = openOn(disk)
     expect(reopened.lastIndex()).toBe(6)
     reopened.append(batchOf({ entries: [entryOf(7, 1)] }))
-    expect(contentsOf(openOn(restarted.afterPowerCut()))).toBe(contentsOf(reopened))
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(reopened))
   })
 
   test('continues after a short write', () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
     disk.fault = (call) => (call.op === 'write' ? Math.ceil(call.bytes.length / 2) : undefined)
     storage.append(batchOf({ entries: entriesFrom(6, 9, 2, 300) }))
     storage.append(batchOf({ entries: entriesFrom(10, 40, 2, 300) }))
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
   test('fails if a write makes no progress', () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
     disk.fault = (call) => (call.op === 'write' ? 0 : undefined)
     expect(
@@ -129,13 +145,6 @@ describe('I/O errors', () => {
 })
 
 describe('full disk', () => {
-  function injectDiskFull(disk: WalDisk): void {
-    disk.fault = (call) => {
-      if (call.op === 'open' && call.mode === 'create') throw systemError('ENOSPC')
-      return undefined
-    }
-  }
-
   /** Appends until the disk is full, and returns the last index. */
   function appendUntilFull(storage: WalStorage, size = 500): number {
     for (let index = storage.lastIndex() + 1; ; index++) {
@@ -149,9 +158,9 @@ describe('full disk', () => {
   }
 
   test('rejects entries, still persists votes, and resumes when space is freed', () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    injectDiskFull(disk)
+    disk.capacity = 0
     const last = appendUntilFull(storage)
     expect(storage.lastIndex()).toBe(last)
     for (let term = 2; term < 8; term++) storage.append(batchOf({ hardState: { term, vote: 2, commit: 3 } }))
@@ -160,51 +169,38 @@ describe('full disk', () => {
         storage.append(batchOf({ snapshot: { ...snapshotAt(99, 7), data: new Uint8Array(20_000) } }))
       }).code,
     ).toBe('ERR_WAL_FULL')
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
-    disk.fault = () => undefined
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
+    disk.capacity = Infinity
     storage.append(batchOf({ entries: entriesFrom(last + 1, last + 9, 7, 500) }))
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
-  test('deletes a snapshot file whose record cannot be written', () => {
-    const disk = new WalDisk()
+  test('records a snapshot reference and frees space by compacting', () => {
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    disk.fault = (call) => {
-      // The snapshot fits, but the segment for its record does not.
-      if (call.op === 'open' && call.mode === 'create' && call.path.endsWith('segment.tmp'))
-        throw systemError('ENOSPC')
-      return undefined
-    }
+    disk.capacity = 40_000
     appendUntilFull(storage)
-    appendUntilFull(storage, 1)
-    const before = [...disk.files().keys()]
-    expect(
-      walErrorOf(() => {
-        storage.createSnapshot(4, confState({ voters: [1] }), new Uint8Array(20_000))
-      }).code,
-    ).toBe('ERR_WAL_FULL')
-    expect([...disk.files().keys()]).toEqual(before)
+    const last = appendUntilFull(storage, 1)
+    storage.createSnapshot(last, confState({ voters: [1] }), new Uint8Array(40))
+    storage.compact(last)
+    storage.append(batchOf({ hardState: { term: 1, vote: 1, commit: last } }))
+    expect(appendUntilFull(storage)).toBeGreaterThan(last + 20)
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
   test('deletes a partially allocated segment', () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    const names = [...disk.files().keys()]
-    let freeBytes = 3000
-    disk.fault = (call) => {
-      if (call.op !== 'write' || call.bytes.length < 4096) return undefined
-      if (freeBytes <= 0) throw systemError('ENOSPC')
-      freeBytes -= 1000
-      return 1000
-    }
+    const names = [...filesOf(disk).keys()]
+    disk.capacity = disk.usedBytes + 3000
     appendUntilFull(storage)
-    expect([...disk.files().keys()]).toEqual(names)
+    expect([...filesOf(disk).keys()]).toEqual(names)
   })
 
   test('closes the segment even if the final flush fails', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    injectDiskFull(disk)
+    disk.capacity = 0
     const append = (mustSync: boolean): void => {
       const entries = [entryOf(storage.lastIndex() + 1, 1, 900)]
       storage.append(batchOf({ entries, mustSync }))
@@ -216,15 +212,14 @@ describe('full disk', () => {
     ).toBe('ERR_WAL_FULL')
     // This write stays buffered until close.
     append(false)
-    const before = disk.counts.get('close') ?? 0
     await expect(storage.close()).rejects.toMatchObject({ code: 'ERR_WAL_FULL' })
-    expect(disk.counts.get('close')).toBe(before + 1)
+    expect(disk.openFiles).toBe(0)
   })
 
   test('rejects asynchronous writes, and resumes when space is freed', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    injectDiskFull(disk)
+    disk.capacity = 0
     const last = appendUntilFull(storage)
     const results = await Promise.allSettled([
       storage.write(batchOf({ entries: [entryOf(last + 1, 1, 500)] })),
@@ -236,21 +231,21 @@ describe('full disk', () => {
       ),
     ).toEqual(['ERR_WAL_FULL', 'ERR_WAL_FULL'])
     await storage.write(batchOf({ hardState: { term: 2, vote: 3, commit: 3 } }))
-    disk.fault = () => undefined
+    disk.capacity = Infinity
     await storage.write(batchOf({ entries: [entryOf(last + 1, 2, 500)] }))
-    expect(contentsOf(openOn(disk.afterPowerCut()))).toBe(contentsOf(storage))
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
   test.each(['in flight', 'queued'])(
     'keeps a compaction made while a rejected write was %s',
     async (when) => {
-      const disk = new WalDisk()
+      const disk = new SimulatedFileSystem()
       const storage = openWithEntries(disk)
       for (let index = 6; index <= 40; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 500)] }))
       storage.createSnapshot(40, confState({ voters: [1] }), new Uint8Array(1))
-      injectDiskFull(disk)
+      disk.capacity = 0
       const last = appendUntilFull(storage)
-      const files = disk.files().size
+      const files = filesOf(disk).size
       const vote = (term: number) => storage.write(batchOf({ hardState: { term, vote: 2, commit: 40 } }))
       const before = when === 'in flight' ? null : vote(2)
       const rejected = storage.write(batchOf({ entries: [entryOf(last + 1, 1, 500)] }))
@@ -258,27 +253,27 @@ describe('full disk', () => {
       await expect(rejected).rejects.toMatchObject({ code: 'ERR_WAL_FULL' })
       await before
       await vote(3)
-      const reopened = openOn(disk.afterPowerCut())
+      const reopened = openOn(disk.durableCopy())
       expect(reopened.firstIndex()).toBe(41)
       expect(contentsOf(reopened)).toBe(contentsOf(storage))
       await storage.close()
-      expect(disk.files().size).toBeLessThan(files)
+      expect(filesOf(disk).size).toBeLessThan(files)
     },
   )
 })
 
 describe('open', () => {
   test('rejects the log of another node or cluster', () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     openWithEntries(disk)
     for (const other of [{ node: 2 }, { cluster: 'other' }])
-      expect(walErrorOf(() => openOn(disk.afterKill(), other)).code).toBe('ERR_WAL_ID_MISMATCH')
+      expect(walErrorOf(() => openOn(afterKill(disk), other)).code).toBe('ERR_WAL_ID_MISMATCH')
   })
 
   test('rejects a second open, and writes after close', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
-    expect(() => openOn(disk)).toThrow(/in use/)
+    expect(() => openOn(disk)).toThrow(/is locked/)
     await storage.close()
     await storage.close()
     expect(
@@ -290,23 +285,20 @@ describe('open', () => {
   })
 
   test('does not accumulate files when repeated', async () => {
-    const disk = new WalDisk()
+    const disk = new SimulatedFileSystem()
     await openWithEntries(disk).close()
-    const count = disk.files().size
+    const count = filesOf(disk).size
     for (let i = 0; i < 10; i++) await openOn(disk).close()
     // Only the rewritten last record may need another segment.
-    expect(disk.files().size).toBeLessThanOrEqual(count + 1)
+    expect(filesOf(disk).size).toBeLessThanOrEqual(count + 1)
   })
 
   test('reports a read error as ERR_WAL_CORRUPT and other I/O errors as ERR_WAL_FAILED', () => {
     for (const op of ['readFile', 'sync', 'rename', 'list'] as const) {
-      const disk = new WalDisk()
+      const disk = new SimulatedFileSystem()
       openWithEntries(disk)
-      const restarted = disk.afterKill()
-      restarted.fault = (call) => {
-        if (call.op === op) throw systemError('EIO')
-        return undefined
-      }
+      const restarted = afterKill(disk)
+      restarted.fault = (call) => (call.op === op ? 'EIO' : undefined)
       expect([op, walErrorOf(() => openOn(restarted)).code]).toEqual([
         op,
         op === 'readFile' ? 'ERR_WAL_CORRUPT' : 'ERR_WAL_FAILED',
@@ -314,8 +306,20 @@ describe('open', () => {
     }
   })
 
+  test.each(['EMFILE', 'EACCES'])('does not report %s while reading the log as damage', (code) => {
+    const disk = new SimulatedFileSystem()
+    openWithEntries(disk)
+    disk.crash()
+    disk.fault = (call) => (call.op === 'readFile' ? code : undefined)
+    const error = walErrorOf(() => openOn(disk))
+    expect(error.code).toBe('ERR_WAL_FAILED')
+    expect(error.fix).toMatch(code === 'EMFILE' ? /limit on open files/ : /permissions/)
+    disk.fault = null
+    expect(openOn(disk).lastIndex()).toBe(5)
+  })
+
   test('rejects invalid options', () => {
-    const valid = { directory: '/wal', cluster: 'test', node: 1, fileSystem: new WalDisk() }
+    const valid = { directory: '/wal', cluster: 'test', node: 1, fileSystem: new SimulatedFileSystem() }
     const invalid: object[] = [
       { directory: '' },
       { cluster: '' },
@@ -325,8 +329,103 @@ describe('open', () => {
       { tornTail: 'maybe' },
       { fileSystem: {} },
       { folder: '/wal' },
+      { random: 1 },
     ]
     for (const option of invalid)
       expect(() => WalStorage.openSync({ ...valid, ...option })).toThrow(OptionsError)
   })
+})
+
+describe('metadata', () => {
+  test('is ordered with other writes, and visible only when it is durable', async () => {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk)
+    const data = Uint8Array.of(1, 2, 3)
+    void storage.write(batchOf({ entries: [entryOf(1, 1)] }))
+    const written = storage.writeMetadata(data)
+    data.fill(0)
+    expect(storage.metadata()).toBeNull()
+    await written
+    expect([storage.lastIndex(), storage.metadata()]).toEqual([1, Uint8Array.of(1, 2, 3)])
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
+  })
+
+  test('is limited to 32 KiB', async () => {
+    const storage = openOn(new SimulatedFileSystem())
+    for (const data of [new Uint8Array(32 * 1024 + 1), 'text' as never]) {
+      expect(await errorCodeOf(storage.writeMetadata(data))).toBe('ERR_INVALID_ARGUMENT')
+      expect(() => new MemStorage().saveMetadata(data)).toThrow(UsageError)
+    }
+  })
+})
+
+describe('inline snapshots', () => {
+  test('rejects data above 64 MiB before writing it, and points to the snapshot store', () => {
+    const storage = openWithEntries(new SimulatedFileSystem())
+    const data = new Uint8Array(64 * 2 ** 20 + 1)
+    const tooLarge = /at most 67108864 bytes, got 67108865.*snapshotStore/
+    expect(() => storage.createSnapshot(1, confState(), data)).toThrow(tooLarge)
+    expect(() => storage.append(batchOf({ snapshot: { ...snapshotAt(9, 1), data } }))).toThrow(tooLarge)
+    storage.createSnapshot(1, confState(), new Uint8Array(5))
+  })
+
+  test('writes data larger than a segment once, and deletes it when it is superseded', async () => {
+    const disk = new SimulatedFileSystem()
+    let storage = openOn(disk)
+    const data = new Uint8Array(500_000).fill(7)
+    storage.append(batchOf({ snapshot: { ...snapshotAt(9, 1), data } }))
+    const calls = recordCalls(disk)
+    for (let index = 10; index < 70; index++) {
+      storage.append(batchOf({ entries: [entryOf(index, 1, 1000)] }))
+      if (index % 20 !== 0) continue
+      await storage.close()
+      storage = openOn(disk)
+    }
+    expect(calls.reduce((sum, call) => sum + (call.op === 'write' ? call.bytes.length : 0), 0)).toBeLessThan(
+      data.length,
+    )
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
+    storage.createSnapshot(69, confState(), new Uint8Array(1))
+    storage.compact(69)
+    await storage.close()
+    expect(disk.usedBytes).toBeLessThan(20_000)
+  })
+
+  test('keeps the segment that holds the snapshot, and fails to open without it', async () => {
+    const disk = new SimulatedFileSystem()
+    let storage = openWithEntries(disk)
+    storage.createSnapshot(5, confState(), new Uint8Array(100))
+    storage.compact(5)
+    for (let term = 2; term < 600; term++) {
+      storage.append(batchOf({ hardState: { term, vote: 1, commit: 5 } }))
+      if (term % 250 !== 0) continue
+      await storage.close()
+      storage = openOn(disk)
+    }
+    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
+    const damaged = disk.durableCopy()
+    damaged.callSync({ op: 'remove', path: segmentsOf(damaged)[0]! })
+    expect(walErrorOf(() => openOn(damaged)).message).toMatch(/holds the snapshot is missing/)
+  })
+})
+
+test('makes the same calls for the same injected randomness', async () => {
+  const run = async (seed: number): Promise<string> => {
+    const random = seededRandom(seed)
+    const disk = new SimulatedFileSystem({ random })
+    const calls = recordCalls(disk)
+    for (let start = 0; start < 5; start++) {
+      const storage = openOn(disk, { random })
+      const write = () => storage.write(batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, 3000)] }))
+      await Promise.all([write(), storage.snapshotStore.save([new Uint8Array(10)])])
+      void write()
+      disk.powerLoss()
+    }
+    return JSON.stringify(
+      [calls, [...filesOf(disk)].map(([name, bytes]) => [name, crc32(bytes)])],
+      (key, value: unknown) => (key === 'bytes' ? null : value),
+    )
+  }
+  expect(await run(1)).toBe(await run(1))
+  expect(await run(1)).not.toBe(await run(2))
 })

@@ -1,10 +1,12 @@
 import { type ConfState, type LogIndex, MemStorage, type Snapshot, type WriteBatch } from 'quorate'
+import { JournalSnapshotStore } from './journal-snapshot-store.ts'
 
 /** Repeats one write. */
 export type JournalRecord = (storage: MemStorage) => void
 
 /** A MemStorage with a simulated disk: a journal of writes, of which the first `durable` are synced. */
 export class JournalStorage extends MemStorage {
+  readonly snapshotStore: JournalSnapshotStore = new JournalSnapshotStore()
   records: JournalRecord[] = []
   durable = 0
   #isReplaying = false
@@ -41,6 +43,14 @@ export class JournalStorage extends MemStorage {
     })
   }
 
+  override saveMetadata(data: Uint8Array): void {
+    super.saveMetadata(data)
+    this.journal((storage) => {
+      storage.saveMetadata(data)
+    })
+    this.sync()
+  }
+
   override compact(index: LogIndex): void {
     super.compact(index)
     this.journal((storage) => {
@@ -62,10 +72,17 @@ export type BrokenStorage = readonly [bug: string, Storage: new () => JournalSto
 
 /** Returns the `storageSuite` hooks for a JournalStorage. */
 export function hooksFor<S extends JournalStorage>(make: () => S) {
+  const restart = (storage: S, event: 'reopen' | 'crash'): S => {
+    const next = make().replay(
+      event === 'crash' ? storage.records.slice(0, storage.durable) : storage.records,
+    )
+    next.snapshotStore.files = storage.snapshotStore.survivors(event)
+    return next
+  }
   return {
     create: make,
-    reopen: (storage: S): S => make().replay(storage.records),
-    crash: (storage: S): S => make().replay(storage.records.slice(0, storage.durable)),
+    reopen: (storage: S): S => restart(storage, 'reopen'),
+    crash: (storage: S): S => restart(storage, 'crash'),
     // Each journal record is one step, and the sync is the last.
     crashDuring: (storage: S, batch: WriteBatch, steps: number): S | null => {
       const before = storage.records.length

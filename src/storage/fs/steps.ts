@@ -1,0 +1,226 @@
+/**
+ * Storage code is written as generators that yield file system calls, so the same code runs synchronously or
+ * asynchronously. This file has the two runners and the common sequences of calls.
+ */
+
+import { dirname, resolve as resolvePath } from 'node:path'
+import { describeCause } from '../../core/errors.ts'
+import type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from './file-system.ts'
+import { errorCode, isTransient, WalError } from './wal-error.ts'
+
+/** A generator that yields file system calls and is resumed with their results. */
+export type Steps<Result = void> = Generator<FileCall, Result, unknown>
+
+export function runSync<Result>(fileSystem: FileSystem, steps: Steps<Result>): Result {
+  let next = steps.next()
+  while (next.done !== true) {
+    let result: unknown
+    try {
+      result = fileSystem.callSync(next.value)
+    } catch (error) {
+      next = steps.throw(error)
+      continue
+    }
+    next = steps.next(result)
+  }
+  return next.value
+}
+
+export function runAsync<Result>(fileSystem: FileSystem, steps: Steps<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    const dispatch = (next: IteratorResult<FileCall, Result>): void => {
+      if (next.done === true) {
+        resolve(next.value)
+        return
+      }
+      fileSystem.call(next.value, (error, result) => {
+        advance(() => (error === null || error === undefined ? steps.next(result) : steps.throw(error)))
+      })
+    }
+    const advance = (step: () => IteratorResult<FileCall, Result>): void => {
+      try {
+        dispatch(step())
+      } catch (error) {
+        reject(error instanceof Error ? error : new Error('A file system call failed', { cause: error }))
+      }
+    }
+    advance(() => steps.next())
+  })
+}
+
+export function* readFile(path: string): Steps<Uint8Array> {
+  return (yield { op: 'readFile', path }) as Uint8Array
+}
+
+export function* listDirectory(path: string): Steps<readonly string[]> {
+  return (yield { op: 'list', path }) as readonly string[]
+}
+
+/** Creates a directory and its parents, and syncs each new directory entry so that it survives power loss. */
+export function* makeDirectory(path: string): Steps {
+  const first = (yield { op: 'makeDirectory', path }) as string | undefined
+  const top = dirname(resolvePath(first ?? path))
+  for (let current = resolvePath(path); current !== top;) {
+    current = dirname(current)
+    yield* syncDirectory(current)
+  }
+}
+
+export function* openFile(path: string, mode: OpenMode): Steps<FileHandle> {
+  return (yield { op: 'open', path, mode }) as FileHandle
+}
+
+/** Makes a cleanup call and ignores its failure. A failed close is not retried, because the descriptor may be reused. */
+export function* ignoreFailure(call: FileCall): Steps {
+  try {
+    yield call
+  } catch {
+    // No unsynced data depends on the call, and the next open deletes leftover files.
+  }
+}
+
+export function* syncDirectory(path: string): Steps {
+  const file = yield* openFile(path, 'read')
+  try {
+    yield { op: 'syncDirectory', file }
+  } finally {
+    yield* ignoreFailure({ op: 'close', file })
+  }
+}
+
+/** Writes all of `bytes`, continuing after short writes. */
+export function* writeAll(file: FileHandle, bytes: Uint8Array, position: number): Steps {
+  let written = 0
+  while (written < bytes.length) {
+    const rest = written === 0 ? bytes : bytes.subarray(written)
+    const count = (yield { op: 'write', file, bytes: rest, position: position + written }) as number
+    if (!(count > 0)) throw new Error(`write made no progress: ${count} of ${rest.length} bytes written`)
+    written += count
+  }
+}
+
+/** Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. */
+export const bytesPerSync: number = 256 * 1024
+const zeros = new Uint8Array(bytesPerSync)
+
+/** Durably allocates the bytes in `[start, end)` by writing zeros. A sparse file would not reserve the space. */
+export function* fillWithZeros(file: FileHandle, start: number, end: number): Steps {
+  for (let offset = start; offset < end; offset += bytesPerSync) {
+    yield* writeAll(file, zeros.subarray(0, Math.min(bytesPerSync, end - offset)), offset)
+    yield { op: 'sync', file }
+  }
+}
+
+const bytesPerTruncate = 2 ** 20
+
+/** Deletes a file if it exists, and frees its space in steps. Freeing a large file at once can stall the disk for 100 ms. */
+export function* removeIncrementally(directory: string, name: string): Steps {
+  const path = `${directory}/${name}`
+  try {
+    const size = (yield { op: 'size', path }) as number
+    if (size > bytesPerTruncate) {
+      yield* unlinkAndTruncate(directory, path, size)
+      return
+    }
+  } catch {
+    // Deleting the file in one step needs no descriptor.
+  }
+  try {
+    yield { op: 'remove', path }
+  } catch (error) {
+    if (errorCode(error) !== 'ENOENT') throw error
+  }
+}
+
+function* unlinkAndTruncate(directory: string, path: string, size: number): Steps {
+  const file = yield* openFile(path, 'write')
+  try {
+    yield { op: 'remove', path }
+    // The unlink must be durable first, or a crash could bring back a truncated file.
+    yield* syncDirectory(directory)
+    // Do not truncate a file that a hard-link backup shares.
+    if (((yield { op: 'links', file }) as number) > 0) return
+    for (let remaining = size - bytesPerTruncate; remaining > 0; remaining -= bytesPerTruncate)
+      yield { op: 'truncate', file, size: remaining }
+  } finally {
+    yield* ignoreFailure({ op: 'close', file })
+  }
+}
+
+/**
+ * Creates or replaces a file atomically and durably.
+ * @throws WalError `ERR_WAL_FAILED` if it is unknown which contents are durable. After a transient error the file is unchanged
+ */
+export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Array): Steps {
+  const path = `${directory}/${name}`
+  const tempPath = `${path}.tmp`
+  const outcomeUnknown = (error: unknown): WalError =>
+    new WalError('ERR_WAL_FAILED', `Replacing a file failed: ${describeCause(error)}`, { file: path }, error)
+  // Open the directory first, so that running out of descriptors cannot prevent the sync after the rename.
+  const parent = yield* openFile(directory, 'read')
+  let step: 'write' | 'rename' | 'sync' = 'write'
+  try {
+    yield* writeFile(tempPath, bytes)
+    step = 'rename'
+    yield { op: 'rename', from: tempPath, to: path }
+    step = 'sync'
+    yield { op: 'syncDirectory', file: parent }
+  } catch (error) {
+    // POSIX guarantees that a failed rename had no effect, unless the error is EIO.
+    if (step === 'sync' || (step === 'rename' && errorCode(error) === 'EIO')) throw outcomeUnknown(error)
+    if (isTransient(error)) yield* ignoreFailure({ op: 'remove', path: tempPath })
+    throw error
+  } finally {
+    yield* ignoreFailure({ op: 'close', file: parent })
+  }
+}
+
+function* writeFile(path: string, bytes: Uint8Array): Steps {
+  const file = yield* openFile(path, 'create')
+  try {
+    yield* writeAll(file, bytes, 0)
+    yield { op: 'sync', file }
+  } finally {
+    yield* ignoreFailure({ op: 'close', file })
+  }
+}
+
+/** Closes and deletes an unfinished file, ignoring errors. */
+export function* discardFile(file: FileHandle, path: string): Steps {
+  yield* ignoreFailure({ op: 'close', file })
+  yield* ignoreFailure({ op: 'remove', path })
+}
+
+/**
+ * Wraps a file system so that it creates, renames and removes files only while `lock` is held. If the directory is moved,
+ * open descriptors follow it, but paths may now refer to a different log.
+ */
+export function withLockCheck(fileSystem: FileSystem, directory: string, lock: DirectoryLock): FileSystem {
+  const check = (call: FileCall): void => {
+    if (!modifiesDirectory(call) || lock.isHeld()) return
+    const message = 'Lost the directory lock: the directory or its lock file was moved or removed'
+    throw new WalError('ERR_WAL_FAILED', message, { file: directory })
+  }
+  return {
+    callSync(call) {
+      check(call)
+      return fileSystem.callSync(call)
+    },
+    call(call, done) {
+      try {
+        check(call)
+      } catch (error) {
+        queueMicrotask(() => {
+          done(error, undefined)
+        })
+        return
+      }
+      fileSystem.call(call, done)
+    },
+    lock: (path) => fileSystem.lock(path),
+  }
+}
+
+function modifiesDirectory(call: FileCall): boolean {
+  return call.op === 'rename' || call.op === 'remove' || (call.op === 'open' && call.mode === 'create')
+}

@@ -1,0 +1,128 @@
+/** Tests of the optional `snapshotStore`. */
+
+import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
+import type { Storage } from '../../storage/storage.ts'
+import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import type { StorageCase } from './fixture.ts'
+import { bytes } from './helpers.ts'
+
+/** Larger than a typical read, so that it is returned in several chunks. */
+const largeSize = 600_001
+
+function storeOf({ snapshotStore }: Storage): SnapshotStore {
+  if (snapshotStore !== undefined) return snapshotStore
+  throw new ConformanceError(
+    "Expected the storage to have a `snapshotStore`. If it has none by design, pass `skip: { snapshotStore: 'reason' }`",
+  )
+}
+
+function storeCase(name: string, check: (store: SnapshotStore) => Promise<void>): StorageCase {
+  return { name, needs: 'snapshotStore', run: async (fixture) => check(storeOf(await fixture.open())) }
+}
+
+/** Copies the chunks only at the end, to detect a store that reuses a buffer. */
+async function collect(source: AsyncIterator<Uint8Array>, chunks: Uint8Array[] = []): Promise<Uint8Array> {
+  for (let next = await source.next(); next.done !== true; next = await source.next()) chunks.push(next.value)
+  const all = new Uint8Array(chunks.reduce((size, chunk) => size + chunk.length, 0))
+  let offset = 0
+  for (const chunk of chunks) {
+    all.set(chunk, offset)
+    offset += chunk.length
+  }
+  return all
+}
+
+function read(store: SnapshotStore, ref: SnapshotRef): Promise<Uint8Array> {
+  return collect(store.read(ref)[Symbol.asyncIterator]())
+}
+
+/** Returns the error that `action` rejects with, or `null`. */
+async function errorOf(action: () => Promise<unknown>): Promise<unknown> {
+  try {
+    await action()
+    return null
+  } catch (error) {
+    return error
+  }
+}
+
+async function assertMissing(label: string, store: SnapshotStore, ref: SnapshotRef): Promise<void> {
+  const error = (await errorOf(() => read(store, ref))) as { code?: unknown } | null
+  assertEqual(`the error code of reading ${label}`, error?.code, 'ERR_WAL_CORRUPT')
+}
+
+function keepsSnapshot(name: string, hook: 'reopen' | 'crash'): StorageCase {
+  return {
+    name,
+    needs: ['snapshotStore', hook],
+    async run(fixture) {
+      const storage = await fixture.open()
+      const ref = await storeOf(storage).save([patternBytes(20_000)])
+      const unreferenced = await storeOf(storage).save([bytes('unreferenced')])
+      const store = storeOf(await fixture[hook](storage))
+      await store.prune(ref.slice())
+      assertEqual('the snapshot', await read(store, ref), patternBytes(20_000))
+      await assertMissing('a pruned snapshot', store, unreferenced)
+    },
+  }
+}
+
+export const snapshotStoreCases: readonly StorageCase[] = [
+  storeCase('reads each saved snapshot from the snapshot store', async (store) => {
+    const large = patternBytes(largeSize)
+    const refs = [
+      await store.save([large.subarray(0, 7), new Uint8Array(), large.subarray(7)]),
+      await store.save([]),
+    ]
+    assertEqual('a large snapshot', await read(store, refs[0] as SnapshotRef), large)
+    assertEqual('an empty snapshot', await read(store, refs[1] as SnapshotRef), new Uint8Array())
+  }),
+  storeCase('consumes each snapshot chunk before pulling the next', async (store) => {
+    const buffer = new Uint8Array(2)
+    async function* chunks(): AsyncGenerator<Uint8Array> {
+      for (const value of [1, 2, 3]) yield await Promise.resolve(buffer.fill(value))
+    }
+    assertEqual(
+      'the snapshot',
+      await read(store, await store.save(chunks())),
+      Uint8Array.of(1, 1, 2, 2, 3, 3),
+    )
+  }),
+  storeCase('rethrows an error from the snapshot chunks unchanged', async (store) => {
+    // The code must not be mistaken for an error of the store's own disk.
+    const thrown = Object.assign(new Error('the source failed'), { code: 'ENOSPC' })
+    function* chunks(): Generator<Uint8Array> {
+      yield bytes('partial')
+      throw thrown
+    }
+    const error = await errorOf(() => store.save(chunks()))
+    assert(error === thrown, 'save() to reject with the error of its source', show(error))
+    assertEqual('the next snapshot', await read(store, await store.save([bytes('next')])), bytes('next'))
+  }),
+  storeCase('deletes only the given snapshot, idempotently', async (store) => {
+    const [first, second] = [await store.save([bytes('same')]), await store.save([bytes('same')])]
+    await store.delete(first)
+    await store.delete(first)
+    await assertMissing('a deleted snapshot', store, first)
+    assertEqual('another snapshot with the same data', await read(store, second), bytes('same'))
+  }),
+  storeCase('defers deleting a snapshot until its readers finish', async (store) => {
+    const data = patternBytes(2 * largeSize)
+    const ref = await store.save([data.subarray(0, largeSize), data.subarray(largeSize)])
+    const reader = store.read(ref)[Symbol.asyncIterator]()
+    const first = (await reader.next()).value as Uint8Array
+    await store.delete(ref)
+    assertEqual('a snapshot deleted while it is read', await collect(reader, [first]), data)
+    await assertMissing('a deleted snapshot', store, ref)
+  }),
+  storeCase('prunes all snapshots except the given one', async (store) => {
+    const [kept, newer] = [await store.save([bytes('kept')]), await store.save([bytes('newer')])]
+    await store.prune(kept)
+    assertEqual('the kept snapshot', await read(store, kept), bytes('kept'))
+    await assertMissing('a pruned snapshot', store, newer)
+    await store.prune(null)
+    await assertMissing('a snapshot after prune(null)', store, kept)
+  }),
+  keepsSnapshot('keeps a saved snapshot across a restart', 'reopen'),
+  keepsSnapshot('keeps a saved snapshot after a power loss', 'crash'),
+]

@@ -1,0 +1,90 @@
+/** Storages with a deliberately broken snapshot store. */
+
+import type { SnapshotRef } from 'quorate'
+import { type Chunks, JournalSnapshotStore } from './journal-snapshot-store.ts'
+import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
+
+class ReusesReadBuffer extends JournalSnapshotStore {
+  override async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array> {
+    const buffer = new Uint8Array(2 ** 20)
+    for await (const chunk of super.read(ref)) {
+      buffer.set(chunk)
+      yield buffer.subarray(0, chunk.length)
+    }
+  }
+}
+
+class KeepsCallerBuffers extends JournalSnapshotStore {
+  protected override copy(chunk: Uint8Array): Uint8Array {
+    return chunk
+  }
+}
+
+class WrapsErrors extends JournalSnapshotStore {
+  override save(chunks: Chunks): Promise<SnapshotRef> {
+    return super.save(chunks).catch((cause: unknown) => {
+      throw new Error('save failed', { cause })
+    })
+  }
+}
+
+class RejectsSecondDelete extends JournalSnapshotStore {
+  override delete(ref: SnapshotRef): Promise<void> {
+    return this.files.has(ref[0]!) ? super.delete(ref) : Promise.reject(new Error('ENOENT'))
+  }
+}
+
+class ReadsMissingAsEmpty extends JournalSnapshotStore {
+  override async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array> {
+    if (this.files.has(ref[0]!)) yield* super.read(ref)
+  }
+}
+
+class TruncatesUnderReader extends JournalSnapshotStore {
+  override delete(ref: SnapshotRef): Promise<void> {
+    this.files.get(ref[0]!)?.splice(0)
+    return super.delete(ref)
+  }
+}
+
+class KeepsNewest extends JournalSnapshotStore {
+  override prune(): Promise<void> {
+    return super.prune(Uint8Array.of(Math.max(...this.files.keys())))
+  }
+}
+
+class InMemoryOnly extends JournalSnapshotStore {
+  override survivors(): Map<number, Uint8Array[]> {
+    return new Map()
+  }
+}
+
+class NotSynced extends JournalSnapshotStore {
+  override survivors(event: 'reopen' | 'crash'): Map<number, Uint8Array[]> {
+    return event === 'crash' ? new Map<number, Uint8Array[]>() : super.survivors(event)
+  }
+}
+
+const stores: readonly (readonly [string, new () => JournalSnapshotStore, string])[] = [
+  ['reuses its read buffer', ReusesReadBuffer, 'reads each saved snapshot from the snapshot store'],
+  ["keeps the caller's buffers", KeepsCallerBuffers, 'consumes each snapshot chunk before pulling the next'],
+  ['wraps errors from the source', WrapsErrors, 'rethrows an error from the snapshot chunks unchanged'],
+  ['rejects a repeated delete', RejectsSecondDelete, 'deletes only the given snapshot, idempotently'],
+  ['reads a missing snapshot as empty', ReadsMissingAsEmpty, 'deletes only the given snapshot, idempotently'],
+  [
+    'truncates a snapshot being read',
+    TruncatesUnderReader,
+    'defers deleting a snapshot until its readers finish',
+  ],
+  ['prunes by age', KeepsNewest, 'prunes all snapshots except the given one'],
+  ['keeps snapshots only in memory', InMemoryOnly, 'keeps a saved snapshot across a restart'],
+  ['does not sync', NotSynced, 'keeps a saved snapshot after a power loss'],
+]
+
+export const brokenSnapshotStores: readonly BrokenStorage[] = stores.map(([bug, Store, detectedBy]) => [
+  `has a snapshot store that ${bug}`,
+  class extends JournalStorage {
+    override readonly snapshotStore: JournalSnapshotStore = new Store()
+  },
+  detectedBy,
+])
