@@ -230,7 +230,8 @@ export class FileSnapshotStore implements SnapshotStore {
   /** Deletes the obsolete files that have no readers, and then throws the first error, if any. */
   *#removeObsolete(): Steps {
     const errors: unknown[] = []
-    for (const name of [...this.#obsolete]) {
+    // Iterate over a copy, because a failed name is added again.
+    for (const name of new Set(this.#obsolete)) {
       if (this.#readers.has(name) || !this.#obsolete.delete(name)) continue
       try {
         yield* removeIncrementally(this.#options.directory, name)

@@ -567,6 +567,5 @@ function systemError(code: string, path: string): Error {
 }
 
 function inMicrotask(_: FileCall, run: () => void): void {
-  // oxlint-disable-next-line no-restricted-globals -- microtasks run in a deterministic order
   void Promise.resolve().then(run)
 }

@@ -3,7 +3,7 @@
  * lock by creating `LOCK.<n+1>`, which only one process can do, and then checks again for other holders.
  *
  * A holder in another container cannot be looked up by PID. Each holder therefore also listens on a Unix socket,
- * which the kernel closes when the process exits.
+ * which the kernel closes when the process exits. A lock is taken over only if its holder is provably dead.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -12,31 +12,32 @@ import { createServer } from 'node:net'
 import { hostname } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { describeCause } from '../../core/errors.ts'
-import { mapNoSpace, WalError } from './wal-error.ts'
+import { errorCode, mapNoSpace, WalError } from './wal-error.ts'
 import type { DirectoryLock } from './file-system.ts'
 
-/** The contents of a lock file. */
-interface Holder {
+/** Where a process runs. The ids are `null` if the system does not provide them. */
+export interface Environment {
   readonly host: string
-  /** From /etc/machine-id, or `null` if unavailable. */
-  readonly machineId?: string | null
+  /** Stable across reboots. A container has none, or that of its image. */
+  readonly machineId: string | null
+  /** Identifies the running kernel, which containers share whatever their host names. */
+  readonly bootId: string | null
+  readonly pidNamespace: string | null
+  /** Whether the directory is on a file system that only one kernel can mount at a time. */
+  readonly isLocalDisk: boolean
+}
+
+/** The contents of a lock file. */
+interface Holder extends Environment {
   readonly pid: number
-  /** `null` on systems without /proc. */
-  readonly pidNamespace?: string | null
+  /** Distinguishes processes that reuse a PID. `null` on systems without /proc. */
+  readonly startTime: string | null
   /** Whether the holder listens on a probe socket. */
-  readonly hasProbe?: boolean
-  /** `<boot id>/<process start time>`, to detect PID reuse. */
-  readonly startId: string | null
+  readonly hasProbe: boolean
   readonly token: string
 }
 
 const lockPattern = /^LOCK\.(\d+)$/
-
-/** The machine and PID namespace of the current process. */
-interface Environment {
-  readonly machineId: string | null
-  readonly pidNamespace: string | null
-}
 
 /**
  * Locks an existing directory.
@@ -44,7 +45,7 @@ interface Environment {
  */
 export function lockDirectory(
   directory: string,
-  env: Environment = { machineId: readMachineId(), pidNamespace: readPidNamespace() },
+  env: Environment = readEnvironment(directory),
 ): DirectoryLock {
   const stale = listLocks(directory)
   for (const number of stale) throwIfHeld(directory, number, env)
@@ -52,10 +53,9 @@ export function lockDirectory(
   // Listen before publishing the lock, because another process may probe it immediately.
   const closeProbe = env.pidNamespace === null ? null : listenForProbes(directory, socketName(token))
   const holder: Holder = {
-    host: hostname(),
     ...env,
     pid: process.pid,
-    startId: readStartId(process.pid),
+    startTime: readStartTime(process.pid),
     token,
     hasProbe: closeProbe !== null,
   }
@@ -177,94 +177,94 @@ function readHolder(path: string): Holder | null {
   return holder as Holder
 }
 
+const unknownHolderFix =
+  'If that process no longer exists, delete the lock file. Otherwise use another directory'
+
 function throwIfHeld(directory: string, number: number, env: Environment): void {
   const file = lockPath(directory, number)
   let holder: Holder | null
   try {
     holder = readHolder(file)
   } catch (error) {
+    // An I/O error such as EMFILE says nothing about the holder.
+    if (errorCode(error) !== undefined) throw error
     const message = `The directory is locked by an unknown process: ${describeCause(error)}`
-    throw new WalError('ERR_WAL_LOCKED', message, { file }, error)
+    throw new WalError('ERR_WAL_LOCKED', message, { file }, error, unknownHolderFix)
   }
-  if (holder === null || isStale(holder, directory, env)) return
-  const { pid, host } = holder
-  const container = isPidVisible(holder, env) ? '' : ' in another container'
-  const description = isSameMachine(holder, env)
-    ? `process ${pid}${container}`
-    : `process ${pid} on another machine, ${host}; remove the lock file if that process no longer exists`
-  throw new WalError('ERR_WAL_LOCKED', `The directory is locked by ${description}`, { file })
+  if (holder === null) return
+  const state = stateOf(holder, directory, env)
+  if (state === 'dead') return
+  const container = holder.pidNamespace === env.pidNamespace ? '' : ' in another container'
+  const owner = `process ${holder.pid} on ${holder.host}`
+  if (state === 'alive')
+    throw new WalError('ERR_WAL_LOCKED', `The directory is locked by ${owner}${container}`, { file })
+  const message = `The directory is locked by ${owner}, in a container or on a machine that cannot be checked from here`
+  throw new WalError('ERR_WAL_LOCKED', message, { file }, undefined, unknownHolderFix)
 }
 
-/** Compares host names, and then boot and machine ids, because two machines may share a host name. */
-function isSameMachine({ host, machineId, startId }: Holder, env: Environment): boolean {
-  if (host !== hostname()) return false
-  return (
-    isCurrentBoot(startId) ||
-    typeof machineId !== 'string' ||
-    env.machineId === null ||
-    machineId === env.machineId
-  )
+function stateOf(holder: Holder, directory: string, env: Environment): 'alive' | 'dead' | 'unknown' {
+  // Without boot ids, as on macOS and Windows, only the host name identifies the machine.
+  const isSameKernel = holder.bootId === env.bootId && (env.bootId !== null || holder.host === env.host)
+  if (isSameKernel && holder.pidNamespace === env.pidNamespace) return isRunning(holder) ? 'alive' : 'dead'
+  // Probe even if the boot ids differ, because some container runtimes give each container its own.
+  if (holder.hasProbe && env.pidNamespace !== null && probeHolder(directory, socketName(holder.token)))
+    return 'alive'
+  // A socket does not answer across kernels, so its silence proves nothing there.
+  if (isSameKernel) return holder.hasProbe ? 'dead' : 'unknown'
+  return hasRebooted(holder, env) ? 'dead' : 'unknown'
 }
 
-function isCurrentBoot(startId: string | null): boolean {
-  return bootIdOf(startId) !== null && bootIdOf(startId) === bootIdOf(readStartId(process.pid))
+/** Given that the holder ran under another kernel, returns whether that kernel can no longer be using the directory. */
+function hasRebooted(holder: Holder, env: Environment): boolean {
+  if (holder.bootId === null || env.bootId === null) return false
+  const hasMachineIds = holder.machineId !== null && env.machineId !== null
+  if (hasMachineIds && holder.machineId !== env.machineId) return false
+  if (holder.isLocalDisk && env.isLocalDisk) return true
+  // On a shared volume, neither is enough alone: images contain a machine id, and rescheduled containers keep their name.
+  return hasMachineIds && holder.host === env.host
 }
 
-/** Returns false if the holder's PID belongs to another PID namespace of the current boot. */
-function isPidVisible({ pidNamespace, startId }: Holder, env: Environment): boolean {
-  return typeof pidNamespace !== 'string' || pidNamespace === env.pidNamespace || !isCurrentBoot(startId)
-}
-
-/** Returns whether the holder has exited. A holder on another machine is assumed to be alive. */
-function isStale(holder: Holder, directory: string, env: Environment): boolean {
-  if (!isSameMachine(holder, env)) return false
-  const { pid, startId, token, hasProbe } = holder
-  // Without a probe socket, the PID is the only evidence.
-  if (isPidVisible(holder, env) || hasProbe !== true) return !isRunning(pid, startId)
-  return !probeHolder(directory, socketName(token))
-}
-
-function isRunning(pid: number, startId: string | null): boolean {
+function isRunning({ pid, startTime }: Holder): boolean {
   try {
     process.kill(pid, 0)
   } catch (error) {
     // EPERM means that the process exists and belongs to another user.
-    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
+    if (errorCode(error) === 'ESRCH') return false
   }
-  const current = readStartId(pid)
-  return startId === null || current === null || startId === current
+  const current = readStartTime(pid)
+  return startTime === null || current === null || startTime === current
 }
 
-function bootIdOf(startId: string | null): string | null {
-  return startId?.split('/')[0] ?? null
-}
+/** The statfs(2) types of ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and OverlayFS. */
+const localFileSystems: ReadonlySet<number> = new Set([
+  0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0x0102_1994, 0x794c_7630,
+])
 
-/** Reads an id that is stable across reboots. A container has none, or that of its image. */
-function readMachineId(): string | null {
-  try {
-    return fs.readFileSync('/etc/machine-id', 'utf8').trim() || null
-  } catch {
-    return null
-  }
-}
-
-function readPidNamespace(): string | null {
-  try {
-    return fs.readlinkSync('/proc/self/ns/pid')
-  } catch {
-    return null
+export function readEnvironment(directory: string): Environment {
+  return {
+    host: hostname(),
+    machineId: readIfPresent(() => fs.readFileSync('/etc/machine-id', 'utf8')),
+    bootId: readIfPresent(() => fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8')),
+    pidNamespace: readIfPresent(() => fs.readlinkSync('/proc/self/ns/pid')),
+    isLocalDisk: process.platform === 'linux' && localFileSystems.has(fs.statfsSync(directory).type),
   }
 }
 
-/** Returns the boot id and the process start time (field 22 of /proc/<pid>/stat), or `null` without /proc. */
-function readStartId(pid: number): string | null {
+/** Returns field 22 of /proc/<pid>/stat, or `null` without /proc. */
+function readStartTime(pid: number): string | null {
+  const line = readIfPresent(() => fs.readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  if (line === null) return null
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ')
+  // A zombie still has a PID, but no open files.
+  return fields[0] === 'Z' ? 'exited' : (fields[19] ?? null)
+}
+
+function readIfPresent(read: () => string): string | null {
   try {
-    const line = fs.readFileSync(`/proc/${pid}/stat`, 'utf8')
-    const boot = fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
-    const fields = line.slice(line.lastIndexOf(')') + 2).split(' ')
-    // A zombie still has a PID, but no open files.
-    return fields[0] === 'Z' ? `${boot}/dead` : `${boot}/${fields[19]}`
-  } catch {
+    return read().trim() || null
+  } catch (error) {
+    // A lock file written without these values could not be taken over later.
+    if (errorCode(error) === 'EMFILE' || errorCode(error) === 'ENFILE') throw error
     return null
   }
 }

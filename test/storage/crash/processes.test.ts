@@ -1,15 +1,16 @@
 /** Runs the WAL in child processes on real files, kills them, and injects system call failures. */
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Readable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
 import { type WalError, WalStorage } from 'quorate/wal'
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { readEnvironment } from '../../../src/storage/fs/lock.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom } from '../../support/wal.ts'
 
@@ -63,38 +64,71 @@ function openPlain(directory: string): WalStorage {
   return WalStorage.openSync({ directory, cluster: 'crash', node: 1, segmentSize: 64 * 1024 })
 }
 
-/** Runs a command in a new PID namespace, like a container. */
-const unshare = ['unshare', '--pid', '--fork', '--mount-proc', '--kill-child']
-const canUnshare = spawnSync(unshare[0] as string, [...unshare.slice(1), 'true']).status === 0
+const unshareFlags = ['--map-root-user', '--pid', '--uts', '--fork', '--mount-proc', '--kill-child']
+const canUnshare = spawnSync('unshare', [...unshareFlags, 'hostname', 'test']).status === 0
 
-test('only one of two containers with the same host name gets the lock', async ({ skip }) => {
-  skip(!canUnshare, 'requires permission to run unshare')
-  const directory = temporaryDirectory()
-  const start = (): ChildProcess =>
-    spawn(unshare[0] as string, [
-      ...unshare.slice(1),
-      process.execPath,
-      program,
-      directory,
-      'async',
-      'plain',
-      '10000000',
-    ])
-  const first = start()
-  await once(first.stdout as Readable, 'data')
-  const second = start()
+/** Starts a writer as process 1 of a new container. With `isRebooted`, it sees a new boot id. */
+function startContainer(directory: string, host: string, isRebooted = false): ChildProcess {
+  const bootId = join(temporaryDirectory(), 'boot_id')
+  writeFileSync(bootId, randomUUID())
+  const reboot = isRebooted ? `mount --bind ${bootId} /proc/sys/kernel/random/boot_id && ` : ''
+  const writer = [process.execPath, program, directory, 'async', 'plain', '10000000']
+  return spawn('unshare', [
+    ...unshareFlags,
+    'sh',
+    '-c',
+    `${reboot}hostname ${host} && exec "$0" "$@"`,
+    ...writer,
+  ])
+}
+
+/** Resolves to `'open'`, or to the error output if the writer exits instead. */
+function outcomeOf(child: ChildProcess): Promise<string> {
+  onTestFinished(() => void child.kill('SIGKILL'))
   let error = ''
-  second.stderr?.setEncoding('utf8').on('data', (text: string) => (error += text))
-  await once(second, 'close')
-  expect(error).toContain('ERR_WAL_LOCKED')
-  expect(error).toContain('in another container')
-  first.kill('SIGKILL')
-  await once(first, 'close')
-  // The stale lock can now be taken over.
-  const third = start()
-  await once(third.stdout as Readable, 'data')
-  third.kill('SIGKILL')
-  await once(third, 'close')
+  child.stderr!.setEncoding('utf8').on('data', (text: string) => (error += text))
+  return new Promise((resolve) => {
+    child.stdout!.once('data', () => resolve('open'))
+    child.once('close', () => resolve(error))
+  })
+}
+
+test.for([
+  { successor: 'with the same host name', host: 'first', isRebooted: false },
+  { successor: 'with a new host name', host: 'second', isRebooted: false },
+  { successor: 'with a new host name and boot id', host: 'second', isRebooted: true },
+])(
+  'a container $successor gets the lock only when the holder is dead',
+  async ({ host, isRebooted }, { skip }) => {
+    const directory = temporaryDirectory()
+    skip(!canUnshare, 'requires permission to run unshare')
+    skip(isRebooted && !readEnvironment(directory).isLocalDisk, 'requires a local file system')
+    const first = startContainer(directory, 'first')
+    expect(await outcomeOf(first)).toBe('open')
+    expect(await outcomeOf(startContainer(directory, host, isRebooted))).toMatch(
+      /locked by process 1 on first in another container/,
+    )
+    first.kill('SIGKILL')
+    await once(first, 'close')
+    const successor = startContainer(directory, host, isRebooted)
+    expect(await outcomeOf(successor)).toBe('open')
+    successor.kill('SIGKILL')
+    await once(successor, 'close')
+  },
+)
+
+test('keeps writing across several segments while the process has no free descriptors', async ({ skip }) => {
+  skip(process.platform === 'win32', 'requires ulimit')
+  const directory = temporaryDirectory()
+  const writer = [process.execPath, program, directory, 'async', 'no-descriptors', '200']
+  const { stdout } = spawnSync('sh', ['-c', 'ulimit -n 100 && exec "$0" "$@"', ...writer], {
+    encoding: 'utf8',
+  })
+  expect(parseOutput(stdout).lastAcked).toBe(200)
+  expect(stdout).toContain('warning')
+  const storage = openPlain(directory)
+  expect(storage.lastIndex()).toBe(200)
+  await storage.close()
 })
 
 describe('SIGKILL', () => {

@@ -1,9 +1,10 @@
 /**
  * Writes entries and prints each index once it is durable. After a failure it prints the code, retries once and exits.
- * Usage: `writer-process DIR sync|async plain|buffered|no-sync COUNT`
+ * Usage: `writer-process DIR sync|async plain|no-descriptors|buffered|no-sync COUNT`
  */
 
-import { writeSync } from 'node:fs'
+import { openSync, writeSync } from 'node:fs'
+import { devNull } from 'node:os'
 import { nodeFileSystem, WalStorage } from 'quorate/wal'
 import { BufferedFileSystem } from './buffered-file-system.ts'
 
@@ -22,6 +23,14 @@ function batchAt(index: number) {
   } as const
 }
 
+function useAllDescriptors(): void {
+  try {
+    for (;;) openSync(devNull, 'r')
+  } catch (error) {
+    if ((error as { code?: string }).code !== 'EMFILE') throw error
+  }
+}
+
 async function main(): Promise<void> {
   const storage = WalStorage.openSync({
     directory,
@@ -29,8 +38,11 @@ async function main(): Promise<void> {
     node: 1,
     segmentSize: 64 * 1024,
     onWarning: () => print('warning'),
-    fileSystem: disk === 'plain' ? nodeFileSystem : new BufferedFileSystem(disk === 'no-sync'),
+    fileSystem: ['buffered', 'no-sync'].includes(disk)
+      ? new BufferedFileSystem(disk === 'no-sync')
+      : nodeFileSystem,
   })
+  if (disk === 'no-descriptors') useAllDescriptors()
   const write = async (index: number): Promise<void> => {
     if (mode === 'async') await storage.write(batchAt(index))
     else storage.append(batchAt(index))

@@ -1,95 +1,105 @@
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { hostname } from 'node:os'
+import fs, { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, test } from 'vitest'
-import { lockDirectory } from '../../../src/storage/fs/lock.ts'
+import { WalStorage } from 'quorate/wal'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { type Environment, lockDirectory } from '../../../src/storage/fs/lock.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
+import { systemError, walErrorOf } from '../../support/wal.ts'
 
-const localMachine = 'aaaa'
+const here: Environment = {
+  host: 'a',
+  machineId: 'machine-1',
+  bootId: 'boot-1',
+  pidNamespace: 'pid:[1]',
+  isLocalDisk: true,
+}
 // Above the largest PID on Linux.
 const unusedPid = 2 ** 22 + 1
 
-interface LockFile {
-  readonly host?: string
-  readonly machineId?: string | null
-  readonly pid?: number
-  readonly startId?: string | null
-}
-
-/** Returns a new directory that contains this lock file. */
-function directoryWithLock({
-  host = hostname(),
-  pid = unusedPid,
-  startId = null,
-  ...lockFile
-}: LockFile): string {
-  const directory = temporaryDirectory()
-  writeFileSync(join(directory, 'LOCK.1'), JSON.stringify({ host, pid, startId, ...lockFile, token: 'x' }))
-  return directory
-}
-
-/** Tries to lock a directory, or a new one with the given lock file. */
-function canLock(lockFile: LockFile | string): boolean {
-  const directory = typeof lockFile === 'string' ? lockFile : directoryWithLock(lockFile)
+function tryLock(directory: string, env: Partial<Environment> = {}): 'acquired' | 'held' | 'unknown' {
   try {
-    lockDirectory(directory, { machineId: localMachine, pidNamespace: 'pid:[1]' }).release()
-    return true
+    lockDirectory(directory, { ...here, ...env }).release()
+    return 'acquired'
   } catch (error) {
     expect(error).toMatchObject({ code: 'ERR_WAL_LOCKED' })
-    return false
+    return (error as Error).message.includes('delete the lock file') ? 'unknown' : 'held'
   }
 }
 
-describe('holder not running locally', () => {
-  test('takes over a lock from before a reboot', () => {
-    expect(canLock({ machineId: localMachine, startId: 'another-boot/17' })).toBe(true)
-    // The PID has been reused, which only Linux can detect.
-    expect(canLock({ machineId: localMachine, startId: 'another-boot/17', pid: process.pid })).toBe(
-      process.platform === 'linux',
-    )
-  })
+const container = { host: 'b', pid: 1, pidNamespace: 'pid:[2]' }
+const otherBoot = { bootId: 'boot-2' }
+const shared = { isLocalDisk: false }
+const noId = { machineId: null }
+const noProc = { machineId: null, bootId: null, pidNamespace: null, isLocalDisk: false }
 
-  test('respects a lock from another machine with the same host name', () => {
-    expect(canLock({ machineId: 'bbbb', startId: 'another-boot/17' })).toBe(false)
-  })
-
-  test('takes over a lock from an earlier boot that has no machine id', () => {
-    expect(canLock({ startId: 'another-boot/17' })).toBe(true)
-    expect(canLock({ machineId: null, startId: 'another-boot/17' })).toBe(true)
-  })
-
-  test('respects a lock from another host', () => {
-    expect(canLock({ host: `${hostname()}-2`, machineId: localMachine })).toBe(false)
-  })
-})
-
-describe('holder in another container', () => {
-  const otherContainer = { machineId: localMachine, pidNamespace: 'pid:[2]' }
-
-  test('respects the lock while the holder is alive, even if its event loop is blocked', () => {
+describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () => {
+  // `common` applies to both processes, and `holder` only to the one that wrote the lock file.
+  test.each<[title: string, common: object, holder: object, outcome: ReturnType<typeof tryLock>]>([
+    ['a process that exited', {}, {}, 'acquired'],
+    ['a running process', {}, { pid: process.pid }, 'held'],
+    ['a process whose PID was reused', {}, { pid: process.pid, startTime: '0' }, 'acquired'],
+    ['a dead container with another host name', {}, container, 'acquired'],
+    ['a dead container, on a shared volume', shared, container, 'acquired'],
+    ['a container without a probe socket', {}, { ...container, pid: unusedPid, hasProbe: false }, 'unknown'],
+    ['a process before a reboot', {}, { ...otherBoot, pid: process.pid }, 'acquired'],
+    ['a process before a reboot, on a shared volume', shared, otherBoot, 'acquired'],
+    ['a container before a reboot', noId, { ...container, ...otherBoot }, 'acquired'],
+    ['another machine with the same host name', {}, { ...otherBoot, machineId: 'machine-2' }, 'unknown'],
+    ['the same image on another machine', shared, { ...container, ...otherBoot }, 'unknown'],
+    ['a rescheduled container, on a shared volume', { ...shared, ...noId }, otherBoot, 'unknown'],
+    ['a client of this file server', noId, { ...container, ...otherBoot, ...shared }, 'unknown'],
+    ['a process that exited, without /proc', noProc, {}, 'acquired'],
+    ['another host, without /proc', noProc, { host: 'b' }, 'unknown'],
+  ])('a lock left by %s', (_, common, holder, outcome) => {
     const directory = temporaryDirectory()
-    const lock = lockDirectory(directory, otherContainer)
+    const defaults = { pid: unusedPid, startTime: null, hasProbe: true, token: 'x' }
+    writeFileSync(join(directory, 'LOCK.1'), JSON.stringify({ ...here, ...defaults, ...common, ...holder }))
+    expect(tryLock(directory, common)).toBe(outcome)
+    expect(readdirSync(directory)).toEqual(outcome === 'acquired' ? [] : ['LOCK.1'])
+  })
+
+  test.each([
+    ['another host name', container],
+    ['its own boot id', { ...container, ...otherBoot }],
+  ])('respects a live container with %s, even if its event loop is blocked', (_, holder) => {
+    const directory = temporaryDirectory()
+    const lock = lockDirectory(directory, { ...here, ...holder })
     // The probe blocks this thread, which is also the holder.
-    expect(canLock(directory)).toBe(false)
+    expect(tryLock(directory)).toBe('held')
     lock.release()
-    expect(canLock(directory)).toBe(true)
-    expect(readdirSync(directory)).toEqual([])
-  })
-
-  test('takes over the lock when the probe socket is gone', () => {
-    const directory = temporaryDirectory()
-    const lock = lockDirectory(directory, otherContainer)
-    const lockFile = readFileSync(join(directory, 'LOCK.1'))
-    lock.release()
-    writeFileSync(join(directory, 'LOCK.1'), lockFile)
-    expect(canLock(directory)).toBe(true)
+    expect(tryLock(directory)).toBe('acquired')
   })
 
   test('probes the holder in a directory whose path exceeds the socket path limit', () => {
     const directory = join(temporaryDirectory(), 'a'.repeat(200))
     mkdirSync(directory)
-    const lock = lockDirectory(directory, otherContainer)
-    expect(canLock(directory)).toBe(false)
+    const lock = lockDirectory(directory, { ...here, ...container })
+    expect(tryLock(directory)).toBe('held')
     lock.release()
   })
 })
+
+test('respects a malformed lock file, and says how to remove it', () => {
+  const directory = temporaryDirectory()
+  writeFileSync(join(directory, 'LOCK.1'), '')
+  expect(tryLock(directory)).toBe('unknown')
+})
+
+test.each(['LOCK.1', 'boot_id'])(
+  'reports EMFILE while reading %s as itself, and not as a held lock',
+  (name) => {
+    const directory = temporaryDirectory()
+    writeFileSync(join(directory, 'LOCK.1'), '')
+    const { readFileSync } = fs
+    const spy = vi.spyOn(fs, 'readFileSync').mockImplementation((path, options) => {
+      if (String(path).endsWith(name)) throw systemError('EMFILE')
+      return readFileSync(path, options)
+    })
+    onTestFinished(() => spy.mockRestore())
+    const error = walErrorOf(() => WalStorage.openSync({ directory, cluster: 'c', node: 1 }))
+    expect([error.code, error.fix]).toEqual([
+      'ERR_WAL_FAILED',
+      expect.stringContaining('limit on open files'),
+    ])
+  },
+)

@@ -1,0 +1,166 @@
+/** Failures of files that the log does not depend on must not fail the log. */
+
+import type { WalError, WalStorage } from 'quorate/wal'
+import { describe, expect, test } from 'vitest'
+import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
+import { confState } from '../../support/entries.ts'
+import {
+  afterKill,
+  batchOf,
+  contentsOf,
+  diskIdle,
+  diskWith,
+  entryOf,
+  errorCodeOf,
+  filesOf,
+  openOn,
+  segmentsOf,
+  walErrorOf,
+} from '../../support/wal.ts'
+
+function setUp() {
+  const disk = new SimulatedFileSystem()
+  const warnings: WalError[] = []
+  const storage = openOn(disk, { onWarning: (warning) => warnings.push(warning) })
+  return { disk, storage, warnings }
+}
+
+async function writeEntries(storage: WalStorage, count: number, mode = 'async'): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    const batch = batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, 1000)] })
+    if (mode === 'async') await storage.write(batch)
+    else storage.append(batch)
+  }
+}
+
+/** Snapshots and compacts the whole log, and persists the compaction. */
+async function compactAll(storage: WalStorage): Promise<void> {
+  await storage.writeSnapshot(storage.lastIndex(), confState(), new Uint8Array(1))
+  storage.compact(storage.lastIndex())
+  await writeEntries(storage, 1)
+  await diskIdle()
+}
+
+function expectDurable(disk: SimulatedFileSystem, storage: WalStorage): void {
+  for (const copy of [disk.durableCopy(), afterKill(disk)])
+    expect(contentsOf(openOn(copy))).toBe(contentsOf(storage))
+}
+
+describe.each(['sync', 'async'])('%s writes', (mode) => {
+  test('continue without free descriptors, and rotation resumes afterwards', async () => {
+    const { disk, storage, warnings } = setUp()
+    disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
+    await writeEntries(storage, 40, mode)
+    expect(segmentsOf(disk)).toHaveLength(1)
+    expect(warnings.at(-1)?.message).toMatch(
+      /^Cannot (create|preallocate) a segment.*EMFILE.*limit on open files/,
+    )
+    expectDurable(disk, storage)
+
+    disk.fault = null
+    await writeEntries(storage, 20, mode)
+    await compactAll(storage)
+    expect(disk.usedBytes).toBeLessThan(30_000)
+    expectDurable(disk, storage)
+  })
+
+  test.each(['EIO', 'ENOSPC', 'EMFILE'])(
+    'survive %s in any call that the log does not depend on',
+    async (code) => {
+      const fatal = new Set<string>()
+      for (let failing = 0; ; failing++) {
+        const { disk, storage } = setUp()
+        let count = 0
+        let previous = ''
+        let failed = ''
+        disk.fault = (call, path) => {
+          const name = `${call.op} ${path.replace(/^.*\//, '').replace(/.*\.wal$/, 'segment')}`
+          const step = previous === 'rename MANIFEST.tmp' ? 'sync after the manifest' : name
+          previous = name
+          // Only `open` needs a descriptor.
+          if ((code === 'EMFILE' && call.op !== 'open') || count++ !== failing) return undefined
+          failed = step
+          return code
+        }
+        const outcome = await errorCodeOf(writeEntries(storage, 9, mode).then(() => compactAll(storage)))
+        if (failed === '') break
+        if (outcome === 'resolved') {
+          // A later rotation must work too.
+          await writeEntries(storage, 12, mode)
+          expectDurable(disk, storage)
+        } else {
+          expect(outcome, failed).toBe('ERR_WAL_FAILED')
+          expect(await errorCodeOf(storage.write(batchOf({}))), failed).toBe('ERR_WAL_FAILED')
+          expect(openOn(disk.durableCopy()).lastIndex(), failed).toBeGreaterThanOrEqual(storage.lastIndex())
+          fatal.add(failed)
+        }
+        await storage.close()
+        expect(disk.openFiles, failed).toBe(0)
+        if (outcome === 'resolved') expect(disk.paths().join(), failed).not.toContain('.tmp')
+      }
+      const expected = {
+        EIO: ['rename MANIFEST.tmp', 'sync after the manifest', 'write segment'],
+        ENOSPC: ['sync after the manifest', 'write segment'],
+        EMFILE: [],
+      }
+      expect([...fatal].sort()).toEqual(expected[code as keyof typeof expected])
+    },
+  )
+})
+
+test('uses the remaining space when a whole segment does not fit', async () => {
+  const disk = new SimulatedFileSystem()
+  const storage = openOn(disk, { segmentSize: 65_536 })
+  disk.capacity = disk.usedBytes + 50_000
+  expect(await errorCodeOf(writeEntries(storage, 200))).toBe('ERR_WAL_FULL')
+  expect(storage.lastIndex()).toBeGreaterThan(85)
+  await storage.write(batchOf({ hardState: { term: 2, vote: 1, commit: 0 } }))
+  expectDurable(disk, storage)
+})
+
+test('fails the log if growing the active segment fails with EIO', async () => {
+  const { disk, storage } = setUp()
+  disk.fault = (call) => (call.op === 'open' || call.op === 'sync' ? 'EIO' : undefined)
+  expect(await errorCodeOf(writeEntries(storage, 20))).toBe('ERR_WAL_FAILED')
+})
+
+test('detects the truncation of a grown segment wherever it loses a record', async () => {
+  const { disk, storage } = setUp()
+  disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
+  await writeEntries(storage, 10)
+  const files = filesOf(disk)
+  const [name, bytes] = [...files].find(([file]) => file.endsWith('.wal'))!
+  const end = bytes.findLastIndex((byte) => byte !== 0)
+  expect(end).toBeGreaterThan(10_000)
+  for (let size = 8192; size < end; size += 8) {
+    const truncated = diskWith(new Map(files).set(name, bytes.subarray(0, size)))
+    expect(walErrorOf(() => openOn(truncated)).code).toBe('ERR_WAL_CORRUPT')
+  }
+})
+
+test('deletes a segment later if deleting it fails', async () => {
+  const { disk, storage, warnings } = setUp()
+  await writeEntries(storage, 20)
+  const [oldest] = segmentsOf(disk)
+  disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
+  await compactAll(storage)
+  expect(segmentsOf(disk)).toContain(oldest)
+  expect(warnings[0]?.message).toMatch(/^Cannot delete the segment .*EIO/)
+  expectDurable(disk, storage)
+
+  disk.fault = null
+  await writeEntries(storage, 10)
+  expect(segmentsOf(disk)).not.toContain(oldest)
+})
+
+test('opens a log whose leftover files cannot be deleted', async () => {
+  const { disk, storage } = setUp()
+  await writeEntries(storage, 5)
+  await diskIdle()
+  disk.crash()
+  expect(disk.paths()).toContain('/wal/next.tmp')
+  disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
+  const reopened = openOn(disk)
+  await writeEntries(reopened, 10)
+  expectDurable(disk, reopened)
+})
