@@ -24,11 +24,11 @@ const rules = [
   layer('storage/', 'codec/'),
   layer('storage/fs/'),
   layer('transport/', interfaces, 'codec/'),
-  layer('node/', core, interfaces, 'codec/'),
+  layer('node/', core, 'core/confchange/', interfaces, 'codec/'),
   layer('events/', core, interfaces, 'node/'),
   layer('recovery/', core, interfaces, 'node/'),
   layer('testing/', core, interfaces, 'transport/mem-transport'),
-  layer('sim/', 'core/', interfaces, 'testing/linearizability/'),
+  layer('sim/', 'core/', interfaces, 'storage/fs/(file-system|wal-error)\\.ts', 'testing/linearizability/'),
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
     name: 'only-eventemitter3',

@@ -43,7 +43,7 @@ export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'
 export {
-  type Applied,
+  type CallOptions,
   type ChangeOptions,
   type Consistency,
   type EventOptions,
@@ -52,23 +52,26 @@ export {
   type ReadOptions,
   type StopOptions,
 } from './node/raft-node.ts'
-export type { Codecs, BootstrapOptions, LogRecord, RaftNodeOptions, SnapshotPolicy } from './node/options.ts'
-export type { CallOptions } from './node/call.ts'
+export type { Codecs, BootstrapOptions, RaftNodeOptions, SnapshotPolicy } from './node/options.ts'
+export type { Applied } from './node/applier.ts'
+export type { NodeStatus } from './node/driver.ts'
+export type { LogRecord } from './node/logger.ts'
 export type { SessionId, RequestId } from './node/envelope.ts'
 export type { MembershipChange } from './node/membership.ts'
-export type { EventStream, NodeEvent, NodeEvents } from './node/events.ts'
-export type { Clock } from './node/ticker.ts'
+export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/events.ts'
+export type { Clock } from './node/clock.ts'
 export {
   IncompleteChangeError,
   OutcomeUnknownError,
   RefusedError,
   type RefusalReason,
+  ResultCodecError,
   StateMachineError,
   WipedNodeError,
   ShutdownTimeoutError,
 } from './node/errors.ts'
 export { bytesCodec, jsonCodec } from './node/codecs.ts'
-export type { ApplyContext, Codec, SnapshotBytes, StateMachine } from './node/state-machine.ts'
+export type { ApplyContext, Codec, SnapshotBytes, SnapshotView, StateMachine } from './node/state-machine.ts'
 
 export {
   ConfChangeError,

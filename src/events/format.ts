@@ -173,6 +173,8 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   snapshotTaken: true,
   snapshotInstalled: true,
   membershipChanged: true,
+  removed: true,
+  clusterMismatch: true,
   fatal: true,
 }
 

@@ -1,8 +1,7 @@
-/** What stands in the log: a command, or what has to do with client sessions, told apart by the first byte (thesis §6.3). */
+/** The encoding of normal log entries (docs/reference/interop.md). */
 
-import { assertInteger } from '../core/validate.ts'
-import type { NodeId } from '../core/types.ts'
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
+import type { NodeId } from '../core/types.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
 export type SessionId = number
@@ -16,81 +15,87 @@ export interface RequestId {
   readonly acknowledged: number
 }
 
-/** What an entry's data says. */
-export type Envelope =
+/** A change to the replicated state. */
+export type Operation =
   | { readonly type: 'command'; readonly requestId: RequestId | null; readonly command: Uint8Array }
   | { readonly type: 'openSession' }
   | { readonly type: 'closeSession'; readonly session: SessionId }
-  /** Of the driver itself: these members have taken part. */
-  | { readonly type: 'present'; readonly nodes: readonly NodeId[] }
+  /** Binds a member to its storage, so that a wiped disk can be detected (thesis §3.8). */
+  | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
 
-const plain = 0
-const marked = 1
-const open = 2
-const close = 3
-const present = 4
+/** An operation with a tag by which the proposer recognizes the entry when it applies it. */
+export interface Envelope {
+  /** Random for each start of a node. */
+  readonly incarnation: number
+  /** Counts the proposals of that incarnation. */
+  readonly proposal: number
+  readonly operation: Operation
+}
 
-/** A command, with the mark of its session if it belongs to one. */
-export function sealCommand(command: Uint8Array, requestId: RequestId | null): Uint8Array {
-  if (requestId === null) {
-    const bytes = allocate(command.length + 1)
-    bytes.set(command, 1)
-    return bytes
+const kinds = { command: 0, sessionCommand: 1, openSession: 2, closeSession: 3, admit: 4 } as const
+
+/** Reused for every header, which is copied out before `encodeEnvelope` returns. */
+const header = /* @__PURE__ */ new ByteWriter()
+
+export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
+  header.clear()
+  header.uvarint(incarnation).uvarint(proposal)
+  switch (operation.type) {
+    case 'openSession':
+      return header.byte(kinds.openSession).view().slice()
+    case 'closeSession':
+      return header.byte(kinds.closeSession).uvarint(operation.session).view().slice()
+    case 'admit':
+      return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
+    case 'command': {
+      const { requestId: id, command } = operation
+      if (id === null) header.byte(kinds.command)
+      else header.byte(kinds.sessionCommand).uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
+      const data = allocate(header.length + command.length)
+      data.set(header.view())
+      data.set(command, header.length)
+      return data
+    }
   }
-  const { session, sequence, acknowledged } = requestId
-  assertInteger('session', session, 0)
-  assertInteger('acknowledged', acknowledged, 0)
-  // Else it would never be applied, and its client not know.
-  assertInteger('sequence', sequence, acknowledged + 1)
-  return new ByteWriter()
-    .uvarint(marked)
-    .uvarint(session)
-    .uvarint(sequence)
-    .uvarint(acknowledged)
-    .raw(command)
-    .view()
 }
 
-/** "Open a session." */
-export function sealOpen(): Uint8Array {
-  return Uint8Array.of(open)
-}
-
-/** "Forget this session." */
-export function sealClose(session: SessionId): Uint8Array {
-  assertInteger('session', session, 0)
-  return new ByteWriter().uvarint(close).uvarint(session).view()
-}
-
-/** "These members have taken part." */
-export function sealPresent(nodes: readonly NodeId[]): Uint8Array {
-  const writer = new ByteWriter().uvarint(present)
-  for (const id of nodes) writer.uvarint(id)
-  return writer.view()
-}
-
-/** Throws RangeError if it is none, or one of a later version. */
-export function unseal(data: Uint8Array): Envelope {
+/** @throws RangeError if `data` is malformed or from a later version */
+export function decodeEnvelope(data: Uint8Array): Envelope {
   const reader = new ByteReader(data, RangeError)
-  const kind = reader.uvarint()
+  return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
+}
+
+function readOperation(reader: ByteReader): Operation {
+  const kind = reader.byte()
   switch (kind) {
-    case plain:
+    case kinds.command:
       return { type: 'command', requestId: null, command: reader.rest() }
-    case marked: {
-      const [session, sequence, acknowledged] = [reader.uvarint(), reader.uvarint(), reader.uvarint()]
-      return { type: 'command', requestId: { session, sequence, acknowledged }, command: reader.rest() }
+    case kinds.sessionCommand: {
+      const requestId = {
+        session: reader.uvarint(),
+        sequence: reader.uvarint(),
+        acknowledged: reader.uvarint(),
+      }
+      return { type: 'command', requestId, command: reader.rest() }
     }
-    case open:
+    case kinds.openSession:
       return { type: 'openSession' }
-    case close:
+    case kinds.closeSession:
       return { type: 'closeSession', session: reader.uvarint() }
-    case present: {
-      const nodes: NodeId[] = []
-      while (!reader.isAtEnd) nodes.push(reader.uvarint())
-      return { type: 'present', nodes }
-    }
+    case kinds.admit:
+      return { type: 'admit', node: reader.uvarint(), storageId: reader.uvarint() }
     default:
-      throw new RangeError(`unknown type ${kind}`)
+      throw new RangeError(`unknown entry kind ${kind}`)
+  }
+}
+
+/** Returns whether a peer's entry data can be decoded. Once in the log, a malformed entry would stop every node. */
+export function isValidEnvelope(data: Uint8Array): boolean {
+  try {
+    decodeEnvelope(data)
+    return true
+  } catch {
+    return false
   }
 }
 

@@ -13,7 +13,7 @@ export type RefusalReason =
   | 'no-leader'
   /** This node is not the leader and does not forward requests. */
   | 'not-leader'
-  /** Too many proposals are pending. */
+  /** `maxPendingEntries` or `maxPendingBytes` is reached. */
   | 'overloaded'
   /** A leadership transfer is in progress. */
   | 'transferring'
@@ -37,6 +37,8 @@ export type RefusalReason =
   | 'aborted'
   /** The node is stopping or has stopped. */
   | 'stopped'
+  /** The node has been removed from the cluster. */
+  | 'removed'
 
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'no-leader': 'Check that a quorum of voters is running, then retry',
@@ -45,7 +47,23 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'invalid-conf-change': 'Check status().confState',
   'quorum-at-risk': 'Restore the unreachable voters first',
   'invalid-transferee': 'Choose an active voter',
+  overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',
+  removed: 'Stop this node, and send the request to a member',
+}
+
+/** Refusals caused by a change of leadership. A later attempt, possibly on another node, can succeed. */
+const retryableReasons: ReadonlySet<RefusalReason> = new Set([
+  'no-leader',
+  'not-leader',
+  'leadership-lost',
+  'transferring',
+  'stopped',
+])
+
+/** Returns whether the node should repeat a request that a leader refused for this reason. */
+export function isRetryable({ reason }: { readonly reason: RefusalReason }): boolean {
+  return retryableReasons.has(reason)
 }
 
 /** Returns the message of an error without its advice, for use in another message. */
@@ -85,12 +103,27 @@ export class OutcomeUnknownError extends RaftError {
       'ERR_OUTCOME_UNKNOWN',
       what,
       reason === null
-        ? 'The request may still take effect; a command is safe to retry only with a `requestId`'
+        ? 'The request may still take effect; retry it only if it is idempotent or has a `requestId`'
         : 'The command may have been applied; retrying will not help',
       undefined,
       cause,
     )
     this.reason = reason
+  }
+}
+
+/** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
+export class ResultCodecError extends RaftError {
+  static override readonly name = 'ResultCodecError'
+  /** The command was applied. */
+  readonly applied = 'yes'
+
+  constructor(problem: string) {
+    super(
+      'ERR_RESULT_CODEC',
+      `The command was applied, but its result cannot be serialized: ${problem}`,
+      'Do not retry; change the result or `codecs.result`',
+    )
   }
 }
 
@@ -147,13 +180,16 @@ export class WipedNodeError extends RaftError {
     super(
       'ERR_LOG_LOST',
       `The storage of node ${id} is empty, but node ${peer} knows it as an existing member`,
-      'Start it on its old storage, or add it under a new id',
+      'Start it on its old storage, or remove it and add it under a new id',
       id,
     )
   }
 }
 
-/** Fatal: the state machine threw (`ERR_STATE_MACHINE`). The node stops so that replicas cannot diverge. */
+/**
+ * The state machine threw (`ERR_STATE_MACHINE`). After a failure in `apply` or `restore` the node stops, so that replicas
+ * cannot diverge. A failed `snapshot` is retried.
+ */
 export class StateMachineError extends RaftError {
   static override readonly name = 'StateMachineError'
 

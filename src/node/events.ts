@@ -1,10 +1,12 @@
 /** Events of RaftNode. They are delivered after the work that caused them, so listeners can call the node. */
 
-import { attempt } from './attempt.ts'
 import { EventEmitter } from 'eventemitter3'
+import { unexpectedArgumentError } from '../core/errors.ts'
 import type { PeerMessage } from '../core/messages.ts'
+import type { TraceEvent } from '../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../core/types.ts'
-import { Signal } from './signal.ts'
+import { deferred, promiseTry } from './async.ts'
+import type { Clock } from './clock.ts'
 
 /** Maps each event name to its payload. */
 export interface NodeEvents {
@@ -39,6 +41,13 @@ export interface NodeEvents {
   snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
   /** The node applied the configuration change at `index`. */
   membershipChanged: { readonly confState: ConfState; readonly index: LogIndex }
+  /** The node learned that it was removed from the cluster. It refuses all further requests. */
+  removed: { readonly term: Term }
+  /**
+   * `peer` belongs to another cluster or was configured with other founders, so the two nodes ignore each other. Emitted
+   * about once a minute while the conflict lasts.
+   */
+  clusterMismatch: { readonly peer: NodeId; readonly message: string }
   /** The node stopped because of an unrecoverable error. */
   fatal: { readonly error: Error }
 }
@@ -65,114 +74,158 @@ export interface EventStream extends AsyncIterableIterator<NodeEvent> {
   [Symbol.asyncIterator](): EventStream
 }
 
-type Listener<Type extends keyof NodeEvents> = (event: Extract<NodeEvent, { readonly type: Type }>) => void
+/** A listener for events of one type. */
+export type Listener<Type extends keyof NodeEvents> = (
+  event: Extract<NodeEvent, { readonly type: Type }>,
+) => void
+
 type AnyListener = (event: NodeEvent) => void
 
-/** What those listen to who want every event. */
-export const every = '*'
+const allEvents = '*'
 
-/** Keeps events until the work at hand is done, then tells them. */
-export class Announcer {
-  readonly #emitter = new EventEmitter<Record<keyof NodeEvents | typeof every, AnyListener>>()
+/** Buffers events until {@link EventQueue.flush}, which the driver calls when its state is consistent. */
+export class EventQueue {
+  readonly #emitter = new EventEmitter<Record<keyof NodeEvents | typeof allEvents, AnyListener>>()
   readonly #node: NodeId
-  readonly #now: () => number
+  readonly #clock: Clock
   readonly #onListenerError: (error: unknown) => void
   readonly #guarded = new WeakMap<object, AnyListener>()
-  readonly #waiting: NodeEvent[] = []
+  readonly #queue: NodeEvent[] = []
   #sequence = 0
 
-  constructor(node: NodeId, now: () => number, onListenerError: (error: unknown) => void) {
+  constructor(node: NodeId, clock: Clock, onListenerError: (error: unknown) => void) {
     this.#node = node
-    this.#now = now
+    this.#clock = clock
     this.#onListenerError = onListenerError
   }
 
-  /** Begins to tell a listener of a type of events, of the next one only, or ends it. */
+  /** Adds or removes a listener. */
   listen<Type extends keyof NodeEvents>(
-    how: 'on' | 'once' | 'off',
+    method: 'on' | 'once' | 'off',
     type: Type,
     listener: Listener<Type>,
-  ): void
-  listen(how: 'on' | 'off', type: typeof every, listener: AnyListener): void
-  listen(how: 'on' | 'once' | 'off', type: keyof NodeEvents | typeof every, listener: unknown): void {
-    this.#emitter[how](type, this.#guard(listener as AnyListener))
+  ): void {
+    if (!Object.hasOwn(eventTypes, type))
+      throw unexpectedArgumentError(
+        'type',
+        `one of ${Object.keys(eventTypes).join(', ')}`,
+        'Check the spelling',
+        type,
+      )
+    if (typeof listener !== 'function')
+      throw unexpectedArgumentError('listener', 'a function', 'Pass a function', listener)
+    this.#emitter[method](type, this.#guard(listener as AnyListener))
   }
 
-  /** Notes an event, to be told with the next {@link Announcer.flush}. */
-  note<Type extends keyof NodeEvents>(type: Type, event: NodeEvents[Type]): void {
+  enqueue<Type extends keyof NodeEvents>(type: Type, payload: NodeEvents[Type]): void {
     const sequence = ++this.#sequence
-    if (this.#emitter.listenerCount(every) + this.#emitter.listenerCount(type) === 0) return
-    const head = { type, node: this.#node, sequence, at: this.#now() }
-    this.#waiting.push({ ...head, ...event } as unknown as NodeEvent)
+    if (this.#emitter.listenerCount(allEvents) + this.#emitter.listenerCount(type) === 0) return
+    const header = { type, node: this.#node, sequence, at: this.#clock.now() }
+    this.#queue.push({ ...header, ...payload } as unknown as NodeEvent)
   }
 
-  /** Tells what was noted. Listeners may call the node: it is between two pieces of work. */
+  /** Enqueues the event that corresponds to a trace event of the core, if there is one. */
+  enqueueTrace(event: TraceEvent): void {
+    const { term } = event
+    if (event.type === 'entriesAppended') {
+      const { entries, truncatedFrom } = event
+      const from = (entries[0] as Entry).index
+      this.enqueue('logAppended', { from, to: from + entries.length - 1, truncatedFrom, entries })
+    } else if (event.type === 'committed') this.enqueue('logCommitted', { index: event.to, term })
+    else if (event.type === 'termChanged') this.enqueue('termChanged', { from: event.from, term })
+    else if (event.type === 'roleChanged')
+      this.enqueue('roleChanged', { from: event.from, to: event.to, term })
+    else if (event.type === 'electionStarted')
+      this.enqueue('electionStarted', { term, preVote: event.preVote })
+    else if (event.type === 'voteGranted')
+      this.enqueue('voteGranted', { to: event.candidate, term: event.voteTerm, preVote: event.preVote })
+    else if (event.type === 'leaderChanged' && event.leader !== null)
+      this.enqueue('leaderElected', { leader: event.leader, term })
+  }
+
   flush(): void {
-    while (this.#waiting.length > 0) {
-      for (const event of this.#waiting.splice(0)) {
+    while (this.#queue.length > 0) {
+      for (const event of this.#queue.splice(0)) {
         this.#emitter.emit(event.type, event)
-        this.#emitter.emit(every, event)
+        this.#emitter.emit(allEvents, event)
       }
     }
   }
 
-  /** A listener that throws is its owner's business: the others hear of the event all the same. */
-  #guard(listener: AnyListener): AnyListener {
-    const known = this.#guarded.get(listener)
-    if (known !== undefined) return known
-    const guarded = (event: NodeEvent): void => {
-      attempt(() => listener(event)).catch(this.#onListenerError)
+  /**
+   * Returns a stream of all future events that ends when `stopped` settles or `signal` is aborted.
+   * @param capacity - the number of events buffered for a slow reader; the oldest are dropped beyond it
+   */
+  stream(capacity: number, stopped: Promise<void>, signal: AbortSignal | null): EventStream {
+    const buffer: NodeEvent[] = []
+    let changed = deferred()
+    let isEnded = false
+    const notify = (): void => {
+      changed.resolve()
+      changed = deferred()
     }
-    this.#guarded.set(listener, guarded)
+    const listener = (event: NodeEvent): void => {
+      if (buffer.length >= capacity) buffer.shift()
+      buffer.push(event)
+      if (buffer.length === 1) notify()
+    }
+    const end = (): void => {
+      isEnded = true
+      this.#emitter.off(allEvents, listener)
+      signal?.removeEventListener('abort', end)
+      notify()
+    }
+    this.#emitter.on(allEvents, listener)
+    signal?.addEventListener('abort', end)
+    if (signal?.aborted === true) end()
+    stopped.then(end, end)
+    return {
+      async next() {
+        for (;;) {
+          const value = buffer.shift()
+          if (value !== undefined) return { done: false, value }
+          if (isEnded) return { done: true, value }
+          await changed.promise
+        }
+      },
+      return() {
+        // The reaction on `stopped` keeps the buffer reachable for as long as the node runs.
+        buffer.length = 0
+        end()
+        return this.next()
+      },
+      [Symbol.asyncIterator]() {
+        return this
+      },
+    }
+  }
+
+  /** Wraps a listener so that its exceptions affect neither the node nor other listeners. */
+  #guard(listener: AnyListener): AnyListener {
+    let guarded = this.#guarded.get(listener)
+    if (guarded === undefined) {
+      guarded = (event) => void promiseTry(() => listener(event)).catch(this.#onListenerError)
+      this.#guarded.set(listener, guarded)
+    }
     return guarded
   }
 }
 
-/**
- * Every event from now on, in order, as long as the reader keeps up.
- * @param buffer - events that are kept for a slow reader; beyond that the oldest are lost, which shows in their `sequence`
- */
-export function eventStream(
-  announcer: Announcer,
-  buffer: number,
-  ended: Promise<void>,
-  signal?: AbortSignal,
-): EventStream {
-  const queue: NodeEvent[] = []
-  const change = new Signal()
-  let isOver = false
-  const listener = (event: NodeEvent): void => {
-    if (queue.length >= buffer) queue.shift()
-    queue.push(event)
-    change.give()
-  }
-  announcer.listen('on', every, listener)
-  const end = (): void => {
-    isOver = true
-    announcer.listen('off', every, listener)
-    signal?.removeEventListener('abort', end)
-    change.give()
-  }
-  signal?.addEventListener('abort', end)
-  if (signal?.aborted === true) end()
-  ended.then(end, end)
-  return {
-    async next() {
-      for (;;) {
-        const value = queue.shift()
-        if (value !== undefined) return { done: false, value }
-        if (isOver) return { done: true, value }
-        await change.next()
-      }
-    },
-    return() {
-      // `ended` keeps all this for as long as the node runs.
-      queue.length = 0
-      end()
-      return this.next()
-    },
-    [Symbol.asyncIterator]() {
-      return this
-    },
-  }
+const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
+  termChanged: true,
+  roleChanged: true,
+  electionStarted: true,
+  voteGranted: true,
+  leaderElected: true,
+  messageSent: true,
+  messageReceived: true,
+  logAppended: true,
+  logCommitted: true,
+  applied: true,
+  snapshotTaken: true,
+  snapshotInstalled: true,
+  membershipChanged: true,
+  removed: true,
+  clusterMismatch: true,
+  fatal: true,
 }

@@ -1,10 +1,17 @@
-/** Changes of the membership as people think of them, and the steps that each is made of (§6, thesis §4.2, thesis §4.3). */
+/** The replicated membership, and the planning of changes to it (§6, thesis §4.2, thesis §4.3). */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
-import { emptyConfState, isMember } from '../core/conf-state.ts'
-import { assertValid } from '../core/errors.ts'
-import type { ConfChangeV2, ConfChangeSingle, ConfState, NodeId } from '../core/types.ts'
-import { validateConfState, isNodeId } from '../core/validate.ts'
+import { emptyConfState, isMember, memberIds } from '../core/conf-state.ts'
+import { changeConfig } from '../core/confchange/changer.ts'
+import type {
+  ConfChangeEntry,
+  ConfChangeSingle,
+  ConfChangeV2,
+  ConfState,
+  LogIndex,
+  NodeId,
+} from '../core/types.ts'
+import { isNodeId, isObject, validateConfState } from '../core/validate.ts'
 import { RefusedError } from './errors.ts'
 
 /** The argument of {@link RaftNode.changeMembership}. */
@@ -18,6 +25,7 @@ export type MembershipChange =
     }
   /** Promotes a learner to a voter once it has caught up. */
   | { readonly promote: NodeId }
+  /** Removes a member. Its id can never be added again. */
   | { readonly remove: NodeId }
   /** Replaces the configuration through joint consensus (thesis §4.3). */
   | {
@@ -25,123 +33,202 @@ export type MembershipChange =
         readonly voters: readonly NodeId[]
         readonly learners?: readonly NodeId[] | undefined
       }
-      readonly addresses?: Readonly<Record<number, string>> | undefined
+      readonly addresses?: Addresses | undefined
     }
 
-/** One proposal of the steps of a change, and who has to have caught up before it. */
-export interface Step {
-  readonly proposal: ConfChangeV2
-  readonly after: readonly NodeId[]
+type Addresses = Readonly<Record<number, string>>
+
+/** The membership as of an applied index. It is immutable. */
+export interface Membership {
+  readonly confState: ConfState
+  /** The index of the last requested change. Leaving a joint configuration automatically does not count. */
+  readonly confIndex: LogIndex
+  readonly addresses: ReadonlyMap<NodeId, string>
+  /** The storage ids of the members that were admitted after the cluster was founded. */
+  readonly storageIds: ReadonlyMap<NodeId, number>
+  /** All former members. Absence from `confState` is not enough, since a node may have been added after this index. */
+  readonly removed: ReadonlySet<NodeId>
+}
+
+export const emptyMembership: Membership = {
+  confState: emptyConfState,
+  confIndex: 0,
+  addresses: new Map(),
+  storageIds: new Map(),
+  removed: new Set(),
+}
+
+/** A founder, as configured by the `bootstrap` option. */
+export interface InitialVoter {
+  readonly id: NodeId
+  readonly address: string | null
+}
+
+/** Returns the membership at index 1. */
+export function initialMembership(voters: readonly InitialVoter[]): Membership {
+  return {
+    ...emptyMembership,
+    confState: { ...emptyConfState, voters: voters.map(({ id }) => id) },
+    confIndex: 1,
+    addresses: new Map(voters.flatMap(({ id, address }) => (address === null ? [] : [[id, address]]))),
+  }
 }
 
 /**
- * The proposals that bring a change about, in order; none if there is nothing to change.
- * @param known - where the members are
+ * Returns the membership after a committed configuration change.
+ * @throws ConfChangeError if the change is invalid in the current configuration
  */
-export function stepsOf(
-  change: MembershipChange,
-  now: ConfState,
-  known: ReadonlyMap<NodeId, string>,
-): readonly Step[] {
-  if ('add' in change) return stepsToAdd(change, now, known)
-  if ('promote' in change) {
-    if (now.voters.includes(change.promote)) return []
-    return [step([{ type: 'AddNode', nodeId: change.promote }], {}, [change.promote])]
+export function applyConfChange(before: Membership, { index, change }: ConfChangeEntry): Membership {
+  const confState = changeConfig(before.confState, change).config
+  const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
+  const former = [...before.removed, ...memberIds(before.confState)]
+  return {
+    confState,
+    confIndex: change === null ? before.confIndex : index,
+    addresses: new Map([...before.addresses, ...decodeAddresses(change?.context ?? null)].filter(ofMember)),
+    storageIds: new Map([...before.storageIds].filter(ofMember)),
+    removed: new Set(former.filter((id) => !isMember(confState, id))),
   }
-  if ('remove' in change) {
-    return isMember(now, change.remove) ? [step([{ type: 'RemoveNode', nodeId: change.remove }])] : []
-  }
-  return stepsToReplace(change, now, known)
 }
 
-/** @throws UsageError if it names what is no node, or one twice */
-export function checkChange(change: MembershipChange): void {
-  const { add, promote, remove, replace } = ((change as MembershipChange | null) ?? {}) as Partial<
-    Record<string, NodeId>
-  > & {
-    readonly replace?: Extract<MembershipChange, { replace: object }>['replace']
-  }
-  const { voters, learners = [] } = replace ?? { voters: [add ?? promote ?? (remove as NodeId)] }
-  assertValid(
-    validateConfState({ ...emptyConfState, voters, learners }),
-    'a membership change',
-    'Pass { add }, { promote }, { remove } or { replace }',
-    change,
-  )
+/** Returns the membership after a committed admission. Only the first admission of a member counts. */
+export function applyAdmission(before: Membership, node: NodeId, storageId: number): Membership {
+  if (!isMember(before.confState, node) || before.storageIds.has(node)) return before
+  return { ...before, storageIds: new Map(before.storageIds).set(node, storageId) }
 }
 
-function stepsToAdd(
-  { add, as = 'voter', address }: Extract<MembershipChange, { add: NodeId }>,
-  now: ConfState,
-  known: ReadonlyMap<NodeId, string>,
-): readonly Step[] {
-  const addresses = address === undefined ? {} : { [add]: address }
-  if (now.voters.includes(add)) {
-    // Who repeats an old request does not mean to take a vote away.
-    if (as !== 'voter')
-      throw new RefusedError(
-        'invalid-conf-change',
-        `Node ${add} is already a voter and cannot be added as a learner`,
-      )
-    const isSame = address === undefined || known.get(add) === address
-    return isSame ? [] : [step([{ type: 'UpdateNode', nodeId: add }], addresses)]
-  }
-  const join = step([{ type: 'AddLearnerNode', nodeId: add }], addresses)
-  const steps = now.learners.includes(add) && address === undefined ? [] : [join]
-  // Whatever else it says, it asks for no vote.
-  return as === 'voter' ? [...steps, step([{ type: 'AddNode', nodeId: add }], {}, [add])] : steps
-}
-
-function stepsToReplace(
-  { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
-  now: ConfState,
-  known: ReadonlyMap<NodeId, string>,
-): readonly Step[] {
-  const fresh = without(voters, [...now.voters, ...now.learners])
-  const promoted = without(voters, now.voters)
-  const joining = each('AddLearnerNode', fresh)
-  const members = [...now.voters, ...now.learners, ...fresh]
-  const changes: ConfChangeSingle[] = [
-    ...each('AddNode', promoted),
-    ...each('AddLearnerNode', without(learners, now.learners)),
-    ...each('RemoveNode', without(members, [...voters, ...learners])),
-    ...each(
-      'UpdateNode',
-      without(members, fresh).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id)),
-    ),
-  ]
-  const steps = joining.length === 0 ? [] : [step(joining, addresses)]
-  return changes.length === 0 ? steps : [...steps, step(changes, addresses, promoted)]
-}
-
-function without(ids: readonly NodeId[], others: readonly NodeId[]): readonly NodeId[] {
-  return ids.filter((id) => !others.includes(id))
-}
-
-function each(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
-  return ids.map((nodeId) => ({ type, nodeId }))
-}
-
-function step(
-  changes: readonly ConfChangeSingle[],
-  addresses: Readonly<Record<number, string>> = {},
-  after: readonly NodeId[] = [],
-): Step {
-  const known = Object.keys(addresses).length > 0
-  const context = known ? encodeText(JSON.stringify(addresses)) : null
-  return { proposal: { version: 2, transition: 'auto', changes, context }, after }
-}
-
-/** The addresses that came with a change. What is no list of them is somebody else's: then there are none. */
-export function addressesIn(context: Uint8Array | null): readonly (readonly [NodeId, string])[] {
+/** Returns the addresses in the context of a change. Another implementation may use the context for something else. */
+function decodeAddresses(context: Uint8Array | null): readonly (readonly [NodeId, string])[] {
   if (context === null) return []
   try {
-    const list = Object.entries(JSON.parse(decodeText(context)) as Readonly<Record<string, string>>)
-    const addresses = list.map(([name, address]) => [Number(name), address] as const)
-    return addresses.every(([id, address]) => isNodeId(id) && typeof (address as unknown) === 'string')
-      ? addresses
+    const addresses: unknown = JSON.parse(decodeText(context))
+    return isAddresses(addresses)
+      ? Object.entries(addresses).map(([id, address]) => [Number(id), address])
       : []
   } catch {
     return []
   }
+}
+
+/** Returns whether `value` is a plain object that maps node ids to strings. */
+export function isAddresses(value: unknown): value is Addresses {
+  return (
+    isObject(value) &&
+    !(Symbol.iterator in value) &&
+    Object.entries(value).every(([id, address]) => isNodeId(Number(id)) && typeof address === 'string')
+  )
+}
+
+const changeProperties = {
+  add: ['add', 'as', 'address'],
+  promote: ['promote'],
+  remove: ['remove'],
+  replace: ['replace', 'addresses'],
+}
+
+/** Returns the problem with a {@link MembershipChange}, or `null` if it is valid. */
+export function validateChange(value: unknown): string | null {
+  if (!isObject(value)) return 'it is not an object'
+  const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
+  if (kind === undefined) return 'it has none of add, promote, remove and replace'
+  const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
+  if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
+  const { as = 'voter', address = '', addresses = {}, [kind]: target } = value as Record<string, unknown>
+  if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
+  if (typeof address !== 'string') return '`address` is not a string'
+  if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
+  if (kind !== 'replace') return isNodeId(target) ? null : `\`${kind}\` is not a node id`
+  if (!isObject(target)) return '`replace` is not an object'
+  const { voters, learners = [], ...others } = target as Record<string, unknown>
+  const [other] = Object.keys(others)
+  if (other !== undefined) return `\`replace.${other}\` is unknown`
+  return validateConfState({ ...emptyConfState, voters, learners })
+}
+
+/** One configuration change of a plan. */
+export interface Step {
+  readonly change: ConfChangeV2
+  /** The learners that it promotes, which must catch up first. */
+  readonly promoted: readonly NodeId[]
+}
+
+/**
+ * Returns the steps that carry out a change, or none if it is already in effect.
+ * @throws RefusedError if the change is not valid for the membership
+ */
+export function planChange(change: MembershipChange, membership: Membership): readonly Step[] {
+  const steps = stepsFor(change, membership)
+  for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes))
+    // The old node may still be running with its old log and votes.
+    if (type !== 'RemoveNode' && membership.removed.has(nodeId))
+      throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
+  return steps
+}
+
+function stepsFor(change: MembershipChange, membership: Membership): readonly Step[] {
+  const { confState } = membership
+  if ('add' in change) return stepsToAdd(change, membership)
+  if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
+  if ('replace' in change) return stepsToReplace(change, membership)
+  return isMember(confState, change.remove) ? [step(changesOf('RemoveNode', [change.remove]))] : []
+}
+
+function stepsToAdd(
+  { add: id, as = 'voter', address }: Extract<MembershipChange, { add: NodeId }>,
+  { confState, addresses: known }: Membership,
+): readonly Step[] {
+  const addresses = address === undefined ? {} : { [id]: address }
+  const keepsAddress = address === undefined || known.get(id) === address
+  if (confState.voters.includes(id)) {
+    // A late retry of the request that added this node must not demote it.
+    if (as === 'learner')
+      throw new RefusedError(
+        'invalid-conf-change',
+        `Node ${id} is already a voter and cannot be added as a learner`,
+      )
+    return keepsAddress ? [] : [step(changesOf('UpdateNode', [id]), addresses)]
+  }
+  const isLearner = confState.learners.includes(id)
+  const steps = isLearner && keepsAddress ? [] : [step(changesOf('AddLearnerNode', [id]), addresses)]
+  return as === 'voter' ? [...steps, promotion(id)] : steps
+}
+
+function stepsToReplace(
+  { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
+  { confState, addresses: known }: Membership,
+): readonly Step[] {
+  const members = memberIds(confState)
+  const joining = without(voters, members)
+  const promoted = without(voters, confState.voters)
+  const leaving = without(members, [...voters, ...learners])
+  const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
+  const changes = [
+    ...changesOf('AddNode', promoted),
+    ...changesOf('AddLearnerNode', without(learners, confState.learners)),
+    ...changesOf('RemoveNode', leaving),
+    ...changesOf('UpdateNode', moved),
+  ]
+  const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), addresses)]
+  return changes.length === 0 ? steps : [...steps, step(changes, addresses, promoted)]
+}
+
+function promotion(id: NodeId): Step {
+  return step(changesOf('AddNode', [id]), {}, [id])
+}
+
+function step(
+  changes: readonly ConfChangeSingle[],
+  addresses: Addresses = {},
+  promoted: readonly NodeId[] = [],
+): Step {
+  const context = Object.keys(addresses).length === 0 ? null : encodeText(JSON.stringify(addresses))
+  return { change: { version: 2, transition: 'auto', changes, context }, promoted }
+}
+
+function changesOf(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
+  return ids.map((nodeId) => ({ type, nodeId }))
+}
+
+function without(ids: readonly NodeId[], excluded: readonly NodeId[]): readonly NodeId[] {
+  return ids.filter((id) => !excluded.includes(id))
 }

@@ -1,33 +1,37 @@
 /** Options of RaftNode, with their defaults and validation. */
 
+import { emptyConfState } from '../core/conf-state.ts'
+import { OptionsError } from '../core/errors.ts'
+import { type RaftOptions, storageMethods } from '../core/options.ts'
+import type { Random } from '../core/random.ts'
+import type { NodeId } from '../core/types.ts'
 import {
   assertInteger,
   assertMethods,
   assertNodeId,
   assertPositive,
+  isObject,
   validateConfState,
   withDefaults,
 } from '../core/validate.ts'
-import { OptionsError } from '../core/errors.ts'
-import { type RaftOptions, storageMethods } from '../core/options.ts'
-import { emptyConfState } from '../core/conf-state.ts'
-import type { NodeId } from '../core/types.ts'
-import type { SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import type { Transport } from '../transport/transport.ts'
+import { promiseTry } from './async.ts'
+import { type Clock, systemClock, systemRandom } from './clock.ts'
 import { jsonCodec } from './codecs.ts'
+import { consoleLogger, type LogRecord } from './logger.ts'
+import { type InitialVoter, isAddresses } from './membership.ts'
 import type { Codec, StateMachine } from './state-machine.ts'
-import type { Clock } from './ticker.ts'
 
-/** The initial configuration of a new cluster. */
+/** The initial configuration of a new cluster. The founders verify that theirs are identical. */
 export interface BootstrapOptions {
-  /** The ids of the initial voters. Must be identical on all of them. */
+  /** The ids of the founders, which are the initial voters. */
   readonly voters: readonly NodeId[]
   /** Transport addresses by node id, for transports that implement `setPeer`. */
   readonly addresses?: Readonly<Record<number, string>> | undefined
 }
 
-/** Codecs for commands, which are stored in the log, and for results, which are forwarded and cached. */
+/** Codecs for commands, which are stored in the log, and for results, which sessions cache. */
 export interface Codecs<Command, Result> {
   readonly command: Codec<Command>
   readonly result: Codec<Result>
@@ -57,14 +61,12 @@ export interface SnapshotPolicy {
    * @defaultValue 1_000
    */
   readonly trailingEntries?: number | undefined
-}
-
-/** A diagnostic message passed to {@link RaftNodeOptions.logger}. */
-export interface LogRecord {
-  readonly level: 'debug' | 'info' | 'warn' | 'error'
-  readonly message: string
-  readonly node: NodeId
-  readonly error?: unknown
+  /**
+   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up. Beyond it, the leader
+   * logs a warning and the follower needs another snapshot. Choose more than is written during one snapshot transfer.
+   * @defaultValue 256 MiB
+   */
+  readonly maxRetainedBytes?: number | undefined
 }
 
 /** Options of {@link RaftNode.start}. */
@@ -74,20 +76,16 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly stateMachine: StateMachine<Command, Result, Query, QueryResult>
   /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
+  /** Connects the node to its peers. It must implement `request`, unless `mixedCluster` is set. */
   readonly transport: Transport
   /**
-   * Stores snapshots outside the log and streams them. Recommended above about 50 MB. The transport must use the same
-   * store. You can add a store to all nodes of an existing cluster, but you cannot remove it afterwards.
-   */
-  readonly snapshotStore?: SnapshotStore | undefined
-  /**
-   * Creates a new cluster. Ignored if the storage is not empty. Without this option, an empty node waits until the
-   * leader of an existing cluster adds it.
+   * Founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
+   * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
   readonly bootstrap?: BootstrapOptions | undefined
   /**
    * Serializes commands and results. Must be the same on every node.
-   * @defaultValue JSON
+   * @defaultValue {@link jsonCodec}
    */
   readonly codecs?: Partial<Codecs<Command, Result>> | undefined
   /**
@@ -113,6 +111,11 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly snapshots?: SnapshotPolicy | false | undefined
   /**
+   * Maximum rate at which a leader sends a snapshot to each follower, in bytes per second. May be `Infinity`.
+   * @defaultValue 32 MiB
+   */
+  readonly maxSnapshotRate?: number | undefined
+  /**
    * Whether a follower forwards requests to the leader. If `false`, it refuses them with `not-leader`.
    * @defaultValue true
    */
@@ -128,7 +131,13 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxCommandBytes?: number | undefined
   /**
-   * Maximum total size of uncommitted commands, in bytes. Further proposals are refused with `overloaded`.
+   * Maximum number of commands that are proposed but not yet applied. Further proposals are refused with `overloaded`,
+   * and a follower with this many committed entries to apply stops accepting more.
+   * @defaultValue 65_536
+   */
+  readonly maxPendingEntries?: number | undefined
+  /**
+   * The same limit as `maxPendingEntries`, in bytes.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
@@ -137,8 +146,17 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * @defaultValue ten times `electionTimeoutMs`
    */
   readonly diskStallTimeoutMs?: number | undefined
-  /** Receives diagnostic messages. By default they are discarded. */
-  readonly logger?: ((line: LogRecord) => void) | undefined
+  /**
+   * Allows peers that run etcd/raft or raft-rs (docs/reference/interop.md). This disables the checks of cluster identity
+   * and of wiped storage, and keeps snapshots in memory. Must be the same on every quorate node.
+   * @defaultValue false
+   */
+  readonly mixedCluster?: boolean | undefined
+  /**
+   * Receives diagnostic messages. A repeated message is passed at most once a minute.
+   * @defaultValue writes warnings and errors to the console
+   */
+  readonly logger?: ((record: LogRecord) => void) | undefined
   /** Advanced options, passed to the underlying `RawNode`. */
   readonly raft?:
     | Pick<
@@ -146,52 +164,48 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
         | 'preVote'
         | 'checkQuorum'
         | 'maxSizePerMsg'
-        | 'maxCommittedSizePerReady'
         | 'maxInflightMsgs'
         | 'maxInflightBytes'
         | 'priority'
-        | 'random'
+        | 'trace'
         | 'invariants'
       >
     | undefined
   /**
-   * The monotonic time source.
-   * @defaultValue `performance.now`
+   * The source of time and timers, for tests and simulations.
+   * @defaultValue `performance.now`, `setTimeout` and `setImmediate`
    */
   readonly clock?: Clock | undefined
+  /**
+   * The source of numbers in `[0, 1)`, for tests and simulations. Unique ids are drawn from it, so the sequence must differ
+   * between nodes and between restarts.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
 }
 
-/** The same with every default filled in. */
-export interface ResolvedNodeOptions<Command, Result, Query, QueryResult> {
-  readonly id: NodeId
-  readonly stateMachine: StateMachine<Command, Result, Query, QueryResult>
-  readonly storage: AsyncStorage | Storage
-  readonly transport: Transport
-  readonly snapshotStore: SnapshotStore | null
-  readonly bootstrap: BootstrapOptions | null
-  readonly codecs: Codecs<Command, Result>
+type AnyOptions = RaftNodeOptions<unknown, unknown, unknown, unknown>
+type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
+
+/** Validated options with defaults applied. */
+export interface ResolvedNodeOptions extends Defined<
+  Omit<AnyOptions, 'storage' | 'bootstrap' | 'codecs' | 'snapshots' | 'raft'>
+> {
+  readonly storage: AsyncStorage
+  /** The `bootstrap` option, sorted by id. */
+  readonly founders: readonly InitialVoter[] | null
+  readonly codecs: Codecs<unknown, unknown>
+  readonly snapshots: Defined<SnapshotPolicy>
+  readonly raft: Omit<RaftOptions, 'storage'> & { readonly electionTick: number }
   readonly tickMs: number
-  readonly heartbeatTick: number
-  readonly electionTimeoutMs: number
-  readonly electionTick: number
-  readonly leases: boolean
-  readonly snapshots: Required<{ [K in keyof SnapshotPolicy]: number }> | null
-  readonly forward: boolean
-  readonly timeoutMs: number
-  readonly maxCommandBytes: number
-  readonly maxPendingBytes: number
-  readonly diskStallTimeoutMs: number
-  /** Of the transport; 1 GiB if it names no limit. */
+  /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
-  readonly logger: (line: LogRecord) => void
-  readonly raft: NonNullable<RaftNodeOptions<Command, Result, Query, QueryResult>['raft']>
-  readonly now: Clock
 }
 
 const MIB = 1024 * 1024
-/** Of a message beside its command, at most. */
+/** An upper bound for the size of a message besides its command. */
 const messageOverhead = 1024
-/** A heartbeat is so many ticks: a timer that is late by one of them does not make it late. */
+/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
 const ticksPerHeartbeat = 5
 
 const defaults = () => ({
@@ -199,93 +213,188 @@ const defaults = () => ({
   stateMachine: undefined,
   storage: undefined,
   transport: undefined,
-  snapshotStore: null,
   bootstrap: null,
   codecs: {},
   heartbeatIntervalMs: 50,
   electionTimeoutMs: 150,
   leases: false,
   snapshots: {},
+  maxSnapshotRate: 32 * MIB,
   forward: true,
   timeoutMs: 5000,
   maxCommandBytes: MIB,
+  maxPendingEntries: 65_536,
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
-  logger: () => {},
+  mixedCluster: false,
+  logger: consoleLogger,
   raft: {},
-  clock: () => performance.now(),
+  clock: systemClock,
+  random: systemRandom,
 })
 
-/** Fills in defaults and checks each option, then those that depend on each other. Throws {@link OptionsError}. */
-export function resolveNodeOptions<C, R, Q, A>(
-  given: RaftNodeOptions<C, R, Q, A>,
-): ResolvedNodeOptions<C, R, Q, A> {
-  const filled = withDefaults(given, defaults)
-  const { heartbeatIntervalMs, electionTimeoutMs, clock, ...options } = filled
-  const { id, bootstrap, codecs, snapshots, maxCommandBytes, diskStallTimeoutMs } = options
+/** Applies defaults and validates the options. Throws {@link OptionsError}. */
+export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
+  const { bootstrap, ...options } = withDefaults(input, defaults)
+  const { id, transport, heartbeatIntervalMs, electionTimeoutMs, maxCommandBytes } = options
   assertNodeId(id)
   assertMethods('stateMachine', options.stateMachine, ['apply', 'snapshot', 'restore'])
-  assertMethods('storage', options.storage, [...storageMethods, 'compact'])
-  assertMethods('transport', options.transport, ['start', 'send', 'stop'])
+  assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
+  assertMethods('transport', transport, ['start', 'send', 'stop'])
+  assertMethods('clock', options.clock, ['now', 'setTimer', 'defer'])
+  if (transport.request === undefined && !options.mixedCluster)
+    throw new OptionsError(
+      'transport',
+      'a transport with a `request` method',
+      transport,
+      'Implement it; nodes use it to verify that they belong to the same cluster',
+    )
   for (const name of [
     'heartbeatIntervalMs',
     'electionTimeoutMs',
     'maxCommandBytes',
+    'maxPendingEntries',
     'maxPendingBytes',
   ] as const)
-    assertInteger(name, filled[name], 1)
+    assertInteger(name, options[name], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs)
     throw new OptionsError(
       'electionTimeoutMs',
       `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
       electionTimeoutMs,
     )
-  if (bootstrap !== null) checkVoters(bootstrap.voters, id)
+  const diskStallTimeoutMs = options.diskStallTimeoutMs ?? 10 * electionTimeoutMs
+  assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
   assertPositive('timeoutMs', options.timeoutMs)
-  const { maxMessageBytes = 2 ** 30, snapshotStore = options.snapshotStore } = options.transport
-  // Else a follower took in what only tells where the bytes are, on another machine.
-  if (snapshotStore !== options.snapshotStore)
-    throw new OptionsError('snapshotStore', 'the same store that the transport uses', options.snapshotStore)
-  // A message that is never carried would be sent again and again, and all that is behind it would wait.
+  assertPositive('maxSnapshotRate', options.maxSnapshotRate)
+  const { maxMessageBytes = 2 ** 30 } = transport
+  // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
     throw new OptionsError(
       'maxCommandBytes',
       `less than maxMessageBytes, ${maxMessageBytes}`,
       maxCommandBytes,
     )
-  if (diskStallTimeoutMs !== null) assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
   const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
+  const raft = resolveRaftOptions(options.raft, maxMessageBytes)
   return {
     ...options,
-    now: clock,
-    codecs: { command: codecs.command ?? jsonCodec(), result: codecs.result ?? jsonCodec() },
-    tickMs,
-    heartbeatTick: ticksPerHeartbeat,
-    electionTimeoutMs,
-    electionTick: Math.round(electionTimeoutMs / tickMs),
-    snapshots: snapshots === false ? null : resolvePolicy(snapshots),
-    diskStallTimeoutMs: diskStallTimeoutMs ?? 10 * electionTimeoutMs,
+    storage: toAsyncStorage(options.storage),
+    founders: bootstrap === null ? null : resolveFounders(bootstrap, id),
+    codecs: resolveCodecs(options.codecs),
+    snapshots: resolveSnapshotPolicy(options.snapshots),
+    diskStallTimeoutMs,
     maxMessageBytes,
+    tickMs,
+    raft: {
+      ...raft,
+      id,
+      electionTick: Math.round(electionTimeoutMs / tickMs),
+      heartbeatTick: ticksPerHeartbeat,
+      readOnly: options.leases ? 'lease-based' : 'safe',
+      maxUncommittedSize: options.maxPendingBytes,
+      // The applier must be able to queue more than `maxPendingBytes`, or a follower would never see that it lags.
+      maxCommittedSizePerReady: Math.min(2 * options.maxPendingBytes, Number.MAX_SAFE_INTEGER),
+      asyncStorageWrites: true,
+      // MsgProp has no response and no term, so a lost one could not be retried safely.
+      disableProposalForwarding: true,
+      random: options.random,
+    },
   }
 }
 
-function resolvePolicy(given: SnapshotPolicy) {
-  const policy = withDefaults(given, () => ({
+/** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
+export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
+  if (!isObject(value)) throw new OptionsError(path, 'an object', value)
+  for (const name in value) {
+    if (names.includes(name)) continue
+    const option = path === 'options' ? name : `${path}.${name}`
+    throw new OptionsError(
+      option,
+      `one of ${names.join(', ')}`,
+      (value as Record<string, unknown>)[name],
+      `There is no option \`${option}\`; check the spelling`,
+    )
+  }
+}
+
+function resolveFounders(bootstrap: BootstrapOptions, id: NodeId): readonly InitialVoter[] {
+  assertKnownOptions('bootstrap', bootstrap, ['voters', 'addresses'])
+  const { voters, addresses = {} } = bootstrap
+  if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
+    throw new OptionsError('bootstrap.voters', `distinct node ids that include ${id}`, voters)
+  if (!isAddresses(addresses))
+    throw new OptionsError('bootstrap.addresses', 'an object that maps node ids to strings', addresses)
+  return voters.toSorted((a, b) => a - b).map((voter) => ({ id: voter, address: addresses[voter] ?? null }))
+}
+
+function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
+  assertKnownOptions('codecs', codecs, ['command', 'result'])
+  const { command = jsonCodec(), result = jsonCodec() } = codecs
+  assertMethods('codecs.command', command, ['encode', 'decode'])
+  assertMethods('codecs.result', result, ['encode', 'decode'])
+  return { command, result }
+}
+
+function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotPolicy> {
+  const initial = {
     everyEntries: 10_000,
     everyBytes: 64 * MIB,
     minRatio: 0.25,
     trailingEntries: 1000,
-  }))
-  const { everyEntries, everyBytes, minRatio, trailingEntries } = policy
-  assertInteger('snapshots.everyEntries', everyEntries, 1)
-  assertInteger('snapshots.everyBytes', everyBytes, 1)
-  assertInteger('snapshots.trailingEntries', trailingEntries, 0)
-  if (!(minRatio >= 0 && minRatio < Infinity))
-    throw new OptionsError('snapshots.minRatio', 'a number >= 0', minRatio)
+    maxRetainedBytes: 256 * MIB,
+  }
+  if (input === false) return { ...initial, everyEntries: Infinity, everyBytes: Infinity, trailingEntries: 0 }
+  assertKnownOptions('snapshots', input, Object.keys(initial))
+  const policy = withDefaults(input, () => initial)
+  assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
+  assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
+  assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
+  assertInteger('snapshots.maxRetainedBytes', policy.maxRetainedBytes, 0)
+  if (!Number.isFinite(policy.minRatio) || policy.minRatio < 0)
+    throw new OptionsError('snapshots.minRatio', 'a number >= 0', policy.minRatio)
   return policy
 }
 
-function checkVoters(voters: readonly NodeId[], id: NodeId): void {
-  if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
-    throw new OptionsError('bootstrap.voters', `distinct node ids that include ${id}`, voters)
+/** RawNode validates the values. */
+function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageBytes: number) {
+  assertKnownOptions('raft', raft, [
+    'preVote',
+    'checkQuorum',
+    'maxSizePerMsg',
+    'maxInflightMsgs',
+    'maxInflightBytes',
+    'priority',
+    'trace',
+    'invariants',
+  ])
+  if (raft.trace !== undefined && typeof raft.trace !== 'function')
+    throw new OptionsError('raft.trace', 'a function', raft.trace)
+  const maxSizePerMsg = Math.min(raft.maxSizePerMsg ?? MIB, Math.floor(maxMessageBytes / 2))
+  // Encoding everything that a follower lacks at once would delay the heartbeats of the others.
+  const maxInflightBytes = raft.maxInflightBytes ?? Math.max(4 * MIB, maxSizePerMsg)
+  return { ...raft, maxSizePerMsg, maxInflightBytes }
+}
+
+/** Adapts a synchronous storage to the asynchronous interface. */
+export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
+  if ('write' in storage) return storage
+  const { snapshotStore } = storage
+  return {
+    ...(snapshotStore !== undefined && { snapshotStore }),
+    hardState: () => storage.hardState(),
+    confState: () => storage.confState(),
+    firstIndex: () => storage.firstIndex(),
+    lastIndex: () => storage.lastIndex(),
+    term: (index) => storage.term(index),
+    entries: (lo, hi, maxSize) => storage.entries(lo, hi, maxSize),
+    snapshot: () => storage.snapshot(),
+    metadata: () => storage.metadata(),
+    compact: (index) => storage.compact(index),
+    write: (batch) => promiseTry(() => storage.append(batch)),
+    writeSnapshot: (index, confState, data) =>
+      promiseTry(() => storage.createSnapshot(index, confState, data)),
+    writeConfState: (confState, index) => promiseTry(() => storage.saveConfState(confState, index)),
+    writeMetadata: (data) => promiseTry(() => storage.saveMetadata(data)),
+  }
 }

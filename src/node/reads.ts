@@ -1,56 +1,164 @@
-/** Reads that wait for a leader's word of which index they have to see (thesis §6.4). */
+/** Pending reads. Each waits for the leader to confirm a read index, then for that index to be applied (thesis §6.4). */
 
+import { ByteWriter } from '../codec/bytes.ts'
 import type { LogIndex } from '../core/types.ts'
+import type { Clock } from './clock.ts'
+import { type Cancellation, refusalError, type RequestContext, type Waiter, type Waiters } from './waiters.ts'
 
-/** Asks the leader about a context. @returns whether the question was taken */
-type Ask = (context: Uint8Array) => boolean
+/** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
+export type ReadTarget = LogIndex | 'linearizable' | 'lease'
 
-interface Asked {
+/** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
+export interface ReadIndexRequest {
   readonly context: Uint8Array
-  readonly ask: Ask
-  readonly resolve: (index: LogIndex | null) => void
-  readonly since: number
-  last: number
+  readonly requireQuorum: boolean
 }
 
-/** Contexts that the leader was asked about. */
-export class Reads {
-  readonly #asked = new Map<string, Asked>()
-  /** Differs from one life of the node to the next: a late answer to an earlier one is nobody's. */
-  readonly #nonce = Math.random()
-  #count = 0
+interface Round extends ReadIndexRequest {
+  readonly reads: Set<Read>
+  retryAt: number
+}
 
-  /** Asks with a new context. @returns the index, or null if nobody has said it: then it takes a new one */
-  open(now: number, ask: Ask): Promise<LogIndex | null> {
-    const context = new Uint8Array(Float64Array.of(this.#nonce, ++this.#count).buffer)
-    return new Promise((resolve) => {
-      this.#asked.set(context.join(), { context, ask, resolve, since: now, last: now })
-      if (!ask(context)) this.settle(context, null)
+interface Read extends Waiter {
+  /** The set that currently holds the read. */
+  group: Set<Read>
+  index: LogIndex | null
+  readonly execute: () => void
+}
+
+const maxReadsPerSlice = 1024
+
+export class Reads {
+  readonly #incarnation: number
+  readonly #waiters: Waiters
+  readonly #clock: Clock
+  /** Reads for which no read index has been requested. */
+  readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
+  /** Requests in flight, by context. */
+  readonly #rounds = new Map<string, Round>()
+  /** Reads by the index that they wait for. */
+  readonly #confirmed = new Map<LogIndex, Set<Read>>()
+  #nextRound = 1
+
+  constructor(incarnation: number, waiters: Waiters, clock: Clock) {
+    this.#incarnation = incarnation
+    this.#waiters = waiters
+    this.#clock = clock
+  }
+
+  /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
+  add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const isIndex = typeof target === 'number'
+      const read: Read = {
+        context,
+        group: isIndex ? this.#groupAt(target) : this.#queued[target],
+        index: isIndex ? target : null,
+        execute: () => {
+          this.#delete(read)
+          try {
+            resolve(query(read.index as LogIndex))
+          } catch (error) {
+            reject(error as Error)
+          }
+        },
+        cancel: (cancellation) => {
+          this.#delete(read)
+          const { index } = read
+          const what =
+            index === null ? 'No leader has confirmed the read' : `Index ${index} is not applied yet`
+          reject(refusalError(what, cancellation))
+        },
+      }
+      read.group.add(read)
+      this.#waiters.add(read)
     })
   }
 
-  /** @param index - what the leader has said; null if the question was dropped */
-  settle(context: Uint8Array, index: LogIndex | null): void {
-    const key = context.join()
-    this.#asked.get(key)?.resolve(index)
-    this.#asked.delete(key)
+  /**
+   * Returns the requests to pass to `RawNode.readIndex`: new ones, and those unanswered for `retryMs`. A retry keeps its
+   * context, because the first response is valid for reads that began before the first request.
+   */
+  takeRequests(retryMs: number): readonly ReadIndexRequest[] {
+    for (const kind of ['linearizable', 'lease'] as const) {
+      const reads = this.#queued[kind]
+      if (reads.size === 0) continue
+      this.#queued[kind] = new Set()
+      // The incarnation keeps a delayed response from before a restart from confirming a later read.
+      const context = new ByteWriter(16)
+        .uvarint(this.#incarnation)
+        .uvarint(this.#nextRound++)
+        .view()
+      this.#rounds.set(context.join(), {
+        context,
+        requireQuorum: kind !== 'lease',
+        reads,
+        retryAt: -Infinity,
+      })
+    }
+    const requests: Round[] = []
+    const now = this.#clock.now()
+    for (const [key, round] of this.#rounds) {
+      if (round.reads.size === 0) this.#rounds.delete(key)
+      else if (round.retryAt <= now) {
+        round.retryAt = now + retryMs
+        requests.push(round)
+      }
+    }
+    return requests
   }
 
-  /**
-   * Where no answer has come for `patience`, a message may have been lost, or may need that long. So it is asked again with the same
-   * context: whichever answer comes first is right, since the leader was asked for each after the read had begun.
-   * @param most - after which nobody waits any more for whom it was asked
-   */
-  askAgain(now: number, patience: number, most: number): void {
-    for (const one of this.#asked.values()) {
-      if (now - one.last < patience) continue
-      one.last = now
-      if (now - one.since >= most || !one.ask(one.context)) this.settle(one.context, null)
+  confirm(context: Uint8Array, index: LogIndex): void {
+    const key = context.join()
+    const round = this.#rounds.get(key)
+    if (round === undefined) return
+    this.#rounds.delete(key)
+    for (const read of round.reads) {
+      read.index = index
+      move(read, this.#groupAt(index))
     }
   }
 
-  /** Whoever was asked may be nobody any more. */
-  dropAll(): void {
-    for (const { context } of this.#asked.values()) this.settle(context, null)
+  /** Queues all unconfirmed reads again, after the leader has changed. */
+  requeue(): void {
+    for (const { reads, requireQuorum } of this.#rounds.values())
+      for (const read of reads) move(read, this.#queued[requireQuorum ? 'linearizable' : 'lease'])
+    this.#rounds.clear()
   }
+
+  /** Executes the reads whose index is applied, until the clock reaches `deadline`. Returns false if some remain. */
+  execute(applied: LogIndex, deadline: number): boolean {
+    let count = 0
+    for (const [index, reads] of this.#confirmed) {
+      if (index > applied) continue
+      for (const read of reads) {
+        if (count++ > 0 && (count > maxReadsPerSlice || this.#clock.now() >= deadline)) return false
+        read.execute()
+      }
+    }
+    return true
+  }
+
+  cancelAll(cancellation: Cancellation): void {
+    this.requeue()
+    for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values()])
+      for (const read of reads) read.cancel(cancellation)
+  }
+
+  #groupAt(index: LogIndex): Set<Read> {
+    let group = this.#confirmed.get(index)
+    if (group === undefined) this.#confirmed.set(index, (group = new Set()))
+    return group
+  }
+
+  #delete(read: Read): void {
+    this.#waiters.delete(read)
+    read.group.delete(read)
+    if (read.index !== null && read.group.size === 0) this.#confirmed.delete(read.index)
+  }
+}
+
+function move(read: Read, group: Set<Read>): void {
+  read.group = group
+  group.add(read)
 }

@@ -1,93 +1,87 @@
-/**
- * Client sessions (thesis §6.3): which commands of which client were applied, and what was answered. It is part of the replicated
- * state, the same on every node and in every snapshot, so that a command that is repeated is recognised whoever leads then.
- */
+/** Client sessions, which deduplicate retried commands (thesis §6.3). They are replicated state and part of every snapshot. */
 
-import { ByteReader, ByteWriter } from '../codec/bytes.ts'
-import type { SessionId, RequestId } from './envelope.ts'
+import type { ByteReader, ByteWriter } from '../codec/bytes.ts'
+import type { RequestId, SessionId } from './envelope.ts'
 
-/** How many sessions are kept. With one more, that which was used longest ago is forgotten: on every node the same. */
+/** An encoded result, or the message of the error that prevented encoding it. */
+export type EncodedResult = Uint8Array | string
+
+// These limits determine the replicated state, so they must be the same on every node.
 const maxSessions = 10_000
-
-/** The same for the answers of one, whose client never says that it has them. */
-const maxAnswers = 1000
+const maxResultsPerSession = 1000
 
 interface Session {
   acknowledged: number
-  /** The answers to what the client may still ask for again; `null` for one that cannot be written. */
-  readonly answers: Map<number, Uint8Array | null>
+  /** Unacknowledged results by sequence number. */
+  readonly results: Map<number, EncodedResult>
 }
 
-/** All sessions that are open. */
 export class Sessions {
-  // By last use: who is used goes to the end.
-  #open = new Map<SessionId, Session>()
+  /** Ordered from least to most recently used. */
+  readonly #sessions = new Map<SessionId, Session>()
 
-  /** The entry at `index` opens one. */
-  open(index: SessionId): void {
-    this.#open.set(index, { acknowledged: 0, answers: new Map() })
-    if (this.#open.size <= maxSessions) return
-    const [oldest = 0] = this.#open.keys()
-    this.#open.delete(oldest)
+  /** Reads the output of {@link Sessions.write}. */
+  static read(reader: ByteReader): Sessions {
+    const sessions = new Sessions()
+    for (let count = reader.uvarint(); count > 0; count--) {
+      const id = reader.uvarint()
+      const session: Session = { acknowledged: reader.uvarint(), results: new Map() }
+      for (let results = reader.uvarint(); results > 0; results--)
+        session.results.set(reader.uvarint(), reader.byte() === 0 ? reader.bytes().slice() : reader.text())
+      sessions.#sessions.set(id, session)
+    }
+    return sessions
+  }
+
+  write(writer: ByteWriter): void {
+    writer.uvarint(this.#sessions.size)
+    for (const [id, { acknowledged, results }] of this.#sessions) {
+      writer.uvarint(id).uvarint(acknowledged).uvarint(results.size)
+      for (const [sequence, result] of results) {
+        if (typeof result === 'string') writer.uvarint(sequence).byte(1).text(result)
+        else writer.uvarint(sequence).byte(0).bytes(result)
+      }
+    }
+  }
+
+  /** Opens a session, and evicts the least recently used one if there are too many. */
+  open(id: SessionId): void {
+    this.#sessions.set(id, { acknowledged: 0, results: new Map() })
+    if (this.#sessions.size <= maxSessions) return
+    const [oldest = 0] = this.#sessions.keys()
+    this.#sessions.delete(oldest)
   }
 
   close(id: SessionId): void {
-    this.#open.delete(id)
+    this.#sessions.delete(id)
   }
 
   /**
-   * Looks a command up, and forgets what its client has the answers of. Answers `new` if it has not been applied yet, else its answer; `null`
-   * if the client has that, or it cannot be told again, or there is no such session (any more).
+   * Calls `execute` unless the request was executed before, and returns the result of its only execution. Returns `null`
+   * if the session is not open or has discarded that result.
    */
-  recall({ session: id, sequence, acknowledged }: RequestId): Uint8Array | 'new' | null {
-    const session = this.#open.get(id)
+  executeOnce(
+    { session: id, sequence, acknowledged }: RequestId,
+    execute: () => EncodedResult,
+  ): EncodedResult | null {
+    const session = this.#sessions.get(id)
     if (session === undefined) return null
-    this.#open.delete(id)
-    this.#open.set(id, session)
-    if (acknowledged > session.acknowledged) {
-      session.acknowledged = acknowledged
-      for (const answered of session.answers.keys())
-        if (answered <= acknowledged) session.answers.delete(answered)
-    }
+    this.#sessions.delete(id)
+    this.#sessions.set(id, session)
+    acknowledge(session, acknowledged)
     if (sequence <= session.acknowledged) return null
-    const answer = session.answers.get(sequence)
-    return answer === undefined ? 'new' : answer
+    const cached = session.results.get(sequence)
+    if (cached !== undefined) return cached
+    const result = execute()
+    session.results.set(sequence, typeof result === 'string' ? result : new Uint8Array(result))
+    if (session.results.size > maxResultsPerSession) acknowledge(session, Math.min(...session.results.keys()))
+    return result
   }
+}
 
-  /** Keeps the answer to a command that `recall` has called new; `null` for one that cannot be written. */
-  remember({ session, sequence }: RequestId, answer: Uint8Array | null): void {
-    const own = this.#open.get(session) as Session
-    own.answers.set(sequence, answer && new Uint8Array(answer))
-    if (own.answers.size <= maxAnswers) return
-    const [oldest = 0] = own.answers.keys()
-    own.acknowledged = Math.max(own.acknowledged, oldest)
-    own.answers.delete(oldest)
-  }
-
-  encode(): Uint8Array {
-    const writer = new ByteWriter().uvarint(this.#open.size)
-    for (const [id, { acknowledged, answers }] of this.#open) {
-      writer.uvarint(id).uvarint(acknowledged).uvarint(answers.size)
-      for (const [sequence, answer] of answers) {
-        writer.uvarint(sequence).uvarint(answer === null ? 0 : 1)
-        if (answer !== null) writer.bytes(answer)
-      }
-    }
-    return writer.view()
-  }
-
-  /** Takes the place of all that is there. Throws RangeError if the bytes are none of `encode`, and changes nothing then. */
-  replace(bytes: Uint8Array): void {
-    const reader = new ByteReader(bytes, RangeError)
-    const open = new Map<SessionId, Session>()
-    for (let left = reader.uvarint(); left > 0; left--) {
-      const id = reader.uvarint()
-      const acknowledged = reader.uvarint()
-      const answers = new Map<number, Uint8Array | null>()
-      for (let more = reader.uvarint(); more > 0; more--)
-        answers.set(reader.uvarint(), reader.uvarint() === 0 ? null : reader.bytes().slice())
-      open.set(id, { acknowledged, answers })
-    }
-    this.#open = open
-  }
+/** Discards the results up to `sequence`. Those requests can no longer be executed. */
+function acknowledge(session: Session, sequence: number): void {
+  if (sequence <= session.acknowledged) return
+  session.acknowledged = sequence
+  for (const cached of session.results.keys()) if (cached <= sequence) session.results.delete(cached)
 }

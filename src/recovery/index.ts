@@ -4,4 +4,4 @@
  * @module quorate/recovery
  */
 
-export { inspectLog, recoverCluster, type LogSummary } from './recover.ts'
+export { inspectLog, recoverCluster, type LogSummary, type RecoveryOptions } from './recover.ts'

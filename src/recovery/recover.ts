@@ -1,9 +1,13 @@
+import { isJoint, isMember, memberIds } from '../core/conf-state.ts'
+import { argumentError, OptionsError } from '../core/errors.ts'
+import type { Random } from '../core/random.ts'
 import { RawNode } from '../core/raw-node.ts'
-import { UsageError } from '../core/errors.ts'
-import type { ConfChangeSingle, ConfState, Entry, LogIndex, NodeId, Term } from '../core/types.ts'
-import { isNodeId } from '../core/validate.ts'
+import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
+import { assertNodeId, withDefaults } from '../core/validate.ts'
+import { systemRandom } from '../node/clock.ts'
+import { readMetadata, renewIdentity } from '../node/identity.ts'
+import { toAsyncStorage } from '../node/options.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
-import { asAsync } from '../node/snapshots.ts'
 
 /** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
 export interface LogSummary {
@@ -19,78 +23,80 @@ export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   return { lastIndex, lastTerm: lastTermOf(storage), confState: membershipAtEnd(storage) }
 }
 
+/** Options of {@link recoverCluster}. */
+export interface RecoveryOptions {
+  /** The id of the node that owns the storage. */
+  readonly id: NodeId
+  /** Must be `true`. Entries that are stored only on the other nodes are lost, even if they were acknowledged. */
+  readonly acceptDataLoss: boolean
+  /**
+   * The source of the new identity, for tests and simulations.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
+}
+
 /**
- * Forces a new configuration onto the storage of a stopped node. Use it only if a quorum cannot be restored: entries
- * stored only on the lost nodes are lost, and those nodes must never be started again.
+ * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot be restored,
+ * and only on the node with the most up-to-date log. Then start the node, and add empty nodes under new ids.
  *
- * Marks the whole log as committed and appends the configuration change in a new term. Run it on the node with the most
- * up-to-date log, with that node as the only voter. Then start the node, and add empty nodes under new ids.
+ * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return. If
+ * the call is interrupted, repeat it.
  *
- * @param options.acceptDataLoss - must be `true`
  * @returns the previous configuration
- * @throws UsageError if data loss is not acknowledged, `voters` is invalid, or the storage has no configuration
+ * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
+ * @throws UsageError if the node is not a member of the configuration in its own log
  * @example
  * ```ts
- * await recoverCluster(storage, { voters: [1], acceptDataLoss: true })
+ * await recoverCluster(storage, { id: 1, acceptDataLoss: true })
  * ```
  */
 export async function recoverCluster(
   storage: AsyncStorage | Storage,
-  options: { readonly voters: readonly NodeId[]; readonly acceptDataLoss: boolean },
+  options: RecoveryOptions,
 ): Promise<ConfState> {
-  const { voters, acceptDataLoss } = options
-  if ((acceptDataLoss as unknown) !== true)
-    throw new UsageError(
-      'ERR_INVALID_ARGUMENT',
-      'recoverCluster may lose acknowledged writes',
-      'Pass `acceptDataLoss: true` if the quorum is permanently lost',
-      acceptDataLoss,
+  const { id, acceptDataLoss, random } = withDefaults(options, () => ({
+    id: undefined,
+    acceptDataLoss: false,
+    random: systemRandom,
+  }))
+  assertNodeId(id)
+  if (!acceptDataLoss)
+    throw new OptionsError(
+      'acceptDataLoss',
+      'true',
+      options.acceptDataLoss,
+      'Recovery may lose acknowledged writes; use it only if the quorum is permanently lost',
     )
-  if (
-    !Array.isArray(voters) ||
-    voters.length === 0 ||
-    !voters.every(isNodeId) ||
-    new Set(voters).size < voters.length
-  )
-    throw new UsageError(
-      'ERR_INVALID_ARGUMENT',
-      'Expected `voters` to be a non-empty array of distinct node ids',
-      'Pass the id of the node being recovered',
-      voters,
-    )
+  const metadata = readMetadata(storage, id)
   const before = membershipAtEnd(storage)
-  if (before.voters.length === 0)
-    throw new UsageError(
-      'ERR_INVALID_ARGUMENT',
-      'Cannot recover from a storage that has no configuration',
+  // An outgoing voter would be recorded as removed when the joint configuration ends.
+  if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
+    throw argumentError(
+      `Cannot recover from node ${id}: it is not a member of the last configuration in its log`,
       'Use inspectLog to choose another node',
       before,
     )
   const term = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage)) + 1
-  const entries = changesTo(voters, before, { term, index: storage.lastIndex() })
-  const commit = storage.lastIndex() + entries.length
-  const hardState = { term, vote: null, commit }
-  await asAsync(storage).write({ hardState, entries, snapshot: null, mustSync: true })
-  // Without this, the node would use the old configuration until it has applied the change.
-  await asAsync(storage).writeConfState(
-    { voters: [...voters], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
-    commit,
-  )
+  const entries = changesTo(id, before, { term, index: storage.lastIndex() })
+  const hardState = { term, vote: null, commit: storage.lastIndex() + entries.length }
+  const writer = toAsyncStorage(storage)
+  // The identity changes first, so that a crash cannot leave the rewritten log in the old cluster. The storage of a RawNode
+  // or of a mixed cluster has no identity.
+  if ((metadata?.cluster ?? null) !== null) await renewIdentity(writer, id, random)
+  await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before
 }
 
 /** Returns the entries that replace the configuration through joint consensus (thesis §4.3). */
-function changesTo(
-  voters: readonly NodeId[],
-  before: ConfState,
-  last: { readonly term: Term; readonly index: LogIndex },
-): readonly Entry[] {
-  const members = new Set([...before.voters, ...before.votersOutgoing, ...before.learners])
-  const changes: ConfChangeSingle[] = voters.map((nodeId) => ({ type: 'AddNode', nodeId }))
-  for (const nodeId of members) if (!voters.includes(nodeId)) changes.push({ type: 'RemoveNode', nodeId })
+function changesTo(survivor: NodeId, before: ConfState, last: EntryId): readonly Entry[] {
+  const changes = memberIds(before).map((nodeId): ConfChangeSingle => ({
+    type: nodeId === survivor ? 'AddNode' : 'RemoveNode',
+    nodeId,
+  }))
   const leave = null
   const enter = { version: 2, transition: 'explicit', changes, context: null } as const
-  const steps = before.votersOutgoing.length > 0 ? [leave, enter, leave] : [enter, leave]
+  const steps = isJoint(before) ? [leave, enter, leave] : [enter, leave]
   return steps.map((change, i) => ({
     type: 'EntryConfChangeV2',
     term: last.term,

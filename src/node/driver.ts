@@ -1,0 +1,1023 @@
+/**
+ * Drives a RawNode with timers, storage, a transport and a state machine (thesis §10.2.1).
+ *
+ * Input is recorded as it arrives, and `#process` then handles everything from one turn of the event loop together. The
+ * driver calls its parts, and they return values; none of them refers to the driver.
+ */
+
+import { isMember, memberIds } from '../core/conf-state.ts'
+import { payloadsSize } from '../core/entry-size.ts'
+import { describeCause, isRaftError, MessageError } from '../core/errors.ts'
+import type { Message, MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
+import { RawNode } from '../core/raw-node.ts'
+import type { Status } from '../core/status.ts'
+import type { EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
+import type { TransportHandler, TransportMessage } from '../transport/transport.ts'
+import { type Applied, type AppliedBatch, Applier } from './applier.ts'
+import { deferred, promiseTry, settlesWithin } from './async.ts'
+import { randomId, timeSliceMs } from './clock.ts'
+import { isValidEnvelope, type Operation } from './envelope.ts'
+import { isRetryable, RefusedError, ShutdownTimeoutError, WipedNodeError } from './errors.ts'
+import { EventQueue } from './events.ts'
+import { Handshakes } from './handshake.ts'
+import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
+import { createLog, type Log } from './logger.ts'
+import { initialMembership, type Membership } from './membership.ts'
+import type { ResolvedNodeOptions } from './options.ts'
+import { Outbox } from './outbox.ts'
+import { Proposals, type Submission } from './proposals.ts'
+import { Reads, type ReadTarget } from './reads.ts'
+import { RpcClient, type SnapshotRequest } from './rpc.ts'
+import { SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts'
+import { type SnapshotResult, Snapshotter } from './snapshotter.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+  Waiters,
+} from './waiters.ts'
+
+/** The result of {@link RaftNode.status}. */
+export interface NodeStatus extends Status {
+  /**
+   * - `starting`: the storage is new, and the node is waiting to found or join a cluster.
+   * - `running`: the node takes part in its cluster.
+   * - `removed`: the node was removed, and refuses requests.
+   * - `stopped`: the node was stopped or has failed. It reports itself as a follower without a leader.
+   */
+  readonly state: 'starting' | 'running' | 'removed' | 'stopped'
+  /** The unique id of the cluster. It is final once an entry has been committed. `null` while starting and in a mixed cluster. */
+  readonly clusterId: string | null
+}
+
+/** A durable write whose acknowledgment to the core waits for a snapshot to be restored. */
+interface HeldWrite {
+  snapshot: Snapshot | null
+  readonly responses: readonly Message[]
+}
+
+const maxBatchBytes = 4 * 1024 * 1024
+
+export class Driver {
+  readonly options: ResolvedNodeOptions
+  readonly events: EventQueue
+  readonly rpc: RpcClient
+  readonly #log: Log
+  readonly #identity: Identity
+  readonly #handshakes: Handshakes
+  readonly #waiters = new Waiters()
+  readonly #proposals: Proposals
+  readonly #reads: Reads
+  readonly #applier: Applier
+  readonly #snapshotter: Snapshotter
+  readonly #snapshotSender: SnapshotSender
+  readonly #snapshotReceiver: SnapshotReceiver
+  readonly #outbox = new Outbox()
+  /** Replaced once, when a founder has written its initial snapshot. */
+  #raw: RawNode
+
+  // Lifecycle.
+  #lifecycle: 'opening' | 'running' | 'draining' | 'stopped' = 'opening'
+  #participation: 'waiting' | 'joining' | 'active' = 'waiting'
+  #isRemoved = false
+  /** Reported while the core cannot be asked. */
+  #lastStatus: Status
+  readonly #stopped = deferred()
+  #disconnected: Promise<void> = Promise.resolve()
+  /** Background work that uses the storage or the state machine. */
+  readonly #tasks = new Set<Promise<unknown>>()
+
+  // Scheduling.
+  #cancelTimer = (): void => {}
+  #lastTickAt = 0
+  #isScheduled = false
+  /** The time left for commands and queries in this turn of the event loop. */
+  #budgetMs = timeSliceMs
+  /** Evaluated after each pass, until they return true. */
+  readonly #conditions = new Set<() => boolean>()
+
+  // Peers.
+  #leader: NodeId | null = null
+  #leaderSeenAt = 0
+  readonly #peerSeenAt = new Map<NodeId, number>()
+  #knownPeers: readonly NodeId[] = []
+  /** The latest identity conflict, which explains timeouts until a leader is known. */
+  #conflict: string | null = null
+  /** Delays the next submission after a refusal. */
+  #submitAt = -Infinity
+
+  // Writes and snapshots.
+  /** The start times of the writes in flight. */
+  readonly #writeTimes: number[] = []
+  #lastWrite: Promise<void> = Promise.resolve()
+  #isYieldingLeadership = false
+  readonly #heldWrites: HeldWrite[] = []
+  /** Snapshots from the leader that are being written or restored, and the entries that have arrived behind them. */
+  readonly #installing = { snapshots: [] as Snapshot[], entries: 0, bytes: 0 }
+  #isTakingSnapshot = false
+  readonly #outgoingSnapshots = new Map<NodeId, MsgSnap>()
+
+  private constructor(options: ResolvedNodeOptions, identity: Identity) {
+    const { id, clock, random, transport } = options
+    const incarnation = randomId(random)
+    this.options = options
+    this.#identity = identity
+    this.#log = createLog(id, clock, options.logger)
+    this.events = new EventQueue(id, clock, (error) => {
+      this.#log('error', `a listener threw: ${describeCause(error)}`, error)
+    })
+    this.rpc = new RpcClient(transport, clock, identity)
+    this.#handshakes = new Handshakes(options, identity, this.rpc)
+    this.#proposals = new Proposals(options, incarnation, this.#waiters)
+    this.#reads = new Reads(incarnation, this.#waiters, clock)
+    this.#applier = new Applier(options, incarnation)
+    this.#snapshotter = new Snapshotter(options, this.#applier, this.#log)
+    this.#snapshotSender = new SnapshotSender(options, this.#snapshotter.store, this.rpc)
+    this.#snapshotReceiver = new SnapshotReceiver(options, this.#snapshotter.store)
+    this.#raw = this.#createRawNode()
+    this.#lastStatus = this.#raw.status()
+  }
+
+  /** Loads a node from its storage. A sole founder founds its cluster here, since it has no peers to wait for. */
+  static async open(options: ResolvedNodeOptions): Promise<Driver> {
+    const identity = await Identity.open(options)
+    const driver = new Driver(options, identity)
+    const isNew = identity.cluster === null && !options.mixedCluster
+    const cluster = isNew ? identity.decide(options.clock.now()) : null
+    if (!isNew || cluster !== null) await driver.#activate(cluster)
+    else driver.#updatePeers(initialMembership(options.founders ?? []))
+    return driver
+  }
+
+  /** Starts the transport and the timer. */
+  async start(handleRequest: NonNullable<TransportHandler['handleRequest']>): Promise<void> {
+    const { id, clock, transport } = this.options
+    await transport.start(id, {
+      handleRequest,
+      receive: (message) => this.#handle(() => this.#receive(message)),
+      unreachable: (peer) => this.#handle(() => this.#raw.reportUnreachable(peer)),
+      snapshotSent: (peer, outcome) => this.#handle(() => this.#raw.reportSnapshot(peer, outcome)),
+    })
+    this.#lifecycle = 'running'
+    this.#lastTickAt = this.#leaderSeenAt = clock.now()
+    this.#startTimer()
+    this.wake()
+  }
+
+  // Requests.
+
+  /** The core, for membership changes and leadership transfers. Call {@link Driver.wake} after changing its state. */
+  get raw(): RawNode {
+    return this.#raw
+  }
+
+  get leader(): NodeId | null {
+    return this.#leader
+  }
+
+  get membership(): Membership {
+    return this.#applier.membership
+  }
+
+  /** The last applied entry. */
+  get applied(): EntryId {
+    return { index: this.#applier.index, term: this.#applier.term }
+  }
+
+  get stopped(): Promise<void> {
+    return this.#stopped.promise
+  }
+
+  /** Whether the node accepts new requests. */
+  get isServing(): boolean {
+    return this.#lifecycle === 'running' && !this.#isRemoved
+  }
+
+  status(): NodeStatus {
+    const isActive = this.#participation === 'active'
+    const { cluster } = this.#identity
+    let state: NodeStatus['state'] = isActive ? 'running' : 'starting'
+    if (this.#isRemoved) state = 'removed'
+    if (this.#isStopped()) state = 'stopped'
+    return {
+      ...(isActive && !this.#isStopped() ? this.#raw.status() : this.#lastStatus),
+      confIndex: this.membership.confIndex,
+      state,
+      clusterId: cluster === null ? null : formatClusterId(cluster),
+    }
+  }
+
+  /** @throws RefusedError unless the node accepts new requests */
+  assertServing(): void {
+    const { id } = this.options
+    if (this.#lifecycle !== 'running') throw new RefusedError('stopped', `Node ${id} has stopped`)
+    if (this.#isRemoved) throw new RefusedError('removed', `Node ${id} has been removed from the cluster`)
+  }
+
+  context(timeoutMs: number, signal: AbortSignal | null = null): RequestContext {
+    return { deadline: this.options.clock.now() + timeoutMs, timeoutMs, signal }
+  }
+
+  /** Replicates an operation, and resolves when this node has applied it. */
+  propose(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
+    this.assertServing()
+    this.wake()
+    return this.#proposals.add(operation, context)
+  }
+
+  /** Resolves with the index that `target` stands for, once this node has applied it. */
+  barrier(target: ReadTarget, context: RequestContext): Promise<LogIndex> {
+    return this.#read(target, context, (index) => index)
+  }
+
+  /** Runs a query on the state machine, once this node has applied `target`. */
+  query(target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
+    return this.#read(target, context, () => this.#applier.query(query))
+  }
+
+  /** Settles like `promise`, or rejects with `toError(cancellation)` if the request is cancelled first. */
+  race<T>(
+    promise: Promise<T>,
+    context: RequestContext,
+    toError: (cancellation: Cancellation) => Error,
+  ): Promise<T> {
+    return this.#waiters.race(context, promise, toError)
+  }
+
+  /** Like {@link Driver.race}, for a condition that is evaluated after each pass. Rejects if it throws. */
+  until(
+    condition: () => boolean,
+    context: RequestContext,
+    toError: (cancellation: Cancellation) => Error,
+  ): Promise<void> {
+    let isSettled = false
+    const met = this.#when(() => isSettled || condition())
+    return this.#waiters.race(context, met, toError).finally(() => (isSettled = true))
+  }
+
+  /** Resolves with a snapshot that includes everything applied before the call, or `null` if nothing is applied. */
+  async snapshot(context: RequestContext): Promise<Snapshot | null> {
+    const { index } = this.#applier
+    while (index > (this.#snapshotter.latest?.index ?? 0)) {
+      await this.until(
+        () => this.#canTakeSnapshot(),
+        context,
+        (cancellation) => refusalError('Another snapshot is in progress', cancellation),
+      )
+      if (!this.#canTakeSnapshot() || index <= (this.#snapshotter.latest?.index ?? 0)) continue
+      const result = await this.#waiters.race(context, this.#takeSnapshot(), (cancellation) =>
+        unknownOutcomeError('A snapshot was started', cancellation),
+      )
+      if ('error' in result) throw result.error
+    }
+    return this.#snapshotter.latest
+  }
+
+  /**
+   * Returns the first voter that confirms that it has applied as much as this leader and could take over, or `null`. A
+   * matching log is not enough: the voter may be restoring a snapshot or shutting down (thesis §3.10).
+   */
+  async findTransferee(target: NodeId | null): Promise<NodeId | null> {
+    const { id: self, electionTimeoutMs, mixedCluster } = this.options
+    const { confState, progress } = this.#raw.status()
+    const candidates = progress
+      .filter(({ id }) => id !== self && id === (target ?? id) && confState.voters.includes(id))
+      .toSorted((a, b) => b.match - a.match)
+    // Other implementations do not support the request.
+    if (mixedCluster) return candidates.find(({ id }) => this.#isActivePeer(id))?.id ?? null
+    const request = { type: 'readyToLead', index: this.#applier.index } as const
+    const responses = candidates.map(({ id }) =>
+      this.rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
+    )
+    return Promise.any(responses).catch(() => null)
+  }
+
+  /** Makes the node refuse requests. It still votes, because a member that does not know of the removal may need it to. */
+  markRemoved(): void {
+    if (this.#isRemoved || this.#isStopped()) return
+    this.#isRemoved = true
+    this.#log('warn', 'this node has been removed from the cluster and refuses all requests')
+    this.events.enqueue('removed', { term: this.status().term })
+    this.#reads.cancelAll(removal)
+    this.wake()
+  }
+
+  /** Schedules a pass after the other input of this turn of the event loop, so that it is all handled together. */
+  wake(): void {
+    if (this.#isScheduled || !this.#isStarted()) return
+    this.#isScheduled = true
+    this.options.clock.defer(() => {
+      this.#isScheduled = false
+      this.#budgetMs = timeSliceMs
+      this.#process()
+    })
+  }
+
+  /**
+   * Refuses new requests, waits up to `drainMs` for pending ones, stops the transport, and waits for the storage.
+   * @throws ShutdownTimeoutError if the storage or the state machine is still in use after `writeTimeoutMs`
+   */
+  async stop(drainMs: number, writeTimeoutMs: number): Promise<void> {
+    const { id, clock } = this.options
+    const deadline = clock.now() + drainMs
+    if (this.#lifecycle === 'running') this.#lifecycle = 'draining'
+    await this.#when(() => this.#waiters.size === 0 || clock.now() >= deadline)
+    if (!this.#isStopped()) this.#handle(() => this.#transmit(this.#outbox.takeDelayed()))
+    this.#shutDown({ reason: 'stopped', message: 'the node stopped' })
+    const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
+    const isIdle = await settlesWithin(clock, writeTimeoutMs, idle)
+    await this.#disconnected.finally(this.#stopped.resolve)
+    if (!isIdle) throw new ShutdownTimeoutError(id, writeTimeoutMs)
+  }
+
+  // Requests from peers.
+
+  /** @throws RefusedError unless the peer is part of this node's cluster */
+  authorize(peer: NodeId, fingerprint: unknown): void {
+    if (this.#isStarted() && this.#isSameCluster(peer, fingerprint)) return
+    this.#greet(peer)
+    if (this.membership.removed.has(peer))
+      throw new RefusedError('removed', `Node ${peer} has been removed from the cluster`)
+    throw new RefusedError('no-leader', `Node ${peer} is not known to be in the same cluster`)
+  }
+
+  async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
+    if (!this.#isStarted() || this.options.mixedCluster)
+      throw new RefusedError('stopped', `Node ${this.options.id} does not accept identity checks`)
+    await this.#spawn(this.#receiveHello(peer, hello))
+    return this.#identity.hello(peer, this.membership)
+  }
+
+  /**
+   * Appends a follower's proposals, and returns the index of the first.
+   * @throws RefusedError if nothing was appended
+   */
+  handleProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): LogIndex {
+    if (entries.length === 0 || !entries.every(isValidEnvelope))
+      throw new RangeError('malformed propose request')
+    const index = this.#append(entries, term)
+    this.#outbox.expedite(peer, index + entries.length - 1)
+    this.wake()
+    return index
+  }
+
+  async handleReadyToLead(index: LogIndex): Promise<void> {
+    const { id, electionTimeoutMs } = this.options
+    await this.barrier(index, this.context(2 * electionTimeoutMs))
+    this.assertServing()
+    if (this.#installing.snapshots.length > 0 || this.#writeAge() >= electionTimeoutMs)
+      throw new RefusedError('invalid-transferee', `Node ${id} is waiting for its storage`)
+  }
+
+  /** Stores a part of the leader's snapshot, and passes the snapshot to the core after the last part. */
+  async handleSnapshot(
+    peer: NodeId,
+    request: SnapshotRequest,
+    payloads: readonly Uint8Array[],
+  ): Promise<void> {
+    const { id } = this.options
+    const { term, offset, last } = request
+    if (term < this.#raw.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
+    // This bounds the number of snapshots on disk.
+    if (offset === 0 && this.#installing.snapshots.length > 0)
+      throw new RefusedError('overloaded', `Node ${id} is restoring an earlier snapshot`)
+    const data = await this.#snapshotReceiver.receive(peer, request, payloads).catch((error: unknown) => {
+      if (!(error instanceof RefusedError))
+        this.#log('warn', `could not store a snapshot from node ${peer}: ${describeCause(error)}`, error)
+      throw error
+    })
+    if (data === null || last === null) return
+    const snapshot = { index: last.index, term: last.term, confState: last.confState, data }
+    this.#handle(() =>
+      this.#step({ type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot }),
+    )
+    this.#process()
+    const isAccepted = this.#installing.snapshots.some((accepted) => accepted.data === data)
+    if (!isAccepted && !this.#isStopped()) await this.#spawn(this.#snapshotter.discard(data))
+  }
+
+  // The Ready loop.
+
+  /** Does all the work that is possible now. */
+  #process(): void {
+    if (!this.#isStarted()) return
+    try {
+      this.#runOverdueTicks()
+      if (this.#participation === 'active') {
+        this.#releaseHeldWrites()
+        this.#submitProposals()
+        this.#submitReads()
+        this.#handleReadys()
+        if (this.membership.removed.has(this.options.id)) this.markRemoved()
+      } else this.#tryToJoin()
+      this.#runTimeSlice()
+      if (this.#canTakeSnapshot() && this.#snapshotter.isDue) void this.#takeSnapshot()
+      this.#checkConditions()
+      this.events.flush()
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  #handleReadys(): void {
+    while (this.#raw.hasReady()) {
+      const { softState, storageAppend, messages, storageApply, readStates } = this.#raw.ready()
+      if (softState !== null) this.#setLeader(softState.leader)
+      // The write starts first, so that it overlaps with the time spent sending.
+      if (storageAppend !== null) this.#write(storageAppend)
+      this.#send(messages)
+      if (storageApply !== null) this.#applier.enqueue(storageApply.entries)
+      for (const { context, index } of readStates) this.#reads.confirm(context, index)
+    }
+  }
+
+  #setLeader(leader: NodeId | null): void {
+    this.#lastStatus = this.#raw.status()
+    if (leader === this.#leader) return
+    this.#leader = leader
+    this.#submitAt = -Infinity
+    this.#reads.requeue()
+    if (leader === null) return
+    this.#conflict = null
+    this.#proposals.leaderElected(this.#lastStatus.term)
+    this.wake()
+  }
+
+  #write(write: MsgStorageAppend): void {
+    const installing = this.#installing
+    if (write.snapshot !== null) installing.snapshots.push(write.snapshot)
+    if (installing.snapshots.length > 0) {
+      installing.entries += write.entries.length
+      installing.bytes += payloadsSize(write.entries)
+    }
+    this.#writeTimes.push(this.options.clock.now())
+    this.#lastWrite = this.options.storage.write(write).then(
+      () => this.#written(write),
+      (error: unknown) => this.#fail(error),
+    )
+  }
+
+  /** Handles a durable write. Only now may its votes and acknowledgments be delivered (figure 2). */
+  #written({ snapshot, responses }: MsgStorageAppend): void {
+    if (this.#isStopped()) return
+    this.#writeTimes.shift()
+    const local: Message[] = []
+    const remote: PeerMessage[] = []
+    for (const response of responses) {
+      if (response.type === 'MsgStorageAppendResp' || response.to === this.options.id) local.push(response)
+      else remote.push(response)
+    }
+    try {
+      // The local responses go first, because the core verifies that the storage has the write. Peers do not wait for a
+      // restore, or a large snapshot could block an election.
+      if (snapshot !== null || this.#heldWrites.length > 0)
+        this.#heldWrites.push({ snapshot, responses: local })
+      else for (const response of local) this.#raw.step(response)
+      this.#send(remote)
+    } catch (error) {
+      this.#fail(error)
+    }
+    // Commits wait for this pass, so it is not deferred.
+    this.#process()
+  }
+
+  /** Acknowledges held writes in order, and starts to restore the next snapshot once earlier entries are applied. */
+  #releaseHeldWrites(): void {
+    for (let held = this.#heldWrites[0]; held !== undefined; held = this.#heldWrites[0]) {
+      if (held.snapshot !== null) {
+        if (!this.#applier.isPaused && this.#applier.queuedEntries === 0)
+          void this.#spawn(this.#install(held, held.snapshot))
+        return
+      }
+      this.#heldWrites.shift()
+      for (const response of held.responses) this.#raw.step(response)
+    }
+  }
+
+  /** Applies entries and runs queries for a limited time, so that a backlog starves neither heartbeats nor the host. */
+  #runTimeSlice(): void {
+    if (this.#applier.isRestoring) return
+    if (this.#budgetMs <= 0) return this.wake()
+    const { clock } = this.options
+    const start = clock.now()
+    const batch = this.#applier.applyBatch(start + timeSliceMs)
+    if (batch !== null) this.#applied(batch)
+    const hasServedReads = this.#reads.execute(this.#applier.index, clock.now() + timeSliceMs)
+    this.#budgetMs -= clock.now() - start
+    const canApply = this.#applier.queuedEntries > 0 && !this.#applier.isPaused
+    const isUnblocked = batch !== null && (this.#proposals.hasQueued || this.#heldWrites.length > 0)
+    if (canApply || isUnblocked || !hasServedReads) this.wake()
+  }
+
+  #applied({ entries, bytes, completions, confChange }: AppliedBatch): void {
+    const { index, term, membership } = this.#applier
+    if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
+    else if (confChange !== null) {
+      this.#raw.applyConfChange(confChange.entry)
+      this.#updatePeers(membership)
+      this.events.enqueue('membershipChanged', { confState: membership.confState, index })
+      if (membership.removed.has(this.options.id)) this.markRemoved()
+    }
+    this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: this.options.id, entries })
+    this.#proposals.applied(completions, term)
+    this.#snapshotter.recordApplied(entries.length, bytes)
+    this.events.enqueue('applied', { index })
+    this.#handleReadys()
+  }
+
+  // Proposals and reads.
+
+  #submitProposals(): void {
+    const { id, clock, tickMs, forward, transport, maxPendingEntries, maxMessageBytes } = this.options
+    if (!this.#proposals.hasQueued || this.#isRemoved || clock.now() < this.#submitAt) return
+    const { leader, term } = this.#raw.status()
+    if (leader === null) return
+    if (leader === id) {
+      // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
+      const isWriting = this.#writeTimes.length > 0 && this.#writeAge() < tickMs
+      if (isWriting || this.#applier.term < term) return
+    } else if (!forward || transport.request === undefined)
+      return this.#proposals.refuseQueued(
+        new RefusedError('not-leader', `Node ${id} is not the leader`, leader),
+      )
+    const maxBytes = Math.min(maxBatchBytes, maxMessageBytes / 4)
+    const submission = this.#proposals.submit(leader, term, maxPendingEntries, maxBytes)
+    const entries = submission.proposals.map(({ data }) => data)
+    if (leader !== id) void this.#forward(submission, entries)
+    else {
+      try {
+        this.#proposals.appended(submission, this.#append(entries, term))
+      } catch (error) {
+        if (!(error instanceof RefusedError)) throw error
+        this.#submissionFailed(submission, error)
+      }
+    }
+    if (this.#proposals.hasQueued) this.wake()
+  }
+
+  async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
+    const { leader, term } = submission
+    const timeoutMs = 4 * this.options.electionTimeoutMs
+    try {
+      this.#proposals.appended(
+        submission,
+        await this.rpc.request(leader, { type: 'propose', term }, timeoutMs, entries),
+      )
+    } catch (error) {
+      this.#submissionFailed(submission, error)
+    }
+  }
+
+  #submissionFailed(submission: Submission, error: unknown): void {
+    if (error instanceof RefusedError && !isRetryable(error)) return this.#proposals.refuse(submission, error)
+    if (error instanceof RefusedError) this.#proposals.retry(submission)
+    else this.#proposals.unanswered(submission)
+    if (submission.leader === this.#leader) this.#submitAt = this.options.clock.now() + this.options.tickMs
+  }
+
+  /** Appends entries as the leader of `term`, and returns the index of the first. Throws RefusedError if it does not. */
+  #append(entries: readonly Uint8Array[], term: Term): LogIndex {
+    const { id, maxPendingEntries } = this.options
+    const { role, leader, lastIndex, applied, term: currentTerm } = this.#raw.status()
+    // Until it has applied an entry of its own term, a leader may not know that the proposer was removed.
+    if (role !== 'leader' || currentTerm !== term || this.#applier.term < term)
+      throw new RefusedError('not-leader', `Node ${id} is not the established leader of term ${term}`, leader)
+    const pending = lastIndex - applied
+    const isFull = pending > 0 && pending + entries.length > maxPendingEntries
+    const { index, dropped } = isFull
+      ? { index: undefined, dropped: 'overloaded' }
+      : this.#raw.proposeBatch(entries)
+    if (index !== undefined) return index
+    if (dropped === 'overloaded' || dropped === 'index-overflow')
+      throw new RefusedError('overloaded', `The leader has ${pending} entries that are not applied yet`, id)
+    throw new RefusedError('transferring', `Node ${id} is giving up leadership`, id)
+  }
+
+  #read<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
+    this.assertServing()
+    this.wake()
+    return this.#reads.add(target, context, query)
+  }
+
+  #submitReads(): void {
+    if (this.#leader === null) return
+    for (const { context, requireQuorum } of this.#reads.takeRequests(this.options.electionTimeoutMs))
+      this.#raw.readIndex(context, requireQuorum)
+  }
+
+  // Messages.
+
+  #receive(message: TransportMessage): void {
+    const { type, from, fingerprint } = message
+    // In these types `from` is the originator, which the transport has not authenticated.
+    const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
+    if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.#greet(from)
+    if (isRelayed && !isMember(this.membership.confState, from)) return
+    if (!this.#isAcceptable(message)) return
+    const now = this.options.clock.now()
+    this.#peerSeenAt.set(from, now)
+    if (from === this.#leader) this.#leaderSeenAt = now
+    this.#step(message)
+  }
+
+  #isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
+    if (this.#participation !== 'active' || this.membership.removed.has(peer)) return false
+    return this.options.mixedCluster || fingerprint === this.#identity.fingerprint
+  }
+
+  #isAcceptable(message: PeerMessage): boolean {
+    const { mixedCluster, maxPendingEntries, maxPendingBytes } = this.options
+    if (message.type === 'MsgApp') {
+      // Backpressure: the leader resends the entries after a later heartbeat.
+      const entries = this.#applier.queuedEntries + this.#installing.entries
+      const bytes = this.#applier.queuedBytes + this.#installing.bytes
+      return entries < maxPendingEntries && bytes < maxPendingBytes
+    }
+    // RaftNode uses requests instead of the following messages, so only another implementation sends them.
+    if (message.type === 'MsgSnap' || message.type === 'MsgTransferLeader') return mixedCluster
+    if (message.type !== 'MsgProp') return true
+    return (
+      mixedCluster &&
+      message.entries.every(
+        (entry) => entry.type !== 'EntryNormal' || entry.data === null || isValidEnvelope(entry.data),
+      )
+    )
+  }
+
+  #step(message: PeerMessage): void {
+    this.#runOverdueTicks()
+    this.events.enqueue('messageReceived', { message })
+    try {
+      this.#raw.step(message)
+    } catch (error) {
+      if (!(error instanceof MessageError)) throw error
+      if (error.code !== 'ERR_UNKNOWN_PEER') this.#log('warn', error.message, error)
+    }
+  }
+
+  #send(messages: readonly PeerMessage[]): void {
+    if (messages.length > 0) this.#transmit(this.#outbox.filter(messages))
+  }
+
+  #transmit(messages: readonly PeerMessage[]): void {
+    const { id, transport, mixedCluster, diskStallTimeoutMs } = this.options
+    const fingerprint = mixedCluster ? null : this.#identity.fingerprint
+    // If a leader with a stalled disk could not transfer leadership, its silence lets the followers elect another.
+    const isSilent = this.#leader === id && this.#writeAge() >= 2 * diskStallTimeoutMs
+    const outgoing: TransportMessage[] = []
+    for (const message of messages) {
+      // The core waits for the outcome of each MsgSnap, so those are never dropped.
+      if (isSilent && message.type !== 'MsgSnap') continue
+      this.events.enqueue('messageSent', { message })
+      if (fingerprint === null) outgoing.push(message)
+      else if (message.type === 'MsgSnap') void this.#spawn(this.#sendSnapshot(message))
+      else outgoing.push({ ...message, fingerprint })
+    }
+    if (outgoing.length > 0) transport.send(outgoing)
+  }
+
+  #isActivePeer(peer: NodeId): boolean {
+    const { clock, electionTimeoutMs } = this.options
+    return clock.now() - (this.#peerSeenAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
+  }
+
+  /** Passes the members' addresses to the transport, and releases former members. */
+  #updatePeers({ confState, addresses }: Membership): void {
+    const { id: self, transport } = this.options
+    for (const id of this.#knownPeers) if (!isMember(confState, id)) transport.releasePeer?.(id)
+    this.#knownPeers = memberIds(confState)
+    for (const [id, address] of addresses) {
+      try {
+        if (id !== self) transport.setPeer?.(id, address)
+      } catch (error) {
+        // The address is in the log, so failing here would stop every node.
+        this.#log('warn', `node ${id} has an invalid address "${address}": ${describeCause(error)}`, error)
+      }
+    }
+  }
+
+  // Identity.
+
+  #greet(peer: NodeId): void {
+    if (!this.#isStarted() || !this.#handshakes.isDue(peer)) return
+    void this.#spawn(
+      this.#handshakes.exchange(peer, this.membership).then(async (hello) => {
+        if (hello !== null && !this.#isStopped()) await this.#receiveHello(peer, hello)
+      }),
+    )
+  }
+
+  async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
+    const { id, electionTimeoutMs } = this.options
+    const verdict = await this.#identity.receive(peer, hello, this.membership)
+    this.#handshakes.record(peer, verdict)
+    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer)
+    if (verdict.type === 'removed') this.markRemoved()
+    else if (verdict.type === 'mismatch') {
+      const { message } = verdict
+      if (this.#leader === null) this.#conflict = message
+      if (this.#log('error', message)) this.events.enqueue('clusterMismatch', { peer, message })
+    } else if (verdict.type === 'peer-needs-admission' && this.#leader === id) {
+      const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
+      // After a failure the peer sends another hello.
+      await promiseTry(() => this.propose(admission, this.context(2 * electionTimeoutMs))).catch(() => {})
+    }
+    this.wake()
+  }
+
+  #tryToJoin(): void {
+    if (this.#participation !== 'waiting' || this.#isRemoved) return
+    const cluster = this.#identity.decide(this.options.clock.now())
+    if (cluster !== null) void this.#spawn(this.#activate(cluster))
+    else for (const peer of this.#identity.contacts()) this.#greet(peer)
+  }
+
+  /** Joins `cluster` unless it is `null`, then loads the state. A crash between any two steps is resumed at the next start. */
+  async #activate(cluster: Cluster | null): Promise<void> {
+    this.#participation = 'joining'
+    if (cluster !== null) await this.#identity.join(cluster)
+    const voters = this.#identity.initialVoters
+    if (voters !== null) {
+      const membership = initialMembership(voters)
+      const snapshot = await this.#retry('store the initial snapshot', () =>
+        this.#snapshotter.saveInitial(membership),
+      )
+      const hardState = { term: 1, vote: null, commit: 1 }
+      await this.options.storage.write({ hardState, entries: [], snapshot, mustSync: true })
+      this.#raw = this.#createRawNode()
+    }
+    const snapshot = this.#snapshotter.latest
+    if (snapshot !== null) await this.#restore(snapshot)
+    await this.#snapshotter.prune()
+    this.#participation = 'active'
+    this.#conflict = null
+    this.wake()
+  }
+
+  #createRawNode(): RawNode {
+    const { raft, storage } = this.options
+    return new RawNode({
+      ...raft,
+      storage,
+      trace: (event) => {
+        if (event.type === 'snapshotWithheld') this.#snapshotter.request()
+        this.events.enqueueTrace(event)
+        raft.trace?.(event)
+      },
+    })
+  }
+
+  // Snapshots.
+
+  #canTakeSnapshot(): boolean {
+    const isBusy = this.#isTakingSnapshot || this.#applier.isPaused || this.#installing.snapshots.length > 0
+    return !isBusy && this.#participation === 'active' && !this.#isStopped()
+  }
+
+  #takeSnapshot(): Promise<SnapshotResult> {
+    this.#isTakingSnapshot = true
+    this.wake()
+    const taken = this.#snapshotter.take().then(async (result) => {
+      if ('snapshot' in result && result.snapshot !== null && !this.#isStopped()) {
+        const { index, term } = result.snapshot
+        const followers = this.#raw
+          .status()
+          .progress.filter(({ id }) => this.#isActivePeer(id) || this.#outgoingSnapshots.has(id))
+        this.#snapshotter.compact(index, followers)
+        this.events.enqueue('snapshotTaken', { index, term })
+        await this.#snapshotter.deleteObsolete()
+      }
+      this.#isTakingSnapshot = false
+      this.#process()
+      return result
+    })
+    void this.#spawn(taken)
+    return taken
+  }
+
+  async #install(held: HeldWrite, snapshot: Snapshot): Promise<void> {
+    await this.#restore(snapshot)
+    if (this.#isStopped()) return
+    held.snapshot = null
+    this.#installing.snapshots.shift()
+    this.#installing.entries = this.#installing.bytes = 0
+    this.#proposals.restored(snapshot)
+    this.events.enqueue('snapshotInstalled', { index: snapshot.index, term: snapshot.term })
+    this.#process()
+    await this.#snapshotter.deleteObsolete()
+  }
+
+  async #restore(snapshot: Snapshot): Promise<void> {
+    await this.#retry(`read the snapshot at index ${snapshot.index}`, () =>
+      this.#snapshotter.restore(snapshot),
+    )
+    if (!this.#isStopped()) this.#updatePeers(this.membership)
+  }
+
+  async #sendSnapshot(message: MsgSnap): Promise<void> {
+    const { to, term, snapshot } = message
+    const isNeeded = (): boolean => {
+      if (this.#isStopped() || this.#outgoingSnapshots.get(to) !== message) return false
+      const { term: currentTerm, progress } = this.#raw.status()
+      return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
+    }
+    this.#outgoingSnapshots.set(to, message)
+    const result = await this.#snapshotSender.send(message, (time) => this.#sleepUntil(time).then(isNeeded))
+    if ('error' in result && isNeeded()) {
+      const { type, error } = result
+      const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${describeCause(error)}`
+      // A snapshot may have become unreadable only because a newer one has replaced it.
+      if (type === 'unreadable' && snapshot.index === this.#snapshotter.latest?.index) {
+        this.#log('warn', `${problem}; replacing it with a new snapshot`, error)
+        this.#snapshotter.request()
+        // The new snapshot needs a later index.
+        if (this.#raw.status().lastIndex === snapshot.index) this.#raw.propose(new Uint8Array())
+      } else this.#log(error instanceof RefusedError ? 'info' : 'warn', problem, error)
+      // The core retries after the next heartbeat, but the cause is likely to last longer.
+      await this.#sleepUntil(this.options.clock.now() + this.options.electionTimeoutMs)
+    }
+    if (isNeeded()) this.#raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure')
+    if (this.#outgoingSnapshots.get(to) === message) this.#outgoingSnapshots.delete(to)
+  }
+
+  /** Repeats an operation on the snapshot store after transient errors, such as a full disk or a lack of descriptors. */
+  async #retry<T>(description: string, operation: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await operation()
+      } catch (error) {
+        const isPermanent =
+          isRaftError(error) && error.code !== 'ERR_WAL_FULL' && error.code !== 'ERR_WAL_FAILED'
+        if (isPermanent || !this.#isStarted()) throw error
+        this.#log('warn', `could not ${description}; retrying: ${describeCause(error)}`, error)
+        await this.#sleepUntil(this.options.clock.now() + this.options.electionTimeoutMs)
+        if (this.#isStopped()) throw error
+      }
+    }
+  }
+
+  // Time.
+
+  #startTimer(): void {
+    this.#cancelTimer = this.options.clock.setTimer(this.options.tickMs, () => {
+      this.#startTimer()
+      try {
+        this.#runPeriodicWork()
+      } catch (error) {
+        this.#fail(error)
+      }
+      this.#process()
+    })
+  }
+
+  /** Ticks for the time that has passed. It precedes all input, so that a paused leader knows that its lease has expired. */
+  #runOverdueTicks(): void {
+    const { id, clock, tickMs, raft } = this.options
+    const overdue = Math.floor((clock.now() - this.#lastTickAt) / tickMs)
+    if (overdue <= 0) return
+    this.#lastTickAt += overdue * tickMs
+    if (this.#participation !== 'active') return
+    // A leader's lease depends on every tick (thesis §6.4.1). A follower first reads the heartbeats that arrived meanwhile.
+    const limit = this.#leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
+    for (let count = Math.min(overdue, limit); count > 0; count--) this.#raw.tick()
+  }
+
+  #runPeriodicWork(): void {
+    const { id, clock, electionTimeoutMs, diskStallTimeoutMs } = this.options
+    const now = clock.now()
+    const isNew = this.#participation === 'waiting'
+    this.#transmit(this.#outbox.takeDelayed())
+    this.#waiters.expire(
+      now,
+      this.#conflict ?? (isNew ? 'this node has not founded or joined a cluster' : null),
+    )
+    this.rpc.expire(now)
+    this.#snapshotReceiver.expire(now)
+    if (this.#leader === id) {
+      this.#leaderSeenAt = now
+      if (this.#writeAge() >= diskStallTimeoutMs && !this.#isYieldingLeadership)
+        void this.#spawn(this.#yieldLeadership())
+    } else if (this.#isRemoved) {
+      // No further entries will arrive.
+      if (this.#applier.queuedEntries === 0) this.#proposals.cancelAll(removal)
+    } else if (now - this.#leaderSeenAt >= 2 * electionTimeoutMs) {
+      // The leader may be silent because this node was removed, which only a peer can reveal.
+      this.#leaderSeenAt = now
+      for (const peer of this.#knownPeers) this.#greet(peer)
+    }
+  }
+
+  /** Transfers leadership, because heartbeats would otherwise keep a leader with a stalled disk in office. */
+  async #yieldLeadership(): Promise<void> {
+    const { id, clock, diskStallTimeoutMs, electionTimeoutMs } = this.options
+    this.#isYieldingLeadership = true
+    const target = await this.findTransferee(null)
+    if (target !== null && this.#leader === id) {
+      this.#log(
+        'warn',
+        `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${target}`,
+      )
+      this.#raw.transferLeadership(target)
+      this.wake()
+    }
+    await this.#sleepUntil(clock.now() + electionTimeoutMs)
+    this.#isYieldingLeadership = false
+  }
+
+  /** Returns the age of the oldest write in flight in milliseconds, or 0. */
+  #writeAge(): number {
+    const [since] = this.#writeTimes
+    return since === undefined ? 0 : this.options.clock.now() - since
+  }
+
+  /** Resolves once `condition` holds or the node stops. Rejects if `condition` throws. */
+  #when(condition: () => boolean): Promise<void> {
+    const { promise, resolve, reject } = deferred()
+    const check = (): boolean => {
+      try {
+        if (!this.#isStopped() && !condition()) return false
+        resolve()
+      } catch (error) {
+        reject(error)
+      }
+      return true
+    }
+    if (!check()) this.#conditions.add(check)
+    return promise
+  }
+
+  #sleepUntil(time: number): Promise<void> {
+    return this.#when(() => this.options.clock.now() >= time)
+  }
+
+  #checkConditions(): void {
+    for (const check of this.#conditions) if (check()) this.#conditions.delete(check)
+  }
+
+  // Failure and shutdown.
+
+  #isStarted(): boolean {
+    return this.#lifecycle === 'running' || this.#lifecycle === 'draining'
+  }
+
+  #isStopped(): boolean {
+    return this.#lifecycle === 'stopped'
+  }
+
+  /** Handles input, and schedules a pass. An exception is fatal. */
+  #handle(action: () => void): void {
+    if (!this.#isStarted()) return
+    try {
+      action()
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.wake()
+  }
+
+  /** Tracks background work, which `stop` waits for. A rejection is fatal. */
+  #spawn(work: Promise<unknown>): Promise<unknown> {
+    const task = work.catch((error: unknown) => this.#fail(error)).finally(() => this.#tasks.delete(task))
+    this.#tasks.add(task)
+    return task
+  }
+
+  #fail(thrown: unknown): void {
+    if (this.#isStopped()) return
+    const error = isRaftError(thrown) ? thrown : new Error(describeCause(thrown), { cause: thrown })
+    this.#log('error', `the node has stopped: ${error.message}`, thrown)
+    this.#shutDown({ reason: 'stopped', message: `the node stopped: ${error.message}`, cause: error })
+    this.events.enqueue('fatal', { error })
+    this.events.flush()
+    this.#stopped.reject(error)
+  }
+
+  #shutDown(cancellation: Cancellation): void {
+    if (this.#isStopped()) return
+    const { clock, transport } = this.options
+    let last = this.#lastStatus
+    try {
+      last = this.status()
+    } catch {
+      // The core has no status after a storage failure.
+    }
+    this.#lastStatus = { ...last, role: 'follower', leader: null, votes: [], progress: [], transferee: null }
+    this.#lifecycle = 'stopped'
+    this.#leader = null
+    this.#cancelTimer()
+    this.#snapshotter.stop()
+    this.#waiters.close(cancellation)
+    this.rpc.close(cancellation)
+    this.#checkConditions()
+    void this.#spawn(this.#snapshotReceiver.stop())
+    // The delay lets the responses to the cancelled requests of peers reach the transport.
+    this.#disconnected = new Promise<void>((resolve) => clock.defer(resolve)).then(() => transport.stop())
+    this.#disconnected.catch(() => {})
+    if (last.role !== 'follower')
+      this.events.enqueue('roleChanged', { from: last.role, to: 'follower', term: last.term })
+    this.events.flush()
+  }
+}
+
+const removal: Cancellation = { reason: 'removed', message: 'the node has been removed from the cluster' }

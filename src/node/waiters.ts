@@ -1,0 +1,131 @@
+/** Timeouts and cancellation of pending requests. */
+
+import { OutcomeUnknownError, RefusedError } from './errors.ts'
+
+/** Limits how long a request waits. */
+export interface RequestContext {
+  /** A time on the node's clock. */
+  readonly deadline: number
+  readonly timeoutMs: number
+  readonly signal: AbortSignal | null
+}
+
+/** The reason that a request stops waiting. */
+export interface Cancellation {
+  readonly reason: 'timeout' | 'aborted' | 'stopped' | 'removed'
+  /** Completes an error message, as in "timed out after 50 ms". */
+  readonly message: string
+  readonly cause?: unknown
+}
+
+/** A pending request. */
+export interface Waiter {
+  readonly context: RequestContext
+  /** Rejects the request. Must delete the waiter from its {@link Waiters}. */
+  cancel(cancellation: Cancellation): void
+}
+
+/** Returns the error for a request that was cancelled before it could have any effect. */
+export function refusalError(what: string, { reason, message, cause }: Cancellation): RefusedError {
+  return new RefusedError(reason, `${what}: ${message}`, null, cause)
+}
+
+/** Returns the error for a request that was cancelled after submission. */
+export function unknownOutcomeError(what: string, { message, cause }: Cancellation): OutcomeUnknownError {
+  return new OutcomeUnknownError(`${what}, but its outcome is unknown: ${message}`, cause)
+}
+
+export function abortCancellation(signal: AbortSignal): Cancellation {
+  return { reason: 'aborted', message: 'the signal was aborted', cause: signal.reason }
+}
+
+/** Creating an error takes microseconds, so a mass timeout is spread over several ticks. */
+const maxExpiredPerTick = 500
+
+/** Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer per request. */
+export class Waiters {
+  readonly #waiters = new Set<Waiter>()
+  /** One listener per signal, because many requests may share a signal and Node warns above ten listeners. */
+  readonly #signals = new Map<AbortSignal, { readonly waiters: Set<Waiter>; readonly abort: () => void }>()
+  /** A lower bound of all deadlines. */
+  #earliest = Infinity
+  #closed: Cancellation | null = null
+
+  get size(): number {
+    return this.#waiters.size
+  }
+
+  /** Adds a waiter, or cancels it at once if its signal is aborted or {@link close} was called. */
+  add(waiter: Waiter): void {
+    const { deadline, signal } = waiter.context
+    if (this.#closed !== null) return waiter.cancel(this.#closed)
+    if (signal?.aborted === true) return waiter.cancel(abortCancellation(signal))
+    this.#waiters.add(waiter)
+    if (deadline < this.#earliest) this.#earliest = deadline
+    if (signal !== null) this.#waitersOf(signal).add(waiter)
+  }
+
+  delete(waiter: Waiter): void {
+    this.#waiters.delete(waiter)
+    const { signal } = waiter.context
+    if (signal === null) return
+    const subscription = this.#signals.get(signal)
+    if (subscription?.waiters.delete(waiter) !== true || subscription.waiters.size > 0) return
+    signal.removeEventListener('abort', subscription.abort)
+    this.#signals.delete(signal)
+  }
+
+  /** Settles like `promise`, or rejects with `toError(cancellation)` if the request is cancelled first. */
+  race<T>(
+    context: RequestContext,
+    promise: Promise<T>,
+    toError: (cancellation: Cancellation) => Error,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const waiter: Waiter = {
+        context,
+        cancel: (cancellation) => {
+          this.delete(waiter)
+          reject(toError(cancellation))
+        },
+      }
+      this.add(waiter)
+      promise.finally(() => this.delete(waiter)).then(resolve, reject)
+    })
+  }
+
+  /**
+   * Cancels the requests whose deadline has passed.
+   * @param explanation - a known cause of delays, to include in the errors
+   */
+  expire(now: number, explanation: string | null = null): void {
+    if (now < this.#earliest) return
+    const suffix = explanation === null ? '' : ` (${explanation})`
+    let expired = 0
+    this.#earliest = Infinity
+    for (const waiter of this.#waiters) {
+      const { deadline, timeoutMs } = waiter.context
+      if (deadline <= now && expired++ < maxExpiredPerTick)
+        waiter.cancel({ reason: 'timeout', message: `timed out after ${timeoutMs} ms${suffix}` })
+      else if (deadline < this.#earliest) this.#earliest = deadline
+    }
+  }
+
+  /** Cancels all current and future requests. */
+  close(cancellation: Cancellation): void {
+    this.#closed = cancellation
+    for (const waiter of this.#waiters) waiter.cancel(cancellation)
+  }
+
+  #waitersOf(signal: AbortSignal): Set<Waiter> {
+    const existing = this.#signals.get(signal)
+    if (existing !== undefined) return existing.waiters
+    const waiters = new Set<Waiter>()
+    const abort = (): void => {
+      for (const waiter of waiters) waiter.cancel(abortCancellation(signal))
+    }
+    signal.addEventListener('abort', abort)
+    this.#signals.set(signal, { waiters, abort })
+    return waiters
+  }
+}
