@@ -89,6 +89,11 @@ export class Applier {
     return this.#mode !== 'applying'
   }
 
+  /** Whether every queued entry is applied and no snapshot is being captured or restored. */
+  get isIdle(): boolean {
+    return this.#queuedEntries === 0 && !this.isPaused
+  }
+
   /** Whether the state is incomplete, so that no query may run. */
   get isRestoring(): boolean {
     return this.#mode === 'restoring'
@@ -163,7 +168,8 @@ export class Applier {
         source = { serialize: () => copy }
       }
       if (isObject(source) && 'serialize' in source) {
-        const captured = (view = source)
+        const captured = source
+        view = captured
         resume()
         source = await callStateMachine('serialize', () => captured.serialize())
       }
@@ -193,11 +199,6 @@ export class Applier {
         }),
       [Symbol.asyncIterator]: () => reader,
     }
-    // The checksum is verified after the last chunk, and corruption takes precedence over any error that it has caused.
-    const verify = async (): Promise<void> => {
-      if (readFailure !== undefined) throw readFailure.error
-      while ((await source.next()).done !== true);
-    }
     const load = async () => {
       const { state, rest } = await readHeader(snapshot, reader)
       const body = prepend(rest, reader)
@@ -208,7 +209,12 @@ export class Applier {
       )
       return state
     }
-    const { membership, sessions } = await load().finally(verify)
+    const [loaded] = await Promise.allSettled([load()])
+    // The checksum is verified after the last chunk, and corruption takes precedence over any error that it has caused.
+    if (readFailure !== undefined) throw readFailure.error
+    while ((await source.next()).done !== true);
+    if (loaded.status === 'rejected') throw loaded.reason
+    const { membership, sessions } = loaded.value
     this.#membership = membership
     this.#sessions = sessions
     this.#index = snapshot.index

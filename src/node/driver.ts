@@ -6,9 +6,8 @@
  */
 
 import { isMember, memberIds } from '../core/conf-state.ts'
-import { payloadsSize } from '../core/entry-size.ts'
 import { describeCause, isRaftError, MessageError } from '../core/errors.ts'
-import type { Message, MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
+import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
 import { RawNode } from '../core/raw-node.ts'
 import type { Status } from '../core/status.ts'
 import type { EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
@@ -16,15 +15,16 @@ import type { TransportHandler, TransportMessage } from '../transport/transport.
 import { type Applied, type AppliedBatch, Applier } from './applier.ts'
 import { deferred, promiseTry, settlesWithin } from './async.ts'
 import { randomId, timeSliceMs } from './clock.ts'
+import { Conditions } from './conditions.ts'
 import { isValidEnvelope, type Operation } from './envelope.ts'
 import { isRetryable, RefusedError, ShutdownTimeoutError, WipedNodeError } from './errors.ts'
 import { EventQueue } from './events.ts'
-import { Handshakes } from './handshake.ts'
 import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
 import { createLog, type Log } from './logger.ts'
 import { initialMembership, type Membership } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import { Outbox } from './outbox.ts'
+import { Peers } from './peers.ts'
 import { Proposals, type Submission } from './proposals.ts'
 import { Reads, type ReadTarget } from './reads.ts'
 import { RpcClient, type SnapshotRequest } from './rpc.ts'
@@ -37,6 +37,7 @@ import {
   unknownOutcomeError,
   Waiters,
 } from './waiters.ts'
+import { WriteQueue } from './write-queue.ts'
 
 /** The result of {@link RaftNode.status}. */
 export interface NodeStatus extends Status {
@@ -51,12 +52,6 @@ export interface NodeStatus extends Status {
   readonly clusterId: string | null
 }
 
-/** A durable write whose acknowledgment to the core waits for a snapshot to be restored. */
-interface HeldWrite {
-  snapshot: Snapshot | null
-  readonly responses: readonly Message[]
-}
-
 const maxBatchBytes = 4 * 1024 * 1024
 
 export class Driver {
@@ -65,7 +60,9 @@ export class Driver {
   readonly rpc: RpcClient
   readonly #log: Log
   readonly #identity: Identity
-  readonly #handshakes: Handshakes
+  readonly #peers: Peers
+  readonly #conditions: Conditions
+  readonly #writes: WriteQueue
   readonly #waiters = new Waiters()
   readonly #proposals: Proposals
   readonly #reads: Reads
@@ -87,6 +84,7 @@ export class Driver {
   #disconnected: Promise<void> = Promise.resolve()
   /** Background work that uses the storage or the state machine. */
   readonly #tasks = new Set<Promise<unknown>>()
+  #lastWrite: Promise<void> = Promise.resolve()
 
   // Scheduling.
   #cancelTimer = (): void => {}
@@ -94,27 +92,18 @@ export class Driver {
   #isScheduled = false
   /** The time left for commands and queries in this turn of the event loop. */
   #budgetMs = timeSliceMs
-  /** Evaluated after each pass, until they return true. */
-  readonly #conditions = new Set<() => boolean>()
 
-  // Peers.
+  // Leadership.
   #leader: NodeId | null = null
-  #leaderSeenAt = 0
-  readonly #peerSeenAt = new Map<NodeId, number>()
-  #knownPeers: readonly NodeId[] = []
+  /** Without a leader, the time at which the node next asks its peers whether it is still a member. */
+  #pollPeersAt = -Infinity
+  #isYieldingLeadership = false
   /** The latest identity conflict, which explains timeouts until a leader is known. */
   #conflict: string | null = null
   /** Delays the next submission after a refusal. */
   #submitAt = -Infinity
 
-  // Writes and snapshots.
-  /** The start times of the writes in flight. */
-  readonly #writeTimes: number[] = []
-  #lastWrite: Promise<void> = Promise.resolve()
-  #isYieldingLeadership = false
-  readonly #heldWrites: HeldWrite[] = []
-  /** Snapshots from the leader that are being written or restored, and the entries that have arrived behind them. */
-  readonly #installing = { snapshots: [] as Snapshot[], entries: 0, bytes: 0 }
+  // Snapshots.
   #isTakingSnapshot = false
   readonly #outgoingSnapshots = new Map<NodeId, MsgSnap>()
 
@@ -128,7 +117,9 @@ export class Driver {
       this.#log('error', `a listener threw: ${describeCause(error)}`, error)
     })
     this.rpc = new RpcClient(transport, clock, identity)
-    this.#handshakes = new Handshakes(options, identity, this.rpc)
+    this.#peers = new Peers(options, this.rpc, this.#log)
+    this.#conditions = new Conditions(clock)
+    this.#writes = new WriteQueue(options)
     this.#proposals = new Proposals(options, incarnation, this.#waiters)
     this.#reads = new Reads(incarnation, this.#waiters, clock)
     this.#applier = new Applier(options, incarnation)
@@ -146,7 +137,7 @@ export class Driver {
     const isNew = identity.cluster === null && !options.mixedCluster
     const cluster = isNew ? identity.decide(options.clock.now()) : null
     if (!isNew || cluster !== null) await driver.#activate(cluster)
-    else driver.#updatePeers(initialMembership(options.founders ?? []))
+    else driver.#peers.update(initialMembership(options.founders ?? []))
     return driver
   }
 
@@ -160,7 +151,7 @@ export class Driver {
       snapshotSent: (peer, outcome) => this.#handle(() => this.#raw.reportSnapshot(peer, outcome)),
     })
     this.#lifecycle = 'running'
-    this.#lastTickAt = this.#leaderSeenAt = clock.now()
+    this.#lastTickAt = clock.now()
     this.#startTimer()
     this.wake()
   }
@@ -252,7 +243,7 @@ export class Driver {
     toError: (cancellation: Cancellation) => Error,
   ): Promise<void> {
     let isSettled = false
-    const met = this.#when(() => isSettled || condition())
+    const met = this.#conditions.when(() => isSettled || condition())
     return this.#waiters.race(context, met, toError).finally(() => (isSettled = true))
   }
 
@@ -285,7 +276,7 @@ export class Driver {
       .filter(({ id }) => id !== self && id === (target ?? id) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
     // Other implementations do not support the request.
-    if (mixedCluster) return candidates.find(({ id }) => this.#isActivePeer(id))?.id ?? null
+    if (mixedCluster) return candidates.find(({ id }) => this.#peers.isActive(id))?.id ?? null
     const request = { type: 'readyToLead', index: this.#applier.index } as const
     const responses = candidates.map(({ id }) =>
       this.rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
@@ -322,7 +313,7 @@ export class Driver {
     const { id, clock } = this.options
     const deadline = clock.now() + drainMs
     if (this.#lifecycle === 'running') this.#lifecycle = 'draining'
-    await this.#when(() => this.#waiters.size === 0 || clock.now() >= deadline)
+    await this.#conditions.when(() => this.#waiters.size === 0 || clock.now() >= deadline)
     if (!this.#isStopped()) this.#handle(() => this.#transmit(this.#outbox.takeDelayed()))
     this.#shutDown({ reason: 'stopped', message: 'the node stopped' })
     const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
@@ -366,7 +357,7 @@ export class Driver {
     const { id, electionTimeoutMs } = this.options
     await this.barrier(index, this.context(2 * electionTimeoutMs))
     this.assertServing()
-    if (this.#installing.snapshots.length > 0 || this.#writeAge() >= electionTimeoutMs)
+    if (this.#writes.snapshots.length > 0 || (this.#writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('invalid-transferee', `Node ${id} is waiting for its storage`)
   }
 
@@ -380,7 +371,7 @@ export class Driver {
     const { term, offset, last } = request
     if (term < this.#raw.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
-    if (offset === 0 && this.#installing.snapshots.length > 0)
+    if (offset === 0 && this.#writes.snapshots.length > 0)
       throw new RefusedError('overloaded', `Node ${id} is restoring an earlier snapshot`)
     const data = await this.#snapshotReceiver.receive(peer, request, payloads).catch((error: unknown) => {
       if (!(error instanceof RefusedError))
@@ -393,7 +384,7 @@ export class Driver {
       this.#step({ type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot }),
     )
     this.#process()
-    const isAccepted = this.#installing.snapshots.some((accepted) => accepted.data === data)
+    const isAccepted = this.#writes.snapshots.some((accepted) => accepted.data === data)
     if (!isAccepted && !this.#isStopped()) await this.#spawn(this.#snapshotter.discard(data))
   }
 
@@ -405,7 +396,7 @@ export class Driver {
     try {
       this.#runOverdueTicks()
       if (this.#participation === 'active') {
-        this.#releaseHeldWrites()
+        this.#acknowledgeWrites()
         this.#submitProposals()
         this.#submitReads()
         this.#handleReadys()
@@ -413,7 +404,7 @@ export class Driver {
       } else this.#tryToJoin()
       this.#runTimeSlice()
       if (this.#canTakeSnapshot() && this.#snapshotter.isDue) void this.#takeSnapshot()
-      this.#checkConditions()
+      this.#conditions.evaluate()
       this.events.flush()
     } catch (error) {
       this.#fail(error)
@@ -425,7 +416,7 @@ export class Driver {
       const { softState, storageAppend, messages, storageApply, readStates } = this.#raw.ready()
       if (softState !== null) this.#setLeader(softState.leader)
       // The write starts first, so that it overlaps with the time spent sending.
-      if (storageAppend !== null) this.#write(storageAppend)
+      if (storageAppend !== null) this.#lastWrite = this.#write(storageAppend)
       this.#send(messages)
       if (storageApply !== null) this.#applier.enqueue(storageApply.entries)
       for (const { context, index } of readStates) this.#reads.confirm(context, index)
@@ -444,37 +435,13 @@ export class Driver {
     this.wake()
   }
 
-  #write(write: MsgStorageAppend): void {
-    const installing = this.#installing
-    if (write.snapshot !== null) installing.snapshots.push(write.snapshot)
-    if (installing.snapshots.length > 0) {
-      installing.entries += write.entries.length
-      installing.bytes += payloadsSize(write.entries)
-    }
-    this.#writeTimes.push(this.options.clock.now())
-    this.#lastWrite = this.options.storage.write(write).then(
-      () => this.#written(write),
-      (error: unknown) => this.#fail(error),
-    )
-  }
-
-  /** Handles a durable write. Only now may its votes and acknowledgments be delivered (figure 2). */
-  #written({ snapshot, responses }: MsgStorageAppend): void {
-    if (this.#isStopped()) return
-    this.#writeTimes.shift()
-    const local: Message[] = []
-    const remote: PeerMessage[] = []
-    for (const response of responses) {
-      if (response.type === 'MsgStorageAppendResp' || response.to === this.options.id) local.push(response)
-      else remote.push(response)
-    }
+  async #write(write: MsgStorageAppend): Promise<void> {
     try {
-      // The local responses go first, because the core verifies that the storage has the write. Peers do not wait for a
-      // restore, or a large snapshot could block an election.
-      if (snapshot !== null || this.#heldWrites.length > 0)
-        this.#heldWrites.push({ snapshot, responses: local })
-      else for (const response of local) this.#raw.step(response)
-      this.#send(remote)
+      const responses = await this.#writes.write(write)
+      if (this.#isStopped()) return
+      // This comes first, because the core verifies that the storage has the write.
+      this.#acknowledgeWrites()
+      this.#send(responses)
     } catch (error) {
       this.#fail(error)
     }
@@ -482,17 +449,13 @@ export class Driver {
     this.#process()
   }
 
-  /** Acknowledges held writes in order, and starts to restore the next snapshot once earlier entries are applied. */
-  #releaseHeldWrites(): void {
-    for (let held = this.#heldWrites[0]; held !== undefined; held = this.#heldWrites[0]) {
-      if (held.snapshot !== null) {
-        if (!this.#applier.isPaused && this.#applier.queuedEntries === 0)
-          void this.#spawn(this.#install(held, held.snapshot))
-        return
-      }
-      this.#heldWrites.shift()
-      for (const response of held.responses) this.#raw.step(response)
-    }
+  /** Acknowledges durable writes to the core, and starts to restore a snapshot once all earlier entries are applied. */
+  #acknowledgeWrites(): void {
+    for (let responses; (responses = this.#writes.takeResponses()) !== null;)
+      for (const response of responses) this.#raw.step(response)
+    const snapshot = this.#writes.snapshotToRestore
+    if (snapshot !== null && snapshot.index > this.#applier.index && this.#applier.isIdle)
+      void this.#spawn(this.#install(snapshot))
   }
 
   /** Applies entries and runs queries for a limited time, so that a backlog starves neither heartbeats nor the host. */
@@ -506,7 +469,8 @@ export class Driver {
     const hasServedReads = this.#reads.execute(this.#applier.index, clock.now() + timeSliceMs)
     this.#budgetMs -= clock.now() - start
     const canApply = this.#applier.queuedEntries > 0 && !this.#applier.isPaused
-    const isUnblocked = batch !== null && (this.#proposals.hasQueued || this.#heldWrites.length > 0)
+    const isUnblocked =
+      batch !== null && (this.#proposals.queued > 0 || this.#writes.snapshotToRestore !== null)
     if (canApply || isUnblocked || !hasServedReads) this.wake()
   }
 
@@ -515,7 +479,7 @@ export class Driver {
     if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
     else if (confChange !== null) {
       this.#raw.applyConfChange(confChange.entry)
-      this.#updatePeers(membership)
+      this.#peers.update(membership)
       this.events.enqueue('membershipChanged', { confState: membership.confState, index })
       if (membership.removed.has(this.options.id)) this.markRemoved()
     }
@@ -530,12 +494,12 @@ export class Driver {
 
   #submitProposals(): void {
     const { id, clock, tickMs, forward, transport, maxPendingEntries, maxMessageBytes } = this.options
-    if (!this.#proposals.hasQueued || this.#isRemoved || clock.now() < this.#submitAt) return
+    if (this.#proposals.queued === 0 || this.#isRemoved || clock.now() < this.#submitAt) return
     const { leader, term } = this.#raw.status()
     if (leader === null) return
     if (leader === id) {
       // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
-      const isWriting = this.#writeTimes.length > 0 && this.#writeAge() < tickMs
+      const isWriting = (this.#writes.age ?? Infinity) < tickMs
       if (isWriting || this.#applier.term < term) return
     } else if (!forward || transport.request === undefined)
       return this.#proposals.refuseQueued(
@@ -553,7 +517,7 @@ export class Driver {
         this.#submissionFailed(submission, error)
       }
     }
-    if (this.#proposals.hasQueued) this.wake()
+    if (this.#proposals.queued > 0) this.wake()
   }
 
   async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
@@ -615,9 +579,7 @@ export class Driver {
     if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.#greet(from)
     if (isRelayed && !isMember(this.membership.confState, from)) return
     if (!this.#isAcceptable(message)) return
-    const now = this.options.clock.now()
-    this.#peerSeenAt.set(from, now)
-    if (from === this.#leader) this.#leaderSeenAt = now
+    this.#peers.recordMessage(from)
     this.#step(message)
   }
 
@@ -630,8 +592,8 @@ export class Driver {
     const { mixedCluster, maxPendingEntries, maxPendingBytes } = this.options
     if (message.type === 'MsgApp') {
       // Backpressure: the leader resends the entries after a later heartbeat.
-      const entries = this.#applier.queuedEntries + this.#installing.entries
-      const bytes = this.#applier.queuedBytes + this.#installing.bytes
+      const entries = this.#applier.queuedEntries + this.#writes.backlog.entries
+      const bytes = this.#applier.queuedBytes + this.#writes.backlog.bytes
       return entries < maxPendingEntries && bytes < maxPendingBytes
     }
     // RaftNode uses requests instead of the following messages, so only another implementation sends them.
@@ -664,7 +626,7 @@ export class Driver {
     const { id, transport, mixedCluster, diskStallTimeoutMs } = this.options
     const fingerprint = mixedCluster ? null : this.#identity.fingerprint
     // If a leader with a stalled disk could not transfer leadership, its silence lets the followers elect another.
-    const isSilent = this.#leader === id && this.#writeAge() >= 2 * diskStallTimeoutMs
+    const isSilent = this.#leader === id && (this.#writes.age ?? 0) >= 2 * diskStallTimeoutMs
     const outgoing: TransportMessage[] = []
     for (const message of messages) {
       // The core waits for the outcome of each MsgSnap, so those are never dropped.
@@ -677,41 +639,22 @@ export class Driver {
     if (outgoing.length > 0) transport.send(outgoing)
   }
 
-  #isActivePeer(peer: NodeId): boolean {
-    const { clock, electionTimeoutMs } = this.options
-    return clock.now() - (this.#peerSeenAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
-  }
-
-  /** Passes the members' addresses to the transport, and releases former members. */
-  #updatePeers({ confState, addresses }: Membership): void {
-    const { id: self, transport } = this.options
-    for (const id of this.#knownPeers) if (!isMember(confState, id)) transport.releasePeer?.(id)
-    this.#knownPeers = memberIds(confState)
-    for (const [id, address] of addresses) {
-      try {
-        if (id !== self) transport.setPeer?.(id, address)
-      } catch (error) {
-        // The address is in the log, so failing here would stop every node.
-        this.#log('warn', `node ${id} has an invalid address "${address}": ${describeCause(error)}`, error)
-      }
-    }
-  }
-
   // Identity.
 
+  /** Exchanges identities with a peer, unless that was done just now. */
   #greet(peer: NodeId): void {
-    if (!this.#isStarted() || !this.#handshakes.isDue(peer)) return
-    void this.#spawn(
-      this.#handshakes.exchange(peer, this.membership).then(async (hello) => {
-        if (hello !== null && !this.#isStopped()) await this.#receiveHello(peer, hello)
-      }),
-    )
+    if (!this.#isStarted() || !this.#peers.isHelloDue(peer)) return
+    const exchange = async (): Promise<void> => {
+      const hello = await this.#peers.exchangeHellos(peer, this.#identity.hello(peer, this.membership))
+      if (hello === null) this.#identity.unreachable(peer)
+      else if (!this.#isStopped()) await this.#receiveHello(peer, hello)
+    }
+    void this.#spawn(exchange())
   }
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
     const { id, electionTimeoutMs } = this.options
     const verdict = await this.#identity.receive(peer, hello, this.membership)
-    this.#handshakes.record(peer, verdict)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer)
     if (verdict.type === 'removed') this.markRemoved()
     else if (verdict.type === 'mismatch') {
@@ -771,7 +714,7 @@ export class Driver {
   // Snapshots.
 
   #canTakeSnapshot(): boolean {
-    const isBusy = this.#isTakingSnapshot || this.#applier.isPaused || this.#installing.snapshots.length > 0
+    const isBusy = this.#isTakingSnapshot || this.#applier.isPaused || this.#writes.snapshots.length > 0
     return !isBusy && this.#participation === 'active' && !this.#isStopped()
   }
 
@@ -783,7 +726,7 @@ export class Driver {
         const { index, term } = result.snapshot
         const followers = this.#raw
           .status()
-          .progress.filter(({ id }) => this.#isActivePeer(id) || this.#outgoingSnapshots.has(id))
+          .progress.filter(({ id }) => this.#peers.isActive(id) || this.#outgoingSnapshots.has(id))
         this.#snapshotter.compact(index, followers)
         this.events.enqueue('snapshotTaken', { index, term })
         await this.#snapshotter.deleteObsolete()
@@ -796,12 +739,10 @@ export class Driver {
     return taken
   }
 
-  async #install(held: HeldWrite, snapshot: Snapshot): Promise<void> {
+  async #install(snapshot: Snapshot): Promise<void> {
     await this.#restore(snapshot)
     if (this.#isStopped()) return
-    held.snapshot = null
-    this.#installing.snapshots.shift()
-    this.#installing.entries = this.#installing.bytes = 0
+    this.#writes.restored()
     this.#proposals.restored(snapshot)
     this.events.enqueue('snapshotInstalled', { index: snapshot.index, term: snapshot.term })
     this.#process()
@@ -812,7 +753,7 @@ export class Driver {
     await this.#retry(`read the snapshot at index ${snapshot.index}`, () =>
       this.#snapshotter.restore(snapshot),
     )
-    if (!this.#isStopped()) this.#updatePeers(this.membership)
+    if (!this.#isStopped()) this.#peers.update(this.membership)
   }
 
   async #sendSnapshot(message: MsgSnap): Promise<void> {
@@ -823,7 +764,7 @@ export class Driver {
       return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
     }
     this.#outgoingSnapshots.set(to, message)
-    const result = await this.#snapshotSender.send(message, (time) => this.#sleepUntil(time).then(isNeeded))
+    const result = await this.#snapshotSender.send(message, (ms) => this.#conditions.sleep(ms).then(isNeeded))
     if ('error' in result && isNeeded()) {
       const { type, error } = result
       const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${describeCause(error)}`
@@ -835,7 +776,7 @@ export class Driver {
         if (this.#raw.status().lastIndex === snapshot.index) this.#raw.propose(new Uint8Array())
       } else this.#log(error instanceof RefusedError ? 'info' : 'warn', problem, error)
       // The core retries after the next heartbeat, but the cause is likely to last longer.
-      await this.#sleepUntil(this.options.clock.now() + this.options.electionTimeoutMs)
+      await this.#conditions.sleep(this.options.electionTimeoutMs)
     }
     if (isNeeded()) this.#raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure')
     if (this.#outgoingSnapshots.get(to) === message) this.#outgoingSnapshots.delete(to)
@@ -851,7 +792,7 @@ export class Driver {
           isRaftError(error) && error.code !== 'ERR_WAL_FULL' && error.code !== 'ERR_WAL_FAILED'
         if (isPermanent || !this.#isStarted()) throw error
         this.#log('warn', `could not ${description}; retrying: ${describeCause(error)}`, error)
-        await this.#sleepUntil(this.options.clock.now() + this.options.electionTimeoutMs)
+        await this.#conditions.sleep(this.options.electionTimeoutMs)
         if (this.#isStopped()) throw error
       }
     }
@@ -895,22 +836,21 @@ export class Driver {
     this.rpc.expire(now)
     this.#snapshotReceiver.expire(now)
     if (this.#leader === id) {
-      this.#leaderSeenAt = now
-      if (this.#writeAge() >= diskStallTimeoutMs && !this.#isYieldingLeadership)
+      if ((this.#writes.age ?? 0) >= diskStallTimeoutMs && !this.#isYieldingLeadership)
         void this.#spawn(this.#yieldLeadership())
     } else if (this.#isRemoved) {
       // No further entries will arrive.
       if (this.#applier.queuedEntries === 0) this.#proposals.cancelAll(removal)
-    } else if (now - this.#leaderSeenAt >= 2 * electionTimeoutMs) {
+    } else if (now >= this.#pollPeersAt && (this.#leader === null || !this.#peers.isActive(this.#leader))) {
       // The leader may be silent because this node was removed, which only a peer can reveal.
-      this.#leaderSeenAt = now
-      for (const peer of this.#knownPeers) this.#greet(peer)
+      this.#pollPeersAt = now + 2 * electionTimeoutMs
+      for (const peer of memberIds(this.membership.confState)) this.#greet(peer)
     }
   }
 
   /** Transfers leadership, because heartbeats would otherwise keep a leader with a stalled disk in office. */
   async #yieldLeadership(): Promise<void> {
-    const { id, clock, diskStallTimeoutMs, electionTimeoutMs } = this.options
+    const { id, diskStallTimeoutMs, electionTimeoutMs } = this.options
     this.#isYieldingLeadership = true
     const target = await this.findTransferee(null)
     if (target !== null && this.#leader === id) {
@@ -921,38 +861,8 @@ export class Driver {
       this.#raw.transferLeadership(target)
       this.wake()
     }
-    await this.#sleepUntil(clock.now() + electionTimeoutMs)
+    await this.#conditions.sleep(electionTimeoutMs)
     this.#isYieldingLeadership = false
-  }
-
-  /** Returns the age of the oldest write in flight in milliseconds, or 0. */
-  #writeAge(): number {
-    const [since] = this.#writeTimes
-    return since === undefined ? 0 : this.options.clock.now() - since
-  }
-
-  /** Resolves once `condition` holds or the node stops. Rejects if `condition` throws. */
-  #when(condition: () => boolean): Promise<void> {
-    const { promise, resolve, reject } = deferred()
-    const check = (): boolean => {
-      try {
-        if (!this.#isStopped() && !condition()) return false
-        resolve()
-      } catch (error) {
-        reject(error)
-      }
-      return true
-    }
-    if (!check()) this.#conditions.add(check)
-    return promise
-  }
-
-  #sleepUntil(time: number): Promise<void> {
-    return this.#when(() => this.options.clock.now() >= time)
-  }
-
-  #checkConditions(): void {
-    for (const check of this.#conditions) if (check()) this.#conditions.delete(check)
   }
 
   // Failure and shutdown.
@@ -1009,7 +919,7 @@ export class Driver {
     this.#snapshotter.stop()
     this.#waiters.close(cancellation)
     this.rpc.close(cancellation)
-    this.#checkConditions()
+    this.#conditions.close()
     void this.#spawn(this.#snapshotReceiver.stop())
     // The delay lets the responses to the cancelled requests of peers reach the transport.
     this.#disconnected = new Promise<void>((resolve) => clock.defer(resolve)).then(() => transport.stop())

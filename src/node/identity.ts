@@ -238,12 +238,13 @@ export class Identity {
 
   /** Writes a changed cluster before using it, because a peer that sees the fingerprint relies on this node's record. */
   #update(change: (cluster: Cluster | null) => Cluster | null): Promise<void> {
-    this.#updates = this.#updates.then(async () => {
+    const update = async (): Promise<void> => {
       const cluster = change(this.#cluster)
       if (cluster === null || digest(cluster.id, cluster.founders) === this.#fingerprint) return
       await writeMetadata(this.#storage, { node: this.#options.id, storageId: this.#storageId, cluster })
       this.#publish(cluster)
-    })
+    }
+    this.#updates = this.#updates.then(update)
     return this.#updates
   }
 

@@ -63,8 +63,9 @@ export class Proposals {
     this.#waiters = waiters
   }
 
-  get hasQueued(): boolean {
-    return this.#queue.size > 0
+  /** The number of proposals that are waiting to be submitted. */
+  get queued(): number {
+    return this.#queue.size
   }
 
   /**

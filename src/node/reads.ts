@@ -2,6 +2,7 @@
 
 import { ByteWriter } from '../codec/bytes.ts'
 import type { LogIndex } from '../core/types.ts'
+import { promiseTry } from './async.ts'
 import type { Clock } from './clock.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter, type Waiters } from './waiters.ts'
 
@@ -56,11 +57,7 @@ export class Reads {
         index: isIndex ? target : null,
         execute: () => {
           this.#delete(read)
-          try {
-            resolve(query(read.index as LogIndex))
-          } catch (error) {
-            reject(error as Error)
-          }
+          resolve(promiseTry(() => query(read.index as LogIndex)))
         },
         cancel: (cancellation) => {
           this.#delete(read)

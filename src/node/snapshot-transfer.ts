@@ -35,9 +35,9 @@ export class SnapshotSender {
 
   /**
    * Sends a snapshot with one request in flight, so that a slow follower applies backpressure.
-   * @param pause - waits until the given time, and returns false if the transfer should be cancelled
+   * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
    */
-  async send(message: MsgSnap, pause: (until: number) => Promise<boolean>): Promise<SendResult> {
+  async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
     const { clock, random, maxSnapshotRate, maxMessageBytes } = this.#options
     const { to, term, session, snapshot } = message
     const chunkBytes = Math.ceil(Math.min(maxChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
@@ -46,7 +46,7 @@ export class SnapshotSender {
     let nextSendAt = clock.now()
     try {
       for await (const { payloads, size, isLast } of rechunk(this.#store.read(snapshot.data), chunkBytes)) {
-        if (!(await pause(nextSendAt))) return { type: 'cancelled' }
+        if (!(await pause(nextSendAt - clock.now()))) return { type: 'cancelled' }
         // Unused bandwidth does not accumulate beyond a tick, so there is no burst after a stall.
         nextSendAt =
           Math.max(nextSendAt, clock.now() - this.#options.tickMs) + (1000 * size) / maxSnapshotRate
