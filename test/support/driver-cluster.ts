@@ -1,104 +1,366 @@
-import { type LogRecord, MemStorage, RaftNode, type RaftNodeOptions, type NodeId } from 'quorate'
+/** Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork. */
+
+import {
+  type LogRecord,
+  type NodeEvent,
+  type NodeId,
+  RaftNode,
+  type RaftNodeOptions,
+  seededRandom,
+  type StateMachine,
+  type Transport,
+  type TransportHandler,
+  type TransportMessage,
+} from 'quorate'
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
-import { type RegisterCommand, RegisterMachine } from './register-machine.ts'
+import { type FileSystem, WalStorage } from 'quorate/wal'
+import { decodeRequest, type RpcRequest } from '../../src/node/rpc.ts'
+import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
+import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
-export type RegisterNode = RaftNode<RegisterCommand, number, string, number>
-type Options = RaftNodeOptions<RegisterCommand, number, string, number>
+export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
+type Machine = StateMachine<unknown, unknown, unknown, unknown>
 
-/** Running nodes in one process, on storages that outlive them, over a network that can be cut. */
-export class DriverCluster {
-  /** Milliseconds that a message is under way. */
-  delay = 0
+export interface NodeOptions extends Partial<RaftNodeOptions<unknown, unknown, unknown, unknown>> {
+  /** Creates the state machine for each start. The default is a {@link ListMachine}. */
+  readonly machine?: (host: Host) => ListMachine
+}
+
+/** Appends each command to a list and returns the new length, so that lost and repeated commands are visible. */
+export class ListMachine implements Machine {
+  items: unknown[] = []
+
+  apply(command: unknown): unknown {
+    return this.items.push(command)
+  }
+
+  query(): unknown {
+    return [...this.items]
+  }
+
+  snapshot(): ReturnType<Machine['snapshot']> {
+    return Buffer.from(JSON.stringify(this.items))
+  }
+
+  restore(bytes: Uint8Array): void | Promise<void> {
+    this.items = JSON.parse(Buffer.from(bytes).toString()) as unknown[]
+  }
+}
+
+/** The machine of one node. The disk, logs and events outlive a process; each start replaces the other fields. */
+export class Host {
+  readonly id: NodeId
+  readonly disk: SimulatedFileSystem
+  readonly logs: LogRecord[] = []
+  readonly events: NodeEvent[] = []
+  /** The duration of each later file system call. */
+  diskLatencyMs = 0.1
+  clock!: VirtualClock
+  storage!: WalStorage
+  machine!: ListMachine
+  transport!: MemTransport
+  /** Delivers forged messages and requests. */
+  handler!: Required<TransportHandler>
+  /** The fingerprint of the last message that the node sent. */
+  fingerprint = 0
+  node!: TestNode
+  isUp = false
+  /** The error that stopped the node. It fails the test unless {@link TestCluster.failure} has taken it. */
+  fatal: Error | null = null
+
+  constructor(id: NodeId, disk: SimulatedFileSystem) {
+    this.id = id
+    this.disk = disk
+  }
+
+  /** The messages of warnings and errors. */
+  get warnings(): string[] {
+    return this.logs
+      .filter(({ level }) => level === 'warn' || level === 'error')
+      .map(({ message }) => message)
+  }
+
+  get snapshotFiles(): string[] {
+    return this.disk.paths().filter((path) => path.startsWith('/wal/snapshots/'))
+  }
+
+  eventsOf<Type extends NodeEvent['type']>(type: Type): Extract<NodeEvent, { type: Type }>[] {
+    return this.events.filter((event): event is Extract<NodeEvent, { type: Type }> => event.type === type)
+  }
+}
+
+/**
+ * Returns a test function that runs `body` on virtual time. Time advances whenever `body` waits, so it must not wait for
+ * real timers or I/O.
+ *
+ * @example
+ * ```ts
+ * test('applies a command', withCluster(async (cluster) => {
+ *   await cluster.found(3)
+ *   await cluster.node(2).propose('a')
+ *   expect(await cluster.converged()).toEqual(['a'])
+ * }))
+ * ```
+ */
+export function withCluster<Args extends unknown[]>(
+  body: (cluster: TestCluster, ...args: Args) => Promise<void>,
+): (...args: Args) => Promise<void> {
+  return (...args) => new TestCluster().run((cluster) => body(cluster, ...args))
+}
+
+export class TestCluster {
+  readonly time = new VirtualTime()
   readonly network = new MemNetwork({
-    schedule: (call) => void (this.delay === 0 ? setImmediate(call) : setTimeout(call, this.delay)),
+    schedule: (deliver) => this.time.scheduler.after(1000 * this.latencyMs, deliver),
   })
-  readonly storages = new Map<NodeId, Options['storage']>()
-  readonly machines = new Map<NodeId, RegisterMachine>()
-  readonly nodes = new Map<NodeId, RegisterNode>()
-  readonly lines: LogRecord[] = []
-  readonly #voters: readonly NodeId[]
-  readonly #options: Partial<Options>
+  /** The one-way delay of the network. */
+  latencyMs = 1
+  /** The `bootstrap` option of these nodes lists them. Other nodes wait to be added. */
+  founders: readonly NodeId[] = []
+  /** The options of every later start. */
+  options: NodeOptions = {}
+  /** Sees each message as it is sent, and returns false to drop it. */
+  filter: (message: TransportMessage) => boolean = () => true
+  /** Replaces the sending of a request. `send` performs it. */
+  intercept: (
+    request: RpcRequest & { readonly from: NodeId; readonly to: NodeId },
+    send: () => Promise<Uint8Array>,
+  ) => Promise<Uint8Array> = (_, send) => send()
 
-  private constructor(voters: readonly NodeId[], options: Partial<Options>) {
-    this.#voters = voters
-    this.#options = options
+  readonly #hosts = new Map<NodeId, Host>()
+  readonly #conditions = new Set<() => boolean>()
+  readonly #random: () => number
+
+  constructor(seed = 1) {
+    this.#random = seededRandom(seed)
   }
 
-  static async start(
-    size: number,
-    options: Partial<Options> = {},
-    storageOf?: (id: NodeId) => Options['storage'],
-  ): Promise<DriverCluster> {
-    const voters = Array.from({ length: size }, (_, i) => i + 1)
-    const cluster = new DriverCluster(voters, options)
-    for (const id of voters) if (storageOf !== undefined) cluster.storages.set(id, storageOf(id))
-    await Promise.all(voters.map((id) => cluster.add(id)))
-    await cluster.leader()
-    return cluster
+  /** Advances time until `body` settles, then fails if a node has stopped unexpectedly. */
+  async run(body: (cluster: TestCluster) => Promise<void>): Promise<void> {
+    const state = { isDone: false }
+    const done = body(this).finally(() => (state.isDone = true))
+    done.catch(() => {})
+    const isDue = (): boolean => state.isDone || [...this.#conditions].some((check) => check())
+    while (!state.isDone)
+      if (!(await this.time.runUntil(isDue, 600_000 - this.time.now)))
+        throw new Error('The test is still waiting after ten minutes of virtual time')
+    for (const { fatal } of this.#hosts.values()) if (fatal !== null) throw fatal
+    await done
   }
 
-  /** Starts a node, on what its storage holds. One that is none of the first voters waits to be added to the group. */
-  async add(id: NodeId, options: Partial<Options> = {}): Promise<RegisterNode> {
-    const machine = new RegisterMachine()
-    const storage = options.storage ?? this.storages.get(id) ?? new MemStorage()
-    this.storages.set(id, storage)
-    this.machines.set(id, machine)
-    const node = await RaftNode.start<RegisterCommand, number, string, number>({
+  /** Founds a cluster of the nodes 1 to `size`, and returns node 1 once it is the leader and all nodes are current. */
+  async found(size: number, options: NodeOptions = {}): Promise<TestNode> {
+    this.founders = Array.from({ length: size }, (_, i) => i + 1)
+    this.options = options
+    await Promise.all(this.founders.map((id) => this.start(id)))
+    return this.elect(1)
+  }
+
+  /** Starts a process on the node's disk. */
+  async start(id: NodeId, overrides: NodeOptions = {}): Promise<TestNode> {
+    const host = this.host(id)
+    const { machine = () => new ListMachine(), ...options } = { ...this.options, ...overrides }
+    host.clock = this.time.createClock()
+    host.transport = new MemTransport(this.network)
+    host.machine = machine(host)
+    host.storage = await this.openStorage(id)
+    host.node = await RaftNode.start({
       id,
-      stateMachine: machine,
-      transport: new MemTransport(this.network, options.snapshotStore ?? this.#options.snapshotStore),
-      bootstrap: this.#voters.includes(id) ? { voters: this.#voters } : undefined,
-      heartbeatIntervalMs: 20,
-      electionTimeoutMs: 100,
-      logger: (line) => this.lines.push(line),
-      raft: { invariants },
-      ...this.#options,
+      stateMachine: host.machine,
+      storage: host.storage,
+      transport: this.#connect(host),
+      bootstrap: this.founders.includes(id) ? { voters: this.founders } : undefined,
+      clock: host.clock,
+      random: this.#random,
+      logger: (record) => host.logs.push(record),
       ...options,
-      storage,
+      raft: { invariants, ...options.raft },
     })
-    this.nodes.set(id, node)
+    host.isUp = true
+    for (const type of recordedEvents) host.node.on(type, (event) => host.events.push(event))
+    host.node.on('fatal', ({ error }) => Object.assign(host, { fatal: error, isUp: false }))
+    return host.node
+  }
+
+  /** Starts a new node and adds it to the cluster. */
+  async join(id: NodeId, as: 'voter' | 'learner' = 'voter'): Promise<TestNode> {
+    const leader = await this.leader()
+    const node = await this.start(id)
+    await leader.changeMembership({ add: id, as })
+    await node.barrier()
     return node
   }
 
-  node(id: NodeId): RegisterNode {
-    return this.nodes.get(id) as RegisterNode
+  /** Stops a node without a leadership transfer, and closes its storage. */
+  async stop(id: NodeId): Promise<void> {
+    const host = this.host(id)
+    host.isUp = false
+    await host.node.stop({ transfer: false, timeoutMs: 0 })
+    await host.storage.close()
   }
 
-  machine(id: NodeId): RegisterMachine {
-    return this.machines.get(id) as RegisterMachine
+  /** Cuts the power of a node's machine. Its pending promises may never settle. */
+  crash(id: NodeId): void {
+    const host = this.host(id)
+    host.isUp = false
+    host.clock.crash()
+    host.disk.powerLoss()
+    void host.transport.stop()
   }
 
-  /** Stops a node and forgets it; its storage stays. */
-  async remove(id: NodeId): Promise<void> {
-    await this.node(id).stop({ transfer: false })
-    this.nodes.delete(id)
+  /** Crashes a node and erases its disk. */
+  wipe(id: NodeId): void {
+    this.crash(id)
+    this.host(id).disk.wipe()
   }
 
-  /** Who leads, as all nodes that are asked have it. */
-  async leader(among: readonly NodeId[] = [...this.nodes.keys()]): Promise<RegisterNode> {
-    for (;;) {
-      const said = new Set(await Promise.all(among.map((id) => this.node(id).waitForLeader())))
-      const [leader] = said
-      if (said.size === 1 && leader !== undefined && among.includes(leader)) {
-        if (this.node(leader).status().role === 'leader') return this.node(leader)
+  restart(id: NodeId, overrides: NodeOptions = {}): Promise<TestNode> {
+    this.crash(id)
+    return this.start(id, overrides)
+  }
+
+  /** Cuts all links between two groups, until `network.heal()`. */
+  partition(left: readonly NodeId[], right: readonly NodeId[]): void {
+    for (const a of left) {
+      for (const b of right) {
+        this.network.cut(a, b)
+        this.network.cut(b, a)
       }
-      await new Promise((resolve) => setTimeout(resolve, 5))
     }
   }
 
-  /** Has `id` lead. It has an election timeout to take over, and on a busy machine that may not do: then it is asked again. */
-  async lead(id: NodeId): Promise<void> {
-    for (let leader = await this.leader(); leader.id !== id; leader = await this.leader())
-      await leader.transferLeadership(id).catch(() => null)
+  host(id: NodeId): Host {
+    const host = this.#hosts.get(id) ?? new Host(id, new SimulatedFileSystem({ random: this.#random }))
+    this.#hosts.set(id, host)
+    return host
   }
 
-  /** The nodes that do not lead. */
-  async followers(): Promise<readonly RegisterNode[]> {
-    const leader = await this.leader()
-    return [...this.nodes.values()].filter((node) => node !== leader)
+  node(id: NodeId): TestNode {
+    return this.host(id).node
   }
 
-  async stop(): Promise<void> {
-    await Promise.all([...this.nodes.values()].map((node) => node.stop({ transfer: false, timeoutMs: 1 })))
+  /** The running nodes that have not been removed. */
+  get ids(): NodeId[] {
+    const hosts = [...this.#hosts.values()]
+    return hosts.filter(({ isUp, node }) => isUp && node.status().state !== 'removed').map(({ id }) => id)
   }
+
+  /** Waits until the given nodes agree that one of them is the leader. */
+  async leader(ids: readonly NodeId[] = this.ids): Promise<TestNode> {
+    const find = (): NodeId | undefined => ids.find((a) => ids.every((b) => this.node(b).leader === a))
+    await this.until(() => find() !== undefined)
+    return this.node(find() as NodeId)
+  }
+
+  /** Makes a node the leader, and waits until all nodes are current. */
+  async elect(id: NodeId): Promise<TestNode> {
+    await (await this.leader()).transferLeadership(id)
+    await this.converged()
+    return this.node(id)
+  }
+
+  /** Returns the commands that the given nodes have applied. Fails if their linearizable reads differ. */
+  async converged(ids: readonly NodeId[] = this.ids): Promise<unknown> {
+    const reads = await Promise.all(ids.map((id) => this.node(id).read(null, { timeoutMs: 30_000 })))
+    const distinct = new Set(reads.map((read) => JSON.stringify(read)))
+    if (distinct.size !== 1) throw new Error(`The replicas differ: ${[...distinct].join(' and ')}`)
+    return reads[0]
+  }
+
+  /** Waits until a node has stopped with a fatal error, and returns the error. */
+  async failure(id: NodeId): Promise<Error> {
+    const host = this.host(id)
+    await this.until(() => host.fatal !== null)
+    const error = host.fatal as Error
+    host.fatal = null
+    return error
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.time.scheduler.after(Math.round(1000 * ms), resolve))
+  }
+
+  /** Resolves right after the event that makes `condition` true. Rejects after `limitMs`. */
+  until(condition: () => boolean, limitMs = 30_000): Promise<void> {
+    const deadline = this.time.now + limitMs
+    const timeout = new Error(`Still false after ${limitMs} ms: ${String(condition)}`)
+    return new Promise((resolve, reject) => {
+      const check = (): boolean => {
+        if (condition()) resolve()
+        else if (this.time.now >= deadline) reject(timeout)
+        else return false
+        return this.#conditions.delete(check)
+      }
+      this.#conditions.add(check)
+    })
+  }
+
+  /** Opens the WAL on a node's disk. Its I/O runs on the node's current clock, so it ends with a crash. */
+  openStorage(id: NodeId): Promise<WalStorage> {
+    const host = this.host(id)
+    const { clock, disk } = host
+    const fileSystem: FileSystem = {
+      call: (call, done) => clock.schedule(1000 * host.diskLatencyMs, () => disk.call(call, done)),
+      callSync: (call) => disk.callSync(call),
+      lock: (directory) => disk.lock(directory),
+    }
+    const options = { directory: '/wal', cluster: 'test', node: id, segmentSize: 65_536, onWarning() {} }
+    return WalStorage.open({ ...options, fileSystem, random: this.#random })
+  }
+
+  /** Returns a transport whose input waits while the process is blocked. */
+  #connect(host: Host): Transport {
+    const { id: from, clock, transport } = host
+    const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
+    return {
+      start(self, handler) {
+        host.handler = handler as Host['handler']
+        const { handleRequest } = host.handler
+        return transport.start(self, {
+          receive: (message) => clock.dispatch(() => handler.receive(message)),
+          unreachable: (peer) => clock.dispatch(() => handler.unreachable(peer)),
+          snapshotSent: (peer, outcome) => clock.dispatch(() => handler.snapshotSent(peer, outcome)),
+          handleRequest: (peer, bytes) => turn().then(() => handleRequest(peer, bytes)),
+        })
+      },
+      send: (messages) => {
+        host.fingerprint = messages[0]?.fingerprint ?? host.fingerprint
+        transport.send(messages.filter((message) => this.filter(message)))
+      },
+      request: async (to, bytes, signal) => {
+        const request = { ...decodeRequest(bytes).request, from, to }
+        try {
+          return await this.intercept(request, () => transport.request(to, bytes, signal))
+        } finally {
+          await turn()
+        }
+      },
+      stop: () => transport.stop(),
+    }
+  }
+}
+
+const recordedEvents = [
+  'roleChanged',
+  'electionStarted',
+  'leaderElected',
+  'snapshotTaken',
+  'snapshotInstalled',
+  'membershipChanged',
+  'removed',
+  'clusterMismatch',
+  'fatal',
+] as const
+
+/** Returns the error with which `promise` rejects. */
+export function rejectionOf(promise: Promise<unknown>): Promise<Error> {
+  return promise.then(
+    (value) => Promise.reject(new Error(`Expected a rejection, got ${JSON.stringify(value)}`)),
+    (error: unknown) => error as Error,
+  )
+}
+
+/** Returns `[0, 1, ..., length - 1]`. */
+export function range(length: number): number[] {
+  return Array.from({ length }, (_, i) => i)
 }
