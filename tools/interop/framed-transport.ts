@@ -4,7 +4,7 @@
  */
 
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
-import type { NodeId, PeerMessage, Transport, TransportHandler } from 'quorate'
+import type { NodeId, Transport, TransportHandler, TransportMessage } from 'quorate'
 import { type Dialect, MessageCodec } from 'quorate/codec'
 import { encodeFrame, type Frame, frameKinds, FrameReader } from './framing.ts'
 
@@ -12,7 +12,7 @@ import { encodeFrame, type Frame, frameKinds, FrameReader } from './framing.ts'
 export type AddressBook = Map<NodeId, string>
 
 /** Observes every message that is sent or received. */
-export type Tap = (message: PeerMessage) => void
+export type Tap = (message: TransportMessage) => void
 
 export class FramedTransport implements Transport {
   readonly #addresses: AddressBook
@@ -44,7 +44,7 @@ export class FramedTransport implements Transport {
     })
   }
 
-  send(messages: readonly PeerMessage[]): void {
+  send(messages: readonly TransportMessage[]): void {
     if (this.#handler === null) return
     for (const message of messages) {
       this.#tap(message)
@@ -109,7 +109,7 @@ export class FramedTransport implements Transport {
     else throw new RangeError(`Unexpected frame kind ${kind}`)
   }
 
-  #receive(message: PeerMessage): void {
+  #receive(message: TransportMessage): void {
     // The sender may have a stale address for a node that used this port earlier.
     if (message.to !== this.#self) return
     this.#tap(message)
@@ -183,16 +183,19 @@ class Link {
   }
 
   request(payload: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    return new Promise((resolve, reject) => {
-      const requestId = ++this.#lastRequestId % 2 ** 32
+    if (signal?.aborted === true)
+      return Promise.reject(new RequestFailedError('Request failed: aborted', false))
+    const requestId = ++this.#lastRequestId % 2 ** 32
+    const abort = (): void => this.#fail(requestId, 'aborted', true)
+    signal?.addEventListener('abort', abort)
+    return new Promise<Uint8Array>((resolve, reject) => {
       const header = new Uint8Array(4)
       new DataView(header.buffer).setUint32(0, requestId)
       this.#pending.set(requestId, { resolve, reject })
-      signal?.addEventListener('abort', () => this.#fail(requestId, 'aborted', true), { once: true })
       this.#write(encodeFrame(frameKinds.request, header, payload), (isWritten) => {
         if (!isWritten) this.#fail(requestId, 'not sent', false)
       })
-    })
+    }).finally(() => signal?.removeEventListener('abort', abort))
   }
 
   close(): void {

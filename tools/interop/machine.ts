@@ -34,11 +34,15 @@ export function encodeCommand({ id, key, value }: Command): Uint8Array {
 /** Takes commands as raw bytes, because the checksum covers their exact encoding. */
 export class InteropMachine implements StateMachine<Uint8Array, number, string, string> {
   readonly #values = new Map<string, string>()
+  /** The ids applied by this instance. Every attempt has a new id, so a repeat means that forwarding duplicated it. */
+  readonly #ids = new Set<string>()
   #count = 0
   #checksum = 0x811c9dc5
 
   apply(command: Uint8Array): number {
-    const { key, value } = JSON.parse(decoder.decode(command)) as Command
+    const { id, key, value } = JSON.parse(decoder.decode(command)) as Command
+    if (this.#ids.has(id)) throw new Error(`Command ${id} was applied twice`)
+    this.#ids.add(id)
     this.#values.set(key, value)
     this.#count++
     // 32-bit FNV-1a.

@@ -35,7 +35,7 @@ export class QuorateMember implements Member {
   #jointConfigs = 0
   #snapshotsInstalled = 0
 
-  /** @param random - randomizes election timeouts */
+  /** @param random - the source of election timeouts and ids */
   constructor(id: NodeId, options: QuorateMemberOptions, random: () => number) {
     this.id = id
     this.#options = options
@@ -74,7 +74,10 @@ export class QuorateMember implements Member {
       snapshots: false,
       timeoutMs: timing.requestTimeoutMs,
       logger: ({ level, message }) => log(`node ${this.id}: ${level}: ${message}`),
-      raft: { random: () => this.#timeoutFraction ?? this.#random(), invariants },
+      mixedCluster: true,
+      // The bias must not apply during `start`, which draws ids that have to be unique.
+      random: () => (this.isRunning ? this.#timeoutFraction : null) ?? this.#random(),
+      raft: { invariants },
     })
     this.#jointConfigs = 0
     this.#snapshotsInstalled = 0

@@ -74,8 +74,8 @@ func (n *node) handleControl(req controlRequest) {
 	case "dump":
 		done(n.machine.dump())
 	case "propose":
-		applied := func(_ *pb.Entry, count uint64) { done(count) }
-		if err := n.requests.propose(encodeCommand([]byte(req.Command)), n, applied, fail); err != nil {
+		applied := func(count uint64) { done(count) }
+		if err := n.requests.propose([]byte(req.Command), n, applied, fail); err != nil {
 			fail(err.Error())
 		}
 	case "read":

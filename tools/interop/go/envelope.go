@@ -3,82 +3,96 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 )
 
-// This file implements RaftNode's encodings of entries, snapshots and forwarded requests. See docs/reference/interop.md.
+// This file implements RaftNode's encodings of entries, snapshots and requests. See docs/reference/interop.md.
 
-// seenMembersKind marks an internal RaftNode entry that other implementations skip.
-const seenMembersKind = 4
+const (
+	commandKind = 0
+	// admitKind marks an internal RaftNode entry that other implementations skip.
+	admitKind = 4
+)
 
-// encodeCommand encodes a command without a client session.
+var snapshotMagic = []byte{'q', 's', 2}
+
+// encodeCommand encodes a command without a proposer tag or a client session.
 func encodeCommand(command []byte) []byte {
-	return append([]byte{0}, command...)
+	return append([]byte{0, 0, commandKind}, command...)
 }
 
-func decodeCommand(data []byte) ([]byte, error) {
-	if data[0] != 0 {
-		return nil, fmt.Errorf("unsupported entry kind %d: client sessions are not implemented", data[0])
+// decodeEntry returns the command in an entry, or nil if the entry must be skipped.
+func decodeEntry(data []byte) ([]byte, error) {
+	// A new leader's entry is empty.
+	if len(data) == 0 {
+		return nil, nil
 	}
-	return data[1:], nil
+	// Skip the proposer's tag: its incarnation and proposal number.
+	for range 2 {
+		_, count := binary.Uvarint(data)
+		if count <= 0 || count == len(data) {
+			return nil, errors.New("truncated entry")
+		}
+		data = data[count:]
+	}
+	switch data[0] {
+	case commandKind:
+		return data[1:], nil
+	case admitKind:
+		return nil, nil
+	}
+	return nil, fmt.Errorf("unsupported entry kind %d: client sessions are not implemented", data[0])
 }
 
-// emptyHeader is a snapshot header with no sessions and no addresses.
-var emptyHeader = []byte{1, 0, 0}
-
-func encodeSnapshot(header, body []byte) []byte {
-	data := binary.BigEndian.AppendUint32([]byte{'q', 's', 1}, uint32(len(header)))
-	return append(append(data, header...), body...)
+// encodeSnapshot writes an empty header, because this node does not track RaftNode's own state.
+func encodeSnapshot(body []byte) []byte {
+	return bytes.Join([][]byte{snapshotMagic, {0, 0, 0, 0}, body}, nil)
 }
 
-func decodeSnapshot(data []byte) (header, body []byte, err error) {
-	if len(data) < 7 || !bytes.HasPrefix(data, []byte{'q', 's', 1}) {
-		return nil, nil, errors.New("not a version 1 RaftNode snapshot")
+// decodeSnapshot returns the state machine data.
+func decodeSnapshot(data []byte) ([]byte, error) {
+	if len(data) < 7 || !bytes.HasPrefix(data, snapshotMagic) {
+		return nil, errors.New("not a version 2 RaftNode snapshot")
 	}
 	length := int(binary.BigEndian.Uint32(data[3:]))
 	if length > len(data)-7 {
-		return nil, nil, errors.New("truncated snapshot header")
+		return nil, errors.New("truncated snapshot header")
 	}
-	header = data[7 : 7+length]
-	if !bytes.HasPrefix(header, []byte{1, 0}) {
-		return nil, nil, errors.New("snapshot contains client sessions, which are not implemented")
-	}
-	return header, data[7+length:], nil
+	return data[7+length:], nil
 }
 
-// decodeProposals returns the entries of a forwarded request. Other request kinds are not supported.
-func decodeProposals(request []byte) ([][]byte, error) {
-	if len(request) == 0 || request[0] != 0 {
-		return nil, errors.New("only proposals can be forwarded to this node")
-	}
-	var entries [][]byte
-	for rest := request[1:]; len(rest) > 0; {
-		length, count := binary.Uvarint(rest)
-		if count <= 0 || length > uint64(len(rest)-count) {
-			return nil, errors.New("truncated entry in request")
+type requestHeader struct {
+	Type string `json:"type"`
+	Term uint64 `json:"term"`
+}
+
+// decodeRequest returns the header and the payloads of a request.
+func decodeRequest(request []byte) (header requestHeader, payloads [][]byte, err error) {
+	for len(request) > 0 {
+		length, count := binary.Uvarint(request)
+		if count <= 0 || length > uint64(len(request)-count) {
+			return header, nil, errors.New("truncated request")
 		}
 		end := count + int(length)
-		entries, rest = append(entries, rest[count:end]), rest[end:]
+		payloads, request = append(payloads, request[count:end]), request[end:]
 	}
-	return entries, nil
+	if len(payloads) == 0 {
+		return header, nil, errors.New("empty request")
+	}
+	err = json.Unmarshal(payloads[0], &header)
+	return header, payloads[1:], err
 }
 
-// A response is the concatenation of one outcome per entry: applied, rejected or unknown.
-
-func encodeApplied(index, term uint64, result []byte) []byte {
-	outcome := binary.AppendUvarint(binary.AppendUvarint([]byte{0}, index), term)
-	return append(binary.AppendUvarint(outcome, uint64(len(result))), result...)
+// encodeAppended is the response to a propose request whose first entry was appended at index.
+func encodeAppended(index uint64) []byte {
+	return fmt.Appendf(nil, `{"value":%d}`, index)
 }
 
-func encodeRejected(reason, message string, leader uint64) []byte {
-	return binary.AppendUvarint(appendString(appendString([]byte{3}, reason), message), leader)
-}
-
-func encodeUnknown(message string) []byte {
-	return appendString([]byte{4}, message)
-}
-
-func appendString(to []byte, text string) []byte {
-	return append(binary.AppendUvarint(to, uint64(len(text))), text...)
+// encodeRefusal is the response to a request that had no effect.
+func encodeRefusal(reason, message string) []byte {
+	response, err := json.Marshal(map[string]any{"error": map[string]string{"reason": reason, "message": message}})
+	must(err)
+	return response
 }

@@ -17,8 +17,6 @@ type machine struct {
 	values   map[string]string
 	count    uint64
 	checksum uint32
-	// header is the RaftNode header of the last restored snapshot. New snapshots carry it unchanged.
-	header []byte
 }
 
 // dump is the full state, as stored in a snapshot.
@@ -29,7 +27,7 @@ type dump struct {
 }
 
 func newMachine() *machine {
-	return &machine{values: map[string]string{}, checksum: 0x811c9dc5, header: emptyHeader}
+	return &machine{values: map[string]string{}, checksum: 0x811c9dc5}
 }
 
 // apply returns the decoded command and the number of commands applied so far.
@@ -56,11 +54,11 @@ func (m *machine) dump() dump {
 func (m *machine) snapshot() []byte {
 	body, err := json.Marshal(m.dump())
 	must(err)
-	return encodeSnapshot(m.header, body)
+	return encodeSnapshot(body)
 }
 
 func (m *machine) restore(data []byte) error {
-	header, body, err := decodeSnapshot(data)
+	body, err := decodeSnapshot(data)
 	if err != nil {
 		return err
 	}
@@ -68,7 +66,7 @@ func (m *machine) restore(data []byte) error {
 	if err := json.Unmarshal(body, &stored); err != nil {
 		return err
 	}
-	m.header, m.count, m.checksum, m.values = header, stored.Count, stored.Checksum, map[string]string{}
+	m.count, m.checksum, m.values = stored.Count, stored.Checksum, map[string]string{}
 	for _, pair := range stored.Values {
 		m.values[pair[0]] = pair[1]
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"log"
 	"slices"
 	"time"
@@ -24,6 +25,8 @@ type node struct {
 	appends   chan *pb.Message
 	confState *pb.ConfState
 	applied   uint64
+	// lastAppended is the index of the last entry in a Ready. On a leader it is the last log index, which RawNode does not expose.
+	lastAppended uint64
 	// Counters reported by status.
 	jointConfigs, snapshotsInstalled int
 }
@@ -94,6 +97,9 @@ func (n *node) snapshotIfMembersAdded() {
 }
 
 func (n *node) handleReady(ready raft.Ready) {
+	if count := len(ready.Entries); count > 0 {
+		n.lastAppended = ready.Entries[count-1].GetIndex()
+	}
 	if n.options.async {
 		for _, m := range ready.Messages {
 			n.dispatch(m)
@@ -176,14 +182,13 @@ func (n *node) apply(entries []*pb.Entry) {
 }
 
 func (n *node) applyCommand(entry *pb.Entry) {
-	// Skip a new leader's empty entry and RaftNode's internal entries.
-	if data := entry.GetData(); len(data) == 0 || data[0] == seenMembersKind {
+	bytes, err := decodeEntry(entry.GetData())
+	must(err)
+	if bytes == nil {
 		return
 	}
-	bytes, err := decodeCommand(entry.GetData())
-	must(err)
 	cmd, count := n.machine.apply(bytes)
-	n.requests.resolve(cmd.ID, entry, count)
+	n.requests.resolve(cmd.ID, count)
 }
 
 func (n *node) setConfState(state *pb.ConfState) {
@@ -231,10 +236,26 @@ func (n *node) onSnapshotSent(to uint64) {
 }
 
 func (n *node) onRequest(request []byte, respond func([]byte)) {
-	n.work <- func() { n.requests.handleForwarded(request, respond, n) }
+	n.work <- func() { respond(n.handleRequest(request)) }
 }
 
-func (n *node) leader() (leader uint64, isSelf bool) {
-	status := n.raw.BasicStatus()
-	return status.Lead, status.RaftState == raft.StateLeader
+// handleRequest appends the entries that a quorate follower forwarded, and refuses all other requests.
+func (n *node) handleRequest(request []byte) []byte {
+	header, payloads, err := decodeRequest(request)
+	if err != nil || header.Type != "propose" || len(payloads) == 0 {
+		return encodeRefusal("invalid-conf-change", "this node serves only propose requests")
+	}
+	// The follower submits the entries again once it applies a later term, so no other term may append them.
+	if status := n.raw.BasicStatus(); status.RaftState != raft.StateLeader || status.GetTerm() != header.Term {
+		return encodeRefusal("not-leader", fmt.Sprintf("this node is not the leader of term %d", header.Term))
+	}
+	// One message appends either all entries or none.
+	m := &pb.Message{Type: pb.MsgProp.Enum(), From: new(n.options.id)}
+	for _, data := range payloads {
+		m.Entries = append(m.Entries, &pb.Entry{Data: data})
+	}
+	if err := n.raw.Step(m); err != nil {
+		return encodeRefusal("no-leader", err.Error())
+	}
+	return encodeAppended(n.lastAppended + 1)
 }

@@ -1,16 +1,13 @@
 package main
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"time"
 
 	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // unconfirmed is the index of a read that the leader has not confirmed yet.
@@ -29,7 +26,7 @@ type requests struct {
 
 type proposal struct {
 	deadline time.Time
-	done     func(entry *pb.Entry, count uint64)
+	done     func(count uint64)
 	fail     func(message string)
 }
 
@@ -45,27 +42,23 @@ func newRequests() *requests {
 	return &requests{proposals: map[string]*proposal{}, reads: map[string]*read{}, nonce: rand.Uint64()}
 }
 
-// propose submits an encoded command. On a follower, raft forwards it to the leader.
-func (r *requests) propose(data []byte, n *node, done func(*pb.Entry, uint64), fail func(string)) error {
-	payload, err := decodeCommand(data)
-	if err != nil {
-		return err
-	}
+// propose submits a command. On a follower, raft forwards it to the leader.
+func (r *requests) propose(payload []byte, n *node, done func(uint64), fail func(string)) error {
 	var cmd command
 	if err := json.Unmarshal(payload, &cmd); err != nil {
 		return err
 	}
-	if err := n.raw.Propose(data); err != nil {
+	if err := n.raw.Propose(encodeCommand(payload)); err != nil {
 		return err
 	}
 	r.proposals[cmd.ID] = &proposal{time.Now().Add(requestTimeout), done, fail}
 	return nil
 }
 
-func (r *requests) resolve(id string, entry *pb.Entry, count uint64) {
+func (r *requests) resolve(id string, count uint64) {
 	if pending := r.proposals[id]; pending != nil {
 		delete(r.proposals, id)
-		pending.done(entry, count)
+		pending.done(count)
 	}
 }
 
@@ -108,37 +101,5 @@ func (r *requests) expire(now time.Time) {
 			delete(r.reads, context)
 			pending.fail("read timed out")
 		}
-	}
-}
-
-// handleForwarded proposes the entries that a quorate follower forwarded and responds when each has an outcome.
-func (r *requests) handleForwarded(request []byte, respond func([]byte), n *node) {
-	entries, err := decodeProposals(request)
-	if err != nil {
-		respond(encodeRejected("invalid-conf-change", err.Error(), raft.None))
-		return
-	}
-	outcomes, remaining := make([][]byte, len(entries)), len(entries)
-	for i, data := range entries {
-		r.proposeForwarded(data, n, func(outcome []byte) {
-			outcomes[i] = outcome
-			if remaining--; remaining == 0 {
-				respond(bytes.Join(outcomes, nil))
-			}
-		})
-	}
-}
-
-func (r *requests) proposeForwarded(data []byte, n *node, complete func([]byte)) {
-	leader, isSelf := n.leader()
-	if !isSelf {
-		complete(encodeRejected("not-leader", fmt.Sprintf("node %d is not the leader", n.options.id), leader))
-		return
-	}
-	done := func(entry *pb.Entry, count uint64) {
-		complete(encodeApplied(entry.GetIndex(), entry.GetTerm(), fmt.Append(nil, count)))
-	}
-	if err := r.propose(data, n, done, func(message string) { complete(encodeUnknown(message)) }); err != nil {
-		complete(encodeRejected("no-leader", err.Error(), leader))
 	}
 }

@@ -1,8 +1,6 @@
 //! The control protocol: one JSON request per line on stdin, and a response with the same id on stdout.
 
-use crate::envelope;
 use crate::node::{Event, Node};
-use crate::requests::Origin;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2};
 use raft::{StateRole, Storage};
 use serde::{Deserialize, Serialize};
@@ -64,8 +62,7 @@ pub fn handle(node: &mut Node, request: ControlRequest) {
         "status" => respond(id, &status(node)),
         "dump" => respond(id, &node.machine.dump()),
         "propose" => {
-            let data = envelope::encode_command(request.command.as_bytes());
-            if let Err(message) = node.propose(&data, Origin::Control(id)) {
+            if let Err(message) = node.propose(request.command.as_bytes(), id) {
                 respond_error(id, &message);
             }
         }

@@ -16,8 +16,6 @@ pub struct Machine {
     values: BTreeMap<String, String>,
     pub count: u64,
     pub checksum: u32,
-    /// The RaftNode header of the last restored snapshot. New snapshots carry it unchanged.
-    header: Vec<u8>,
 }
 
 /// The full state, as stored in a snapshot.
@@ -30,7 +28,7 @@ pub struct Dump {
 
 impl Default for Machine {
     fn default() -> Machine {
-        Machine { values: BTreeMap::new(), count: 0, checksum: 0x811c_9dc5, header: envelope::EMPTY_HEADER.to_vec() }
+        Machine { values: BTreeMap::new(), count: 0, checksum: 0x811c_9dc5 }
     }
 }
 
@@ -56,12 +54,12 @@ impl Machine {
     }
 
     pub fn snapshot(&self) -> Vec<u8> {
-        envelope::encode_snapshot(&self.header, &serde_json::to_vec(&self.dump()).expect("failed to encode state"))
+        envelope::encode_snapshot(&serde_json::to_vec(&self.dump()).expect("failed to encode state"))
     }
 
     pub fn restore(&mut self, data: &[u8]) {
-        let (header, body) = envelope::decode_snapshot(data).expect("invalid snapshot");
+        let body = envelope::decode_snapshot(data).expect("invalid snapshot");
         let Dump { count, checksum, values } = serde_json::from_slice(body).expect("invalid snapshot body");
-        *self = Machine { values: values.into_iter().collect(), count, checksum, header: header.to_vec() };
+        *self = Machine { values: values.into_iter().collect(), count, checksum };
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::control::{self, ControlRequest};
 use crate::machine::{Command, Machine};
-use crate::requests::{Batch, Requests, Origin};
+use crate::requests::Requests;
 use crate::transport::{Responder, Transport};
 use crate::wal::Wal;
 use crate::{envelope, Options};
@@ -116,7 +116,7 @@ impl Node {
                 }
             }
             Event::SnapshotSent { to } => self.raw.report_snapshot(to, SnapshotStatus::Finish),
-            Event::Request(request, responder) => self.handle_forwarded(&request, responder),
+            Event::Request(request, responder) => responder.respond(&self.handle_request(&request)),
             Event::Control(request) => control::handle(self, request),
         }
     }
@@ -160,13 +160,11 @@ impl Node {
     fn apply(&mut self, entries: &[Entry]) {
         for entry in entries {
             match entry.get_entry_type() {
-                // A new leader's empty entry.
-                EntryType::EntryNormal if entry.data.is_empty() => {}
-                // Internal to RaftNode.
-                EntryType::EntryNormal if entry.data[0] == envelope::SEEN_MEMBERS_KIND => {}
                 EntryType::EntryNormal => {
-                    let (id, count) = self.machine.apply(envelope::decode_command(&entry.data).expect("invalid command"));
-                    self.requests.resolve(&id, entry.index, entry.term, count);
+                    if let Some(command) = envelope::decode_entry(&entry.data).expect("invalid entry") {
+                        let (id, count) = self.machine.apply(command);
+                        self.requests.resolve(&id, count);
+                    }
                 }
                 EntryType::EntryConfChange => {
                     let change = ConfChange::parse_from_bytes(&entry.data).expect("malformed conf change");
@@ -205,29 +203,31 @@ impl Node {
         self.applied
     }
 
-    /// Submits an encoded command. On a follower, raft forwards it to the leader.
-    pub fn propose(&mut self, data: &[u8], origin: Origin) -> Result<(), String> {
-        let bytes = envelope::decode_command(data)?;
+    /// Submits a command for a control request. On a follower, raft forwards it to the leader.
+    pub fn propose(&mut self, bytes: &[u8], request_id: u64) -> Result<(), String> {
         let command: Command = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        self.raw.propose(Vec::new(), data.to_vec()).map_err(|error| error.to_string())?;
-        self.requests.add_proposal(command.id, origin);
+        self.raw.propose(Vec::new(), envelope::encode_command(bytes)).map_err(|error| error.to_string())?;
+        self.requests.add_proposal(command.id, request_id);
         Ok(())
     }
 
-    /// Proposes the entries that a quorate follower forwarded.
-    fn handle_forwarded(&mut self, request: &[u8], responder: Responder) {
-        let entries = match envelope::decode_proposals(request) {
-            Ok(entries) => entries,
-            Err(message) => return responder.respond(&envelope::encode_rejected("invalid-conf-change", &message, raft::INVALID_ID)),
+    /// Appends the entries that a quorate follower forwarded, and refuses all other requests.
+    fn handle_request(&mut self, request: &[u8]) -> Vec<u8> {
+        let Some((term, entries)) = envelope::decode_propose(request) else {
+            return envelope::encode_refusal("invalid-conf-change", "this node serves only propose requests");
         };
-        let batch = Batch::new(responder, entries.len());
-        for (i, data) in entries.into_iter().enumerate() {
-            let leader = self.raw.raft.leader_id;
-            if self.raw.raft.state != StateRole::Leader {
-                batch.complete(i, envelope::encode_rejected("not-leader", "this node is not the leader", leader));
-            } else if let Err(message) = self.propose(data, Origin::Peer(batch.clone(), i)) {
-                batch.complete(i, envelope::encode_rejected("no-leader", &message, leader));
-            }
+        // The follower submits the entries again once it applies a later term, so no other term may append them.
+        if self.raw.raft.state != StateRole::Leader || self.raw.raft.term != term {
+            return envelope::encode_refusal("not-leader", &format!("this node is not the leader of term {term}"));
+        }
+        // One message appends either all entries or none.
+        let mut message = Message { from: self.options.id, ..Message::default() };
+        message.set_msg_type(MessageType::MsgPropose);
+        message.entries = entries.iter().map(|data| Entry { data: data.to_vec().into(), ..Entry::default() }).collect();
+        let index = self.raw.raft.raft_log.last_index() + 1;
+        match self.raw.step(message) {
+            Ok(()) => envelope::encode_appended(index),
+            Err(error) => envelope::encode_refusal("no-leader", &error.to_string()),
         }
     }
 }

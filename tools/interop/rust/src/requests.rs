@@ -1,48 +1,11 @@
 //! Tracks pending proposals and reads.
 
 use crate::control;
-use crate::envelope;
-use crate::transport::Responder;
 use raft::ReadState;
-use std::cell::RefCell;
 use std::collections::HashMap;
-use std::rc::Rc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The source of a proposal, which receives its outcome.
-pub enum Origin {
-    /// The control request with this id.
-    Control(u64),
-    /// The entry at this position in a forwarded batch.
-    Peer(Batch, usize),
-}
-
-/// The proposals of one forwarded request. The response is sent when each has an outcome.
-#[derive(Clone)]
-pub struct Batch(Rc<RefCell<BatchState>>);
-
-struct BatchState {
-    responder: Responder,
-    outcomes: Vec<Vec<u8>>,
-    remaining: usize,
-}
-
-impl Batch {
-    pub fn new(responder: Responder, count: usize) -> Batch {
-        Batch(Rc::new(RefCell::new(BatchState { responder, outcomes: vec![Vec::new(); count], remaining: count })))
-    }
-
-    pub fn complete(&self, i: usize, outcome: Vec<u8>) {
-        let mut state = self.0.borrow_mut();
-        state.outcomes[i] = outcome;
-        state.remaining -= 1;
-        if state.remaining == 0 {
-            state.responder.respond(&state.outcomes.concat());
-        }
-    }
-}
 
 struct Read {
     deadline: Instant,
@@ -53,7 +16,8 @@ struct Read {
 }
 
 pub struct Requests {
-    proposals: HashMap<String, (Instant, Origin)>,
+    /// The deadline and the control request id, by command id.
+    proposals: HashMap<String, (Instant, u64)>,
     reads: HashMap<Vec<u8>, Read>,
     /// Keeps read contexts unique across restarts.
     nonce: u64,
@@ -66,17 +30,13 @@ impl Requests {
         Requests { proposals: HashMap::new(), reads: HashMap::new(), nonce, count: 0 }
     }
 
-    pub fn add_proposal(&mut self, id: String, origin: Origin) {
-        self.proposals.insert(id, (Instant::now() + REQUEST_TIMEOUT, origin));
+    pub fn add_proposal(&mut self, id: String, request_id: u64) {
+        self.proposals.insert(id, (Instant::now() + REQUEST_TIMEOUT, request_id));
     }
 
-    pub fn resolve(&mut self, id: &str, index: u64, term: u64, count: u64) {
-        match self.proposals.remove(id) {
-            Some((_, Origin::Control(request_id))) => control::respond(request_id, &count),
-            Some((_, Origin::Peer(batch, i))) => {
-                batch.complete(i, envelope::encode_applied(index, term, count.to_string().as_bytes()));
-            }
-            None => {}
+    pub fn resolve(&mut self, id: &str, count: u64) {
+        if let Some((_, request_id)) = self.proposals.remove(id) {
+            control::respond(request_id, &count);
         }
     }
 
@@ -109,9 +69,9 @@ impl Requests {
 
     pub fn expire(&mut self) {
         let now = Instant::now();
-        self.proposals.retain(|_, (deadline, origin)| {
+        self.proposals.retain(|_, (deadline, request_id)| {
             if *deadline < now {
-                fail(origin, "proposal timed out");
+                control::respond_error(*request_id, "proposal timed out");
             }
             *deadline >= now
         });
@@ -121,12 +81,5 @@ impl Requests {
             }
             read.deadline >= now
         });
-    }
-}
-
-fn fail(origin: &Origin, message: &str) {
-    match origin {
-        Origin::Control(request_id) => control::respond_error(*request_id, message),
-        Origin::Peer(batch, i) => batch.complete(*i, envelope::encode_unknown(message)),
     }
 }
