@@ -12,6 +12,7 @@ export class StateMachine {
     this.record(sequence, data.length)
   }
 
+  /** Counts a command whose sequence number is already decoded. */
   record(sequence: number, length: number): void {
     if (sequence !== (this.applied | 0)) throw new Error(`expected command ${this.applied}, got ${sequence}`)
     this.applied++

@@ -43,7 +43,7 @@ export class EtcdCluster {
         '--logger=zap',
         '--log-level=error',
       ]
-      // Detached like the KV nodes, because Linux divides CPU time between sessions.
+      // Linux shares CPU time per session, so give each process its own session, as the KV nodes have.
       return spawn('etcd', args, { stdio: 'ignore', detached: true })
     })
     this.#exited = Promise.all(this.#processes.map((child) => once(child, 'exit')))

@@ -2,7 +2,7 @@
  * Validation of data from peers, storage and callers.
  *
  * - `validate*` functions return a description of the problem, or `null` if the value is valid.
- * - `assert*` functions validate options and throw OptionsError.
+ * - `assert*` functions in this file validate options and throw OptionsError.
  * - `check*` functions validate arguments and throw UsageError.
  */
 
@@ -187,7 +187,7 @@ function validateConfChangeSingle(value: unknown): string | null {
   const single = value as { type?: unknown; nodeId?: unknown } | null | undefined
   if (!changeTypes.has(single?.type))
     return 'a type is not one of AddNode, RemoveNode, UpdateNode, AddLearnerNode'
-  // ID 0 marks a vetoed step at apply time. copyConfChange rejects it in proposals.
+  // The application sets nodeId to 0 to skip a step when it applies the change. copyConfChange rejects 0 in proposals.
   return isUint(single?.nodeId) ? null : 'a nodeId is not a safe integer >= 0'
 }
 

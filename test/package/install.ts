@@ -1,6 +1,6 @@
 /** Packs the package and installs the tarball into an empty project. */
 
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -55,7 +55,10 @@ export function install(): Project {
   }
 }
 
-/** Runs a program and returns its stdout. Throws if the program fails. */
+/** Runs a program and returns its stdout. Throws with its output if the program fails. */
 export function run(program: string, args: readonly string[], cwd: string): string {
-  return execFileSync(program, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] })
+  const { status, error, stdout, stderr } = spawnSync(program, args, { cwd, encoding: 'utf8' })
+  if (error !== undefined) throw error
+  if (status !== 0) throw new Error(`${program} ${args.join(' ')} exited with ${status}:\n${stdout}${stderr}`)
+  return stdout
 }

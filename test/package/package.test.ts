@@ -118,8 +118,7 @@ describe('the packed tarball, in an empty project', () => {
   test('type-checks the code in the RawNode guide', () => {
     const snippets = blocks('docs/guide/raw-node.md')
     expect(snippets.length).toBeGreaterThan(6)
-    // The guide assumes that the application provides a state machine.
-    write('guide.ts', `declare const machine: Machine\n${snippets.join('\n')}`)
+    write('guide.ts', snippets.join('\n'))
     expect(compile('guide.ts')).toBe('')
   })
 

@@ -19,9 +19,9 @@ it('runs each script with a fresh handler for its folder', () => {
   write('interaction', 'a.txt', 'add-nodes 1', '----', 'ok', '', 'raft-log 1', '----', 'ok')
   write('quorum', 'a.txt', 'vote cfg=(1) votes=(y)', '----', 'VoteWon')
   write('confchange', 'a.txt', 'simple', '----', 'removed all voters')
-  write('confchange', 'notes.md', 'no script')
+  write('confchange', 'notes.md', 'not a script')
   mkdirSync(join(dir, 'confchange', 'folder.txt'))
-  write('elsewhere', 'a.txt', 'no script')
+  write('elsewhere', 'a.txt', 'not a script')
   const results = recordedScripts(dir).map(({ name, run }) => [name, run().failure?.line ?? null])
   expect(results).toEqual([
     ['confchange/a.txt', null],
@@ -33,7 +33,7 @@ it('runs each script with a fresh handler for its folder', () => {
 
 it('explains that the directory is empty or missing', () => {
   expect(recordedScripts(dir)).toEqual([])
-  expect(noScriptsMessage(dir)).toMatch(/holds no scripts: set CONFORMANCE_DIR/)
+  expect(noScriptsMessage(dir)).toMatch(/contains no scripts: set CONFORMANCE_DIR/)
   expect(recordedScripts(join(dir, 'none'))).toEqual([])
   expect(noScriptsMessage(join(dir, 'none'))).toMatch(/does not exist: set CONFORMANCE_DIR/)
 })

@@ -54,7 +54,7 @@ export function recordedScripts(dir: string = conformanceDir()): readonly Record
 
 /** Returns the error message for a directory without scripts. */
 export function noScriptsMessage(dir: string = conformanceDir()): string {
-  const problem = existsSync(dir) ? 'holds no scripts' : 'does not exist'
+  const problem = existsSync(dir) ? 'contains no scripts' : 'does not exist'
   return (
     `${dir} ${problem}: set CONFORMANCE_DIR to a directory with the folders ${folders.join(', ')} ` +
     '(in etcd/raft: confchange/testdata, testdata, quorum/testdata)'

@@ -19,7 +19,7 @@ export function addWatchCommand(program: Command): void {
     .command('watch')
     .summary('show a live dashboard')
     .description(
-      'Show a live dashboard, or one line per second if stdout is not a terminal. Fails if there is no leader on exit.',
+      'Show a live dashboard, or one line per second if stdout is not a terminal. Exits with 1 if the last sample has no leader.',
     )
     .addOption(endpointsOption)
     .option('--seconds <count>', 'exit after this time', integerArg(1))

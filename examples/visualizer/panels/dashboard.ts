@@ -6,8 +6,8 @@ import { commitOf, leaderOf, termOf } from '../trace/view.ts'
 import { h, s } from './dom.ts'
 
 /** The time range of the charts. */
-const windowDuration = 20_000_000
-const minute = 60_000_000
+const windowMicros = 20_000_000
+const minuteMicros = 60_000_000
 const redrawIntervalMs = 250
 
 export class Dashboard {
@@ -26,7 +26,7 @@ export class Dashboard {
 
 function tiles({ view, source, t }: Frame): HTMLElement[] {
   const { elections, messages } = source.trace.series
-  const recentElections = elections.filter((at) => at <= t && at > t - minute).length
+  const recentElections = elections.filter((at) => at <= t && at > t - minuteMicros).length
   const bucketIndex = Math.floor(t / bucketDuration)
   const bucketsPerSecond = Math.round(1_000_000 / bucketDuration)
   let sent = 0
@@ -48,9 +48,9 @@ function tiles({ view, source, t }: Frame): HTMLElement[] {
 
 function charts({ source, t }: Frame): HTMLElement[] {
   const { terms, commits, messages } = source.trace.series
-  const span = { from: Math.max(0, t - windowDuration), to: Math.max(t, windowDuration) }
+  const span = { from: Math.max(0, t - windowMicros), to: Math.max(t, windowMicros) }
   const first = Math.floor(span.from / bucketDuration)
-  const counts = Array.from({ length: Math.floor(windowDuration / bucketDuration / 2) }, (_, i) => {
+  const counts = Array.from({ length: Math.floor(windowMicros / bucketDuration / 2) }, (_, i) => {
     const bucketIndex = first + 2 * i
     return bucketIndex * bucketDuration > t
       ? 0

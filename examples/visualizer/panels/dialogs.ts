@@ -22,8 +22,8 @@ export function helpDialog(): HTMLDialogElement {
           'li',
           {},
           h('i', {
-            class: `swatch ${style.shape} ${style.isResponse ? 'reply' : ''}`,
-            style: `--hue: var(${style.hue})`,
+            class: `swatch ${style.shape} ${style.isResponse ? 'response' : ''}`,
+            style: `--swatch-color: var(${style.colorVar})`,
           }),
           text,
         ),

@@ -151,7 +151,7 @@ export class Inspector {
       h(
         'h2',
         {},
-        h('span', { class: 'message-dot', style: `background: var(${styleOf(message).hue})` }),
+        h('span', { class: 'message-dot', style: `background: var(${styleOf(message).colorVar})` }),
         message.type,
         h('small', {}, state),
       ),
@@ -253,7 +253,7 @@ export class Inspector {
           this.#app.select({ flight: id })
         },
       },
-      h('span', { class: 'message-dot', style: `background: var(${styleOf(message).hue})` }),
+      h('span', { class: 'message-dot', style: `background: var(${styleOf(message).colorVar})` }),
       `${message.type} from n${message.from}`,
       h('small', {}, isQueued ? 'queued' : `arrives ${formatTime(arrival)}`),
     )

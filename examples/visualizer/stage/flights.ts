@@ -71,7 +71,7 @@ export class FlightLayer {
           curve,
           loss.sentAt === loss.at,
           scene.reducedMotion ? frozenAge : age,
-          scene.palette[styleOf(loss.message).hue],
+          scene.palette[styleOf(loss.message).colorVar],
         )
     }
   }
@@ -107,7 +107,7 @@ export class FlightLayer {
         if (curve === null) continue
         const fraction = reducedMotion ? 1 : progress(flight, t)
         context.globalAlpha = flight.id === scene.selected || flight.id === scene.hovered ? 0.9 : 0.3
-        context.strokeStyle = palette[style.hue]
+        context.strokeStyle = palette[style.colorVar]
         context.lineWidth = style.shape === 'small' ? 1 : 1.75
         context.beginPath()
         context.moveTo(curve.from.x, curve.from.y)
@@ -140,15 +140,15 @@ export class FlightLayer {
       const size = sizeOf(flight) * (isHighlighted ? 1.5 : 1) * (0.5 + 0.5 * scene.scale)
       const marker = { x, y, flight, angle, size }
       this.#markers.push(marker)
-      const key = `${style.shape}${style.hue}${style.isResponse}`
+      const key = `${style.shape}${style.colorVar}${style.isResponse}`
       const group = groups.get(key)
       if (group === undefined) groups.set(key, { style, markers: [marker] })
       else group.markers.push(marker)
     }
     const context = this.#context
     for (const { style, markers } of groups.values()) {
-      context.fillStyle = style.isResponse ? scene.palette['--surface'] : scene.palette[style.hue]
-      context.strokeStyle = scene.palette[style.hue]
+      context.fillStyle = style.isResponse ? scene.palette['--surface'] : scene.palette[style.colorVar]
+      context.strokeStyle = scene.palette[style.colorVar]
       context.lineWidth = style.shape === 'small' ? 1.5 : 2
       context.beginPath()
       for (const marker of markers) addShapePath(context, style.shape, marker)

@@ -29,7 +29,7 @@ interface Line {
   readonly sentAt: number
   arrival: number
   isLost: boolean
-  readonly hue: string
+  readonly colorVar: string
   readonly isResponse: boolean
   readonly text: string
 }
@@ -65,8 +65,8 @@ export function spaceTime(
   parts.push(...linesOf(trace, from, to).map((line) => renderLine(line, { from, to, color, x, y })))
   parts.push(
     ...marksOf(trace, from, to).map(
-      ({ at, node, glyph, hue, text }) =>
-        `<g><title>${escape(text)}</title><circle cx="${px(x(at))}" cy="${px(y(node))}" r="8" fill="${color('--surface')}" stroke="${color(hue)}" stroke-width="1.5"/><text x="${px(x(at))}" y="${px(y(node) + 4)}" text-anchor="middle" font-weight="700" font-size="11" fill="${color(hue)}">${glyph}</text></g>`,
+      ({ at, node, glyph, colorVar, text }) =>
+        `<g><title>${escape(text)}</title><circle cx="${px(x(at))}" cy="${px(y(node))}" r="8" fill="${color('--surface')}" stroke="${color(colorVar)}" stroke-width="1.5"/><text x="${px(x(at))}" y="${px(y(node) + 4)}" text-anchor="middle" font-weight="700" font-size="11" fill="${color(colorVar)}">${glyph}</text></g>`,
     ),
   )
   return `${parts.join('')}</svg>`
@@ -74,7 +74,7 @@ export function spaceTime(
 
 /** Renders a message, clipped to the diagram's time range. */
 function renderLine(
-  { sentAt, arrival, isLost, isResponse, hue, text, ...ends }: Line,
+  { sentAt, arrival, isLost, isResponse, colorVar, text, ...ends }: Line,
   {
     from,
     to,
@@ -92,10 +92,10 @@ function renderLine(
   }
   const [x1, y1, x2, y2] = [x(visibleFrom), yAt(visibleFrom), x(visibleTo), yAt(visibleTo)]
   const dash = isResponse ? ' stroke-dasharray="2 4"' : ''
-  const path = `<path d="M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}" stroke="${color(hue)}" stroke-width="1.5"${dash}/>`
+  const path = `<path d="M${px(x1)} ${px(y1)}L${px(x2)} ${px(y2)}" stroke="${color(colorVar)}" stroke-width="1.5"${dash}/>`
   const end = isLost
     ? `<path d="M${px(x2 - 4)} ${px(y2 - 4)}l8 8m0 -8l-8 8" stroke="${color('--warn')}" stroke-width="2"/>`
-    : `<circle cx="${px(x2)}" cy="${px(y2)}" r="2.6" fill="${color(hue)}"/>`
+    : `<circle cx="${px(x2)}" cy="${px(y2)}" r="2.6" fill="${color(colorVar)}"/>`
   return `<g><title>${escape(text)}</title>${path}${visibleTo < until ? '' : end}</g>`
 }
 
@@ -108,7 +108,7 @@ function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
     const record = trace.records[index]
     if (record === undefined || record.at > to) break
     if (record.type === 'sent') {
-      const { hue, isResponse } = styleOf(record.message)
+      const { colorVar, isResponse } = styleOf(record.message)
       const { type, to: receiver } = record.message
       const text = `${type} n${record.node} → n${receiver}: ${formatMessage(record.message)}`
       lines.set(record.id, {
@@ -117,7 +117,7 @@ function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
         sentAt: record.at,
         arrival: record.arrival,
         isLost: false,
-        hue,
+        colorVar,
         isResponse,
         text,
       })
@@ -126,7 +126,7 @@ function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
       if (line !== undefined) line.arrival = record.arrival
     } else if (record.type === 'lost') {
       const line = record.id === null ? undefined : lines.get(record.id)
-      const { hue, isResponse } = styleOf(record.message)
+      const { colorVar, isResponse } = styleOf(record.message)
       if (line !== undefined) line.isLost = true
       else if (record.id === null)
         lost.push({
@@ -135,7 +135,7 @@ function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
           sentAt: record.at,
           arrival: record.at + 37_000,
           isLost: true,
-          hue,
+          colorVar,
           isResponse,
           text: `${record.message.type}, lost`,
         })
@@ -149,12 +149,12 @@ interface DiagramMark {
   readonly at: number
   readonly node: number
   readonly glyph: string
-  readonly hue: string
+  readonly colorVar: string
   readonly text: string
 }
 
 function marksOf(trace: Trace, from: number, to: number): readonly DiagramMark[] {
-  const styles: Readonly<Record<string, readonly [glyph: string, hue: string, text: string]>> = {
+  const styles: Readonly<Record<string, readonly [glyph: string, colorVar: string, text: string]>> = {
     election: ['?', '--msg-vote', 'starts an election'],
     leader: ['★', '--leader', 'leads'],
     crash: ['✕', '--warn', 'crashes'],
@@ -164,7 +164,7 @@ function marksOf(trace: Trace, from: number, to: number): readonly DiagramMark[]
   return trace.series.marks.flatMap(({ at, node, kind }) => {
     const style = styles[kind]
     if (style === undefined || node === null || at < from || at > to) return []
-    return [{ at, node, glyph: style[0], hue: style[1], text: `n${node} ${style[2]}` }]
+    return [{ at, node, glyph: style[0], colorVar: style[1], text: `n${node} ${style[2]}` }]
   })
 }
 

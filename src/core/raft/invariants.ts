@@ -10,7 +10,7 @@ import type { Leader } from './role.ts'
 import type { Raft } from './state.ts'
 
 /** The state that is compared between consecutive checks. */
-export interface Observed {
+export interface ObservedState {
   readonly term: Term
   readonly vote: NodeId | null
   readonly role: RoleName
@@ -21,13 +21,13 @@ export interface Observed {
 }
 
 /** Captures the baseline for the next check. */
-export function observe({ term, vote, role, log, config }: Raft): Observed {
+export function observe({ term, vote, role, log, config }: Raft): ObservedState {
   const { committed, applied, lastIndex } = log
   return { term, vote, role: role.name, committed, applied, lastIndex, config }
 }
 
 /** Throws InvariantError if an invariant is violated. Returns the baseline for the next check. */
-export function checkInvariants(raft: Raft, before: Observed): Observed {
+export function checkInvariants(raft: Raft, before: ObservedState): ObservedState {
   const now = observe(raft)
   checkState(raft, now)
   if (raft.role.name === 'leader') checkLeader(raft, raft.role)
@@ -35,7 +35,7 @@ export function checkInvariants(raft: Raft, before: Observed): Observed {
   return now
 }
 
-function checkState({ id, log, appliedConfigIndex, configIndex }: Raft, { role, vote }: Observed): void {
+function checkState({ id, log, appliedConfigIndex, configIndex }: Raft, { role, vote }: ObservedState): void {
   invariant(log.applied <= log.applying, 'applied <= applying')
   invariant(log.applying <= log.committed, 'applying <= committed (§5.3)')
   invariant(log.committed <= log.lastIndex, 'committed <= lastIndex')
@@ -55,7 +55,7 @@ function checkLeader({ log, term }: Raft, { pendingConfIndex, progress }: Leader
       throw new InvariantError(`match ${match} < next ${next} <= lastIndex + 1 for node ${id}`)
 }
 
-function checkTransition(now: Observed, before: Observed): void {
+function checkTransition(now: ObservedState, before: ObservedState): void {
   for (const name of ['term', 'committed', 'applied'] as const)
     if (now[name] < before[name])
       throw new InvariantError(`${name} never decreases, but went from ${before[name]} to ${now[name]}`)
@@ -66,5 +66,5 @@ function checkTransition(now: Observed, before: Observed): void {
   }
   // Configurations are immutable and the initial one was validated on load, so only a new one needs checking.
   const problem = now.config === before.config ? null : validateConfState(now.config)
-  if (problem !== null) throw new InvariantError(`the configuration is valid, but ${problem}`)
+  if (problem !== null) throw new InvariantError(`the configuration must be valid, but ${problem}`)
 }

@@ -8,7 +8,7 @@ import { changeConfig } from '../confchange/changer.ts'
 import type { ByteCount, ConfChangeEntry, ConfState, LogIndex } from '../types.ts'
 import { maybeCommit } from './commit.ts'
 import { appendNoOp, proposeOnLeader } from './proposal.ts'
-import { confirmReads, releaseParkedReads } from './read-index.ts'
+import { confirmReads, resumeReadsAfterCommit } from './read-index.ts'
 import { broadcastAppend, maybeSendAppend } from './replication.ts'
 import type { Leader } from './role.ts'
 import { type Raft, trace } from './state.ts'
@@ -93,7 +93,7 @@ function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number
   // A smaller quorum may be enough to confirm pending reads and commit pending entries.
   confirmReads(raft, leader)
   if (maybeCommit(raft, leader)) {
-    releaseParkedReads(raft, leader)
+    resumeReadsAfterCommit(raft, leader)
     return broadcastAppend(raft, leader)
   }
   // Probe new members now instead of at the next heartbeat.

@@ -11,14 +11,14 @@ import type { Raft } from './state.ts'
 /** Handles a local or forwarded read request on the leader. */
 export function handleReadIndex(raft: Raft, leader: Leader, request: ReadRequest): void {
   // A new leader's commit index may be stale until it commits an entry of its own term (§8).
-  if (!hasCommittedInTerm(raft)) leader.reads.parked.push(request)
+  if (!hasCommittedInTerm(raft)) leader.reads.awaitingCommit.push(request)
   else confirmLeadership(raft, leader, request)
 }
 
 /** Resumes the reads that were waiting for the first commit of this term. */
-export function releaseParkedReads(raft: Raft, leader: Leader): void {
-  if (leader.reads.parked.length === 0 || !hasCommittedInTerm(raft)) return
-  for (const request of leader.reads.parked.splice(0)) confirmLeadership(raft, leader, request)
+export function resumeReadsAfterCommit(raft: Raft, leader: Leader): void {
+  if (leader.reads.awaitingCommit.length === 0 || !hasCommittedInTerm(raft)) return
+  for (const request of leader.reads.awaitingCommit.splice(0)) confirmLeadership(raft, leader, request)
 }
 
 /** Records a heartbeat response and completes the reads that it confirms. */

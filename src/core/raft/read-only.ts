@@ -29,7 +29,7 @@ export interface ConfirmedRead extends ReadRequest {
 /** The pending reads of a leader in one term. */
 export class ReadOnly {
   /** Reads received before the leader committed an entry of its own term (§8). */
-  readonly parked: ReadRequest[] = []
+  readonly awaitingCommit: ReadRequest[] = []
   /** Whether a read has arrived since the last round. */
   roundDue = false
   // Reads before #head are confirmed. They are removed in batches to keep confirmation amortized O(1).
@@ -51,7 +51,7 @@ export class ReadOnly {
 
   /** Returns all unconfirmed reads. */
   pending(): readonly ReadRequest[] {
-    return [...this.parked, ...this.#waiting.slice(this.#head)]
+    return [...this.awaitingCommit, ...this.#waiting.slice(this.#head)]
   }
 
   /** Queues a read at `index` for the next round. */

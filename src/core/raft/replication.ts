@@ -6,7 +6,7 @@ import type { MsgAppResp, MsgAppRespAccept, MsgAppRespReject } from '../messages
 import type { Progress } from '../tracker/progress.ts'
 import { acknowledge } from './append-entries.ts'
 import { maybeCommit } from './commit.ts'
-import { releaseParkedReads } from './read-index.ts'
+import { resumeReadsAfterCommit } from './read-index.ts'
 import type { Leader } from './role.ts'
 import { maybeSendSnapshot } from './snapshot.ts'
 import type { Raft } from './state.ts'
@@ -124,7 +124,7 @@ function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppR
 
   const isSelf = progress.id === raft.id
   if (maybeCommit(raft, leader)) {
-    releaseParkedReads(raft, leader)
+    resumeReadsAfterCommit(raft, leader)
     broadcastAppend(raft, leader)
   } else if (!isSelf && raft.options.coalesceAppends) {
     leader.appendsDue ||= progress.next < raft.log.next || progress.canBumpCommit(raft.log.committed)

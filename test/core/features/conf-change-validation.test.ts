@@ -10,7 +10,7 @@ function electedCluster(options = {}): Cluster {
   return c
 }
 
-test('a rejected change is replaced by a no-op entry', () => {
+test('a refused change is replaced by a no-op entry', () => {
   const c = electedCluster()
   c.proposeChange(1, confChange('RemoveNode', 5))
 
@@ -36,7 +36,7 @@ test.each([
   ['not-joint', confChangeV2('auto')],
   ['invalid-conf-change', confChangeV2('auto', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
   ['invalid-conf-change', confChangeV2('explicit', ['RemoveNode', 1], ['RemoveNode', 2], ['RemoveNode', 3])],
-] as const)('outside a joint configuration an invalid change is rejected as %s (%#)', (reason, change) => {
+] as const)('outside a joint configuration an invalid change is refused as %s (%#)', (reason, change) => {
   const c = electedCluster()
 
   expect(c.proposeChange(1, change)).toMatchObject({ refused: reason })

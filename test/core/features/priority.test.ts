@@ -118,7 +118,7 @@ test('a priority must be a safe integer', () => {
 
 // Node 1 has the longer log and the higher priority; node 2 has the higher last term. If priority applied to unequal logs,
 // each would reject the other forever.
-test('priorities cannot deadlock an election between two of three servers', () => {
+test('priorities cannot deadlock an election between two of three nodes', () => {
   const c = new Cluster({ perNode: (id) => ({ priority: id === 1 ? 1 : 0, random: () => id / 4 }) })
   c.elect(1)
   c.partition([1], [2, 3])

@@ -125,7 +125,7 @@ test('a read waiting for the first commit of a term is not served in a later ter
   c.elect(1)
   const stopDropping = c.drop((m) => m.type === 'MsgAppResp')
   c.elect(2)
-  c.read(2, 'parked')
+  c.read(2, 'early')
   stopDropping()
   c.elect(3)
   expect(c.role(2)).toBe('follower')
@@ -133,7 +133,7 @@ test('a read waiting for the first commit of a term is not served in a later ter
   c.elect(2)
   c.stabilize()
 
-  expect(c.reads(2)).toEqual(['parked dropped'])
+  expect(c.reads(2)).toEqual(['early dropped'])
 })
 
 test('a candidate or a follower without a leader drops reads', () => {

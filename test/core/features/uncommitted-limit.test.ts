@@ -88,6 +88,16 @@ test('configuration changes count toward the limit', () => {
   expect(c.proposeChange(1, confChange('RemoveNode', 3))).toEqual({ dropped: 'overloaded' })
 })
 
+test('a dropped configuration change does not block the next one', () => {
+  const { c, resume } = clusterWithoutAcks(100)
+  c.propose(1, hundredBytes)
+  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toEqual({ dropped: 'overloaded' })
+  c.stabilize()
+  resume()
+
+  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toEqual({ index: 4, term: 1 })
+})
+
 test('a new leader starts with an uncommitted size of 0', () => {
   const { c, resume } = clusterWithoutAcks(250)
   for (let i = 0; i < 2; i++) c.propose(1, hundredBytes)

@@ -1,13 +1,13 @@
 import { describe, expect, test } from 'vitest'
 import type { Snapshot } from 'quorate'
 import { handleSnapshot } from '../../../src/core/raft/install-snapshot.ts'
-import { raftFixture, type FixtureOptions, drainOutbox } from '../../support/raft-fixture.ts'
+import { raftFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { confState, entriesOf, snapshotAt } from '../../support/entries.ts'
 import { message } from '../../support/messages.ts'
 
 /** Sends `snapshot` to a follower in term 3 that has entries 2 to 6 (term 1) and commit index 4. */
-function receive(snapshot: Snapshot, session: number | null = 7, options: FixtureOptions = {}) {
-  const { raft, events } = raftFixture({ log: entriesOf([1, 1, 1, 1, 1], 2), commit: 4, ...options })
+function receive(snapshot: Snapshot, session: number | null = 7) {
+  const { raft, events } = raftFixture({ log: entriesOf([1, 1, 1, 1, 1], 2), commit: 4 })
   raft.term = 3
   events.length = 0
   handleSnapshot(raft, message('MsgSnap', { term: 3, session, snapshot }))
@@ -57,11 +57,11 @@ describe('a snapshot that the log does not contain (§7)', () => {
 
 describe('a snapshot sent by the application', () => {
   test.each([
-    ['raises the node’s term to a higher snapshot term', 5, {}, 5],
-    ['keeps the term if the snapshot term is equal', 3, {}, 3],
-    ['keeps the term if the snapshot term is lower', 2, {}, 3],
-  ])('%s', (_, term, options, expectedTerm) => {
-    const { raft, afterPersist } = receive(snapshotAt(9, term), null, options)
+    ['raises the node’s term to a higher snapshot term', 5, 5],
+    ['keeps the term if the snapshot term is equal', 3, 3],
+    ['keeps the term if the snapshot term is lower', 2, 3],
+  ])('%s', (_, term, expectedTerm) => {
+    const { raft, afterPersist } = receive(snapshotAt(9, term), null)
     expect(raft).toMatchObject({ term: expectedTerm, role: { name: 'follower', leader: null } })
     expect(afterPersist).toEqual([{ ...successResponse(9, null), term: expectedTerm }])
   })

@@ -3,7 +3,7 @@
 import { InvariantError, MemStorage } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { resolveOptions } from '../../../src/core/options.ts'
-import { checkInvariants, observe, type Observed } from '../../../src/core/raft/invariants.ts'
+import { checkInvariants, observe, type ObservedState } from '../../../src/core/raft/invariants.ts'
 import { startRaft } from '../../../src/core/raft/start.ts'
 import type { Raft } from '../../../src/core/raft/state.ts'
 import { becomeCandidate, becomeFollower, becomeLeader } from '../../../src/core/raft/transitions.ts'
@@ -22,7 +22,7 @@ function leader(): Raft {
 }
 
 /** Returns the message of the violated invariant, or null if all invariants hold. */
-function violationOf(raft: Raft, before: Observed = observe(raft)): string | null {
+function violationOf(raft: Raft, before: ObservedState = observe(raft)): string | null {
   try {
     checkInvariants(raft, before)
   } catch (error) {
@@ -78,7 +78,7 @@ describe('state invariants', () => {
 })
 
 describe('monotonicity invariants', () => {
-  const rollbacks: readonly (readonly [string, Partial<Observed>, RegExp])[] = [
+  const rollbacks: readonly (readonly [string, Partial<ObservedState>, RegExp])[] = [
     ['the term', { term: 9 }, /term never decreases, but went from 9 to 1/],
     ['the commit index', { committed: 9 }, /committed never decreases, but went from 9/],
     ['the applied index', { applied: 9 }, /applied never decreases, but went from 9/],

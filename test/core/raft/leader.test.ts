@@ -120,7 +120,7 @@ describe('requests to a leader', () => {
     const { raft, leader, receive } = setup({ log: entriesOf([1, 2], 2) })
     const read = message('MsgReadIndex', { from: 3 })
     receive(read)
-    expect([leader.reads.parked.length, leader.reads.isWaiting]).toEqual([1, false])
+    expect([leader.reads.awaitingCommit.length, leader.reads.isWaiting]).toEqual([1, false])
     raft.log.commitTo(4)
     expect(receive(read).immediate.map(({ type }) => type)).toEqual(['MsgHeartbeat', 'MsgHeartbeat'])
   })

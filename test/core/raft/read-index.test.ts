@@ -68,7 +68,7 @@ describe('a read on the leader (thesis §6.4)', () => {
     expect(testNode.takeSentOf('MsgHeartbeat').map(({ context }) => context)).toEqual([1, 1])
   })
 
-  test('pending for a commit in the current term (§8)', () => {
+  test('waits for a commit in the current term (§8)', () => {
     const testNode = new TestNode().elect()
     testNode.step(message('MsgHeartbeat', { term: 2, from: 3 }))
     testNode.elect()
@@ -105,7 +105,7 @@ describe('a read on the leader (thesis §6.4)', () => {
 })
 
 describe('a read with a single incoming voter', () => {
-  test('pending for the outgoing voters of a joint configuration (thesis §4.3)', () => {
+  test('waits for the outgoing voters of a joint configuration (thesis §4.3)', () => {
     const storage = new MemStorage()
     const joint = confState({ voters: [1], votersOutgoing: [1, 2, 3] })
     const snapshot = { ...snapshotAt(1, 1), confState: joint }
@@ -122,7 +122,19 @@ describe('a read with a single incoming voter', () => {
     expect(readsOf(testNode)).toEqual(['r at 2'])
   })
 
-  test('pending for that voter if it is not the leader', () => {
+  test('is confirmed immediately if the leader is also the only outgoing voter', () => {
+    const storage = new MemStorage()
+    const joint = confState({ voters: [1], votersOutgoing: [1], learners: [2] })
+    const snapshot = { ...snapshotAt(1, 1), confState: joint }
+    storage.append({ hardState: null, entries: [], snapshot, mustSync: true })
+    const testNode = new TestNode({ storage })
+    testNode.node.campaign()
+    testNode.stabilize()
+    testNode.node.readIndex(bytes('r'))
+    expect(readsOf(testNode.stabilize())).toEqual(['r at 2'])
+  })
+
+  test('waits for that voter if it is not the leader', () => {
     const testNode = leader({ voters: [1, 2], stepDownOnRemoval: false })
     testNode.node.proposeConfChange({ version: 1, type: 'RemoveNode', nodeId: 1, context: null })
     testNode.stabilize().acknowledge()
@@ -178,7 +190,7 @@ describe('a lease read (thesis §6.4.1)', () => {
     expect(testNode.takeSent()).toEqual([])
   })
 
-  test('pending for a heartbeat round with requireQuorum', () => {
+  test('waits for a heartbeat round with requireQuorum', () => {
     const testNode = leaderWithLease()
     testNode.node.readIndex(bytes('by round'), true)
     testNode.node.readIndex(bytes('by lease'))

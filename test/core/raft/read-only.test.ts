@@ -63,9 +63,9 @@ describe('pending reads (thesis §6.4)', () => {
 
   test('include reads that wait for the first commit', () => {
     const reads = new ReadOnly()
-    reads.parked.push(read('parked'))
+    reads.awaitingCommit.push(read('early'))
     reads.add(read('waiting'), 5)
-    expect(reads.pending()).toMatchObject([read('parked'), read('waiting')])
+    expect(reads.pending()).toMatchObject([read('early'), read('waiting')])
   })
 })
 

@@ -142,11 +142,11 @@ describe('a leader', () => {
 
   test('reports its own pending reads as dropped when it steps down, but not forwarded ones', () => {
     const { raft, leader, events } = leaderFixture()
-    leader.reads.parked.push({ from: 1, context: bytes('parked') })
+    leader.reads.awaitingCommit.push({ from: 1, context: bytes('early') })
     leader.reads.add({ from: 2, context: bytes('forwarded') }, 2)
     leader.reads.add({ from: 1, context: bytes('waiting') }, 2)
     becomeFollower(raft, 1, null)
-    expect(raft.droppedReads.map(text)).toEqual(['parked', 'waiting'])
+    expect(raft.droppedReads.map(text)).toEqual(['early', 'waiting'])
     const dropped = events.flatMap((event) => (event.type === 'readDropped' ? [event.reason] : []))
     expect(dropped).toEqual(['leadership-lost', 'leadership-lost'])
   })

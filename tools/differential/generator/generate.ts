@@ -3,7 +3,7 @@
 import type { Folder } from '../../conformance/recorded.ts'
 import { Rng } from './rng.ts'
 import { interactionSteps } from './interaction.ts'
-import { anyChanges } from './membership-steps.ts'
+import { arbitraryChanges } from './membership-steps.ts'
 import { command, type Script, type Step } from '../script.ts'
 
 const generators: Readonly<Record<Folder, (rng: Rng) => readonly Step[]>> = {
@@ -75,7 +75,7 @@ function confChangeSteps(rng: Rng): readonly Step[] {
 }
 
 function confChangeStep(rng: Rng): Step {
-  const changes = rng.chance(60) ? anyChanges(rng).slice(0, 1) : anyChanges(rng)
+  const changes = rng.chance(60) ? arbitraryChanges(rng).slice(0, 1) : arbitraryChanges(rng)
   const input = changes.map(([letter, id]) => `${letter}${id}`).join(' ')
   return rng.weighted([
     [45, command('simple', input)],

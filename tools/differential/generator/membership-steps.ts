@@ -16,7 +16,7 @@ export function changeMembership(rng: Rng, model: ClusterModel): readonly Step[]
   // A new member may be started before the change, after it, or never.
   const addsMember = rng.chance(35)
   if (addsMember && nonMembers(model).length === 0) steps.push(...addNode(rng, model))
-  const changes = rng.chance(94) ? plausibleChanges(rng, model, addsMember) : anyChanges(rng)
+  const changes = rng.chance(94) ? plausibleChanges(rng, model, addsMember) : arbitraryChanges(rng)
   steps.push(propose(rng, model, changes))
   if (rng.chance(4)) steps.push(...addNode(rng, model))
   return steps
@@ -92,7 +92,7 @@ function plausibleChange(rng: Rng, model: ClusterModel, addsMember: boolean): Ch
 }
 
 /** Picks arbitrary changes, including node id 0, nonexistent nodes and duplicates. */
-export function anyChanges(rng: Rng): readonly Change[] {
+export function arbitraryChanges(rng: Rng): readonly Change[] {
   const letters = ['v', 'l', 'r', 'u'] as const
   return Array.from({ length: rng.int(0, 4) }, () => [
     rng.pick(letters),
