@@ -1,6 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
+import { MemStorage, type NodeId, RaftNode } from 'quorate'
 import { transportSuite } from 'quorate/testing'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { HttpTransport } from '../http-transport.ts'
 import { fromJson, toJson } from '../json-message.ts'
 import { freePorts } from '../../../test/support/tcp-network.ts'
@@ -46,6 +47,35 @@ describe('HttpTransport', () => {
   test('encodes a Buffer payload as bytes', () => {
     const proposal = (data: Uint8Array) => ({ type: 'MsgProp', to: 1, entries: [{ data }] }) as never
     expect(fromJson(toJson([proposal(Buffer.of(1, 2))]))).toEqual([proposal(Uint8Array.of(1, 2))])
+  })
+
+  test('carries the forwarded proposals and the snapshots of RaftNode', async () => {
+    const ports = new Map((await freePorts(2)).map((port, index) => [index + 1, port]))
+    const start = async (id: NodeId) => {
+      let text = ''
+      const node = await RaftNode.start<string, number, null, number>({
+        id,
+        storage: new MemStorage(),
+        transport: new HttpTransport(ports),
+        bootstrap: id === 1 ? { voters: [1] } : undefined,
+        timeoutMs: 30_000,
+        stateMachine: {
+          apply: (suffix) => (text += suffix).length,
+          query: () => text.length,
+          snapshot: () => Buffer.from(text),
+          restore: (bytes) => void (text = Buffer.from(bytes).toString()),
+        },
+      })
+      onTestFinished(() => node.stop({ transfer: false }))
+      return node
+    }
+    const [leader, joiner] = [await start(1), await start(2)]
+    const installed = new Promise((resolve) => joiner.once('snapshotInstalled', resolve))
+    for (let i = 0; i < 5; i++) await leader.propose('x'.repeat(500_000))
+    await leader.snapshot()
+    await leader.changeMembership({ add: 2, as: 'learner' })
+    await installed
+    expect((await joiner.propose('y')).result).toBe(2_500_001)
   })
 
   test('the example replicates a write to three nodes', async () => {
