@@ -90,4 +90,7 @@ export const workload: readonly Step[] = [
   write({ entries: [{ type: 'EntryNormal', term: 6, index: 95, data: new Uint8Array(1600) }] }),
   write({ hardState: hardState(7, null, 90) }),
   write({ entries: entriesFrom(94, 98, 7, 250), hardState: hardState(7, 2, 93) }),
+  // Deletes the segment to which the last vote was written.
+  write({ entries: [entryOf(99, 7, 33_000)] }),
+  write({ snapshot: snapshotOf(120, 7, 10) }),
 ]

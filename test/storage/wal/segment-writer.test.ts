@@ -173,7 +173,8 @@ test('repeats the term, vote and metadata in each segment', async () => {
   await storage.close()
 
   expect(segmentsOf(disk)).not.toContain(first)
-  const reopened = openOn(disk.durableCopy())
+  // Do not simulate a power loss, which could bring back the deleted segments.
+  const reopened = openOn(disk)
   expect(reopened.hardState()).toEqual({ term: 7, vote: 3, commit: 0 })
   expect(reopened.metadata()).toEqual(Uint8Array.of(42))
 })
