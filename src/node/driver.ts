@@ -121,7 +121,7 @@ export class Driver {
     this.#conditions = new Conditions(clock)
     this.#writes = new WriteQueue(options)
     this.#proposals = new Proposals(options, incarnation, this.#waiters)
-    this.#reads = new Reads(incarnation, this.#waiters, clock)
+    this.#reads = new Reads(this.#waiters, clock, random)
     this.#applier = new Applier(options, incarnation)
     this.#snapshotter = new Snapshotter(options, this.#applier, this.#log)
     this.#snapshotSender = new SnapshotSender(options, this.#snapshotter.store, this.rpc)

@@ -1,9 +1,10 @@
 /** Pending reads. Each waits for the leader to confirm a read index, then for that index to be applied (thesis §6.4). */
 
 import { ByteWriter } from '../codec/bytes.ts'
+import type { Random } from '../core/random.ts'
 import type { LogIndex } from '../core/types.ts'
 import { promiseTry } from './async.ts'
-import type { Clock } from './clock.ts'
+import { type Clock, randomId } from './clock.ts'
 import { type Cancellation, refusalError, type RequestContext, type Waiter, type Waiters } from './waiters.ts'
 
 /** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
@@ -30,7 +31,7 @@ interface Read extends Waiter {
 const maxReadsPerSlice = 1024
 
 export class Reads {
-  readonly #incarnation: number
+  readonly #random: Random
   readonly #waiters: Waiters
   readonly #clock: Clock
   /** Reads for which no read index has been requested. */
@@ -41,8 +42,8 @@ export class Reads {
   readonly #confirmed = new Map<LogIndex, Set<Read>>()
   #nextRound = 1
 
-  constructor(incarnation: number, waiters: Waiters, clock: Clock) {
-    this.#incarnation = incarnation
+  constructor(waiters: Waiters, clock: Clock, random: Random) {
+    this.#random = random
     this.#waiters = waiters
     this.#clock = clock
   }
@@ -81,9 +82,9 @@ export class Reads {
       const reads = this.#queued[kind]
       if (reads.size === 0) continue
       this.#queued[kind] = new Set()
-      // The incarnation keeps a delayed response from before a restart from confirming a later read.
+      // A response for a repeated context, whether delayed across a restart or forged in advance, would be stale.
       const context = new ByteWriter(16)
-        .uvarint(this.#incarnation)
+        .uvarint(randomId(this.#random))
         .uvarint(this.#nextRound++)
         .view()
       this.#rounds.set(context.join(), {
