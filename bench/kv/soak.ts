@@ -135,11 +135,10 @@ async function preload(cluster: LocalCluster, client: ClusterClient, sizeMiB: nu
     if (response.status >= 400) throw new Error(`Cannot preload data: ${errorMessage(response)}`)
   }
   for (const node of client.nodes)
-    await cluster.waitFor('a snapshot', async () => {
-      const response = await node.request({ method: 'POST', path: '/snapshot' }, 120_000)
-      // The index is null while an earlier snapshot is still in progress.
-      return parseResponse<{ index: number | null }>(response, 'index').index
-    })
+    parseResponse<{ index: number }>(
+      await node.request({ method: 'POST', path: '/snapshot' }, 120_000),
+      'index',
+    )
 }
 
 /** Adds a running node as a voter and returns the elapsed seconds. */
@@ -168,9 +167,7 @@ export function baselineP99(intervals: readonly Latencies[], windowSize: number)
 
 async function takeSample(cluster: LocalCluster, latencies: Latencies): Promise<Sample> {
   const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id)))
-  const walSizes = cluster.ids.map((id) =>
-    directorySize(join(cluster.options.directory, `node-${id}`, 'log')),
-  )
+  const walSizes = cluster.ids.map((id) => segmentsSize(join(cluster.options.directory, `node-${id}`, 'log')))
   return {
     puts: latencies.count,
     p99: latencies.percentile(99),
@@ -179,11 +176,11 @@ async function takeSample(cluster: LocalCluster, latencies: Latencies): Promise<
   }
 }
 
-function directorySize(directory: string): number {
+/** Returns the total size of the log segments, without the snapshots. */
+function segmentsSize(directory: string): number {
+  const segments = readdirSync(directory).filter((name) => name.endsWith('.wal'))
   // Compaction may delete a segment between the listing and the stat call.
-  const stats = readdirSync(directory).map((name) =>
-    statSync(join(directory, name), { throwIfNoEntry: false }),
-  )
+  const stats = segments.map((name) => statSync(join(directory, name), { throwIfNoEntry: false }))
   return stats.reduce((sum, stat) => sum + (stat?.size ?? 0), 0)
 }
 

@@ -1,14 +1,26 @@
 /** Response bodies of the HTTP API, shared by the server and its clients. */
 
-import type { Status } from 'quorate'
+import type { NodeStatus as RaftStatus } from 'quorate'
 import type { TcpPeerStatus } from 'quorate/tcp'
 
 /** Response to `GET /status`. */
 export interface NodeStatus extends Pick<
-  Status,
-  'id' | 'role' | 'leader' | 'term' | 'commit' | 'applied' | 'firstIndex' | 'lastIndex' | 'progress'
+  RaftStatus,
+  | 'id'
+  | 'clusterId'
+  | 'state'
+  | 'role'
+  | 'leader'
+  | 'term'
+  | 'commit'
+  | 'applied'
+  | 'firstIndex'
+  | 'lastIndex'
+  | 'progress'
 > {
   readonly pid: number
+  /** Describes the conflict with a peer that keeps this node from finding a leader, or is `null`. */
+  readonly mismatch: string | null
   readonly voters: readonly number[]
   readonly learners: readonly number[]
   readonly keys: number

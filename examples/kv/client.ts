@@ -169,7 +169,11 @@ export function jsonPost(path: string, body: object): KvRequest {
 export function parseResponse<T>(response: KvResponse, requiredField: keyof T & string): T {
   const body = parseObject(response.body)
   if (response.status < 300 && requiredField in body) return body as T
-  throw new Error(`${formatAddress(response.node.address)}: ${errorMessage(response)}`)
+  throw responseError(response)
+}
+
+export function responseError(response: KvResponse): Error {
+  return new Error(`${formatAddress(response.node.address)}: ${errorMessage(response)}`)
 }
 
 /** Returns the server's error message, followed by its advice if there is any. */

@@ -2,7 +2,7 @@
 
 import { type Address, formatAddress, parseAddress } from '../address.ts'
 import type { Membership, NodeStatus } from '../api.ts'
-import { ClusterClient, fetchStatus, parseResponse } from '../client.ts'
+import { ClusterClient, fetchStatus, parseResponse, responseError } from '../client.ts'
 import { formatTable } from './table.ts'
 
 export interface NodeInfo {
@@ -13,15 +13,16 @@ export interface NodeInfo {
   readonly status: NodeStatus | null
 }
 
-/** Returns all members, and any other nodes at `endpoints`, in ID order. Throws if no member responds. */
+/** Returns all members, and any other nodes at `endpoints`, in ID order. Throws if no node responds. */
 export async function discoverNodes(endpoints: readonly Address[], timeoutMs: number): Promise<NodeInfo[]> {
   const client = new ClusterClient(endpoints)
   const response = await client
     .request({ method: 'GET', path: '/members' }, timeoutMs)
     .finally(() => client.close())
   const nodes = new Map<number, NodeInfo>()
-  for (const { id, http } of parseResponse<Membership>(response, 'members').members)
-    nodes.set(id, { id, address: parseAddress(http ?? ''), status: null })
+  // A node that is not a member responds with 503, but still reports its own status.
+  const members = response.status === 503 ? [] : parseResponse<Membership>(response, 'members').members
+  for (const { id, http } of members) nodes.set(id, { id, address: parseAddress(http ?? ''), status: null })
 
   const responses = await Promise.all(
     mergeEndpoints([...nodes.values()], endpoints).map(async (address) => ({
@@ -33,6 +34,7 @@ export async function discoverNodes(endpoints: readonly Address[], timeoutMs: nu
   for (const { address, status } of responses)
     if (status !== null && !nodes.get(status.id)?.status)
       nodes.set(status.id, { id: status.id, address, status })
+  if (nodes.size === 0) throw responseError(response)
   return [...nodes.values()].sort((a, b) => a.id - b.id)
 }
 
@@ -46,46 +48,46 @@ export function reachableStatuses(nodes: readonly NodeInfo[]): NodeStatus[] {
   return nodes.flatMap(({ status }) => status ?? [])
 }
 
-/** Returns the leader with the highest term. */
+/** Returns the leader with the highest term, ignoring nodes of other clusters. */
 export function findLeader(nodes: readonly NodeInfo[]): NodeStatus | undefined {
   const statuses = reachableStatuses(nodes)
+  const clusterId = commonClusterId(statuses)
   return statuses
-    .filter((node) => node.role === 'leader' && !isSeparateCluster(node, statuses))
+    .filter((node) => node.role === 'leader' && node.clusterId === clusterId)
     .sort((a, b) => b.term - a.term)[0]
 }
 
-/** Detects a node that bootstrapped a single-node cluster while the others follow a different leader. */
-function isSeparateCluster({ id, role, voters }: NodeStatus, statuses: readonly NodeStatus[]): boolean {
-  const isSoleVoter = voters.length === 1 && voters[0] === id
-  return (
-    role === 'leader' &&
-    isSoleVoter &&
-    statuses.some((other) => other.voters.length > 1 && other.leader !== null && other.leader !== id)
-  )
+/** Returns the cluster ID that the most nodes report. */
+function commonClusterId(statuses: readonly NodeStatus[]): string | undefined {
+  const ids = statuses.flatMap(({ clusterId }) => clusterId ?? [])
+  const count = (id: string): number => ids.filter((other) => other === id).length
+  return ids.toSorted((a, b) => count(b) - count(a))[0]
 }
 
 export function formatSummary(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
+  const clusterId = commonClusterId(statuses)
   const leader = findLeader(nodes)
   return [
     `${statuses.length} of ${nodes.length} nodes reachable`,
     ...statuses
-      .filter((node) => isSeparateCluster(node, statuses))
-      .map(({ id }) => `node ${id} formed a separate cluster (started without --join)`),
+      .filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
+      .map(({ id }) => `node ${id} belongs to another cluster`),
     leader === undefined ? 'no leader' : `node ${leader.id} is leader in term ${leader.term}`,
   ].join('; ')
 }
 
 export function formatStatusTable(nodes: readonly NodeInfo[]): string[] {
   return formatTable(
-    ['node', 'http', 'role', 'term', 'commit', 'applied', 'log', 'keys', 'memory', 'pid'],
+    ['node', 'http', 'role', 'term', 'commit', 'applied', 'log', 'keys', 'memory', 'pid', 'state', 'cluster'],
     nodes.map(({ id, address, status }) => {
       const http = address === null ? 'unknown' : formatAddress(address)
       if (status === null) return [id, http, 'unreachable']
-      const { term, commit, applied, firstIndex, lastIndex, keys, pid } = status
+      const { term, commit, applied, firstIndex, lastIndex, keys, pid, state, clusterId } = status
       const role = status.learners.includes(id) ? 'learner' : status.role
       const memory = `${Math.round(status.memoryBytes / 2 ** 20)} MiB`
-      return [id, http, role, term, commit, applied, lastIndex - firstIndex + 1, keys, memory, pid]
+      const log = lastIndex - firstIndex + 1
+      return [id, http, role, term, commit, applied, log, keys, memory, pid, state, clusterId ?? 'none']
     }),
   )
 }

@@ -2,7 +2,13 @@ import type { Command } from 'commander'
 import { type Address, formatAddress } from '../address.ts'
 import type { Membership } from '../api.ts'
 import { jsonPost, type KvRequest, type KvResponse, NodeClient, parseResponse } from '../client.ts'
-import { discoverNodes, findLeader, formatStatusTable, formatSummary } from './cluster-status.ts'
+import {
+  discoverNodes,
+  findLeader,
+  formatStatusTable,
+  formatSummary,
+  reachableStatuses,
+} from './cluster-status.ts'
 import { addressArg, nodeIdArg } from './options.ts'
 import { clientCommand, type ClientOptions, send } from './request.ts'
 import { formatTable } from './table.ts'
@@ -40,14 +46,14 @@ export function addClusterCommands(program: Command): void {
     )
 
   changeCommand('remove')
-    .description('remove a member; its ID must not be reused')
+    .description('remove a member; its ID cannot be used again')
     .action((id: number, options: ClientOptions) =>
       changeMembers(options, { method: 'DELETE', path: `/members/${id}` }),
     )
 
   clientCommand(program, 'transfer')
     .description('transfer leadership')
-    .argument('[id]', 'new leader (default: the most up-to-date voter)', nodeIdArg)
+    .argument('[id]', 'new leader (default: the first voter that is ready)', nodeIdArg)
     .action(async (id: number | undefined, options: ClientOptions) => {
       const response = await send(options, jsonPost('/transfer', { to: id }))
       console.log(`node ${parseResponse<{ leader: number }>(response, 'leader').leader} is leader`)
@@ -67,7 +73,11 @@ async function printStatus({ at, timeout, json }: ClientOptions & { json?: true 
       status,
     }))
     console.log(JSON.stringify(rows))
-  } else console.log([formatSummary(nodes), '', ...formatStatusTable(nodes)].join('\n'))
+  } else {
+    console.log([formatSummary(nodes), '', ...formatStatusTable(nodes)].join('\n'))
+    for (const { id, mismatch } of reachableStatuses(nodes))
+      if (mismatch !== null) console.log(`Cluster mismatch on node ${id}: ${mismatch}`)
+  }
   if (findLeader(nodes) === undefined) process.exitCode = 1
 }
 
@@ -100,7 +110,9 @@ async function snapshotAll({ at, timeout }: ClientOptions): Promise<void> {
         .request({ method: 'POST', path: '/snapshot' }, 60_000)
         .finally(() => client.close())
       const { index } = parseResponse<{ index: number | null }>(response, 'index')
-      console.log(`node ${id}: snapshot ${index === null ? 'already in progress' : `at index ${index}`}`)
+      console.log(
+        `node ${id}: snapshot ${index === null ? 'not needed, because nothing is applied' : `at index ${index}`}`,
+      )
     } catch (error) {
       console.error(`node ${id}: ${(error as Error).message}`)
       process.exitCode = 1

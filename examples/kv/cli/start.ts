@@ -28,6 +28,7 @@ export interface StartOptions extends TimingOptions {
   readonly listen?: Address
   readonly dial?: ReadonlyMap<number, Address>
   readonly snapshotEntries: number
+  readonly snapshotRate: number
   readonly segmentMb: number
   readonly tlsCa?: string
   readonly tlsCert?: string
@@ -41,7 +42,11 @@ export function addStartCommand(program: Command): Command {
     .command('start')
     .description('run one node')
     .requiredOption('--id <id>', 'node ID; never reuse one after its data is lost', nodeIdArg)
-    .requiredOption('--peers <id=host:port,...>', 'Raft addresses, including that of this node', peersArg)
+    .requiredOption(
+      '--peers <id=host:port,...>',
+      'Raft addresses, including that of this node; the same on all initial voters',
+      peersArg,
+    )
     .requiredOption('--data <directory>', 'directory for the log and snapshots')
     .option('--http <host:port>', 'HTTP bind address (default: 127.0.0.1, port 8000 + ID)', addressArg)
     .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
@@ -55,6 +60,7 @@ export function addStartCommand(program: Command): Command {
     .addOption(heartbeatOption)
     .addOption(electionOption)
     .option('--snapshot-entries <count>', 'entries between snapshots', integerArg(1), 10_000)
+    .option('--snapshot-rate <MiB/s>', 'maximum rate of a snapshot transfer to a follower', integerArg(1), 32)
     .option('--segment-mb <MiB>', 'size of a preallocated WAL segment', integerArg(1, 1024), 64)
     .option('--tls-ca <file>', 'CA certificate for mutual TLS between nodes (PEM)')
     .option('--tls-cert <file>', 'certificate of this node (PEM)')
@@ -115,6 +121,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     directory: options.data,
     heartbeatIntervalMs: heartbeatMs,
     electionTimeoutMs: electionMs,
+    maxSnapshotRate: options.snapshotRate * 2 ** 20,
     segmentSize: options.segmentMb * 2 ** 20,
     tls: readTlsFiles(options),
     logger: ({ level, message }) => {

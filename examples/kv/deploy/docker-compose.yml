@@ -1,7 +1,7 @@
 # Five nodes on one machine: docker compose -f examples/kv/deploy/docker-compose.yml up --build
 # They serve clients on 127.0.0.1:8001 to 8005, the CLI's default addresses.
 #
-# Host names are fixed because a recreated container can take over a stale WAL lock only under the same name.
+# The nodes found the cluster only if they all have the same --peers.
 # Raft traffic is unencrypted and its port is not published. Use TLS between machines: see the README.
 
 name: quorate-kv
@@ -26,7 +26,6 @@ x-node: &node
 services:
   kv-1:
     <<: *node
-    hostname: kv-1
     build:
       context: ../../..
       dockerfile: examples/kv/deploy/Dockerfile
@@ -38,7 +37,6 @@ services:
 
   kv-2:
     <<: *node
-    hostname: kv-2
     command: >-
       start --id 2 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
       --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8002 --data /data
@@ -47,7 +45,6 @@ services:
 
   kv-3:
     <<: *node
-    hostname: kv-3
     command: >-
       start --id 3 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
       --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8003 --data /data
@@ -56,7 +53,6 @@ services:
 
   kv-4:
     <<: *node
-    hostname: kv-4
     command: >-
       start --id 4 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
       --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8004 --data /data
@@ -65,7 +61,6 @@ services:
 
   kv-5:
     <<: *node
-    hostname: kv-5
     command: >-
       start --id 5 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
       --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8005 --data /data

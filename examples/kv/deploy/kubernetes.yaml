@@ -1,5 +1,6 @@
 # A five-node cluster. Each pod derives its node ID from its StatefulSet ordinal.
 # Requires a Secret named kv-tls with ca.crt, and <id>.crt and <id>.key for IDs 1 to 5: see the README.
+# The pods found the cluster only if they all have the same --peers.
 
 apiVersion: v1
 kind: Service

@@ -20,7 +20,7 @@ export function monitorConnectivity({ node, transport, options }: Service, signa
   let warnedAboutAddress = false
 
   const timer = setInterval(() => {
-    leaderlessChecks = node.leader === null ? leaderlessChecks + 1 : 0
+    leaderlessChecks = node.leader === null && node.status().state !== 'removed' ? leaderlessChecks + 1 : 0
     // The first leaderless check may coincide with a normal election.
     if (leaderlessChecks === 2) {
       const unreachable = transport

@@ -10,7 +10,7 @@ import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { statusRoutes } from './routes/status.ts'
-import type { Service } from './service.ts'
+import { memberIds, type Service } from './service.ts'
 
 export interface HttpServer {
   /** Rejects further cluster requests with 503, and closes each connection after its next response. */
@@ -67,14 +67,10 @@ export async function startHttpServer(
   const metrics = new Metrics(service)
   app.register(statusRoutes, { service, metrics })
   app.register(eventRoutes, { feed: new EventFeed(service.node, { log: service.storage }) })
-  // These routes need an active member: a removed node would serve stale state indefinitely.
   app.register(async (scope) => {
     scope.addHook('onRequest', (_request, _reply, done) => {
       if (draining) throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
-      if (!service.isMember())
-        throw new HttpError(503, 'ERR_NOT_MEMBER', 'This node is not a member of the cluster', {
-          applied: 'no',
-        })
+      assertMember(service)
       done()
     })
     await scope.register(keyRoutes, { node: service.node, metrics })
@@ -96,4 +92,30 @@ export async function startHttpServer(
       await app.close()
     },
   }
+}
+
+/** Responds with 503, so that clients try another node, unless this node takes part in a cluster. */
+function assertMember(service: Service): void {
+  const unavailable = (code: string, message: string, fix: string): HttpError =>
+    new HttpError(503, code, message, { fix, applied: 'no' })
+  const { id, state, confState } = service.node.status()
+  if (state === 'removed')
+    throw unavailable(
+      'ERR_REMOVED',
+      `Node ${id} has been removed from the cluster`,
+      'Stop this node, and send the request to a member',
+    )
+  const mismatch = service.mismatch()
+  if (mismatch !== null)
+    throw unavailable(
+      'ERR_CLUSTER_MISMATCH',
+      `Node ${id} has no leader and conflicts with a peer: ${mismatch}`,
+      'Check --peers, --join and --data on both nodes',
+    )
+  if (!memberIds(confState).includes(id))
+    throw unavailable(
+      'ERR_NOT_MEMBER',
+      `Node ${id} has not founded or joined a cluster`,
+      service.options.join ? 'Add it with `members add`' : 'Start a majority of the nodes in --peers',
+    )
 }

@@ -1,10 +1,10 @@
-/** Assembles one replica: write-ahead log, snapshot store, TCP transport, state machine and RaftNode. */
+/** Assembles one replica: write-ahead log, TCP transport, state machine and RaftNode. */
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfState, type LogRecord, RaftNode } from 'quorate'
 import { type PeerAddress, type TcpTlsOptions, TcpTransport } from 'quorate/tcp'
-import { FileSnapshotStore, WalStorage } from 'quorate/wal'
+import { WalStorage } from 'quorate/wal'
 import { type Address, formatAddress } from '../address.ts'
 import { commandCodec, maxCommandBytes, resultCodec } from '../store/command.ts'
 import { type KvNode, KvStore } from '../store/store.ts'
@@ -12,7 +12,7 @@ import { type KvNode, KvStore } from '../store/store.ts'
 export interface ServiceOptions {
   readonly id: number
   readonly cluster: string
-  /** Raft addresses by node ID, including this node's. */
+  /** Raft addresses by node ID, including this node's. Must be the same on all initial voters. */
   readonly peers: ReadonlyMap<number, Address>
   /** Bind address for Raft traffic. Defaults to this node's entry in `peers`. */
   readonly listen?: Address | undefined
@@ -25,6 +25,8 @@ export interface ServiceOptions {
   readonly electionTimeoutMs: number
   /** Number of entries between snapshots. */
   readonly snapshotEntries: number
+  /** Maximum rate of a snapshot transfer, in bytes per second. */
+  readonly maxSnapshotRate: number
   /** Size of a WAL segment in bytes. */
   readonly segmentSize: number
   readonly tls?: TcpTlsOptions | undefined
@@ -38,8 +40,8 @@ export interface Service {
   readonly store: KvStore
   readonly storage: WalStorage
   readonly transport: TcpTransport
-  /** Returns whether this node is in the latest configuration that it has applied. */
-  isMember(): boolean
+  /** Describes the conflict with a peer that keeps this node from finding a leader, or returns `null`. */
+  mismatch(): string | null
   /** Transfers leadership, completes pending requests and closes the files. */
   stop(): Promise<void>
 }
@@ -49,15 +51,9 @@ export async function startService(options: ServiceOptions): Promise<Service> {
   const { id, cluster, peers, directory, segmentSize, heartbeatIntervalMs, electionTimeoutMs, logger } =
     options
   const storage = await WalStorage.open({ directory: join(directory, 'log'), cluster, node: id, segmentSize })
-  let snapshotStore: FileSnapshotStore | undefined
-  const closeFiles = async (): Promise<void> => {
-    await snapshotStore?.close()
-    await storage.close()
-  }
   try {
-    snapshotStore = await FileSnapshotStore.open({ directory: join(directory, 'snapshots') })
     const store = new KvStore()
-    const transport = new KvTransport(options, snapshotStore)
+    const transport = new KvTransport(options)
     const addresses = Object.fromEntries([...peers].map(([peer, address]) => [peer, formatAddress(address)]))
     const node: KvNode = await RaftNode.start({
       id,
@@ -65,24 +61,21 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       codecs: { command: commandCodec, result: resultCodec },
       storage,
       transport,
-      snapshotStore,
       bootstrap: options.join ? undefined : { voters: [...peers.keys()], addresses },
       heartbeatIntervalMs,
       electionTimeoutMs,
       // Lease reads assume bounded clock drift. Clients opt in per request.
       leases: true,
       snapshots: { everyEntries: options.snapshotEntries },
+      maxSnapshotRate: options.maxSnapshotRate,
       raft: { maxSizePerMsg: 64 * 1024, maxInflightBytes: replicationWindow(electionTimeoutMs) },
       maxCommandBytes,
       logger,
     })
 
-    let isMember = false
-    const updateMembership = (): void => {
-      isMember = memberIds(node.status().confState).includes(id)
-    }
-    updateMembership()
-    node.on('membershipChanged', updateMembership).on('snapshotInstalled', updateMembership)
+    let mismatch: string | null = null
+    node.on('clusterMismatch', ({ message }) => (mismatch = node.leader === null ? message : null))
+    node.on('leaderElected', () => (mismatch = null))
 
     return {
       options,
@@ -90,24 +83,24 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       store,
       storage,
       transport,
-      isMember: () => isMember,
+      mismatch: () => mismatch,
       async stop() {
         try {
           await node.stop()
         } finally {
-          await closeFiles()
+          await storage.close()
         }
       },
     }
   } catch (error) {
-    await closeFiles()
+    await storage.close()
     throw error
   }
 }
 
 /** Publishes this node's HTTP address through the log, retrying until the entry commits. */
 export async function announce({ node, store }: Service, http: string, signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
+  while (!signal.aborted && node.status().state !== 'removed') {
     try {
       await node.waitForLeader({ signal })
       if (store.httpAddresses.get(node.id) !== http)
@@ -138,7 +131,7 @@ function replicationWindow(electionTimeoutMs: number): number {
 class KvTransport extends TcpTransport {
   readonly #dial: ReadonlyMap<number, Address>
 
-  constructor(options: ServiceOptions, snapshotStore: FileSnapshotStore) {
+  constructor(options: ServiceOptions) {
     const { id, cluster, peers, dial = new Map<number, Address>(), listen, tls, insecure, logger } = options
     const advertise = peers.get(id) as Address
     super({
@@ -146,7 +139,6 @@ class KvTransport extends TcpTransport {
       listen: listen ?? advertise,
       advertise,
       peers: new Map([...peers, ...dial]),
-      snapshotStore,
       tls,
       insecure,
       // A forwarded membership change waits for the new node to catch up.

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
-import type { ApplyContext, RaftNode, StateMachine } from 'quorate'
+import type { ApplyContext, RaftNode, SnapshotView, StateMachine } from 'quorate'
 import type { Command, Condition, Result } from './command.ts'
 import { encodeSnapshot, SnapshotDecoder, type SnapshotRecord } from './snapshot.ts'
 
@@ -8,6 +8,10 @@ interface Item {
   readonly value: Uint8Array
   /** Log index of the last write to the key. Versions are never reused, even after a delete. */
   readonly version: number
+}
+
+interface KvSnapshot extends SnapshotView {
+  serialize(): Iterable<Uint8Array>
 }
 
 export type KvNode = RaftNode<Command, Result, string, Item | null>
@@ -53,9 +57,11 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
     return this.#items.get(key) ?? null
   }
 
-  /** Captures the state now and encodes it lazily. Items are immutable, so a shallow copy is enough. */
-  snapshot(): Iterable<Uint8Array> {
-    return encodeSnapshot(toRecords([...this.#httpAddresses], [...this.#items]))
+  /** Returns a view, so that writes continue during serialization. Items are immutable, so a shallow copy is enough. */
+  snapshot(): KvSnapshot {
+    const httpAddresses = [...this.#httpAddresses]
+    const items = [...this.#items]
+    return { serialize: () => encodeSnapshot(toRecords(httpAddresses, items)) }
   }
 
   restore(snapshot: Uint8Array): void {
@@ -76,7 +82,7 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
    */
   async digest(): Promise<string> {
     const hash = createHash('sha256')
-    for (const chunk of this.snapshot()) {
+    for (const chunk of this.snapshot().serialize()) {
       hash.update(chunk)
       // Yield so that hashing a large store does not delay heartbeats.
       await setImmediate()

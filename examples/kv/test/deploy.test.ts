@@ -17,7 +17,7 @@ const read = (name: string): string => readFileSync(join(folder, name), 'utf8')
 interface Compose {
   readonly services: Record<
     string,
-    { hostname: string; command: string; ports: string[]; volumes: string[]; networks: string[] }
+    { command: string; ports: string[]; volumes: string[]; networks: string[] }
   >
   readonly volumes: Record<string, null>
   readonly networks: Record<string, { internal?: boolean } | null>
@@ -41,9 +41,7 @@ test('docker-compose.yml starts five distinct nodes with the same peers', () => 
   }))
   expect(all.map(({ args }) => args.id)).toEqual([1, 2, 3, 4, 5])
   for (const { name, args, service } of all) {
-    const { hostname, ports, volumes: mounts, networks: joined } = service
-    // A container can take over a stale WAL lock only under the same host name.
-    expect(hostname).toBe(name)
+    const { ports, volumes: mounts, networks: joined } = service
     const { id, peers } = args
     expect(peers).toEqual(all[0]!.args.peers)
     expect([peers.size, peers.get(id)?.host]).toEqual([5, name])
@@ -89,10 +87,12 @@ test('kubernetes.yaml has consistent peer addresses and a disruption budget that
   expect([readinessProbe.httpGet.path, livenessProbe.httpGet.path]).toEqual(['/ready', '/health'])
   const volumes = [...set.template.spec.volumes, ...set.volumeClaimTemplates.map(({ metadata }) => metadata)]
   expect(volumeMounts.map(({ name }) => name).toSorted()).toEqual(volumes.map(({ name }) => name).toSorted())
+  const firstPod = parseStart(expandArguments(container!, 'kv-0'))
   for (let pod = 0; pod < set.replicas; pod++) {
     const { id, peers, tlsCert, data, allowHost } = parseStart(expandArguments(container!, `kv-${pod}`))
     expect(allowHost).toEqual(expect.arrayContaining(['kv', 'kv.demo.svc.cluster.local']))
     expect([id, peers.size]).toEqual([pod + 1, set.replicas])
+    expect(peers).toEqual(firstPod.peers)
     expect(peers.get(id)).toEqual({ host: `kv-${pod}.${set.serviceName}`, port: 9000 })
     expect(tlsCert).toBe(`/tls/${id}.crt`)
     expect(ports.map(({ containerPort }) => containerPort)).toEqual([8000, 9000])

@@ -3,7 +3,7 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { eventually, TestCluster } from './support/cluster.ts'
+import { eventually, expectExit, run, TestCluster } from './support/cluster.ts'
 
 test('reads the latest write through a different node', async () => {
   const cluster = await TestCluster.start(3)
@@ -94,10 +94,52 @@ test('responds with 503 after the node is removed from the cluster', async () =>
   await eventually(async () => (await cluster.request(removedId, 'GET', '/ready')).status === 503)
   for (const path of ['/members', '/kv/a']) {
     const { status, text } = await cluster.request(removedId, 'GET', path)
-    expect([status, text]).toEqual([503, expect.stringContaining('ERR_NOT_MEMBER')])
+    expect([status, text]).toEqual([503, expect.stringContaining('ERR_REMOVED')])
   }
-  expect((await cluster.request(removedId, 'GET', '/status')).status).toBe(200)
+  await eventually(() => cluster.process(removedId).output.includes('has been removed from the cluster'))
+  const status = await run('status', '--timeout=1', '--at', cluster.httpAddress(removedId))
+  expect(status.output).toMatch(/ removed +[\da-f]{13}$/m)
   expect((await cluster.request(remainingId, 'PUT', '/kv/a', 'x')).status).toBe(201)
+})
+
+test('reports initial voters whose --peers differ, and starts once they agree', async () => {
+  const cluster = await TestCluster.create(2, 1)
+  cluster.startNode(1)
+  const errorCode = async (id: number) => (await cluster.request(id, 'PUT', '/kv/a', 'x')).json['code']
+  await eventually(async () => (await errorCode(1)) === 'ERR_NOT_MEMBER')
+
+  cluster.startNode(2, '--peers', [1, 2, 3].map((id) => `${id}=${cluster.raftAddress(id)}`).join(','))
+  for (const id of [1, 2]) {
+    await eventually(async () => (await errorCode(id)) === 'ERR_CLUSTER_MISMATCH')
+    await eventually(() => cluster.process(id).output.includes(`error: node ${3 - id} has the founders`))
+  }
+  const status = await run('status', '--timeout=1', '--at', cluster.endpoints)
+  expectExit(status, 1, /^1 .* starting +none$[^]*^Cluster mismatch on node 1: node 2 has the founders/m)
+
+  await cluster.process(2).kill()
+  cluster.startNode(2)
+  for (const id of [1, 2]) await cluster.ready(id)
+  expect((await cluster.request(1, 'PUT', '/kv/a', 'x')).status).toBe(201)
+  const { clusterId } = (await cluster.request(1, 'GET', '/status')).json
+  expect(clusterId).toMatch(/^[\da-f]{13}$/)
+  const { json } = await cluster.request(2, 'GET', '/status')
+  expect(json).toMatchObject({ clusterId, state: 'running', mismatch: null })
+})
+
+test('limits the rate at which a new node receives a snapshot', async () => {
+  const cluster = await TestCluster.create(1, 1)
+  await cluster.startAll('--snapshot-rate=1')
+  for (let i = 0; i < 4; i++) await cluster.request(1, 'PUT', `/kv/large-${i}`, Buffer.alloc(2 ** 20, 'x'))
+  await cluster.request(1, 'POST', '/snapshot')
+  cluster.startNode(2, '--join')
+  await eventually(async () => (await cluster.request(2, 'GET', '/health')).status === 200)
+
+  const start = performance.now()
+  const body = JSON.stringify({ id: 2, address: cluster.raftAddress(2) })
+  expect((await cluster.request(1, 'POST', '/members', body)).status).toBe(200)
+  // A lower bound, which a loaded machine cannot violate.
+  expect(performance.now() - start).toBeGreaterThan(2000)
+  await cluster.converged([1, 2])
 })
 
 test('stops a node with a wiped disk and accepts a replacement with a new ID', async () => {
@@ -146,8 +188,6 @@ test('does not let a wiped node form a quorum with a stale node', async () => {
   await eventually(
     async () => (await cluster.request(stale, 'GET', '/kv/a?consistency=local')).text === 'old',
   )
-  // The leader records which members have acknowledged entries on its next heartbeat.
-  await sleep(300)
   await cluster.process(stale).kill()
   expect((await cluster.request(leader, 'PUT', '/kv/a', 'new')).status).toBe(200)
   await Promise.all([leader, wiped].map((id) => cluster.process(id).kill()))

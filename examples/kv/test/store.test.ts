@@ -67,7 +67,7 @@ test('restores a point-in-time snapshot from chunks of any size', async () => {
         const expected = await contents(store)
         const snapshot = store.snapshot()
         applyAll(store, after, before.length + 1)
-        const bytes = Buffer.concat([...snapshot])
+        const bytes = Buffer.concat([...snapshot.serialize()])
         const chunks: Buffer[] = []
         for (let offset = 0; offset < bytes.length; offset += chunkSize)
           chunks.push(bytes.subarray(offset, offset + chunkSize))
@@ -88,7 +88,9 @@ test('restores a point-in-time snapshot from chunks of any size', async () => {
 test('rejects a truncated snapshot and keeps the current state', async () => {
   const store = applyAll(new KvStore(), [put(1)])
   const expected = await contents(store)
-  expect(() => store.restore(Buffer.concat([...store.snapshot()]).subarray(0, -1))).toThrow('truncated')
+  expect(() => store.restore(Buffer.concat([...store.snapshot().serialize()]).subarray(0, -1))).toThrow(
+    'truncated',
+  )
   expect(await contents(store)).toEqual(expected)
 })
 

@@ -6,9 +6,11 @@ import type { Service } from '../service.ts'
 /** Registers the routes that describe this node. They also work while it is not a cluster member. */
 export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Metrics }> = (
   app,
-  { service: { node, store, transport }, metrics },
+  { service, metrics },
   done,
 ) => {
+  const { node, store, transport } = service
+
   app.get('/health', () => ({ ok: true }))
 
   app.get('/metrics', (_request, reply) => {
@@ -19,11 +21,26 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
   app.get<{ Querystring: { digest?: string } }>('/status', async ({ query }): Promise<NodeStatus> => {
     const counters = await metrics.counters()
     // There is no await between status() and digest(), so the digest corresponds to `applied`.
-    const { id, role, leader, term, commit, applied, firstIndex, lastIndex, confState, progress } =
-      node.status()
+    const {
+      id,
+      clusterId,
+      state,
+      role,
+      leader,
+      term,
+      commit,
+      applied,
+      firstIndex,
+      lastIndex,
+      confState,
+      progress,
+    } = node.status()
     return {
       id,
       pid: process.pid,
+      clusterId,
+      state,
+      mismatch: service.mismatch(),
       role,
       leader,
       term,

@@ -9,7 +9,8 @@ test.each([{ voters: [1, 2] }, { voters: [1], learners: [2] }])('names the leade
 })
 
 test('does not mistake a node that bootstrapped its own cluster for the leader', () => {
-  expect(formatSummary([reachable(1), reachable(2), reachable(3, { leader: 3, voters: [3], term: 9 })])).toBe(
-    '3 of 3 nodes reachable; node 3 formed a separate cluster (started without --join); node 1 is leader in term 3',
+  const separate = reachable(3, { clusterId: '0000000000001', leader: 3, voters: [3], term: 9 })
+  expect(formatSummary([separate, reachable(1), reachable(2)])).toBe(
+    '3 of 3 nodes reachable; node 3 belongs to another cluster; node 1 is leader in term 3',
   )
 })

@@ -70,7 +70,7 @@ test('fits the terminal width without truncating a PID', () => {
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(columns)
     expect(lines[4]).not.toMatch(/MiB +\d{1,4}$/)
   }
-  expect(formatDashboard([reachable(1)], [], 100)[4]).toMatch(/MiB +14895$/)
+  expect(formatDashboard([reachable(1)], [], 120)[4]).toMatch(/MiB +14895 +running +4d2c09be71a53$/)
 })
 
 test('scales a sparkline to its maximum', () => {

@@ -3,11 +3,12 @@ import { PassThrough } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
-import type { NodeEvent, Status } from 'quorate'
+import type { NodeEvent, NodeStatus } from 'quorate'
 import { EventFeed, type FeedLine } from 'quorate/events'
 import { expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
 import { eventRoutes } from '../../server/routes/events.ts'
+import { eventually, TestCluster } from '../support/cluster.ts'
 
 /** Serves the feed of a fake node. */
 async function serve(): Promise<{
@@ -17,7 +18,7 @@ async function serve(): Promise<{
   const source = new PassThrough({ objectMode: true })
   const feed = new EventFeed({
     id: 1,
-    status: () => ({ role: 'leader' }) as Status,
+    status: () => ({ role: 'leader' }) as NodeStatus,
     async *events() {
       yield* source as AsyncIterable<NodeEvent>
     },
@@ -98,4 +99,31 @@ test('limits the number of subscribers', async () => {
   const { connect } = await serve()
   await Promise.all(Array.from({ length: 64 }, () => connect()))
   await expect(connect()).rejects.toThrow('503')
+})
+
+test('publishes a cluster mismatch, the state after founding, and the removal of the node', async () => {
+  const cluster = await TestCluster.create(2, 1)
+  cluster.startNode(1)
+  await eventually(async () => (await cluster.request(1, 'GET', '/health')).status === 200)
+  const socket = new WebSocket(`ws://${cluster.httpAddress(1)}/events?types=clusterMismatch,removed`)
+  onTestFinished(() => socket.terminate())
+  const lines: FeedLine[] = []
+  socket.on('message', (text: Buffer) => lines.push(JSON.parse(text.toString()) as FeedLine))
+  await once(socket, 'open')
+
+  cluster.startNode(2, '--peers', [1, 2, 3].map((id) => `${id}=${cluster.raftAddress(id)}`).join(','))
+  await eventually(() => lines.at(-1)?.type === 'clusterMismatch')
+  await cluster.process(2).kill()
+  cluster.startNode(2)
+  await cluster.ready(2)
+  await cluster.request(2, 'DELETE', '/members/1')
+  await eventually(() => lines.at(-1)?.type === 'removed')
+
+  expect(lines).toMatchObject([
+    { type: 'hello' },
+    { type: 'state', status: { state: 'starting', clusterId: null } },
+    { type: 'clusterMismatch', peer: 2 },
+    { type: 'state', status: { state: 'running', confState: { voters: [1, 2] } } },
+    { type: 'removed' },
+  ])
 })

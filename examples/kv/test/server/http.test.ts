@@ -231,6 +231,7 @@ describe('connections', () => {
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 150,
       snapshotEntries: 1000,
+      maxSnapshotRate: Infinity,
       segmentSize: 2 ** 20,
       insecure: false,
       logger: () => {},

@@ -7,6 +7,9 @@ export function nodeStatus(id: number, overrides: Partial<NodeStatus> = {}): Nod
   return {
     id,
     pid: 14_895,
+    clusterId: '4d2c09be71a53',
+    state: 'running',
+    mismatch: null,
     role: id === leader ? 'leader' : 'follower',
     leader,
     term: 3,
