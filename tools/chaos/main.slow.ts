@@ -1,20 +1,35 @@
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import {
   expectExit,
   randomBasePort,
   runFromSource,
   stubServer,
+  temporaryDirectory,
+  TestProcess,
 } from '../../examples/kv/test/support/cluster.ts'
 
-test('passes a short chaos run', async () => {
+test('passes a short chaos run and writes a history that the checker accepts', async () => {
+  const history = join(temporaryDirectory(), 'history.ndjson')
   const { code, output } = await runFromSource(
-    `chaos --minutes=0.15 --nodes=3 --clients=8 --seed=1 --json --port=${randomBasePort()}`,
+    `chaos --minutes=0.15 --nodes=3 --clients=8 --seed=1 --history=${history} --json --port=${randomBasePort()}`,
   )
   expect(code, output).toBe(0)
   const report = JSON.parse(output) as Record<string, unknown>
   expect(report).toMatchObject({ verdict: 'linearizable', converged: true, unexpectedExits: [] })
   expect(report['acknowledged']).toBeGreaterThan(50)
   expect(report['totalFaults']).toBeGreaterThan(0)
+
+  const checker = new TestProcess(['--import', 'tsx', 'tools/check-history/main.ts', history, '--json'])
+  expect(await checker.exited, checker.output).toBe(0)
+  const verdict = JSON.parse(checker.output) as Record<string, unknown>
+  expect(verdict).toMatchObject({ verdict: 'linearizable', keys: report['keys'] })
+  expect(verdict['operations']).toBeGreaterThanOrEqual(report['acknowledged'] as number)
+})
+
+test('exits with 2 before the run if the history cannot be written', async () => {
+  const history = join(temporaryDirectory(), 'missing', 'history.ndjson')
+  expectExit(await runFromSource(`chaos --minutes=60 --history=${history}`), 2, 'ENOENT')
 })
 
 test('exits with 2 on an invalid option', async () => {

@@ -1,6 +1,7 @@
 /** Entry point of `npm run kv -- chaos`. */
 
 import { fork } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
 import {
   basePortOption,
   electionOption,
@@ -17,7 +18,9 @@ import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
 async function chaos(
   options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true },
 ): Promise<void> {
-  const { nodes, port, seed, json } = options
+  const { nodes, port, seed, history, json } = options
+  // Report an unwritable path before the run.
+  if (history !== undefined) writeFileSync(history, '')
   const log = json ? (): void => {} : console.log
   const proxy = fork(new URL('proxy-process.ts', import.meta.url), [`${nodes}`, `${port}`], {
     detached: true,
@@ -55,6 +58,7 @@ await runProgram(
     .addOption(basePortOption(8400))
     .addOption(heartbeatOption)
     .addOption(electionOption)
+    .option('--history <file>', 'write the history to this file, for `npm run linearizability`')
     .option('--json', 'print the report as JSON')
     .action(chaos),
 )

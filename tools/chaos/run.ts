@@ -12,6 +12,8 @@ export interface ChaosOptions {
   readonly minutes: number
   readonly clients: number
   readonly seed: number
+  /** The file to write the history to, whatever the result. */
+  readonly history?: string
 }
 
 interface ChaosReport {
@@ -33,11 +35,11 @@ interface ChaosReport {
   readonly unexpectedExits: readonly string[]
 }
 
-/** Runs the workload under faults and checks the result. A failed run saves `history.ndjson` next to the logs. */
+/** Runs the workload under faults and checks the result. Without `history`, a failed run saves `history.ndjson` next to the logs. */
 export async function runChaos(
   cluster: LocalCluster,
   setLinks: SetLinks,
-  { minutes, clients, seed }: ChaosOptions,
+  { minutes, clients, seed, history }: ChaosOptions,
   log: (line: string) => void,
 ): Promise<ChaosReport> {
   const nemesis = new Nemesis(cluster, setLinks, seededRandom(seed))
@@ -56,6 +58,7 @@ export async function runChaos(
   log('All faults are healed. Waiting for the replicas to converge.')
   const converged = await waitForConvergence(cluster)
   const operations = workload.recorder.operations()
+  if (history !== undefined) writeFileSync(history, formatHistory(operations))
   const { verdict, violations, unknownKeys, keys } = checkLinearizability(operations)
   const report = {
     seed,
@@ -70,7 +73,7 @@ export async function runChaos(
     converged,
     unexpectedExits: cluster.unexpectedExits,
   }
-  if (!passed(report))
+  if (history === undefined && !passed(report))
     writeFileSync(join(cluster.options.directory, 'history.ndjson'), formatHistory(operations))
   return report
 }
