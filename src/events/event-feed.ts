@@ -5,8 +5,8 @@
 
 import { assertInteger, withDefaults } from '../core/validate.ts'
 import { UsageError } from '../core/errors.ts'
-import type { Status } from '../core/status.ts'
 import type { NodeId } from '../core/types.ts'
+import type { NodeStatus } from '../node/driver.ts'
 import type { NodeEvent } from '../node/events.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import {
@@ -26,7 +26,7 @@ import { EventBuffer, FeedReader, type FeedSink, type MissedEvents } from './fee
 export interface FeedSource {
   readonly id: NodeId
   /** Returns the current status. Throws if the storage has failed. */
-  status(): Status
+  status(): NodeStatus
   /** Streams events until `signal` is aborted. Drops the oldest when more than `buffer` are queued. */
   events(options: { readonly buffer: number; readonly signal: AbortSignal }): AsyncIterable<NodeEvent>
 }
@@ -72,6 +72,8 @@ export class EventFeed {
   #subscription: AbortController | null = null
   #lingerTimer: ReturnType<typeof setTimeout> | null = null
   #isClosed = false
+  /** Whether a `state` line has shown the node as `starting`, and no later state was requested. */
+  #wasStarting = false
 
   /** @throws OptionsError if an option is out of range */
   constructor(source: FeedSource, options: FeedOptions = {}) {
@@ -163,6 +165,11 @@ export class EventFeed {
     for (const reader of this.#readers)
       // A cursor that is ahead of the feed must not cause new events to be skipped.
       if (reader.next === null || reader.next > sequence) reader.next = sequence
+    // No event carries the cluster id or the initial configuration.
+    if (this.#wasStarting && this.#status()?.state !== 'starting') {
+      this.#wasStarting = false
+      for (const reader of this.#readers) reader.requestState()
+    }
     // Flush before evicting, so that only slow readers miss events.
     if (this.#buffer.isOverCapacity) for (const reader of this.#readers) reader.flush()
     for (; this.#buffer.isOverCapacity; this.#buffer.dropOldest()) {
@@ -203,12 +210,18 @@ export class EventFeed {
     return this.#line({ type: 'summary', from, to, missed: Object.fromEntries(counts), unseen })
   }
 
+  #status(): NodeStatus | null {
+    return orNull(() => this.#source.status())
+  }
+
   #state(): string {
+    const status = this.#status()
+    if (status?.state === 'starting') this.#wasStarting = true
     return this.#line({
       type: 'state',
       sequence: this.#buffer.newest?.sequence ?? null,
       at: this.#options.now(),
-      status: orNull(() => toJson(this.#source.status(), this.#limits)),
+      status: toJson(status, this.#limits),
       log: orNull(() => (this.#log === null ? null : logJson(this.#log, this.#limits))),
     })
   }

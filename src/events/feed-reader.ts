@@ -98,6 +98,11 @@ export class FeedReader {
     }
   }
 
+  /** Schedules a `state` line after the buffered events. */
+  requestState(): void {
+    this.#needsState = true
+  }
+
   /** Skips to the end of the buffer and records the skipped events as missed. */
   skip(): void {
     const newest = this.#buffer.newest

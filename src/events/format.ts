@@ -1,7 +1,7 @@
 /** The JSON format of the event feed. See docs/reference/events.md. */
 
-import type { Status } from '../core/status.ts'
 import type { Entry, EntryId, LogIndex, NodeId } from '../core/types.ts'
+import type { NodeStatus } from '../node/driver.ts'
 import type { NodeEvent } from '../node/events.ts'
 
 /** The format version. It increases when a field is removed or changes meaning, but not for additions. */
@@ -58,8 +58,8 @@ export interface FeedHello extends FeedHeader {
 }
 
 /**
- * The node's current state, sent to a new reader and after each gap. It reflects all events up to `sequence` and
- * possibly some later ones. Events are idempotent, so the reader can apply those again.
+ * The node's current state, sent to a new reader, after each gap, and when a new node has founded or joined a cluster. It
+ * reflects all events up to `sequence` and possibly some later ones. Events are idempotent, so the reader can apply those again.
  */
 export interface FeedState extends FeedHeader {
   readonly type: 'state'
@@ -67,7 +67,7 @@ export interface FeedState extends FeedHeader {
   readonly sequence: number | null
   readonly at: number
   /** `null` if the node's storage has failed. */
-  readonly status: FeedJson<Status> | null
+  readonly status: FeedJson<NodeStatus> | null
   /** The tail of the stored log, or `null` if the feed has no `log` option or the log cannot be read. */
   readonly log: FeedLog | null
 }

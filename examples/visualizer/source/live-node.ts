@@ -99,6 +99,10 @@ export class LiveNode {
           text: `n${this.id} stopped after a fatal error: ${event.error.message}`,
         })
         return this.#sink.emit({ type: 'stopped', node: this.id })
+      case 'removed':
+        return this.#sink.emit({ type: 'raw', node, text: `n${node} was removed from the cluster` })
+      case 'clusterMismatch':
+        return this.#sink.emit({ type: 'raw', node, text: `n${node} ignores a peer: ${event.message}` })
       case 'termChanged':
         this.#updateStatus({ term: event.term, vote: null })
         return this.#emitTrace({ type: 'termChanged', from: event.from })
@@ -281,14 +285,20 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
 }
 
 /** Formats a command of examples/kv that was proposed without a session. Returns `null` for other data. */
-function formatCommand(bytes: Uint8Array): string | null {
-  const [envelope, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
-  if (envelope !== 0 || type === undefined || type > 2 || condition === undefined) return null
+function formatCommand(data: Uint8Array): string | null {
+  // The entry starts with the proposer's tag (docs/reference/interop.md).
+  const bytes = skipVarint(skipVarint(data))
+  const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
+  if (kind !== 0 || type === undefined || type > 2 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow
   const key = printableText(bytes.subarray(5, 5 + keyLength))
   if (type === 1) return `−${key}`
   if (type === 2) return `@${key}`
   return condition === 0 ? `${key}=${printableText(bytes.subarray(5 + keyLength))}` : `${key}=…`
+}
+
+function skipVarint(bytes: Uint8Array): Uint8Array {
+  return bytes.subarray(bytes.findIndex((byte) => byte < 0x80) + 1)
 }
 
 function printableText(bytes: Uint8Array): string {

@@ -52,6 +52,8 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   snapshotTaken: { index: 0 },
   snapshotInstalled: { index: 0 },
   membershipChanged: { index: 0, confState },
+  removed: {},
+  clusterMismatch: { message: '' },
   fatal: { error: { message: '' } },
 }
 
