@@ -28,7 +28,8 @@ const rules = [
   layer('events/', core, interfaces, 'node/'),
   layer('recovery/', core, interfaces, 'node/'),
   layer('testing/', core, interfaces, 'transport/mem-transport'),
-  layer('sim/', 'core/', interfaces, 'storage/fs/(file-system|wal-error)\\.ts', 'testing/linearizability/'),
+  layer('sim/', 'core/', 'codec/', 'node/', 'recovery/', 'storage/', interfaces, 'testing/linearizability/'),
+  layer('sim/raw-node/', 'core/', 'sim/(env/|checkers/|shrinker)', interfaces, 'testing/linearizability/'),
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {
     name: 'only-eventemitter3',
@@ -37,7 +38,10 @@ const rules = [
   },
   {
     name: 'node-builtins-only-for-io',
-    from: { path: '^src/', pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/)' },
+    from: {
+      path: '^src/',
+      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|sim/full-stack/)',
+    },
     to: { dependencyTypes: ['core'] },
   },
   {

@@ -328,7 +328,7 @@ function resolveFounders(bootstrap: BootstrapOptions, id: NodeId): readonly Init
   return voters.toSorted((a, b) => a - b).map((voter) => ({ id: voter, address: addresses[voter] ?? null }))
 }
 
-function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
+export function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
   assertKnownOptions('codecs', codecs, ['command', 'result'])
   const { command = jsonCodec(), result = jsonCodec() } = codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])

@@ -1,1 +1,20 @@
-export { VirtualClock, VirtualTime } from './env/virtual-clock.ts'
+/**
+ * Deterministic simulation of whole clusters in Node.js. {@link simulate} tests a state machine under faults and operator
+ * mistakes. {@link SimulatedFileSystem} tests code that has its own Ready loop.
+ *
+ * @module quorate/sim
+ */
+
+export {
+  type RunOptions,
+  simulate,
+  type SimulateOptions,
+  SimulationError,
+  type SimulationSummary,
+} from './full-stack/simulate.ts'
+export type { SequentialModel, SimulatedClient, WorkloadRandom } from './full-stack/application.ts'
+export type { CallCounts } from './full-stack/clients.ts'
+export { type FaultKind, faultKinds } from './full-stack/config.ts'
+export type { Invariant } from './full-stack/world.ts'
+export type { RaftInvariant } from './checkers/context.ts'
+export { SimulatedFileSystem, type SimulatedFileSystemOptions } from './env/file-system.ts'

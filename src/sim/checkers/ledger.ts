@@ -1,4 +1,5 @@
 import type { Entry, LogIndex, NodeId, Term } from '../../core/types.ts'
+import { isBytes } from '../../core/validate.ts'
 import type { LogImage } from './context.ts'
 
 /** A copy of one node's log. It stores only terms, which identify entries by Log Matching (§5.3). */
@@ -46,6 +47,14 @@ export class ShadowLog {
 interface EntryRecord {
   readonly content: unknown
   readonly previousTerm: Term | null
+}
+
+/** Entries that have passed through a codec are copies. */
+function isSameContent(a: unknown, b: unknown): boolean {
+  if (a === b) return true
+  if (!isBytes(a) || !isBytes(b)) return JSON.stringify(a) === JSON.stringify(b)
+  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
+  return a.length === b.length
 }
 
 /** The cluster-wide record of every entry appended, every commit and every leader. */
@@ -99,7 +108,8 @@ export class Ledger {
       this.#entries.set(key, { content, previousTerm })
       return null
     }
-    if (known.content !== content) return `entry ${entry.term}/${entry.index} has two different payloads`
+    if (!isSameContent(known.content, content))
+      return `entry ${entry.term}/${entry.index} has two different payloads`
     if (known.previousTerm !== previousTerm && known.previousTerm !== null && previousTerm !== null)
       return `entry ${entry.term}/${entry.index} follows term ${previousTerm}, but term ${known.previousTerm} in another log`
     return null

@@ -1,0 +1,310 @@
+/**
+ * The commands that one cluster has applied, in order, with their results and the states between them.
+ *
+ * The log is a candidate linearization, so no search is needed. The history is linearizable if this order respects real
+ * time, and a sequential model returns the same results for it.
+ */
+
+import { describeCause } from '../../core/errors.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import { isBytes } from '../../core/validate.ts'
+import type { ApplyContext } from '../../node/state-machine.ts'
+import type { Application, Machine } from './application.ts'
+import { describe, excerpt, showDifference } from './describe.ts'
+import type { World } from './world.ts'
+
+/** A command of a client. Retries in a session share the id. */
+export interface TaggedCommand {
+  readonly id: number
+  /** The output of the application's codec. */
+  readonly bytes: Uint8Array
+}
+
+/** A state machine instance on a node. */
+export interface Source {
+  readonly node: NodeId
+  /** Whether it has restored a snapshot that includes commands. */
+  readonly isRestored: boolean
+}
+
+interface Observation extends Source {
+  readonly text: string
+}
+
+interface AppliedCommand extends TaggedCommand, ApplyContext {
+  readonly result: Observation
+}
+
+interface ServedQuery {
+  readonly query: unknown
+  readonly result: Observation
+}
+
+/** Describing a state costs time, so a state of this many characters is compared only after every second command. */
+const charactersPerCommand = 4000
+/** The number of replays that must agree before `apply` counts as deterministic. */
+const replays = 20
+
+/** A position is the number of commands that a state machine has applied. */
+export class CommandLog {
+  readonly #world: World
+  readonly #app: Application
+  #commands: AppliedCommand[] = []
+  /** The position after each command, by id. */
+  readonly #positions = new Map<number, number>()
+  readonly #refused = new Map<number, string>()
+  readonly #states = new Map<number, Observation>()
+  readonly #queries = new Map<number, ServedQuery[]>()
+  #nextComparedPosition = 0
+  /** The highest position that a completed call has observed. */
+  observed = 0
+
+  constructor(world: World, app: Application) {
+    this.#world = world
+    this.#app = app
+  }
+
+  /** Starts this log with the commands of `parent` up to `index`. */
+  inherit(parent: CommandLog, index: LogIndex): void {
+    this.#commands = parent.#commands.filter((command) => command.index <= index)
+    for (const [i, { id }] of this.#commands.entries()) this.#positions.set(id, i + 1)
+    for (const [position, state] of parent.#states)
+      if (position <= this.#commands.length) this.#states.set(position, state)
+  }
+
+  /** Checks that a replica at `position` may apply a command next. */
+  willApply(node: NodeId, position: number, { id }: TaggedCommand, { index }: ApplyContext): void {
+    const known = this.#commands[position]
+    if (known !== undefined) {
+      if (known.id === id && known.index === index) return
+      const problem = `node ${node} applied command #${id} at index ${index}, where node ${known.result.node} applied command #${known.id} at index ${known.index}`
+      this.#world.violated('StateMachineSafety', problem)
+    }
+    const earlier = this.#commands[(this.#positions.get(id) ?? 0) - 1]
+    if (earlier !== undefined)
+      this.#world.violated(
+        'AtMostOnce',
+        `command #${id} was applied at index ${earlier.index} and again at ${index}`,
+      )
+    const refusal = this.#refused.get(id)
+    if (refusal !== undefined) this.#refusedButApplied(id, index, refusal)
+  }
+
+  /** Records or compares the result of a command and the state after it. `position` includes the command. */
+  applied(
+    source: Source,
+    position: number,
+    command: TaggedCommand & ApplyContext,
+    result: unknown,
+    machine: Machine,
+  ): void {
+    const observation = { ...source, text: describe(result) }
+    const known = this.#commands[position - 1]
+    if (known === undefined) {
+      this.#commands.push({ ...command, result: observation })
+      this.#positions.set(command.id, position)
+    } else if (known.result.text !== observation.text) {
+      const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
+      this.#diverged(problem, known.result, observation, () => this.#replay(position).result)
+    }
+    if (this.#states.has(position) || (known === undefined && position >= this.#nextComparedPosition))
+      this.compareState(source, position, machine)
+    if (known === undefined) this.#runCheck(position, machine)
+  }
+
+  /** Records the state at `position`, or compares it with the recorded one. */
+  compareState(source: Source, position: number, machine: Machine): void {
+    const observation = { ...source, text: this.#describeState(machine) }
+    const known = this.#states.get(position)
+    if (known === undefined) {
+      this.#states.set(position, observation)
+      this.#nextComparedPosition = position + observation.text.length / charactersPerCommand
+    } else if (known.text !== observation.text) {
+      const problem = `two replicas have different states ${this.#describePosition(position)}`
+      this.#diverged(problem, known, observation, () => this.#describeState(this.#replay(position).machine))
+    }
+  }
+
+  /** Compares a restored state with the state at the time of the snapshot. */
+  restored(node: NodeId, position: number, machine: Machine): void {
+    const known = this.#states.get(position)
+    if (known === undefined)
+      this.#world.violated('ClusterIsolation', `node ${node} restored a snapshot that its cluster never took`)
+    const text = this.#describeState(machine)
+    if (text === known.text) return
+    this.#world.violated(
+      'CompleteSnapshot',
+      `restoring the snapshot taken ${this.#describePosition(position)} did not reproduce the state` +
+        showDifference(['at snapshot()', known.text], [`after restore() on node ${node}`, text]) +
+        `\n${snapshotAdvice}`,
+    )
+  }
+
+  /** Records a refusal, after which the command must never be applied. */
+  refused(id: number, message: string): void {
+    this.#refused.set(id, message)
+    const command = this.#commands[(this.#positions.get(id) ?? 0) - 1]
+    if (command !== undefined) this.#refusedButApplied(id, command.index, message)
+  }
+
+  /**
+   * Checks a successful proposal, and returns the position after its command.
+   * @param floor - the value of `observed` when the command was first proposed
+   */
+  proposed(node: NodeId, id: number, result: unknown, floor: number): number {
+    const position = this.#positions.get(id) ?? 0
+    const command = this.#commands[position - 1]
+    if (command === undefined)
+      this.#world.violated(
+        'Linearizability',
+        `node ${node} acknowledged command #${id}, which was never applied`,
+      )
+    if (position <= floor)
+      this.#world.violated(
+        'Linearizability',
+        `command #${id} precedes a command that completed before it began`,
+      )
+    const text = describe(result)
+    if (text !== command.result.text)
+      this.#world.violated(
+        'Linearizability',
+        `the caller received a wrong result for ${this.#describeCommand(position)}; check that the result codec preserves it` +
+          showDifference(['apply() returned', command.result.text], [`node ${node} returned`, text]),
+      )
+    this.observed = Math.max(this.observed, position)
+    return position
+  }
+
+  /** Checks that a query ran on a state that is recent enough, and records its result for `checkModel`. */
+  queried(source: Source, position: number, query: unknown, result: unknown, floor: number): void {
+    if (position < floor)
+      this.#world.violated(
+        'Linearizability',
+        `node ${source.node} served a stale read: it lacked ${this.#describeCommand(floor)}, which a completed call had observed before the read began`,
+      )
+    this.observed = Math.max(this.observed, position)
+    const queries = this.#queries.get(position) ?? []
+    queries.push({ query, result: { ...source, text: describe(result) } })
+    this.#queries.set(position, queries)
+  }
+
+  /** Runs all commands and queries on the model, or else on a new state machine, and compares the results. */
+  checkModel(): void {
+    const { model: createModel, stateMachine } = this.#app
+    const model = (createModel ?? stateMachine)()
+    const compare = (
+      what: () => string,
+      actual: Observation,
+      expected: unknown,
+      replay: () => string,
+    ): void => {
+      const text = describe(expected)
+      if (text === actual.text) return
+      if (createModel === null)
+        this.#diverged(
+          `a replay differs in the result of ${what()}`,
+          { node: 0, isRestored: false, text },
+          actual,
+          replay,
+        )
+      this.#world.violated(
+        'Linearizability',
+        `the model disagrees about the result of ${what()}` +
+          showDifference(['model', text], [`node ${actual.node}`, actual.text]),
+      )
+    }
+    for (let position = 0; position <= this.#commands.length; position++) {
+      const command = this.#commands[position - 1]
+      if (command !== undefined) {
+        const replay = (): string => this.#replay(position).result
+        compare(() => this.#describeCommand(position), command.result, this.#apply(model, command), replay)
+      }
+      if (model.query === undefined) continue
+      for (const { query, result } of this.#queries.get(position) ?? []) {
+        const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
+        const replay = (): string => describe(this.#replay(position).machine.query?.(query))
+        compare(what, result, model.query(query), replay)
+      }
+    }
+  }
+
+  #runCheck(position: number, machine: Machine): void {
+    let cause: unknown = new Error('it returned false')
+    try {
+      const verdict = this.#app.check?.(machine)
+      if (verdict instanceof Promise) {
+        verdict.catch(() => {})
+        cause = new TypeError('it returned a promise, but must be synchronous')
+      } else if (verdict !== false) return
+    } catch (error) {
+      cause = error
+    }
+    this.#world.violated(
+      'ApplicationCheck',
+      `check() failed ${this.#describePosition(position)}: ${describeCause(cause)}\n  state: ${excerpt(this.#describeState(machine))}`,
+      cause,
+    )
+  }
+
+  /** Reports a difference. A snapshot is its cause only if replays without one always agree with one of the replicas. */
+  #diverged(problem: string, a: Observation, b: Observation, replay: () => string): never {
+    const label = ({ node, isRestored }: Source): string =>
+      node === 0 ? 'replay' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
+    const message = problem + showDifference([label(a), a.text], [label(b), b.text])
+    if (a.isRestored || b.isRestored) {
+      const texts = new Set(Array.from({ length: replays }, replay))
+      const isExplained = (wrong: Observation, right: Observation): boolean =>
+        wrong.isRestored && !texts.has(wrong.text) && (right.isRestored || texts.has(right.text))
+      if (texts.size === 1 && (isExplained(a, b) || isExplained(b, a)))
+        this.#world.violated('CompleteSnapshot', `${message}\n${snapshotAdvice}`)
+    }
+    this.#world.violated('DeterministicApply', `${message}\n${determinismAdvice}`)
+  }
+
+  #replay(position: number): { readonly machine: Machine; readonly result: string } {
+    const machine = this.#app.stateMachine()
+    let result: unknown
+    for (const command of this.#commands.slice(0, position)) result = this.#apply(machine, command)
+    return { machine, result: describe(result) }
+  }
+
+  #apply(machine: Pick<Machine, 'apply'>, { bytes, index, term }: AppliedCommand): unknown {
+    return machine.apply(this.#app.codecs.command.decode(bytes), { index, term })
+  }
+
+  #describeState(machine: Machine): string {
+    if (this.#app.state !== null) return describe(this.#app.state(machine))
+    const text = describe(machine)
+    if (text !== '{}') return text
+    // The state is in private fields or closures, so only a snapshot reveals it.
+    const snapshot = machine.snapshot()
+    if (isBytes(snapshot)) return describe(snapshot)
+    if (Symbol.iterator in snapshot) return Array.from(snapshot, (chunk) => describe(chunk)).join(' ')
+    const problem = 'the state machine has no public fields and its snapshot is not synchronous'
+    this.#world.violated(
+      'UnexpectedError',
+      `replicas cannot be compared: ${problem}; pass the \`state\` option`,
+    )
+  }
+
+  #describeCommand(position: number): string {
+    const { bytes, index } = this.#commands[position - 1] as AppliedCommand
+    return `the command at index ${index}, ${excerpt(describe(this.#app.codecs.command.decode(bytes)))}`
+  }
+
+  #describePosition(position: number): string {
+    return position === 0 ? 'before the first command' : `after ${this.#describeCommand(position)}`
+  }
+
+  #refusedButApplied(id: number, index: LogIndex, refusal: string): never {
+    const problem = `command #${id} was applied at index ${index}, but its caller was told: ${refusal}`
+    this.#world.violated('RefusedNeverApplied', problem)
+  }
+}
+
+const determinismAdvice =
+  'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers, ' +
+  'times and other external input into the command, and do not modify the state in query().'
+const snapshotAdvice =
+  'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
+  'field. If the difference is in data that is not replicated, exclude it with the `state` option.'

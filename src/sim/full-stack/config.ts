@@ -1,0 +1,162 @@
+/** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
+
+import type { RaftNodeOptions } from '../../node/options.ts'
+import { type FaultSpecs, kindsOf, type Rates, swarmRates } from '../env/faults.ts'
+import type { NetworkConfig } from '../env/network.ts'
+import { Rng } from '../env/rng.ts'
+
+/** A kind of fault, operator action or operator mistake. docs/internals/simulator.md describes each kind. */
+export type FaultKind =
+  | 'drop'
+  | 'duplicate'
+  | 'straggle'
+  | 'replay'
+  | 'clog'
+  | 'partition'
+  | 'powerLoss'
+  | 'powerLossInIo'
+  | 'crash'
+  | 'restart'
+  | 'pause'
+  | 'skew'
+  | 'slowApply'
+  | 'slowSnapshot'
+  | 'slowDisk'
+  | 'stalledDisk'
+  | 'fullDisk'
+  | 'noDescriptors'
+  | 'failedSync'
+  | 'shortWrite'
+  | 'corruptSnapshot'
+  | 'corruptLog'
+  | 'burst'
+  | 'membership'
+  | 'transfer'
+  | 'snapshot'
+  | 'lateFounder'
+  | 'wrongBootstrap'
+  | 'wipe'
+  | 'recovery'
+  | 'forgery'
+
+const perEvent = { unit: 'ppm', rates: [1_000, 3_000, 10_000, 30_000, 100_000] } as const
+const frequent = { unit: 'interval', rates: [8_000, 4_000, 2_000, 1_000] } as const
+const occasional = { unit: 'interval', rates: [20_000, 10_000, 4_000] } as const
+
+export const faultSpecs: FaultSpecs<FaultKind> = {
+  drop: perEvent,
+  duplicate: perEvent,
+  straggle: perEvent,
+  replay: { unit: 'ppm', rates: [3_000, 30_000, 100_000] },
+  clog: frequent,
+  partition: frequent,
+
+  powerLoss: occasional,
+  powerLossInIo: { unit: 'ppm', rates: [300, 1_000, 3_000] },
+  crash: frequent,
+  restart: frequent,
+  pause: frequent,
+  /** Maximum deviation of clock speed, in percent. */
+  skew: { unit: 'degree', rates: [5, 20, 50] },
+  /** Milliseconds per command. */
+  slowApply: { unit: 'degree', rates: [1, 3, 10] },
+  /** Mean milliseconds per snapshot chunk and per restore. */
+  slowSnapshot: { unit: 'degree', rates: [10, 50, 300] },
+
+  slowDisk: { unit: 'ppm', rates: [3_000, 10_000, 30_000] },
+  stalledDisk: occasional,
+  fullDisk: occasional,
+  noDescriptors: occasional,
+  failedSync: { unit: 'ppm', rates: [300, 1_000, 3_000] },
+  shortWrite: perEvent,
+  corruptSnapshot: frequent,
+  corruptLog: frequent,
+
+  burst: occasional,
+  membership: frequent,
+  transfer: frequent,
+  snapshot: frequent,
+
+  /** Mean milliseconds by which some founders start late. */
+  lateFounder: { unit: 'degree', rates: [100, 1_000, 5_000] },
+  /** Probability per founder. */
+  wrongBootstrap: { unit: 'ppm', rates: [50_000, 200_000] },
+  wipe: { unit: 'interval', rates: [40_000, 20_000, 8_000] },
+  recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },
+  forgery: { unit: 'interval', rates: [1_000, 300] },
+}
+
+/** All fault kinds. */
+export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
+
+type NodeSettings = Omit<
+  RaftNodeOptions<never, never, never, never>,
+  'id' | 'stateMachine' | 'storage' | 'transport' | 'codecs'
+> & { readonly electionTimeoutMs: number }
+
+/** Plain data that, together with the application, determines a run. */
+export interface Config extends NetworkConfig {
+  readonly voters: number
+  readonly clients: number
+  readonly faultPhaseMs: number
+  readonly faults: Rates<FaultKind>
+  /** A client's mean pause between two calls of the workload. */
+  readonly thinkMs: number
+  /** The mean duration of a write or a sync. */
+  readonly syncMs: number
+  readonly segmentSize: number
+  readonly node: NodeSettings
+}
+
+/**
+ * Derives all settings from a seed.
+ * @param kinds - the fault kinds to enable; by default the seed chooses them too
+ */
+export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null): Config {
+  const rng = new Rng(seed).fork('full stack')
+  const faults = { ...swarmRates(faultSpecs, rng.fork('faults')) }
+  for (const kind of kinds === null ? [] : faultKinds)
+    faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
+  // Leases assume that clocks run at the same speed (thesis §6.4.1).
+  const leases = rng.below(2) === 0 && faults.skew === 0
+  const heartbeatIntervalMs = rng.pick([50, 50, 100])
+  const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 4, 6])
+  const fifo = rng.below(3) > 0
+  return {
+    seed,
+    voters: rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
+    clients: rng.pick([2, 4, 8]),
+    faultPhaseMs: 10_000,
+    faults,
+    thinkMs: rng.pick([20, 100, 100, 300]),
+    syncMs: rng.pick([1, 1, 3, 8]),
+    segmentSize: rng.pick([4096, 4096, 8192, 32_768]),
+    minDelayMs: rng.pick([0, 1, 5]),
+    meanDelayMs: rng.pick([1, 2, 5, 10]),
+    fifo,
+    linkCapacity: 1_000,
+    node: {
+      heartbeatIntervalMs,
+      electionTimeoutMs,
+      leases,
+      forward: rng.below(8) > 0,
+      timeoutMs: rng.pick([300, 1_000, 1_000, 3_000]),
+      maxPendingEntries: rng.pick([4, 32, 65_536, 65_536]),
+      diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
+      // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
+      maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
+      snapshots: {
+        everyEntries: rng.pick([5, 20, 50, 200]),
+        minRatio: rng.pick([0, 0.25]),
+        trailingEntries: rng.pick([0, 0, 5, 50]),
+        maxRetainedBytes: rng.pick([2_000, 2 ** 28]),
+      },
+      raft: {
+        preVote: rng.below(5) > 0,
+        maxSizePerMsg: rng.pick([200, 2 ** 20]),
+        // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
+        maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
+      },
+    },
+  }
+}

@@ -1,0 +1,251 @@
+/** A node's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
+
+import { isRaftError } from '../../core/errors.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import { type Cluster, readMetadata } from '../../node/identity.ts'
+import type { FileCall } from '../../storage/fs/file-system.ts'
+import { type WalOptions, WalStorage } from '../../storage/wal/wal-storage.ts'
+import type { LogImage } from '../checkers/context.ts'
+import { SimulatedFileSystem } from '../env/file-system.ts'
+import type { Rng } from '../env/rng.ts'
+import type { VirtualClock } from '../env/virtual-clock.ts'
+import { toRandom, type World } from './world.ts'
+
+/** A fault that may legitimately stop a process, or keep it from starting. */
+export type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE'
+
+/** The process that uses a disk. */
+interface DiskUser {
+  readonly clock: VirtualClock
+  /** Cuts the power in an event of its own. */
+  readonly losePower: () => void
+}
+
+export class Disk {
+  readonly files: SimulatedFileSystem
+  /** The faults that the current process has been exposed to. */
+  readonly exposedTo: Set<DiskFault> = new Set()
+  readonly #world: World
+  readonly #id: NodeId
+  readonly #rng: Rng
+  /** `null` while no process is running. Calls then complete at once and do not fail. */
+  #user: DiskUser | null = null
+  /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
+  #storage: WalStorage | null = null
+  #stalledUntil = 0
+  #noDescriptorsUntil = 0
+  /** The flipped bit of each corrupted snapshot file. */
+  readonly #corrupted = new Map<string, number>()
+
+  constructor(world: World, id: NodeId) {
+    this.#world = world
+    this.#id = id
+    this.#rng = world.rng.fork('disk', id)
+    this.files = new SimulatedFileSystem({
+      random: toRandom(this.#rng.fork('survival')),
+      schedule: (call, run) => this.#schedule(call, run),
+    })
+    this.files.fault = (call) => this.#fault(call)
+  }
+
+  /** The stored cluster identity. */
+  get cluster(): Cluster | null {
+    return this.#storage === null ? null : (readMetadata(this.#storage, this.#id)?.cluster ?? null)
+  }
+
+  /** The writes that the storage has acknowledged, or `null` if it has never been opened. */
+  get image(): LogImage | null {
+    return this.#storage && imageOf(this.#storage)
+  }
+
+  get snapshotFiles(): readonly string[] {
+    return this.files.paths().filter((path) => path.includes('.snapshot'))
+  }
+
+  /** Opens the WAL for a process, or for a tool if `user` is `null`, and checks that no acknowledged write is lost. */
+  async open(user: DiskUser | null): Promise<WalStorage> {
+    this.#user = user
+    this.exposedTo.clear()
+    if (this.files.capacity < Infinity) this.exposedTo.add('ENOSPC')
+    const storage = await WalStorage.open(this.#walOptions(this.files))
+    if (storage.torn !== null) this.#world.cover('torn write dropped')
+    this.#checkRecovered(storage, 'a restart')
+    this.#storage = storage
+    return storage
+  }
+
+  /** Ends the use by a process. */
+  release(how: 'crash' | 'powerLoss'): void {
+    this.#user = null
+    this.files[how]()
+  }
+
+  wipe(): void {
+    this.files.wipe()
+    this.#storage = null
+    this.#corrupted.clear()
+  }
+
+  stall(ms: number): void {
+    this.#stalledUntil = this.#world.time.scheduler.now + ms * 1000
+  }
+
+  exhaustDescriptors(ms: number): void {
+    this.#noDescriptorsUntil = this.#world.time.now + ms
+  }
+
+  fill(freeBytes: number): void {
+    this.files.capacity = this.files.usedBytes + freeBytes
+    this.exposedTo.add('ENOSPC')
+  }
+
+  heal(): void {
+    this.#stalledUntil = 0
+    this.#noDescriptorsUntil = 0
+    this.files.capacity = Infinity
+  }
+
+  /** Flips a bit in each complete snapshot file. */
+  corruptSnapshots(rng: Rng): void {
+    for (const path of this.snapshotFiles) {
+      if (path.endsWith('.tmp') || this.#corrupted.has(path)) continue
+      const size = this.files.callSync({ op: 'size', path }) as number
+      if (size === 0) continue
+      const bit = rng.below(8 * size)
+      this.files.flipBit(path, bit)
+      this.#corrupted.set(path, bit)
+    }
+  }
+
+  /** Undoes `corruptSnapshots`, like an operator who restores the files from a backup. Returns false if none was corrupt. */
+  repairSnapshots(): boolean {
+    const paths = this.snapshotFiles.filter((path) => this.#corrupted.has(path))
+    for (const path of paths) {
+      const bit = this.#corrupted.get(path) as number
+      // A file that is being deleted may have been truncated.
+      if (bit < 8 * (this.files.callSync({ op: 'size', path }) as number)) this.files.flipBit(path, bit)
+    }
+    const wasCorrupt = this.#corrupted.size > 0
+    this.#corrupted.clear()
+    return wasCorrupt
+  }
+
+  /** Flips a bit in a copy of the log, which must then either fail to open or have every acknowledged write. */
+  checkCorruptedLog(rng: Rng): void {
+    const copy = this.files.durableCopy()
+    const segments = copy.paths().filter((path) => path.endsWith('.wal'))
+    const path = rng.below(2) === 0 ? segments.at(-1) : rng.pick(segments)
+    if (path === undefined) return
+    const bytes = copy.callSync({ op: 'readFile', path }) as Uint8Array
+    const used = bytes.findLastIndex((byte) => byte !== 0) + 1
+    if (used === 0) return
+    // Damage to the last record is the hardest to tell from a torn write.
+    const offset = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
+    copy.flipBit(path, 8 * offset + rng.below(8))
+    let storage: WalStorage
+    try {
+      storage = WalStorage.openSync(this.#walOptions(copy))
+    } catch (error) {
+      if (isRaftError(error) && error.code.startsWith('ERR_WAL_')) return
+      throw error
+    }
+    this.#checkRecovered(storage, `a bit flip at byte ${offset} of ${path}`)
+  }
+
+  #checkRecovered(storage: WalStorage, event: string): void {
+    const loss = this.#storage && findLoss(this.#storage, storage, this.#id)
+    if (loss !== null)
+      this.#world.violated(
+        'StorageDurability',
+        `after ${event}, the storage of node ${this.#id} has lost ${loss}`,
+      )
+  }
+
+  #walOptions(fileSystem: SimulatedFileSystem): WalOptions {
+    return {
+      directory: '/data',
+      cluster: 'simulated',
+      node: this.#id,
+      segmentSize: this.#world.config.segmentSize,
+      fileSystem,
+      random: toRandom(this.#rng.fork('names', this.#rng.next())),
+      onWarning: ({ message }) => this.#world.log(() => `node ${this.#id}: ${message}`),
+    }
+  }
+
+  #schedule({ op }: FileCall, run: () => void): void {
+    const user = this.#user
+    if (user === null) return queueMicrotask(run)
+    const { faults, config, time } = this.#world
+    const rng = this.#rng
+    const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'
+    let delay = rng.exponential(isSync ? config.syncMs * 1000 : 50)
+    if (isSync && faults.shouldInject('slowDisk', rng, this.#id)) delay *= 50
+    if (faults.shouldInject('powerLossInIo', rng, this.#id)) user.losePower()
+    user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
+  }
+
+  #fault(call: FileCall): string | number | undefined {
+    if (this.#user === null) return undefined
+    const { faults, time } = this.#world
+    const { op } = call
+    let code: DiskFault | undefined
+    if ((op === 'open' || op === 'readFile' || op === 'list') && time.now < this.#noDescriptorsUntil)
+      code = 'EMFILE'
+    else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
+      if (faults.shouldInject('failedSync', this.#rng, this.#id)) {
+        this.#world.note(`node ${this.#id}: ${op} fails with EIO`)
+        code = 'EIO'
+      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#id))
+        return this.#rng.between(1, call.bytes.length)
+    }
+    if (code !== undefined) this.exposedTo.add(code)
+    return code
+  }
+}
+
+function imageOf(storage: WalStorage): LogImage {
+  return {
+    get hardState() {
+      return storage.hardState()
+    },
+    get snapshot() {
+      const snapshot = storage.snapshot()
+      return typeof snapshot === 'string' ? null : snapshot
+    },
+    get firstIndex() {
+      return storage.firstIndex()
+    },
+    get last() {
+      const index = storage.lastIndex()
+      return { index, term: storage.term(index) as Term }
+    },
+    term: (index) => storage.term(index),
+    holds: (index, term) => index < storage.firstIndex() - 1 || storage.term(index) === term,
+  }
+}
+
+/** Names an acknowledged write that a recovered storage lacks. It may also have writes that were in flight. */
+function findLoss(acknowledged: WalStorage, recovered: WalStorage, id: NodeId): string | null {
+  const [before, after] = [imageOf(acknowledged), imageOf(recovered)]
+  const { term = 0, vote = null } = before.hardState ?? {}
+  if ((after.hardState?.term ?? 0) < term) return `term ${term}`
+  if (after.hardState?.term === term && vote !== null && after.hardState.vote !== vote)
+    return `its vote for node ${vote} in term ${term}`
+  const [snapshotBefore, snapshotAfter] = [before.snapshot?.index ?? 0, after.snapshot?.index ?? 0]
+  if (snapshotAfter < snapshotBefore) return `the snapshot at index ${snapshotBefore}`
+  // A write in flight may have replaced the end of the log, but then the log is not a prefix of the old one.
+  const { last } = after
+  if (
+    snapshotAfter === snapshotBefore &&
+    last.index < before.last.index &&
+    before.holds(last.index, last.term)
+  )
+    return `the entries from ${last.index + 1} to ${before.last.index}`
+  const [identityBefore, identityAfter] = [readMetadata(acknowledged, id), readMetadata(recovered, id)]
+  if (identityBefore === null) return null
+  const isKept =
+    identityAfter?.storageId === identityBefore.storageId &&
+    (identityBefore.cluster === null || identityAfter.cluster !== null)
+  return isKept ? null : 'its identity'
+}

@@ -1,0 +1,228 @@
+/** The liveness checks that follow the fault phase. */
+
+import { isJoint, memberIds } from '../../core/conf-state.ts'
+import type { NodeId } from '../../core/types.ts'
+import { IncompleteChangeError } from '../../node/errors.ts'
+import type { MembershipChange } from '../../node/membership.ts'
+import { type Clients, isCallFailure } from './clients.ts'
+import { haveSameOrigin, type History } from './history.ts'
+import type { Host, Hosts, RunningProcess } from './host.ts'
+import type { Operator } from './operator.ts'
+import type { World } from './world.ts'
+
+/** The simulated time within which a healed cluster must complete each step. */
+const limitMs = 30_000
+const timeoutMs = 2_000
+
+export class Healing {
+  readonly #hosts: Hosts
+  readonly #world: World
+  readonly #operator: Operator
+  readonly #clients: Clients
+
+  constructor(hosts: Hosts, operator: Operator, clients: Clients) {
+    this.#hosts = hosts
+    this.#world = hosts.world
+    this.#operator = operator
+    this.#clients = clients
+  }
+
+  async run(): Promise<void> {
+    const world = this.#world
+    this.#stopFaults()
+    await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
+    const history = await this.#findWorkingCluster()
+    // Calls that succeed now observe everything that the faults have left behind.
+    await world.sleep(300)
+    await this.#clients.stop()
+    if (history === null) return world.cover('no cluster is left')
+    await this.#replaceLostMembers(history)
+    await this.#converge(history)
+    await this.#checkRemovedNodes(history)
+    await this.#checkSnapshotFiles(history)
+    world.note('all nodes lose power')
+    for (const host of this.#hosts.all) host.kill('powerLoss')
+    await this.#converge(history)
+    for (const host of this.#hosts.all) host.isOff = true
+    await Promise.all(this.#hosts.running.map((process) => process.stop(false)))
+  }
+
+  #stopFaults(): void {
+    this.#world.note('the faults end')
+    this.#world.faults.stop()
+    this.#hosts.wire.network.heal()
+    for (const host of this.#hosts.all) {
+      host.disk.heal()
+      host.process?.clock.setRate(1)
+      if (host.history === null && host.bootstrap !== null && host.bootstrap !== this.#operator.founders) {
+        this.#world.note(`the operator corrects the founders of node ${host.id}`)
+        host.bootstrap = this.#operator.founders
+        host.kill('crash')
+      }
+      host.start()
+    }
+  }
+
+  /** Returns a cluster that commits entries. If mistakes have cost every cluster its quorum, it recovers one. */
+  async #findWorkingCluster(): Promise<History | null> {
+    const { all, histories } = this.#hosts
+    let working: History | null = null
+    const commits = async (): Promise<boolean> => {
+      for (const leader of this.#hosts.leaders.toReversed())
+        if (await this.#probe(leader, 'openSession')) working ??= leader.history
+      return working !== null
+    }
+    const mustRecover = (): boolean =>
+      !this.#operator.hasMadeMistake || histories.some((one) => this.#hasQuorum(one))
+    if (await this.#retry(commits, 3_000)) return working
+    if (await this.#retry(async () => !mustRecover() || commits(), limitMs)) {
+      if (await commits()) return working
+    } else this.#stalled('no leader commits entries')
+    const lastIndex = ({ disk }: Host): number => disk.image?.last.index ?? 0
+    for (const host of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
+      if (!(await this.#operator.recover(host))) continue
+      host.start()
+      if (await this.#retry(commits, limitMs)) return working
+      this.#stalled('the recovered cluster commits no entries')
+    }
+    return null
+  }
+
+  /** Returns whether the operator's mistakes have left a majority of every configuration of a cluster. */
+  #hasQuorum(history: History): boolean {
+    const voterSets = [...history.configurations.values()].flatMap((conf) => [
+      conf.voters,
+      conf.votersOutgoing,
+    ])
+    return [history.cluster.founders.map(({ id }) => id), ...voterSets].every(
+      (ids) => ids.length === 0 || 2 * ids.filter((id) => this.#isLost(id, history)).length < ids.length,
+    )
+  }
+
+  /** Returns whether a mistake may keep a node from taking part in a cluster. */
+  #isLost(id: NodeId, history: History): boolean {
+    const host = this.#hosts.get(id)
+    const { cluster } = host.disk
+    if (host.isOff || (host.wasWiped && cluster === null)) return true
+    if (cluster === null)
+      return (
+        this.#hosts.histories.length > 1 || history.cluster.founders.length !== this.#operator.founders.length
+      )
+    return (
+      host.history !== history ||
+      this.#hosts.all.some(
+        ({ history: other, disk }) => other === history && !haveSameOrigin(cluster, disk.cluster ?? cluster),
+      )
+    )
+  }
+
+  /** Removes the members that mistakes have cost, and adds an empty node in their place. */
+  async #replaceLostMembers(history: History): Promise<void> {
+    const lost = history.members.filter((id) => this.#isLost(id, history) && !this.#isFollowing(id, history))
+    if (lost.length === 0) return
+    for (const id of lost) await this.#change(history, { remove: id })
+    const host = this.#hosts.add(null)
+    host.start()
+    await this.#change(history, { add: host.id })
+    this.#world.cover('lost member replaced')
+  }
+
+  #isFollowing(id: NodeId, history: History): boolean {
+    const { running } = this.#hosts.get(id)
+    return running?.history === history && running.node.leader !== null
+  }
+
+  async #change(history: History, change: MembershipChange): Promise<void> {
+    this.#world.note(`the operator repairs the cluster with ${JSON.stringify(change)}`)
+    const attempt = async (): Promise<boolean> => {
+      const leader = this.#hosts.leaders.find((process) => process.history === history)
+      return (
+        leader !== undefined &&
+        succeeds(leader, 'changeMembership', () => leader.node.changeMembership(change, { timeoutMs }))
+      )
+    }
+    if (!(await this.#retry(attempt, limitMs)))
+      this.#stalled(`the change ${JSON.stringify(change)} does not succeed`)
+  }
+
+  /** Waits until every member serves a write and a read. */
+  async #converge(history: History): Promise<void> {
+    const serves = async (id: NodeId): Promise<boolean> => {
+      const { running } = this.#hosts.get(id)
+      if (running?.history !== history) return false
+      const canWrite = this.#world.config.node.forward === true || running.node.leader === id
+      if (canWrite && !(await this.#probe(running, 'openSession'))) return false
+      return (await this.#probe(running, 'barrier')) && !isJoint(running.node.status().confState)
+    }
+    const allServe = async (): Promise<boolean> =>
+      (await Promise.all(history.members.map(serves))).every(Boolean)
+    if (!(await this.#retry(allServe, limitMs))) this.#stalled('not every member serves writes and reads')
+  }
+
+  /** A removed node must learn of its removal, provided that it knows a current member. */
+  async #checkRemovedNodes(history: History): Promise<void> {
+    const isUnaware = ({ id, node, history: own }: RunningProcess): boolean => {
+      if (own !== history || !history.removedAt.has(id) || this.#isLost(id, history)) return false
+      const { state, confState } = node.status()
+      return state !== 'removed' && memberIds(confState).some((peer) => history.members.includes(peer))
+    }
+    if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isUnaware), limitMs)))
+      this.#stalled('a removed node does not learn of its removal')
+  }
+
+  /** After a new snapshot, no other snapshot file may remain. */
+  async #checkSnapshotFiles(history: History): Promise<void> {
+    const check = async ({ id, running, disk }: Host): Promise<void> => {
+      if (running === null) return
+      await running.call('snapshot()', limitMs, () => running.node.snapshot())
+      if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
+      this.#world.violated('BoundedResources', `node ${id} keeps ${disk.snapshotFiles.length} snapshot files`)
+    }
+    await Promise.all(history.members.map((id) => check(this.#hosts.get(id))))
+  }
+
+  #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {
+    return succeeds(process, method, () => process.node[method]({ timeoutMs }))
+  }
+
+  async #retry(attempt: () => Promise<boolean>, ms: number): Promise<boolean> {
+    const deadline = this.#world.time.now + ms
+    while (!(await attempt())) {
+      if (this.#world.time.now >= deadline) return false
+      await this.#world.sleep(100)
+    }
+    return true
+  }
+
+  #stalled(problem: string): never {
+    const { all, histories } = this.#hosts
+    const lines = all.map(({ id, running, history }) => {
+      if (running === null) return `node ${id}: down`
+      const { state, role, term, leader, lastIndex, commit, applied, confState } = running.node.status()
+      const { voters, votersOutgoing, learners } = confState
+      const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
+      return (
+        `node ${id}: ${state}, ${cluster}, ${role} in term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
+        `applied ${applied}, voters [${voters.join()}], outgoing [${votersOutgoing.join()}], learners [${learners.join()}]`
+      )
+    })
+    this.#world.violated(
+      'Liveness',
+      [`${problem} within ${limitMs / 1000} s without faults`, ...lines].join('\n  '),
+    )
+  }
+}
+
+async function succeeds(
+  process: RunningProcess,
+  method: string,
+  call: () => Promise<unknown>,
+): Promise<boolean> {
+  try {
+    await process.call(`${method}()`, timeoutMs, call)
+    return true
+  } catch (error) {
+    if (isCallFailure(error) || error instanceof IncompleteChangeError) return false
+    throw error
+  }
+}

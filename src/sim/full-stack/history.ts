@@ -1,0 +1,92 @@
+/** The checkers of one cluster. Wiped disks and recovery create separate clusters within a run, each with its own history. */
+
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
+import type { Cluster } from '../../node/identity.ts'
+import type { ClusterContext, LogImage } from '../checkers/context.ts'
+import { DurabilityChecker } from '../checkers/durability.ts'
+import { Ledger } from '../checkers/ledger.ts'
+import { LogChecker } from '../checkers/logs.ts'
+import type { Application } from './application.ts'
+import { CommandLog } from './command-log.ts'
+import { describe } from './describe.ts'
+import type { World } from './world.ts'
+
+export class History {
+  /** The identity as the first member stored it. */
+  readonly cluster: Cluster
+  readonly commands: CommandLog
+  readonly logs: LogChecker
+  readonly durability: DurabilityChecker
+  /** The storage of each node that has this history. */
+  readonly storages: Map<NodeId, LogImage> = new Map()
+  /** The index at which each former member was removed. */
+  readonly removedAt: Map<NodeId, LogIndex> = new Map()
+  /** The applied configurations by index, oldest first. */
+  readonly configurations: Map<LogIndex, ConfState> = new Map()
+  readonly #world: World
+  readonly #ledger = new Ledger(1)
+  #confState: ConfState | null = null
+  #confIndex: LogIndex = 0
+
+  constructor(world: World, app: Application, cluster: Cluster) {
+    const context: ClusterContext = {
+      durable: (id) => this.storages.get(id),
+      elected: () => world.cover('leader elected'),
+      cover: (point) => world.cover(point),
+      violated: (invariant, message) => world.violated(invariant, message),
+    }
+    this.cluster = cluster
+    this.commands = new CommandLog(world, app)
+    this.logs = new LogChecker(context, this.#ledger)
+    this.durability = new DurabilityChecker(context, this.logs, world.config.node.leases === true)
+    this.#world = world
+  }
+
+  /** The latest configuration that any member has applied. */
+  get members(): readonly NodeId[] {
+    return this.#confState === null ? this.cluster.founders.map(({ id }) => id) : memberIds(this.#confState)
+  }
+
+  get committed(): LogIndex {
+    return this.#ledger.committed
+  }
+
+  /** Starts this history with the whole log of a recovered node, whose compacted part comes from `parent`. */
+  inherit(parent: History, log: LogImage): void {
+    for (let index = 2; index <= log.last.index; index++) {
+      const term = (index < log.firstIndex ? parent.#ledger.committedTerm(index) : log.term(index)) as Term
+      this.#ledger.commit(term, term)
+    }
+    this.commands.inherit(parent.commands, log.snapshot?.index ?? 0)
+  }
+
+  /** Records or compares the configuration that a node has applied at `index`. */
+  configured(node: NodeId, index: LogIndex, confState: ConfState): void {
+    const known = this.configurations.get(index)
+    if (known !== undefined && describe(known) !== describe(confState))
+      this.#world.violated(
+        'ConfigAgreement',
+        `node ${node} has the configuration ${describe(confState)} at index ${index}, but another has ${describe(known)}`,
+      )
+    if (index <= this.#confIndex) return
+    for (const id of memberIds(confState))
+      if (this.removedAt.has(id))
+        this.#world.violated('RemovedNodeIsolation', `removed node ${id} is a member again at index ${index}`)
+    for (const id of this.members) if (!isMember(confState, id)) this.removedAt.set(id, index)
+    this.configurations.set(index, confState)
+    this.#confState = confState
+    this.#confIndex = index
+  }
+}
+
+/** Returns whether two identities have the same founders, and no founder has different storages in them. */
+export function haveSameOrigin(a: Cluster, b: Cluster): boolean {
+  return (
+    a.founders.length === b.founders.length &&
+    a.founders.every(({ id, storageId }, i) => {
+      const other = b.founders[i]
+      return other?.id === id && (storageId === null || (other.storageId ?? storageId) === storageId)
+    })
+  )
+}

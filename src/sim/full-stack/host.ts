@@ -1,0 +1,361 @@
+/** The machines of a run. Each has a disk, and a supervisor that restarts its process. */
+
+import { describeCause, isRaftError } from '../../core/errors.ts'
+import { invariants } from '../../core/invariants.ts'
+import type { TraceEvent } from '../../core/trace.ts'
+import type { NodeId } from '../../core/types.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError, WipedNodeError } from '../../node/errors.ts'
+import type { Cluster } from '../../node/identity.ts'
+import { RaftNode } from '../../node/raft-node.ts'
+import type { WalStorage } from '../../storage/wal/wal-storage.ts'
+import type { TransportMessage } from '../../transport/transport.ts'
+import type { LogImage } from '../checkers/context.ts'
+import type { Rng } from '../env/rng.ts'
+import type { VirtualClock } from '../env/virtual-clock.ts'
+import type { Application } from './application.ts'
+import type { TaggedCommand } from './command-log.ts'
+import { Disk } from './disk.ts'
+import { haveSameOrigin, History } from './history.ts'
+import { Replica, taggedCodec, type TaggedQuery } from './replica.ts'
+import { type Endpoint, SimulatedTransport, Wire } from './transport.ts'
+import { type Invariant, toRandom, type World } from './world.ts'
+
+export type SimulatedNode = RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>
+
+/** A process whose node has started. */
+export type RunningProcess = Process & { readonly node: SimulatedNode }
+
+export class Hosts {
+  readonly world: World
+  readonly app: Application
+  readonly wire: Wire
+  readonly all: Host[] = []
+  readonly histories: History[] = []
+
+  constructor(world: World, app: Application) {
+    this.world = world
+    this.app = app
+    this.wire = new Wire(world)
+  }
+
+  get running(): readonly RunningProcess[] {
+    return this.all.flatMap(({ running }) => running ?? [])
+  }
+
+  /** The processes that consider themselves leaders. */
+  get leaders(): readonly RunningProcess[] {
+    return this.running.filter(({ id, node }) => node.leader === id)
+  }
+
+  get(id: NodeId): Host {
+    return this.all[id - 1] as Host
+  }
+
+  /** Adds a host with an empty disk and the next unused id. */
+  add(bootstrap: readonly NodeId[] | null): Host {
+    const host = new Host(this, this.all.length + 1, bootstrap)
+    this.all.push(host)
+    return host
+  }
+
+  /** Returns the history that a stored identity belongs to, which is a new one if it conflicts with all others. */
+  historyOf(cluster: Cluster): History {
+    let history = this.histories.findLast((known) => haveSameOrigin(known.cluster, cluster))
+    if (history === undefined) {
+      history = new History(this.world, this.app, cluster)
+      if (this.histories.push(history) > 1) this.world.cover('separate cluster founded')
+    }
+    return history
+  }
+}
+
+export class Host {
+  readonly id: NodeId
+  readonly disk: Disk
+  readonly #hosts: Hosts
+  readonly #rng: Rng
+  /** The `bootstrap.voters` option. */
+  bootstrap: readonly NodeId[] | null
+  process: Process | null = null
+  /** Whether the supervisor has given up on this host, or the operator has turned it off. */
+  isOff = false
+  wasWiped = false
+  #history: History | null = null
+  #starts = 0
+
+  constructor(hosts: Hosts, id: NodeId, bootstrap: readonly NodeId[] | null) {
+    this.id = id
+    this.bootstrap = bootstrap
+    this.disk = new Disk(hosts.world, id)
+    this.#hosts = hosts
+    this.#rng = hosts.world.rng.fork('host', id)
+  }
+
+  get running(): RunningProcess | null {
+    return this.process?.node ? (this.process as RunningProcess) : null
+  }
+
+  /** The history of the cluster that the disk belongs to. */
+  get history(): History | null {
+    if (this.#history !== null) return this.#history
+    const { cluster } = this.disk
+    this.#history = cluster && this.#hosts.historyOf(cluster)
+    return this.#history
+  }
+
+  start(): void {
+    if (this.process !== null || this.isOff) return
+    this.process = new Process(this.#hosts, this, this.#rng.fork('process', ++this.#starts))
+    this.#hosts.world.spawn(this.process.start())
+  }
+
+  /** Ends the process at once, and schedules a restart. */
+  kill(how: 'crash' | 'powerLoss'): void {
+    const { process } = this
+    this.process = null
+    process?.exited()
+    this.disk.release(how)
+    if (process === null) return
+    const isQuick = this.#rng.below(3) === 0 || !this.#hosts.world.faults.isActive
+    this.#hosts.world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
+  }
+
+  /** Detaches a stopped host from its history, because its disk is about to be wiped or recovered. */
+  leaveHistory(): void {
+    this.#history = null
+  }
+}
+
+/** One execution of a node, from opening the storage until it exits. */
+export class Process implements Endpoint {
+  readonly id: NodeId
+  readonly host: Host
+  readonly clock: VirtualClock
+  readonly rng: Rng
+  readonly replica: Replica
+  readonly transport: SimulatedTransport
+  readonly #hosts: Hosts
+  readonly #world: World
+  /** The calls that have not settled, each with a function that fails it when the process exits. */
+  readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
+  readonly #forbidden = new WeakMap<object, Invariant>()
+  node: SimulatedNode | null = null
+  /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
+  history: History | null = null
+  #storage: WalStorage | null = null
+  #isStopping = false
+
+  constructor(hosts: Hosts, host: Host, rng: Rng) {
+    const { world, app, wire } = hosts
+    this.id = host.id
+    this.host = host
+    this.rng = rng
+    this.#hosts = hosts
+    this.#world = world
+    this.clock = world.time.createClock()
+    this.clock.setRate(1 + (world.faults.rate('skew') * rng.between(-100, 100)) / 10_000)
+    this.transport = new SimulatedTransport(world, wire, this)
+    this.replica = new Replica(world, app, this, () => (host.history as History).commands)
+  }
+
+  async start(): Promise<void> {
+    const { id, host, clock } = this
+    const world = this.#world
+    const losePower = (): void =>
+      world.after(0, () => {
+        if (host.process !== this) return
+        world.note(`node ${id} loses power during I/O`)
+        host.kill('powerLoss')
+      })
+    let node: SimulatedNode
+    try {
+      this.#storage = await host.disk.open({ clock, losePower })
+      host.history?.storages.set(id, host.disk.image as LogImage)
+      node = await RaftNode.start({
+        ...world.config.node,
+        id,
+        clock,
+        stateMachine: this.replica,
+        storage: this.#storage,
+        transport: this.transport,
+        bootstrap: host.bootstrap === null ? undefined : { voters: host.bootstrap },
+        codecs: { command: taggedCodec, result: this.#hosts.app.codecs.result },
+        random: toRandom(this.rng.fork('node')),
+        raft: { ...world.config.node.raft, invariants, trace: (event) => this.#traced(event) },
+        logger: ({ message }) => world.log(() => `node ${id}: ${message}`),
+      })
+    } catch (error) {
+      return this.#failed(error)
+    }
+    this.node = node
+    world.log(() => `node ${id} has started`)
+    world.observers.add(this.#awaitCluster)
+    this.#listen(node)
+    await node.stopped.catch((error: unknown) => this.#failed(error))
+  }
+
+  /**
+   * Makes a call in this process, and checks that it settles within its timeout. If the process exits first, the caller sees an unknown outcome, as it
+   * would over a broken connection.
+   */
+  call<T>(name: string, timeoutMs: number, start: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = {
+        name,
+        isStarted: false,
+        abandon: () => reject(new OutcomeUnknownError(`Node ${this.id} crashed`)),
+      }
+      if (this.host.process !== this) return call.abandon()
+      // The second timer gives a process that was paused past the deadline time to notice it.
+      let cancel = this.clock.setTimer(timeoutMs, () => {
+        cancel = this.clock.setTimer(1_000, () =>
+          this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
+        )
+      })
+      this.#calls.add(call)
+      const onSettled = (): void => {
+        cancel()
+        this.#calls.delete(call)
+      }
+      // A call to a paused process waits like any other input.
+      this.clock.defer(() => {
+        call.isStarted = true
+        start().finally(onSettled).then(resolve, reject)
+      })
+    })
+  }
+
+  /** Stops the node, closes the storage and exits. */
+  async stop(transfer: boolean): Promise<void> {
+    const { node, host } = this
+    if (node === null || this.#isStopping) return
+    this.#isStopping = true
+    try {
+      await this.call('stop()', 3_000, () => node.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }))
+      await this.call('close() of the storage', 60_000, () => (this.#storage as WalStorage).close())
+      const { openFiles } = host.disk.files
+      if (openFiles > 0)
+        this.#world.violated('BoundedResources', `node ${this.id} left ${openFiles} files open`)
+      this.#exit()
+    } catch (error) {
+      if (host.process !== this) return
+      if (error instanceof ShutdownTimeoutError) this.#exit()
+      else this.#failed(error)
+    }
+  }
+
+  /** Called when the process has ended, for any reason. */
+  exited(): void {
+    this.clock.crash()
+    void this.transport.stop()
+    this.#world.observers.delete(this.#awaitCluster)
+    this.history?.logs.stopped(this.id)
+    for (const { abandon } of this.#calls) abandon()
+  }
+
+  sent(message: TransportMessage): void {
+    this.history?.durability.sent(this.id, message)
+  }
+
+  /** Fails the run if the node passes this message to its core. */
+  mustIgnore(message: TransportMessage, invariant: Invariant): void {
+    this.#forbidden.set(message, invariant)
+  }
+
+  /** Attaches the checkers as soon as the node takes part in a cluster, before it handles its first event. */
+  readonly #awaitCluster = (): void => {
+    const { id, host } = this
+    const status = (this.node as SimulatedNode).status()
+    if (status.state === 'starting' || status.state === 'stopped' || host.history === null) return
+    const image = host.disk.image as LogImage
+    this.#world.observers.delete(this.#awaitCluster)
+    this.history = host.history
+    this.history.storages.set(id, image)
+    this.history.logs.started(id, image, status.confState, status.applied)
+  }
+
+  #listen(node: SimulatedNode): void {
+    const { id } = this
+    const world = this.#world
+    node.on('messageReceived', ({ message }) => {
+      const invariant = this.#forbidden.get(message)
+      if (invariant === undefined) return
+      const sender = invariant === 'ClusterIsolation' ? 'of another cluster' : 'which it knows as removed'
+      world.violated(invariant, `node ${id} accepted a ${message.type} from node ${message.from}, ${sender}`)
+    })
+    node.on('membershipChanged', ({ index, confState }) => {
+      world.log(() => `node ${id} applied the configuration ${JSON.stringify(confState)} at index ${index}`)
+      this.host.history?.configured(id, index, confState)
+    })
+    node.on('removed', () => {
+      world.cover('node learned of its removal')
+      if (!this.#hosts.histories.some(({ removedAt }) => removedAt.has(id)))
+        world.after(0, () => this.#checkRemoval())
+    })
+    node.on('clusterMismatch', ({ message }) => {
+      world.cover('cluster mismatch reported')
+      const { wipe, recovery, wrongBootstrap } = world.config.faults
+      if (wipe + recovery + wrongBootstrap === 0)
+        world.violated(
+          'UnexpectedError',
+          `node ${id} reported a mismatch without an operator mistake: ${message}`,
+        )
+    })
+    node.on('snapshotInstalled', () => world.cover('snapshot installed'))
+  }
+
+  #checkRemoval(): void {
+    if (this.#hosts.histories.length === 1 && this.#hosts.histories[0]?.removedAt.has(this.id) !== true)
+      this.#world.violated('ConfigAgreement', `node ${this.id} reported its removal, but was not removed`)
+  }
+
+  #traced(event: TraceEvent): void {
+    const { history, id } = this
+    if (history === null) return
+    if (event.type === 'leaderElected') this.#world.log(() => `node ${id} leads term ${event.term}`)
+    history.logs.traced(event)
+    if (event.type === 'committed' && history.logs.node(id)?.role === 'leader')
+      history.durability.committed(id, event.to)
+  }
+
+  /** Handles an error that stopped the node or kept it from starting. Only an injected fault may cause one. */
+  #failed(error: unknown): void {
+    const { id, host } = this
+    const { exposedTo } = host.disk
+    const code = isRaftError(error) ? error.code : null
+    const message = describeCause(error)
+    const isExpected =
+      error instanceof WipedNodeError
+        ? host.wasWiped || this.#hosts.histories.length > 1
+        : (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(message) && host.disk.repairSnapshots()) ||
+          (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
+          (code === 'ERR_WAL_FAILED' &&
+            (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && this.node === null)))
+    if (!isExpected) {
+      const what = this.node === null ? 'cannot start' : 'stopped'
+      this.#world.violated('UnexpectedError', `node ${id} ${what}: ${message}`, error)
+    }
+    this.#world.cover(`fatal: ${(error as Error).name} ${code}`)
+    this.#world.log(() => `node ${id} exits: ${message}`)
+    if (error instanceof WipedNodeError) host.isOff = true
+    this.#exit()
+  }
+
+  /** Exits after the node has stopped. */
+  #exit(): void {
+    const { id, host, node } = this
+    this.clock.setTimer(1, () => {
+      const pending = [...this.#calls].find(
+        ({ name, isStarted }) => isStarted && !/^(stop|close)\(/.test(name),
+      )
+      if (pending !== undefined) this.#neverSettled(pending.name, 'after the node has stopped')
+      if (node !== null && (node.leader !== null || node.status().role === 'leader'))
+        this.#world.violated('ElectionSafety', `node ${id} has stopped, but still reports a leader`)
+      host.kill('crash')
+    })
+  }
+
+  #neverSettled(name: string, when: string): never {
+    this.#world.violated('RequestCompletion', `${name} on node ${this.id} is still pending ${when}`)
+  }
+}

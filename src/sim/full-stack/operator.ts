@@ -1,0 +1,249 @@
+/** The operator's actions and mistakes during the fault phase. */
+
+import { isMember, memberIds } from '../../core/conf-state.ts'
+import { describeCause, isRaftError } from '../../core/errors.ts'
+import type { PeerMessage } from '../../core/messages.ts'
+import type { NodeId } from '../../core/types.ts'
+import { decodeText } from '../../codec/bytes.ts'
+import { encodeEnvelope } from '../../node/envelope.ts'
+import { IncompleteChangeError, RefusedError } from '../../node/errors.ts'
+import type { MembershipChange } from '../../node/membership.ts'
+import { encodeRequest, type RpcRequest } from '../../node/rpc.ts'
+import { recoverCluster } from '../../recovery/recover.ts'
+import type { LogImage } from '../checkers/context.ts'
+import type { Rng } from '../env/rng.ts'
+import { isCallFailure } from './clients.ts'
+import { describe } from './describe.ts'
+import type { History } from './history.ts'
+import type { Host, Hosts, RunningProcess } from './host.ts'
+import { injectRepeatedly } from './nemesis.ts'
+import { toRandom, type World } from './world.ts'
+
+/** The operator adds no further hosts during the fault phase. */
+const maxHosts = 8
+const timeoutMs = 3_000
+
+export class Operator {
+  readonly #hosts: Hosts
+  readonly #world: World
+  /** The ids whose addition was refused, which must therefore never become members. */
+  readonly #refusedIds = new Map<NodeId, History>()
+  /** The founders with the intended `bootstrap` option. */
+  readonly founders: readonly NodeId[]
+  /** The number of calls that have not settled. */
+  pendingCalls = 0
+  hasMadeMistake = false
+
+  constructor(hosts: Hosts) {
+    this.#hosts = hosts
+    this.#world = hosts.world
+    this.founders = Array.from({ length: hosts.world.config.voters }, (_, i) => i + 1)
+  }
+
+  start(): void {
+    this.#startFounders()
+    injectRepeatedly(this.#hosts, {
+      membership: (rng) => this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng)),
+      transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
+      snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
+      wipe: (rng) => this.#wipe(rng),
+      recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#hosts.all))),
+      forgery: (rng) => this.#forge(rng),
+    })
+  }
+
+  /** Checks that no refused membership change took effect. */
+  checkRefusals(): void {
+    for (const [id, { configurations }] of this.#refusedIds)
+      if ([...configurations.values()].some((confState) => isMember(confState, id)))
+        this.#world.violated(
+          'RefusedNeverApplied',
+          `node ${id} became a member, although adding it was refused`,
+        )
+  }
+
+  /** Makes a host the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
+  async recover(host: Host): Promise<boolean> {
+    const { id, disk, history: parent } = host
+    if (parent === null || host.isOff) return false
+    host.kill('crash')
+    disk.heal()
+    const storage = await disk.open(null)
+    const image = disk.image as LogImage
+    const random = toRandom(this.#world.rng.fork('recovery', id, this.#hosts.histories.length))
+    try {
+      await recoverCluster(storage, { id, acceptDataLoss: true, random })
+    } catch (error) {
+      // The node is not a member according to its own log.
+      if (isRaftError(error) && error.code === 'ERR_INVALID_ARGUMENT') return false
+      throw error
+    } finally {
+      await storage.close()
+    }
+    this.#world.note(`the operator recovers a cluster from node ${id}`)
+    this.hasMadeMistake = true
+    host.leaveHistory()
+    if (host.history === parent)
+      this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${id}`)
+    host.history?.inherit(parent, image)
+    return true
+  }
+
+  #startFounders(): void {
+    const world = this.#world
+    const { founders } = this
+    for (const id of founders) {
+      const rng = world.rng.fork('founder', id)
+      let bootstrap = founders
+      if (founders.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, id)) {
+        const omitted = rng.pick(founders.filter((other) => other !== id))
+        bootstrap = founders.filter((other) => other !== omitted)
+        world.note(`node ${id} is configured with the founders ${bootstrap.join(', ')}`)
+        this.hasMadeMistake = true
+      }
+      const host = this.#hosts.add(bootstrap)
+      const meanMs = world.faults.rate('lateFounder')
+      const delay = meanMs > 0 && rng.below(3) === 0 ? rng.exponential(meanMs) : 0
+      if (delay > 0) world.note(`node ${id} starts ${delay} ms late`)
+      world.after(delay, () => host.start())
+    }
+  }
+
+  #onAnyNode(rng: Rng, action: (process: RunningProcess) => Promise<void>): void {
+    const candidates = this.#hosts.running.filter(({ history }) => history !== null)
+    if (candidates.length === 0) return
+    const process = rng.pick(candidates)
+    const run = async (): Promise<void> => {
+      this.pendingCalls++
+      try {
+        await action(process)
+      } catch (error) {
+        if (!isCallFailure(error) && !(error instanceof IncompleteChangeError)) throw error
+        this.#world.log(() => `the operator's call on node ${process.id} failed: ${describeCause(error)}`)
+      } finally {
+        this.pendingCalls--
+      }
+    }
+    this.#world.spawn(run())
+  }
+
+  async #changeMembership(process: RunningProcess, rng: Rng): Promise<void> {
+    const { id, node } = process
+    const history = process.history as History
+    const { confState } = node.status()
+    const members = memberIds(confState)
+    if (members.length === 0) return
+    const choice = rng.below(8)
+    const isAddition = (choice < 3 || members.length < 3) && this.#hosts.all.length < maxHosts
+    const added = isAddition ? this.#hosts.add(null) : null
+    added?.start()
+    let change: MembershipChange = { remove: rng.pick(members) }
+    if (added !== null && choice === 0) change = { replace: { voters: [...rng.subset(members), added.id] } }
+    else if (added !== null) change = { add: added.id, as: choice === 1 ? 'learner' : 'voter' }
+    else if (choice === 3 && confState.learners.length > 0) change = { promote: rng.pick(confState.learners) }
+    else if (choice === 4 && history.removedAt.size > 0)
+      change = { add: rng.pick([...history.removedAt.keys()]) }
+    else if (choice === 5) {
+      const voters = rng.subset(members)
+      if (voters.length > 0)
+        change = { replace: { voters, learners: members.filter((m) => !voters.includes(m)) } }
+    }
+    this.#world.note(`the operator asks node ${id} for the change ${describe(change)}`)
+    try {
+      await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
+      this.#world.cover(`membership changed: ${Object.keys(change)[0]}`)
+    } catch (error) {
+      if (added !== null && error instanceof RefusedError) this.#refusedIds.set(added.id, history)
+      throw error
+    }
+  }
+
+  async #transfer(process: RunningProcess, rng: Rng): Promise<void> {
+    const target = rng.below(3) === 0 ? undefined : rng.pick(this.#hosts.all).id
+    this.#world.note(`the operator asks node ${process.id} to transfer leadership to ${target ?? 'any node'}`)
+    await process.call('transferLeadership()', timeoutMs, () =>
+      process.node.transferLeadership(target, { timeoutMs }),
+    )
+    this.#world.cover('leadership transferred')
+  }
+
+  async #snapshot(process: RunningProcess): Promise<void> {
+    this.#world.note(`the operator asks node ${process.id} for a snapshot`)
+    try {
+      await process.call('snapshot()', timeoutMs, () => process.node.snapshot({ timeoutMs }))
+    } catch (error) {
+      if (process.host.disk.exposedTo.size === 0) throw error
+    }
+  }
+
+  /** Wipes one disk or a majority, and restarts the nodes with the same configuration. */
+  #wipe(rng: Rng): void {
+    const { all } = this.#hosts
+    const { history } = rng.pick(all)
+    const peers = all.filter((host) => host.history === history)
+    // A founder's loss cannot be detected by a node that has never heard of its storage.
+    if (history === null || new Set(peers.map(({ disk }) => describe(disk.cluster?.founders))).size > 1)
+      return
+    const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
+    const first = rng.below(peers.length)
+    this.hasMadeMistake = true
+    for (let i = 0; i < count; i++) {
+      const host = peers[(first + i) % peers.length] as Host
+      this.#world.note(`the operator wipes the disk of node ${host.id}`)
+      host.kill('crash')
+      host.leaveHistory()
+      host.disk.wipe()
+      host.wasWiped = true
+    }
+  }
+
+  /** Sends forged input in the name of a removed node, to a node that has applied the removal. */
+  #forge(rng: Rng): void {
+    const { leaders, running } = this.#hosts
+    const candidates = rng.below(2) === 0 ? leaders : running
+    const target = candidates.length === 0 ? null : rng.pick(candidates)
+    const handler = target?.transport.handler ?? null
+    if (target === null || handler === null || target.history === null || target.clock.isBlocked) return
+    const { id: to, term, applied, lastIndex, commit } = target.node.status()
+    const removed = [...target.history.removedAt].filter(([id, index]) => id !== to && index <= applied)
+    const { fingerprint } = target.transport
+    if (removed.length === 0 || fingerprint === undefined) return
+    const [from] = rng.pick(removed)
+    const data = encodeEnvelope({ incarnation: 0, proposal: 0, operation: { type: 'openSession' } })
+    const header = { from, to, term: term + 1 }
+    const forged = rng.pick<PeerMessage | RpcRequest>([
+      { type: 'MsgProp', from, to, entries: [{ type: 'EntryNormal', data }] },
+      { type: 'MsgHeartbeat', ...header, commit, context: null },
+      { type: 'MsgTimeoutNow', ...header },
+      {
+        type: 'MsgApp',
+        ...header,
+        session: null,
+        prevLogIndex: lastIndex,
+        prevLogTerm: term,
+        entries: [],
+        commit,
+      },
+      { type: 'propose', term },
+      { type: 'changeMembership', change: { remove: to }, expectedConfIndex: null, timeoutMs },
+      { type: 'transferLeadership', target: null, timeoutMs },
+      { type: 'snapshot', transfer: 1, term: term + 1, offset: 0, last: null },
+    ])
+    this.#world.note(`removed node ${from} sends a forged ${forged.type} to node ${to}`)
+    this.#world.cover('forged input from a removed node')
+    if ('from' in forged) {
+      const message = { ...forged, fingerprint }
+      target.mustIgnore(message, 'RemovedNodeIsolation')
+      return handler.receive(message)
+    }
+    const request = encodeRequest({ request: forged, fingerprint, payloads: [data] })
+    const checkResponse = (response: Uint8Array): void => {
+      if (!('error' in JSON.parse(decodeText(response))))
+        this.#world.violated(
+          'RemovedNodeIsolation',
+          `node ${to} served a ${forged.type} request of removed node ${from}`,
+        )
+    }
+    this.#world.spawn(Promise.resolve(handler.handleRequest?.(from, request).then(checkResponse)))
+  }
+}

@@ -1,0 +1,239 @@
+/** The public entry point of the full-stack simulator. */
+
+import { OptionsError, RaftError } from '../../core/errors.ts'
+import { assertInteger, withDefaults } from '../../core/validate.ts'
+import { type Codecs, resolveCodecs } from '../../node/options.ts'
+import type { StateMachine } from '../../node/state-machine.ts'
+import { mix } from '../env/rng.ts'
+import {
+  type Application,
+  builtInApplication,
+  type SequentialModel,
+  type SimulatedClient,
+} from './application.ts'
+import type { CallCounts } from './clients.ts'
+import { type Config, type FaultKind, faultKinds, randomConfig } from './config.ts'
+import { run, type RunResult, shrink } from './run.ts'
+import type { Failure, Invariant } from './world.ts'
+
+/** The options of {@link simulate} that select the runs. */
+export interface RunOptions {
+  /**
+   * An integer from 0 to 2^32 - 1. It determines the size of the cluster, the node options, the faults and all timing.
+   * @defaultValue 1
+   */
+  readonly seed?: number | undefined
+  /**
+   * The number of runs, with consecutive seeds.
+   * @defaultValue 1
+   */
+  readonly runs?: number | undefined
+  /**
+   * Simulated milliseconds during which faults are injected.
+   * @defaultValue 10_000
+   */
+  readonly durationMs?: number | undefined
+  /**
+   * The number of founders, from 1 to 7.
+   * @defaultValue 1 to 5, chosen by the seed
+   */
+  readonly voters?: number | undefined
+  /**
+   * The number of concurrent clients, at least 1.
+   * @defaultValue 2 to 8, chosen by the seed
+   */
+  readonly clients?: number | undefined
+  /**
+   * The kinds of faults to inject.
+   * @defaultValue about half of {@link faultKinds}, chosen by the seed
+   */
+  readonly faults?: readonly FaultKind[] | undefined
+  /** Individual faults to omit, as listed in {@link SimulationError.replay}. */
+  readonly excludedFaults?: readonly string[] | undefined
+}
+
+/** Options of {@link simulate}. */
+export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> extends RunOptions {
+  /**
+   * Returns a new, empty state machine. It is called at each start of a node. Its methods may be async, but must not wait
+   * for real timers or I/O.
+   * @defaultValue a set of counters
+   */
+  readonly stateMachine?: (() => Machine & StateMachine<Command, Result, Query, QueryResult>) | undefined
+  /**
+   * Makes one or a few calls. Each client calls it repeatedly. Required with `stateMachine`. Any exception other than
+   * `RefusedError` and `OutcomeUnknownError` fails the run.
+   */
+  readonly workload?: ((client: SimulatedClient<Command, Result, Query, QueryResult>) => unknown) | undefined
+  /** Checks an invariant of the state after each command. To fail the run, throw or return `false`. */
+  readonly check?: ((stateMachine: Machine) => unknown) | undefined
+  /**
+   * Returns a new model, whose results must equal those of the cluster. Without `query`, only commands are compared.
+   * @defaultValue `stateMachine`
+   */
+  readonly model?: (() => NoInfer<SequentialModel<Command, Result, Query, QueryResult>>) | undefined
+  /**
+   * Returns the data that must be equal on all replicas. Use it to include private fields or to exclude caches.
+   * @defaultValue the public fields of the state machine, or its snapshot if it has none
+   */
+  readonly state?: ((stateMachine: Machine) => unknown) | undefined
+  /** The `codecs` option of the nodes. */
+  readonly codecs?: NoInfer<Partial<Codecs<Command, Result>>> | undefined
+  /**
+   * Whether to search for a shorter run with fewer faults before reporting a failure.
+   * @defaultValue true
+   */
+  readonly shrink?: boolean | undefined
+  /** Receives a line for each fault, election, failed call and log message of a node. */
+  readonly log?: ((line: string) => void) | undefined
+}
+
+/** The totals of the runs of {@link simulate}. */
+export interface SimulationSummary {
+  /** A hash of all messages and their timing. It is the same whenever the options and the code are. */
+  readonly hash: string
+  readonly simulatedMs: number
+  /** The calls of `propose` and `read` by outcome. */
+  readonly calls: Readonly<CallCounts>
+  /** The number of injected faults by kind. */
+  readonly faults: Readonly<Partial<Record<FaultKind, number>>>
+}
+
+const maxTimelineLines = 25
+
+/** A run violated an invariant (`ERR_SIMULATION`). `cause` is the exception behind the failure, if there was one. */
+export class SimulationError extends RaftError {
+  static override readonly name = 'SimulationError'
+  readonly invariant: Invariant
+  /** The options that repeat the failing run, in its shrunk form. */
+  readonly replay: RunOptions
+
+  /** @internal */
+  constructor({ config, failure, timeline, excludedFaults }: RunResult) {
+    const { invariant, message, atMs, cause } = failure as Failure
+    const { seed, faultPhaseMs: durationMs, voters, clients } = config
+    const faults = faultKinds.filter((kind) => config.faults[kind] > 0)
+    const excluded = excludedFaults.size > 0 && { excludedFaults: [...excludedFaults] }
+    const replay = { seed, runs: 1, durationMs, voters, clients, faults, ...excluded }
+    const omitted = timeline.length - maxTimelineLines
+    const events = [
+      ...(omitted > 0 ? [`(${omitted} earlier events)`] : []),
+      ...timeline.slice(-maxTimelineLines),
+    ]
+    const summary = `Seed ${seed} violated ${invariant} after ${(atMs / 1000).toFixed(3)} s of simulated time`
+    const fix = `To replay it, add these options, and \`log: console.log\` for details: ${JSON.stringify(replay)}`
+    super('ERR_SIMULATION', summary, fix, replay, cause)
+    const faultReport = events.length === 0 ? 'No fault was injected.' : `Faults:\n  ${events.join('\n  ')}`
+    const report = `${summary}: ${message}\n\n${faultReport}\n\n${fix}`
+    // The stack trace begins with a copy of the message.
+    if (this.stack !== undefined) this.stack = this.stack.replace(this.message, () => report)
+    this.message = report
+    this.invariant = invariant
+    this.replay = replay
+  }
+}
+
+/**
+ * Runs a cluster of real `RaftNode`s, each with a real `WalStorage`, on a simulated network, disks and clocks. It injects
+ * faults and operator mistakes while clients run the workload. It then heals the cluster, which must recover.
+ *
+ * It checks that replicas stay equal, that snapshots are complete, that the calls are linearizable, and the invariants of
+ * Raft. A run takes a fraction of a second, and the same options always produce the same run.
+ *
+ * @throws SimulationError if a run violates an invariant
+ * @throws OptionsError if an option is unknown or invalid, or the workload makes no calls
+ * @example
+ * ```ts
+ * await simulate({
+ *   runs: 20,
+ *   stateMachine: () => new Bank(),
+ *   workload: ({ propose, random }) => propose({ from: 'ann', to: 'bob', amount: random.between(1, 50) }),
+ *   check: (bank) => bank.total() === 200,
+ * })
+ * ```
+ */
+export async function simulate<Machine, Command, Result, Query = never, QueryResult = never>(
+  options: SimulateOptions<Machine, Command, Result, Query, QueryResult> = {},
+): Promise<SimulationSummary> {
+  const resolved = resolveOptions(options as AnyOptions)
+  const calls = { succeeded: 0, refused: 0, unknown: 0 }
+  const faults: Partial<Record<FaultKind, number>> = {}
+  let hash = 0
+  let simulatedMs = 0
+  for (let seed = resolved.seed; seed < resolved.seed + resolved.runs; seed++) {
+    const app = applicationFor(seed, resolved)
+    const result = await run(configFor(seed, resolved), app, new Set(resolved.excludedFaults), resolved.log)
+    if (result.failure !== null)
+      throw new SimulationError(resolved.shrink ? await shrink(result, app) : result)
+    hash = mix(hash, result.hash)
+    simulatedMs += result.simulatedMs
+    for (const outcome of ['succeeded', 'refused', 'unknown'] as const)
+      calls[outcome] += result.calls[outcome]
+    for (const [kind, count] of result.faults) faults[kind] = (faults[kind] ?? 0) + count
+  }
+  if (calls.succeeded + calls.refused + calls.unknown === 0)
+    throw new OptionsError('workload', 'a function that calls `propose` or `read`', options.workload)
+  return { hash: (hash >>> 0).toString(16).padStart(8, '0'), simulatedMs, calls, faults }
+}
+
+type AnyOptions = SimulateOptions<unknown, unknown, unknown, unknown, unknown>
+type Resolved = ReturnType<typeof resolveOptions>
+
+function resolveOptions(input: AnyOptions) {
+  const options = withDefaults(input, () => ({
+    seed: 1,
+    runs: 1,
+    durationMs: 10_000,
+    voters: null,
+    clients: null,
+    faults: null,
+    excludedFaults: [] as readonly string[],
+    stateMachine: null,
+    workload: null,
+    check: null,
+    model: null,
+    state: null,
+    codecs: {},
+    shrink: true,
+    log: null,
+  }))
+  const { seed, voters, faults, excludedFaults, stateMachine } = options
+  assertInteger('seed', seed, 0)
+  assertInteger('runs', options.runs, 1)
+  assertInteger('durationMs', options.durationMs, 0)
+  assertInteger('voters', voters ?? 1, 1)
+  assertInteger('clients', options.clients ?? 1, 1)
+  if (seed >= 2 ** 32) throw new OptionsError('seed', 'less than 2^32', seed)
+  if ((voters ?? 1) > 7) throw new OptionsError('voters', 'at most 7', voters)
+  for (const kind of Array.isArray(faults) ? faults : faults === null ? [] : [undefined])
+    if (!faultKinds.includes(kind as FaultKind))
+      throw new OptionsError('faults', `an array of ${faultKinds.join(', ')}`, kind ?? faults)
+  if (!Array.isArray(excludedFaults)) throw new OptionsError('excludedFaults', 'an array', excludedFaults)
+  for (const name of ['stateMachine', 'workload', 'check', 'model', 'state', 'log'] as const)
+    if (options[name] !== null && typeof options[name] !== 'function')
+      throw new OptionsError(name, 'a function', options[name])
+  if (stateMachine !== null && options.workload === null)
+    throw new OptionsError('workload', 'a function', undefined, 'Pass a workload for your state machine')
+  for (const name of ['workload', 'check', 'model', 'state', 'codecs'] as const)
+    if (stateMachine === null && input[name] !== undefined)
+      throw new OptionsError('stateMachine', 'a function', undefined, `Pass it together with \`${name}\``)
+  return { ...options, codecs: resolveCodecs(options.codecs) }
+}
+
+function configFor(seed: number, { faults, voters, clients, durationMs }: Resolved): Config {
+  const config = randomConfig(seed, faults)
+  return {
+    ...config,
+    faultPhaseMs: durationMs,
+    voters: voters ?? config.voters,
+    clients: clients ?? config.clients,
+  }
+}
+
+function applicationFor(
+  seed: number,
+  { stateMachine, workload, check, model, state, codecs }: Resolved,
+): Application {
+  if (stateMachine === null || workload === null) return builtInApplication(seed)
+  return { stateMachine, workload, check, model, state, codecs }
+}
