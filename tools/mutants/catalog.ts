@@ -15,7 +15,7 @@ export interface Mutant {
   readonly replace: string
 }
 
-/** A mutant in code that the simulator does not run. */
+/** A mutant in code that no simulator reaches. */
 export interface SuiteMutant extends Mutant {
   /** Test files and directories. At least one of their tests must fail. */
   readonly suites: readonly string[]
@@ -23,7 +23,7 @@ export interface SuiteMutant extends Mutant {
 
 const raft = 'src/core/raft/'
 
-const simulatorMutants: readonly Mutant[] = [
+const rawNodeMutants: readonly Mutant[] = [
   // Replication, elections and reads.
   {
     id: 'M01',
@@ -499,21 +499,252 @@ const simulatorMutants: readonly Mutant[] = [
 const wal = 'src/storage/wal/'
 const tcp = 'src/transport/tcp/'
 const walSuites = ['test/storage/crash/crash-states.test.ts', 'test/storage/wal']
-const snapshotSuites = ['test/storage/file-snapshot-store.test.ts', 'test/storage/wal/wal-storage.test.ts']
 const tcpSuites = [
   'test/transport/tcp/server.test.ts',
   'test/transport/tcp/authentication.test.ts',
   'test/transport/tcp/framing.test.ts',
 ]
 
-export const suiteMutants: readonly SuiteMutant[] = [
+export const fullStackMutants: readonly Mutant[] = [
+  // Reads.
+  {
+    id: 'N01',
+    description: 'a read is served before its index is applied',
+    file: 'src/node/reads.ts',
+    find: '      if (index > applied) continue\n',
+    replace: '      if (index > applied + 1) continue\n',
+  },
+  {
+    id: 'N02',
+    description: 'read contexts repeat after a restart',
+    file: 'src/node/reads.ts',
+    find: '.uvarint(randomId(this.#random))',
+    replace: '.uvarint(0)',
+  },
+  {
+    id: 'N03',
+    description: 'a read joins a read index request that is already in flight',
+    file: 'src/node/reads.ts',
+    find: '      this.#queued[kind] = new Set()\n',
+    replace:
+      '      this.#queued[kind] = new Set()\n      const [open] = this.#rounds.values()\n      if (open !== undefined) {\n        for (const read of reads) move(read, open.reads)\n        continue\n      }\n',
+  },
+  {
+    id: 'N04',
+    description: 'a leader does not count the ticks that it missed during a pause, so its lease outlasts it',
+    file: 'src/node/driver.ts',
+    find: 'this.#leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)',
+    replace: '1',
+  },
+  {
+    id: 'N05',
+    description: 'a query runs while a snapshot is being restored',
+    file: 'src/node/driver.ts',
+    find: '    if (this.#applier.isRestoring) return\n',
+    replace: '',
+  },
+  // Proposals and sessions.
+  {
+    id: 'N06',
+    description: 'a leader appends a proposal that was forwarded in an earlier term',
+    file: 'src/node/driver.ts',
+    find: 'currentTerm !== term || ',
+    replace: '',
+  },
+  {
+    id: 'N07',
+    description: 'a proposal is submitted again as soon as a new leader is known',
+    file: 'src/node/proposals.ts',
+    find: 'if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term)',
+    replace: 'if ((proposal.submission?.term ?? term) < term)',
+  },
+  {
+    id: 'N08',
+    description: 'a forwarded proposal without a response is submitted again',
+    file: 'src/node/proposals.ts',
+    find: 'if (proposal.isIdempotent) this.#resubmit(proposal)',
+    replace: 'this.#resubmit(proposal)',
+  },
+  {
+    id: 'N09',
+    description: 'a proposal that a snapshot may include is submitted again',
+    file: 'src/node/proposals.ts',
+    find: 'if (proposal.isIdempotent) return this.#resubmit(proposal)',
+    replace: 'if (proposal.data.length > 0) return this.#resubmit(proposal)',
+  },
+  {
+    id: 'N10',
+    description: 'a session command that timed out while queued for a retry is refused',
+    file: 'src/node/proposals.ts',
+    find: 'submission === null && !isInDoubt',
+    replace: 'submission === null',
+  },
+  {
+    id: 'N11',
+    description: 'proposal tags repeat after a restart',
+    file: 'src/node/driver.ts',
+    find: 'const incarnation = randomId(random)',
+    replace: 'const incarnation = id',
+  },
+  {
+    id: 'N12',
+    description: 'a duplicate session command is applied again',
+    file: 'src/node/sessions.ts',
+    find: '    if (cached !== undefined) return cached\n',
+    replace: '',
+  },
+  {
+    id: 'N13',
+    description: 'a restored snapshot does not replace the sessions',
+    file: 'src/node/applier.ts',
+    find: '    this.#sessions = sessions\n',
+    replace: '',
+  },
+  {
+    id: 'N14',
+    description: 'an acknowledged session command can be applied again',
+    file: 'src/node/sessions.ts',
+    find: '    if (sequence <= session.acknowledged) return null\n',
+    replace: '',
+  },
+  // Snapshots.
+  {
+    id: 'N15',
+    description: 'commands are applied while a snapshot generator is running',
+    file: 'src/node/applier.ts',
+    find: '      return await save(',
+    replace: '      resume()\n      return await save(',
+  },
+  {
+    id: 'N16',
+    description: 'a snapshot is restored before the earlier entries are applied',
+    file: 'src/node/driver.ts',
+    find: 'this.#applier.isIdle',
+    replace: '!this.#applier.isPaused',
+  },
+  {
+    id: 'N17',
+    description: 'a snapshot that the core rejects is never deleted',
+    file: 'src/node/driver.ts',
+    find: 'if (!isAccepted && !this.#isStopped())',
+    replace: 'if (false)',
+  },
+  {
+    id: 'N18',
+    description: 'snapshot files that a crash left behind are never deleted',
+    file: 'src/node/driver.ts',
+    find: '    await this.#snapshotter.prune()\n',
+    replace: '',
+  },
+  {
+    id: 'N19',
+    description: 'a failed snapshot transfer is not reported to the core',
+    file: 'src/node/driver.ts',
+    find: 'if (isNeeded()) this.#raw.reportSnapshot',
+    replace: "if (isNeeded() && result.type === 'sent') this.#raw.reportSnapshot",
+  },
+  {
+    id: 'N20',
+    description: 'an unreadable snapshot is not replaced',
+    file: 'src/node/driver.ts',
+    find: "type === 'unreadable' && snapshot.index",
+    replace: 'false && snapshot.index',
+  },
+  {
+    id: 'N21',
+    description: 'a lack of descriptors during a restore is fatal',
+    file: 'src/node/driver.ts',
+    find: 'if (isPermanent || !this.#isStarted()) throw error',
+    replace: 'throw error',
+  },
+  // Identity and removal.
+  {
+    id: 'N22',
+    description: 'messages are accepted without the cluster fingerprint',
+    file: 'src/node/driver.ts',
+    find: 'this.options.mixedCluster || fingerprint === this.#identity.fingerprint',
+    replace: 'true',
+  },
+  {
+    id: 'N23',
+    description: 'clusters with the same founders merge although their storages differ',
+    file: 'src/node/identity.ts',
+    find: 'replaced === undefined && haveSameMembers',
+    replace: 'haveSameMembers',
+  },
+  {
+    id: 'N24',
+    description: 'a wiped founder rejoins as if it had started late',
+    file: 'src/node/identity.ts',
+    find: "    if (storageId !== null && storageId !== this.#storageId) return { type: 'wiped' }\n",
+    replace:
+      '    if (storageId !== null && storageId !== this.#storageId)\n      return this.#receiveAsNewNode(peer, { ...hello, recipient: { storageId: this.#storageId, isRemoved } })\n',
+  },
+  {
+    id: 'N25',
+    description: 'recovery keeps the identity of the old cluster',
+    file: 'src/recovery/recover.ts',
+    find: 'await renewIdentity(writer, id, random)',
+    replace: 'await Promise.resolve()',
+  },
+  {
+    id: 'N26',
+    description: 'a member accepts messages from a removed node',
+    file: 'src/node/driver.ts',
+    find: ' || this.membership.removed.has(peer)) return false',
+    replace: ') return false',
+  },
+  {
+    id: 'N27',
+    description: 'snapshots omit the removed ids',
+    file: 'src/node/applier.ts',
+    find: 'encodeHeader({ membership,',
+    replace: 'encodeHeader({ membership: { ...membership, removed: new Set() },',
+  },
+  {
+    id: 'N28',
+    description: 'a node that was removed while it was down never learns of it',
+    file: 'src/node/identity.ts',
+    find: "hello.recipient.isRemoved ? { type: 'removed' } : compatible",
+    replace: 'compatible',
+  },
+  // Durability and scheduling.
+  {
+    id: 'N29',
+    description: 'votes and acknowledgments are sent before the write is durable',
+    file: 'src/node/driver.ts',
+    find: '      const responses = await this.#writes.write(write)\n',
+    replace:
+      '      this.#send(write.responses.filter(({ to }) => to !== this.options.id))\n      const responses = await this.#writes.write(write)\n',
+  },
+  {
+    id: 'N30',
+    description: 'a backlog is applied without yielding to the event loop',
+    file: 'src/node/applier.ts',
+    find: ' && this.#clock.now() < deadline)',
+    replace: ')',
+  },
+  {
+    id: 'N31',
+    description: 'stopping does not cancel pending requests',
+    file: 'src/node/driver.ts',
+    find: '    this.#waiters.close(cancellation)\n',
+    replace: '',
+  },
+  {
+    id: 'N32',
+    description: 'a partly completed membership change is reported as refused',
+    file: 'src/node/admin.ts',
+    find: 'reached !== initial && error instanceof RefusedError',
+    replace: 'false',
+  },
+  // The WAL and its snapshot store.
   {
     id: 'W40',
     description: 'a corrupt durable record is truncated as a torn write',
     file: `${wal}recovery.ts`,
     find: "    if (kind === 'corrupt') throw this.#corrupt('A durable record is damaged', file, offset)\n",
     replace: '',
-    suites: walSuites,
   },
   {
     id: 'W41',
@@ -521,7 +752,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/storage/fs/steps.ts',
     find: "    yield { op: 'syncDirectory', file: parent }\n",
     replace: '',
-    suites: walSuites,
   },
   {
     id: 'W41b',
@@ -529,7 +759,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: `${wal}segment-writer.ts`,
     find: '      yield* syncDirectory(directory)\n',
     replace: '',
-    suites: walSuites,
   },
   {
     id: 'W42',
@@ -537,16 +766,6 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: `${wal}segment-writer.ts`,
     find: '    yield* writeAll(active.file, record, active.offset)\n',
     replace: '    try {\n      yield* writeAll(active.file, record, active.offset)\n    } catch {}\n',
-    suites: walSuites,
-  },
-  {
-    id: 'W42b',
-    description: 'the WAL accepts writes after a failed sync',
-    file: `${wal}group-commit.ts`,
-    find: 'reject(this.#failure)\n    return this.#failure\n',
-    replace:
-      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
-    suites: walSuites,
   },
   {
     id: 'W43',
@@ -554,6 +773,122 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: 'src/storage/fs/steps.ts',
     find: '    written += count\n',
     replace: '    written = bytes.length\n',
+  },
+  {
+    id: 'W45',
+    description: 'a complete but corrupt last record is truncated, which rolls back term and vote',
+    file: `${wal}recovery.ts`,
+    find: "if (kind === 'ambiguous' && this.#options.tornTail === 'strict')",
+    replace: 'if (false)',
+  },
+  {
+    id: 'W50',
+    description: 'a segment is opened without O_DSYNC',
+    file: `${wal}segment-writer.ts`,
+    find: "openFile(segment.path, 'dsync')",
+    replace: "openFile(segment.path, 'write')",
+  },
+  {
+    id: 'W52',
+    description: 'a new segment omits the term and vote',
+    file: `${wal}operations.ts`,
+    find: "  if (state.hardState !== null) operations.push({ type: 'hardState', hardState: state.hardState })\n",
+    replace: '',
+  },
+  {
+    id: 'W53',
+    description: 'a new segment omits the metadata',
+    file: `${wal}operations.ts`,
+    find: "  if (state.metadata !== null) operations.push({ type: 'metadata', data: state.metadata })\n",
+    replace: '',
+  },
+  {
+    id: 'W54',
+    description: 'a metadata write is acknowledged before it is durable',
+    file: `${wal}wal-storage.ts`,
+    find: 'mustSync: true,\n      apply: () => {\n        this.#memory.saveMetadata',
+    replace: 'mustSync: false,\n      apply: () => {\n        this.#memory.saveMetadata',
+  },
+  {
+    id: 'W55',
+    description: 'the first record of a segment is not synced',
+    file: `${wal}segment-writer.ts`,
+    find: "      yield { op: 'sync', file: segment.file }\n",
+    replace: '',
+  },
+  {
+    id: 'W56',
+    description: 'compaction deletes the segment that holds the snapshot',
+    file: `${wal}segment-writer.ts`,
+    find: 'next.firstNumber <= this.#snapshotRecord',
+    replace: 'true',
+  },
+  {
+    id: 'W57',
+    description: 'compaction deletes a segment that still holds one live entry',
+    file: `${wal}segment-writer.ts`,
+    find: 'next.baseIndex <= compacted.index',
+    replace: 'next.baseIndex <= compacted.index + 1',
+  },
+  {
+    id: 'W58',
+    description: 'a failure to create a segment fails the log',
+    file: `${wal}segment-writer.ts`,
+    find: '!isTransient(error) || size > maxGrownSize',
+    replace: 'true',
+  },
+  {
+    id: 'W59',
+    description: 'the log continues in the old segment after the manifest may have been replaced',
+    file: 'src/storage/fs/steps.ts',
+    find: 'throw outcomeUnknown(error)',
+    replace: 'throw error',
+  },
+  {
+    id: 'W60',
+    description: 'the end of a snapshot file is not synced',
+    file: 'src/storage/file-snapshot-store.ts',
+    find: "    yield { op: 'sync', file }\n    yield* this.#closeFile(file)\n",
+    replace: '    yield* this.#closeFile(file)\n',
+  },
+  {
+    id: 'W61',
+    description: 'the directory is not synced after a snapshot is saved',
+    file: 'src/storage/file-snapshot-store.ts',
+    find: '    yield* syncDirectory(directory)\n',
+    replace: '',
+  },
+  {
+    id: 'W62',
+    description: 'the checksum of a snapshot is not verified',
+    file: 'src/storage/file-snapshot-store.ts',
+    find: 'actualChecksum !== checksum',
+    replace: 'false',
+  },
+  {
+    id: 'W63',
+    description: 'a snapshot is deleted while it is being read',
+    file: 'src/storage/file-snapshot-store.ts',
+    find: 'this.#readers.has(name) || ',
+    replace: '',
+  },
+  {
+    id: 'W64',
+    description: 'a failed snapshot leaves its temporary file behind',
+    file: 'src/storage/file-snapshot-store.ts',
+    find: 'this.#obsolete.add(tempName).add(name)',
+    replace: 'this.#obsolete.add(name)',
+  },
+]
+
+export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'W42b',
+    description: 'the WAL accepts writes after a failed sync',
+    file: `${wal}group-commit.ts`,
+    find: 'reject(this.#failure)\n    return this.#failure\n',
+    replace:
+      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
     suites: walSuites,
   },
   {
@@ -573,132 +908,12 @@ export const suiteMutants: readonly SuiteMutant[] = [
     suites: walSuites,
   },
   {
-    id: 'W45',
-    description: 'a complete but corrupt last record is truncated, which rolls back term and vote',
-    file: `${wal}recovery.ts`,
-    find: "if (kind === 'ambiguous' && this.#options.tornTail === 'strict')",
-    replace: 'if (false)',
-    suites: walSuites,
-  },
-  {
-    id: 'W50',
-    description: 'a segment is opened without O_DSYNC',
-    file: `${wal}segment-writer.ts`,
-    find: "openFile(segment.path, 'dsync')",
-    replace: "openFile(segment.path, 'write')",
-    suites: walSuites,
-  },
-  {
     id: 'W51',
     description: 'the Node.js adapter omits O_DSYNC',
     file: 'src/storage/fs/node-fs.ts',
     find: 'O_RDWR | O_DSYNC',
     replace: 'O_RDWR',
     suites: ['test/storage/wal/real-files.test.ts'],
-  },
-  {
-    id: 'W52',
-    description: 'a new segment omits the term and vote',
-    file: `${wal}operations.ts`,
-    find: "  if (state.hardState !== null) operations.push({ type: 'hardState', hardState: state.hardState })\n",
-    replace: '',
-    suites: walSuites,
-  },
-  {
-    id: 'W53',
-    description: 'a new segment omits the metadata',
-    file: `${wal}operations.ts`,
-    find: "  if (state.metadata !== null) operations.push({ type: 'metadata', data: state.metadata })\n",
-    replace: '',
-    suites: walSuites,
-  },
-  {
-    id: 'W54',
-    description: 'a metadata write is acknowledged before it is durable',
-    file: `${wal}wal-storage.ts`,
-    find: 'mustSync: true,\n      apply: () => {\n        this.#memory.saveMetadata',
-    replace: 'mustSync: false,\n      apply: () => {\n        this.#memory.saveMetadata',
-    suites: walSuites,
-  },
-  {
-    id: 'W55',
-    description: 'the first record of a segment is not synced',
-    file: `${wal}segment-writer.ts`,
-    find: "      yield { op: 'sync', file: segment.file }\n",
-    replace: '',
-    suites: walSuites,
-  },
-  {
-    id: 'W56',
-    description: 'compaction deletes the segment that holds the snapshot',
-    file: `${wal}segment-writer.ts`,
-    find: 'next.firstNumber <= this.#snapshotRecord',
-    replace: 'true',
-    suites: walSuites,
-  },
-  {
-    id: 'W57',
-    description: 'compaction deletes a segment that still holds one live entry',
-    file: `${wal}segment-writer.ts`,
-    find: 'next.baseIndex <= compacted.index',
-    replace: 'next.baseIndex <= compacted.index + 1',
-    suites: walSuites,
-  },
-  {
-    id: 'W58',
-    description: 'a failure to create a segment fails the log',
-    file: `${wal}segment-writer.ts`,
-    find: '!isTransient(error) || size > maxGrownSize',
-    replace: 'true',
-    suites: ['test/storage/wal/transient-errors.test.ts'],
-  },
-  {
-    id: 'W59',
-    description: 'the log continues in the old segment after the manifest may have been replaced',
-    file: 'src/storage/fs/steps.ts',
-    find: 'throw outcomeUnknown(error)',
-    replace: 'throw error',
-    suites: ['test/storage/wal/transient-errors.test.ts'],
-  },
-  {
-    id: 'W60',
-    description: 'the end of a snapshot file is not synced',
-    file: 'src/storage/file-snapshot-store.ts',
-    find: "    yield { op: 'sync', file }\n    yield* this.#closeFile(file)\n",
-    replace: '    yield* this.#closeFile(file)\n',
-    suites: snapshotSuites,
-  },
-  {
-    id: 'W61',
-    description: 'the directory is not synced after a snapshot is saved',
-    file: 'src/storage/file-snapshot-store.ts',
-    find: '    yield* syncDirectory(directory)\n',
-    replace: '',
-    suites: snapshotSuites,
-  },
-  {
-    id: 'W62',
-    description: 'the checksum of a snapshot is not verified',
-    file: 'src/storage/file-snapshot-store.ts',
-    find: 'actualChecksum !== checksum',
-    replace: 'false',
-    suites: snapshotSuites,
-  },
-  {
-    id: 'W63',
-    description: 'a snapshot is deleted while it is being read',
-    file: 'src/storage/file-snapshot-store.ts',
-    find: 'this.#readers.has(name) || ',
-    replace: '',
-    suites: snapshotSuites,
-  },
-  {
-    id: 'W64',
-    description: 'a failed snapshot leaves its temporary file behind',
-    file: 'src/storage/file-snapshot-store.ts',
-    find: 'this.#obsolete.add(tempName).add(name)',
-    replace: 'this.#obsolete.add(name)',
-    suites: snapshotSuites,
   },
   {
     id: 'W65',
@@ -772,31 +987,10 @@ export const suiteMutants: readonly SuiteMutant[] = [
     replace: 'if (true)',
     suites: ['test/transport/tcp/snapshots.test.ts'],
   },
-  {
-    id: 'N20',
-    description: 'RaftNode serves a read before its index is applied',
-    file: 'src/node/requests.ts',
-    find: '    if (applied.index >= index) return\n',
-    replace: '    if (index >= 0) return\n',
-    suites: ['test/node/reads.test.ts', 'test/node/chaos.test.ts'],
-  },
-  {
-    id: 'N38',
-    description: 'RaftNode applies a duplicate session command again',
-    file: 'src/node/sessions.ts',
-    find: "return answer === undefined ? 'new' : answer",
-    replace: "return 'new'",
-    suites: ['test/node/sessions.test.ts'],
-  },
-  {
-    id: 'N39',
-    description: 'RaftNode reports a locally overwritten proposal as lost although it may still commit',
-    file: 'src/node/proposals.ts',
-    find: '    this.#waiting.set(index, { term, tell, older: this.#waiting.get(index) ?? null })\n',
-    replace:
-      "    this.#waiting.get(index)?.tell('lost')\n    this.#waiting.set(index, { term, tell, older: null })\n",
-    suites: ['test/node/proposals.test.ts', 'test/node/writes.test.ts'],
-  },
 ]
 
-export const mutants: readonly (Mutant | SuiteMutant)[] = [...simulatorMutants, ...suiteMutants]
+export const mutants: readonly (Mutant | SuiteMutant)[] = [
+  ...rawNodeMutants,
+  ...fullStackMutants,
+  ...suiteMutants,
+]

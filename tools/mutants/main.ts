@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { joinNegativeValues } from '../../test/support/arguments.ts'
-import { type Mutant, mutants, type SuiteMutant } from './catalog.ts'
+import type { SimulatorName } from '../sim/simulators.ts'
+import { fullStackMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
 import { bundle, InvalidMutantError } from './inject.ts'
 import type { Detection } from './search.ts'
 
@@ -16,10 +17,11 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const usage = `Usage: npm run mutants -- [MUTANT...] [--bases N] [--seeds N] [--seconds T] [--workers W] [--shrink]
 
 Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
-Mutants in the WAL, the TCP transport and RaftNode (W*, T*, N*) run once against the tests of that component instead.
+Mutants in the core run under the RawNode simulator, and those in RaftNode and the WAL (N*, W*) under the full-stack one.
+Mutants in code that no simulator reaches, such as the TCP transport (T*), run once against the tests of that component.
 
-  --bases N     searches per mutant, each from a different base seed (default: 20)
-  --seeds N     maximum seeds per search (default: 2000)
+  --bases N     searches per mutant, each from a different base seed (default: 20, or 1 for the full stack)
+  --seeds N     maximum seeds per search (default: 2000, or 1000 for the full stack)
   --seconds T   simulated seconds of fault injection per seed (default: 10)
   --workers W   parallel processes (default: one per core)
   --shrink      shrink each failing run and report its number of events
@@ -29,8 +31,8 @@ Exit code: 0 if every search detected its mutant, 1 if a mutant survived, 2 for 
 interface Options {
   readonly help: boolean
   readonly selected: typeof mutants
-  readonly bases: number
-  readonly seeds: number
+  readonly bases: number | null
+  readonly seeds: number | null
   readonly seconds: number
   readonly workers: number
   readonly shrink: boolean
@@ -71,12 +73,13 @@ async function main(): Promise<0 | 1 | 2> {
         print(`        ${failedTest}`)
         killed++
       } else {
-        const detections = await runSimulator(mutant, tempDir, options)
+        const search = searchFor(mutant, options)
+        const detections = await runSimulator(mutant, search, tempDir, options)
         const seedCounts = detections.map(({ seedsTried }) => seedsTried)
         const eventCounts = detections.flatMap(({ events }) => events ?? [])
         printRow(
           mutant.id,
-          `${detections.length}/${options.bases}`,
+          `${detections.length}/${search.bases}`,
           formatMedian(seedCounts),
           seedCounts.length === 0 ? '-' : `${Math.max(...seedCounts)}`,
           formatMedian(eventCounts),
@@ -84,7 +87,7 @@ async function main(): Promise<0 | 1 | 2> {
           mutant.description,
         )
         allEventCounts.push(...eventCounts)
-        if (detections.length === options.bases) killed++
+        if (detections.length === search.bases) killed++
       }
     }
     if (allEventCounts.length > 0) print(`shrunk to ${formatMedian(allEventCounts)} events (median)`)
@@ -101,8 +104,8 @@ async function main(): Promise<0 | 1 | 2> {
 
 function parseOptions(args: readonly string[]): Options {
   const options = {
-    bases: { type: 'string', default: '20' },
-    seeds: { type: 'string', default: '2000' },
+    bases: { type: 'string' },
+    seeds: { type: 'string' },
     seconds: { type: 'string', default: '10' },
     workers: { type: 'string', default: `${availableParallelism()}` },
     shrink: { type: 'boolean', default: false },
@@ -122,8 +125,8 @@ function parseOptions(args: readonly string[]): Options {
   return {
     help: values.help,
     selected: positionals.length === 0 ? mutants : mutants.filter(({ id }) => positionals.includes(id)),
-    bases: parseCount('--bases', values.bases),
-    seeds: parseCount('--seeds', values.seeds),
+    bases: values.bases === undefined ? null : parseCount('--bases', values.bases),
+    seeds: values.seeds === undefined ? null : parseCount('--seeds', values.seeds),
     seconds: parseCount('--seconds', values.seconds),
     workers: parseCount('--workers', values.workers),
     shrink: values.shrink,
@@ -135,17 +138,34 @@ function parseCount(name: string, text: string): number {
   throw new UsageError(`Expected ${name} to be an integer from 1 to 9999999, got '${text}'`)
 }
 
+interface Search {
+  readonly simulator: SimulatorName
+  readonly bases: number
+  readonly seeds: number
+}
+
+function searchFor(mutant: Mutant, { bases, seeds }: Options): Search {
+  return fullStackMutants.includes(mutant)
+    ? { simulator: 'full-stack', bases: bases ?? 1, seeds: seeds ?? 1000 }
+    : { simulator: 'raw-node', bases: bases ?? 20, seeds: seeds ?? 2000 }
+}
+
 /** Runs one search per base seed and returns the results of the searches that found a failure. */
-async function runSimulator(mutant: Mutant, tempDir: string, options: Options): Promise<Detection[]> {
-  const { bases, seeds, seconds, workers, shrink } = options
+async function runSimulator(
+  mutant: Mutant,
+  { simulator, bases, seeds }: Search,
+  tempDir: string,
+  options: Options,
+): Promise<Detection[]> {
+  const { seconds, workers, shrink } = options
   const program = join(tempDir, `${mutant.id}.mjs`)
   await bundle(mutant, program)
   const detections: Detection[] = []
   let nextBase = 1
   const runWorker = async (): Promise<void> => {
     while (nextBase <= bases) {
-      const firstSeed = nextBase++ * 1_000_000
-      const args = [firstSeed, seeds, seconds * 1000, shrink ? 1 : 0].map(String)
+      const firstSeed = 1 + (nextBase++ - 1) * seeds
+      const args = [simulator, firstSeed, seeds, seconds, shrink ? 1 : 0].map(String)
       const { stdout } = await promisify(execFile)(process.execPath, [program, ...args])
       const detection = JSON.parse(stdout) as Detection | null
       if (detection !== null) detections.push(detection)

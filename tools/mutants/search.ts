@@ -1,8 +1,6 @@
 /** Child process of `main.ts`, bundled with one mutant. Simulates seeds until one fails and prints the result as JSON. */
 
-import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
-import { randomConfig } from '../../src/sim/raw-node/config.ts'
-import { shrink } from '../../src/sim/raw-node/shrink.ts'
+import { type SimulatorName, simulators } from '../sim/simulators.ts'
 
 /** The first failure that a search found. */
 export interface Detection {
@@ -13,16 +11,17 @@ export interface Detection {
   readonly events: number | null
 }
 
-const [firstSeed = 0, maxSeeds = 0, faultPhaseMs = 0, shrinkFlag = 0] = process.argv.slice(2).map(Number)
+const simulator = simulators[process.argv[2] as SimulatorName]
+const [firstSeed = 0, maxSeeds = 0, seconds = 0, shrinkFlag = 0] = process.argv.slice(3).map(Number)
 
-process.stdout.write(`${JSON.stringify(search())}\n`)
+process.stdout.write(`${JSON.stringify(await search())}\n`)
 
-function search(): Detection | null {
+async function search(): Promise<Detection | null> {
   for (let i = 0; i < maxSeeds; i++) {
-    const result = simulateRawNode({ ...randomConfig(firstSeed + i), faultPhaseMs })
+    const result = await simulator.run(firstSeed + i, seconds)
     const { failure } = result
     if (failure === null) continue
-    const events = shrinkFlag === 1 ? shrink(result).result.tracedSteps : null
+    const events = shrinkFlag === 1 ? await result.shrink() : null
     return { seedsTried: i + 1, invariant: failure.invariant, message: failure.message, events }
   }
   return null

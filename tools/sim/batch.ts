@@ -1,9 +1,6 @@
 /** Runs seeds and aggregates their results. */
 
-import { randomConfig } from '../../src/sim/raw-node/config.ts'
-import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
-import { faultKinds } from '../../src/sim/raw-node/faults/faults.ts'
-import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
+import { type SimulatorName, simulators } from './simulators.ts'
 
 export interface FailedSeed {
   readonly seed: number
@@ -24,7 +21,16 @@ export interface Totals {
   readonly failures: FailedSeed[]
 }
 
-export function emptyTotals(): Totals {
+export interface SeedOptions {
+  readonly simulator: SimulatorName
+  /** The length of the fault phase in simulated seconds. */
+  readonly seconds: number
+  /** Whether to run each seed twice and compare the trace hashes. */
+  readonly twice: boolean
+}
+
+export function emptyTotals(simulator: SimulatorName): Totals {
+  const { faultKinds, requiredCoverage } = simulators[simulator]
   return {
     seeds: 0,
     simulatedMs: 0,
@@ -39,22 +45,24 @@ export function emptyTotals(): Totals {
 }
 
 /** Runs one seed and adds its result to `totals`. */
-export function runSeed(totals: Totals, seed: number, seconds: number, twice: boolean): void {
-  const config = { ...randomConfig(seed), faultPhaseMs: seconds * 1000 }
-  const result = simulateRawNode(config)
+export async function runSeed(
+  totals: Totals,
+  seed: number,
+  { simulator, seconds, twice }: SeedOptions,
+): Promise<void> {
+  const result = await simulators[simulator].run(seed, seconds)
   totals.seeds++
   totals.simulatedMs += result.simulatedMs
   totals.steps += result.steps
   totals.commits += result.commits
-  totals.elections += result.elections
+  totals.elections += result.coverage.get('leader elected') ?? 0
   totals.operations += result.operations
-  for (const [kind, count] of Object.entries(result.faults))
-    totals.faults[kind] = (totals.faults[kind] ?? 0) + count
+  for (const [kind, count] of result.faults) totals.faults[kind] = (totals.faults[kind] ?? 0) + count
   for (const [point, count] of result.coverage) totals.coverage[point] = (totals.coverage[point] ?? 0) + count
   if (result.failure !== null) {
     const { invariant, message, atMs } = result.failure
     totals.failures.push({ seed, invariant, message, atMs })
-  } else if (twice && simulateRawNode(config, { unchecked: true }).hash !== result.hash)
+  } else if (twice && !(await result.replays()))
     totals.failures.push({ seed, invariant: 'Determinism', message: 'two runs of the seed differ', atMs: 0 })
 }
 
@@ -64,8 +72,10 @@ export const minSeedsForCoverage = 1000
 /** Returns the fault kinds and required coverage points that never occurred. */
 export function missingCoverage({ faults, coverage }: Totals): readonly string[] {
   return [
-    ...faultKinds.filter((kind) => faults[kind] === 0).map((kind) => `fault: ${kind}`),
-    ...requiredCoverage.filter((point) => coverage[point] === 0),
+    ...Object.keys(faults)
+      .filter((kind) => faults[kind] === 0)
+      .map((kind) => `fault: ${kind}`),
+    ...Object.keys(coverage).filter((point) => coverage[point] === 0),
   ]
 }
 

@@ -41,18 +41,23 @@ test('exits with code 2 and runs nothing for an invalid seed', () => {
   expect(stderr).toBe("error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'\n")
 })
 
-test('reports the same totals with two workers as in one process', async () => {
-  const sequential = emptyTotals()
-  for (let seed = 1; seed <= 4; seed++) runSeed(sequential, seed, 1, false)
-  const text = await run('--seeds', '4', '--seconds', '1', '--workers', '2', '--twice', '--json')
-  const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
-  expect(seconds).toBeGreaterThan(0)
-  expect(parallel).toEqual(sequential)
-  expect(parallel).toMatchObject({ seeds: 4, failures: [] })
-})
+test.each(['full-stack', 'raw-node'] as const)(
+  'reports the same %s totals with two workers as in one process',
+  async (simulator) => {
+    const sequential = emptyTotals(simulator)
+    for (let seed = 1; seed <= 4; seed++)
+      await runSeed(sequential, seed, { simulator, seconds: 1, twice: false })
+    const flags = simulator === 'raw-node' ? ['--raw-node'] : []
+    const text = await run('--seeds', '4', '--seconds', '1', '--workers', '2', '--twice', '--json', ...flags)
+    const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
+    expect(seconds).toBeGreaterThan(0)
+    expect(parallel).toEqual(sequential)
+    expect(parallel).toMatchObject({ seeds: 4, failures: [] })
+  },
+)
 
 test('lists the fault kinds and coverage points that a batch missed', () => {
-  const totals = emptyTotals()
+  const totals = emptyTotals('raw-node')
   expect(missingCoverage(totals)).toContain('fault: drop')
   expect(missingCoverage(totals)).toContain('conflict of three or more entries truncated')
 
@@ -61,7 +66,21 @@ test('lists the fault kinds and coverage points that a batch missed', () => {
   expect(minSeedsForCoverage).toBe(1000)
 })
 
-describe('the report of a failing seed', () => {
+test('reports a failing full-stack seed with its shrunk run and its log', async ({ onTestFinished }) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-failing-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const file = join(folder, 'failing.mjs')
+  // W50 opens segments without O_DSYNC.
+  await bundle(mutants.find(({ id }) => id === 'W50') ?? null, file, 'tools/sim/failing-seed.ts')
+  const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'full-stack', '1'])
+  expect(stdout).toMatch(
+    /^✗ seed (\d+): StorageDurability .*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/,
+  )
+  expect(stdout).toContain('"voters":1,"clients":1')
+  expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')
+})
+
+describe('the report of a failing RawNode seed', () => {
   const folder = mkdtempSync(join(tmpdir(), 'quorate-failing-'))
   let output = ''
 
@@ -70,7 +89,7 @@ describe('the report of a failing seed', () => {
     const mutant = mutants.find(({ id }) => id === 'M02') ?? null
     const file = join(folder, 'failing.mjs')
     await bundle(mutant, file, 'tools/sim/failing-seed.ts')
-    output = (await promisify(execFile)(process.execPath, [file, folder, '2'])).stdout
+    output = (await promisify(execFile)(process.execPath, [file, folder, 'raw-node', '2'])).stdout
   })
   afterAll(() => {
     rmSync(folder, { recursive: true })
@@ -81,7 +100,7 @@ describe('the report of a failing seed', () => {
       /^✗ seed \d+: PersistBeforeSend after \d+\.\d s: node \d sent a MsgVoteResp of term \d+, but its durable term is \d+$/m,
     )
     const seed = /seed (\d+)/.exec(output)?.[1]
-    expect(output).toContain(`  reproduce: npm run sim -- --seed ${seed} --seconds 2\n`)
+    expect(output).toContain(`  reproduce: npm run sim -- --seed ${seed} --seconds 2 --raw-node\n`)
   })
 
   test('links to the shrunk run in the visualizer', async () => {

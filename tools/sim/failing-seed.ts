@@ -2,12 +2,12 @@
 
 import { emptyTotals, runSeed } from './batch.ts'
 import { failureLines } from './failure.ts'
+import type { SimulatorName } from './simulators.ts'
 
-const [folder = '', seconds = '1'] = process.argv.slice(2)
-const totals = emptyTotals()
-for (let seed = 1; totals.failures.length === 0 && seed <= 100; seed++)
-  runSeed(totals, seed, Number(seconds), false)
+const [folder, simulator, seconds] = process.argv.slice(2) as [string, SimulatorName, string]
+const options = { simulator, seconds: Number(seconds), twice: false, shrink: true, maxRuns: 300 }
+const totals = emptyTotals(simulator)
+for (let seed = 1; totals.failures.length === 0 && seed <= 100; seed++) await runSeed(totals, seed, options)
 const [failed] = totals.failures
 if (failed === undefined) throw new Error('no seed failed')
-for (const line of failureLines(failed, { seconds: Number(seconds), shrink: true, maxRuns: 300 }, folder))
-  process.stdout.write(`${line}\n`)
+for (const line of await failureLines(failed, options, folder)) process.stdout.write(`${line}\n`)

@@ -6,25 +6,66 @@ import { pageAddress } from '../../examples/visualizer/url.ts'
 import { randomConfig } from '../../src/sim/raw-node/config.ts'
 import { shrink } from '../../src/sim/raw-node/shrink.ts'
 import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
-import type { FailedSeed } from './batch.ts'
+import { type RunOptions, simulate, SimulationError } from '../../src/sim/index.ts'
+import type { FailedSeed, SeedOptions } from './batch.ts'
 
 /** The number of trailing events written to the trace file. */
 const maxTraceLines = 2000
 
+interface ReportOptions extends Omit<SeedOptions, 'twice'> {
+  readonly shrink: boolean
+  readonly maxRuns?: number
+}
+
+const notReproduced = '  the failure did not reproduce; the source may have changed during the run'
+
 /** Reruns a failed seed, optionally shrinks it, writes its trace to `folder` and returns the report. */
-export function failureLines(
-  { seed, invariant, message, atMs }: FailedSeed,
-  options: { readonly seconds: number; readonly shrink: boolean; readonly maxRuns?: number },
+export async function failureLines(
+  failed: FailedSeed,
+  options: ReportOptions,
   folder: string,
-): readonly string[] {
+): Promise<readonly string[]> {
+  const { seed, invariant, message, atMs } = failed
+  const isRawNode = options.simulator === 'raw-node'
+  const flags = `${isRawNode ? ' --raw-node' : ''}${invariant === 'Determinism' ? ' --twice' : ''}`
   const lines = [
     `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${message}`,
-    `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}`,
+    `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}${flags}`,
   ]
   if (invariant === 'Determinism') return lines
+  mkdirSync(folder, { recursive: true })
+  return [
+    ...lines,
+    ...(isRawNode ? rawNodeLines(failed, options, folder) : await fullStackLines(seed, options, folder)),
+  ]
+}
+
+async function fullStackLines(
+  seed: number,
+  options: ReportOptions,
+  folder: string,
+): Promise<readonly string[]> {
+  const replay: RunOptions = { seed, durationMs: options.seconds * 1000 }
+  const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
+  if (!(error instanceof SimulationError)) return [notReproduced]
+  const log: string[] = []
+  await simulate({ ...error.replay, shrink: false, log: (line) => log.push(line) }).catch(() => {})
+  const file = join(folder, `seed-${seed}.log`)
+  writeFileSync(file, `${log.join('\n')}\n`)
+  return [
+    ...(options.shrink ? ['  shrunk:', error.message.replaceAll(/^(?=.)/gm, '    ')] : []),
+    `  log: ${file}`,
+  ]
+}
+
+function rawNodeLines(
+  { seed, invariant }: FailedSeed,
+  options: ReportOptions,
+  folder: string,
+): readonly string[] {
+  const lines: string[] = []
   const original = simulateRawNode({ ...randomConfig(seed), faultPhaseMs: options.seconds * 1000 })
-  if (original.failure?.invariant !== invariant)
-    return [...lines, '  the failure did not reproduce; the source may have changed during the run']
+  if (original.failure?.invariant !== invariant) return [notReproduced]
   const { config, excludedFaults, runs } = options.shrink
     ? shrink(original, { maxRuns: options.maxRuns })
     : { config: original.config, excludedFaults: new Set<string>(), runs: 0 }
@@ -38,7 +79,6 @@ export function failureLines(
       )
     },
   })
-  mkdirSync(folder, { recursive: true })
   const file = join(folder, `seed-${seed}.ndjson`)
   writeFileSync(file, `${events.slice(-maxTraceLines).join('\n')}\n`)
   if (options.shrink)

@@ -40,7 +40,7 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   if (options.json) print(JSON.stringify({ ...totals, seconds }))
   else for (const line of reportLines(totals, seconds)) print(line)
   for (const failure of totals.failures.slice(0, maxFullReports))
-    for (const line of failureLines(failure, options, '.sim')) print(line)
+    for (const line of await failureLines(failure, options, '.sim')) print(line)
   for (const { seed, invariant } of totals.failures.slice(maxFullReports))
     print(`✗ seed ${seed}: ${invariant}`)
   print(

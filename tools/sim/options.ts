@@ -3,19 +3,16 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { joinNegativeValues } from '../../test/support/arguments.ts'
+import type { SeedOptions } from './batch.ts'
 
-export interface SimOptions {
+export interface SimOptions extends SeedOptions {
   readonly kind: 'run'
   /** The first of `count` consecutive seeds. */
   readonly first: number
   readonly count: number
-  /** The length of the fault phase in simulated seconds. */
-  readonly seconds: number
   readonly workers: number
   readonly json: boolean
   readonly shrink: boolean
-  /** Whether to run each seed twice and compare the trace hashes. */
-  readonly twice: boolean
   /** The output file of `--etcd-trace`, or null. */
   readonly etcdTrace: string | null
 }
@@ -24,6 +21,7 @@ const flags = {
   seeds: { type: 'string' },
   seed: { type: 'string' },
   seconds: { type: 'string' },
+  'raw-node': { type: 'boolean' },
   workers: { type: 'string' },
   json: { type: 'boolean' },
   'no-shrink': { type: 'boolean' },
@@ -34,15 +32,17 @@ const flags = {
 
 export const help = `Usage: npm run sim -- [options]
 
-Runs simulated clusters with random faults and checks every invariant.
+Runs simulated clusters of RaftNodes with random faults and checks every invariant.
 
+  --raw-node      run the RawNode simulator instead of the full stack
   --seeds N       number of seeds (default: 100, or 1 with --seed)
   --seed S        first seed (default: 1)
-  --seconds T     length of the fault phase in simulated seconds (default: 20)
+  --seconds T     length of the fault phase in simulated seconds (default: 10,
+                  or 20 with --raw-node)
   --workers W     number of worker processes (default: one per core)
   --twice         run each seed twice and compare the traces
   --no-shrink     do not shrink failing runs
-  --etcd-trace F  write a trace for etcd's TLA+ specification to file F;
+  --etcd-trace F  write a RawNode trace for etcd's TLA+ specification to file F;
                   requires --seed, and about 3 seconds is a practical length
   --json          print the summary as one line of JSON
   -h, --help      show this help
@@ -64,11 +64,13 @@ export function parseSimOptions(
         message: 'Expected --seed S with --etcd-trace, and no --seeds: it traces a single run',
       }
     const count = parseInteger('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
+    const isRawNode = values['raw-node'] === true || etcdTrace !== undefined
     return {
       kind: 'run',
+      simulator: isRawNode ? 'raw-node' : 'full-stack',
       first: parseInteger('--seed', values.seed, 1, 0, 2 ** 32 - 1),
       count,
-      seconds: parseInteger('--seconds', values.seconds, 20, 1, 1_000_000),
+      seconds: parseInteger('--seconds', values.seconds, isRawNode ? 20 : 10, 1, 1_000_000),
       workers: Math.min(count, parseInteger('--workers', values.workers, availableParallelism(), 1, 256)),
       json: values.json === true,
       shrink: values['no-shrink'] !== true,

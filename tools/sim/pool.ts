@@ -1,21 +1,26 @@
 import { type ChildProcess, fork } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { bundle } from '../mutants/inject.ts'
 import { addTotals, emptyTotals, type Totals } from './batch.ts'
 import type { SimOptions } from './options.ts'
 import type { SeedChunk } from './worker.ts'
 
-const worker = fileURLToPath(new URL('worker.ts', import.meta.url))
-
 /** Runs the seeds on worker processes. The totals do not depend on the number of workers. */
 export async function runAll(options: SimOptions, onProgress: (totals: Totals) => void): Promise<Totals> {
-  const { first, count, workers, seconds, twice } = options
+  const { first, count, workers, simulator, seconds, twice } = options
   const size = Math.max(1, Math.min(20, Math.ceil(count / workers / 4)))
   const chunks: SeedChunk[] = []
   for (let at = 0; at < count; at += size)
-    chunks.push({ first: first + at, count: Math.min(size, count - at), seconds, twice })
+    chunks.push({ first: first + at, count: Math.min(size, count - at), simulator, seconds, twice })
   const done = new Map<number, Totals>()
-  const progress = emptyTotals()
-  const children = Array.from({ length: workers }, () => fork(worker, { execArgv: process.execArgv }))
+  const progress = emptyTotals(simulator)
+  // A bundle runs faster than the output of tsx, and does not change if the sources are edited during a long batch.
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-sim-'))
+  const worker = join(folder, 'worker.mjs')
+  await bundle(null, worker, 'tools/sim/worker.ts')
+  const children = Array.from({ length: workers }, () => fork(worker, { execArgv: [] }))
   try {
     await Promise.all(
       children.map(async (child) => {
@@ -29,8 +34,9 @@ export async function runAll(options: SimOptions, onProgress: (totals: Totals) =
     )
   } finally {
     for (const child of children) child.kill()
+    rmSync(folder, { recursive: true })
   }
-  const all = emptyTotals()
+  const all = emptyTotals(simulator)
   for (const [, totals] of [...done].sort(([a], [b]) => a - b)) addTotals(all, totals)
   return all
 }

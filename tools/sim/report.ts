@@ -1,14 +1,12 @@
-import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
 import type { Totals } from './batch.ts'
 
 /** Formats the summary of a batch that took `seconds` of wall-clock time. */
 export function reportLines(totals: Totals, seconds: number): string[] {
   const simulated = totals.simulatedMs / 1000
-  const covered = requiredCoverage.filter((point) => totals.coverage[point] !== 0).length
   return [
     `${formatInteger(totals.seeds)} seeds, ${formatDuration(simulated)} of simulated time in ${formatDuration(seconds)}`,
     '',
-    row('simulated seconds per second', simulated / seconds),
+    row('speed, as a multiple of real time', simulated / seconds),
     row(
       'steps',
       totals.steps,
@@ -25,7 +23,7 @@ export function reportLines(totals: Totals, seconds: number): string[] {
     'faults',
     ...counts(totals.faults),
     '',
-    `coverage (${covered} of ${requiredCoverage.length} required points)`,
+    'coverage',
     ...counts(totals.coverage),
     '',
   ]

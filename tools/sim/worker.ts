@@ -1,16 +1,16 @@
 /** Worker process: runs each chunk of seeds that it receives and responds with the totals. */
 
-import { emptyTotals, runSeed } from './batch.ts'
+import { emptyTotals, runSeed, type SeedOptions } from './batch.ts'
 
-export interface SeedChunk {
+export interface SeedChunk extends SeedOptions {
   readonly first: number
   readonly count: number
-  readonly seconds: number
-  readonly twice: boolean
 }
 
-process.on('message', ({ first, count, seconds, twice }: SeedChunk) => {
-  const totals = emptyTotals()
-  for (let seed = first; seed < first + count; seed++) runSeed(totals, seed, seconds, twice)
-  process.send?.({ first, totals })
-})
+async function runChunk(chunk: SeedChunk): Promise<void> {
+  const totals = emptyTotals(chunk.simulator)
+  for (let seed = chunk.first; seed < chunk.first + chunk.count; seed++) await runSeed(totals, seed, chunk)
+  process.send?.({ totals })
+}
+
+process.on('message', (chunk: SeedChunk) => void runChunk(chunk))

@@ -119,8 +119,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = rng.below(2) === 0 && faults.skew === 0
-  const heartbeatIntervalMs = rng.pick([50, 50, 100])
-  const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 4, 6])
+  const heartbeatIntervalMs = rng.pick([50, 100, 100])
+  const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
   const fifo = rng.below(3) > 0
   return {
     seed,
@@ -128,7 +128,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     clients: rng.pick([2, 4, 8]),
     faultPhaseMs: 10_000,
     faults,
-    thinkMs: rng.pick([20, 100, 100, 300]),
+    thinkMs: rng.pick([50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     segmentSize: rng.pick([4096, 4096, 8192, 32_768]),
     minDelayMs: rng.pick([0, 1, 5]),
@@ -146,7 +146,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
-        everyEntries: rng.pick([5, 20, 50, 200]),
+        everyEntries: rng.pick([5, 15, 40, 150]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
         maxRetainedBytes: rng.pick([2_000, 2 ** 28]),

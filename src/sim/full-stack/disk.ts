@@ -32,6 +32,11 @@ export class Disk {
   #user: DiskUser | null = null
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
   #storage: WalStorage | null = null
+  /** The latest metadata that was parsed. */
+  #identity: { readonly bytes: Uint8Array | null; readonly cluster: Cluster | null } = {
+    bytes: null,
+    cluster: null,
+  }
   #stalledUntil = 0
   #noDescriptorsUntil = 0
   /** The flipped bit of each corrupted snapshot file. */
@@ -50,7 +55,10 @@ export class Disk {
 
   /** The stored cluster identity. */
   get cluster(): Cluster | null {
-    return this.#storage === null ? null : (readMetadata(this.#storage, this.#id)?.cluster ?? null)
+    const bytes = this.#storage?.metadata() ?? null
+    if (bytes !== this.#identity.bytes)
+      this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, this.#id)?.cluster ?? null }
+    return this.#identity.cluster
   }
 
   /** The writes that the storage has acknowledged, or `null` if it has never been opened. */

@@ -154,9 +154,10 @@ export class Healing {
       if (canWrite && !(await this.#probe(running, 'openSession'))) return false
       return (await this.#probe(running, 'barrier')) && !isJoint(running.node.status().confState)
     }
-    const allServe = async (): Promise<boolean> =>
-      (await Promise.all(history.members.map(serves))).every(Boolean)
-    if (!(await this.#retry(allServe, limitMs))) this.#stalled('not every member serves writes and reads')
+    for (const id of history.members) {
+      const isDone = async (): Promise<boolean> => !history.members.includes(id) || serves(id)
+      if (!(await this.#retry(isDone, limitMs))) this.#stalled(`node ${id} does not serve writes and reads`)
+    }
   }
 
   /** A removed node must learn of its removal, provided that it knows a current member. */

@@ -206,20 +206,20 @@ export class Process implements Endpoint {
         abandon: () => reject(new OutcomeUnknownError(`Node ${this.id} crashed`)),
       }
       if (this.host.process !== this) return call.abandon()
-      // The second timer gives a process that was paused past the deadline time to notice it.
-      let cancel = this.clock.setTimer(timeoutMs, () => {
-        cancel = this.clock.setTimer(1_000, () =>
-          this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
-        )
-      })
       this.#calls.add(call)
-      const onSettled = (): void => {
-        cancel()
-        this.#calls.delete(call)
-      }
       // A call to a paused process waits like any other input.
       this.clock.defer(() => {
         call.isStarted = true
+        // The second timer gives a process that was paused past the deadline time to notice it.
+        let cancel = this.clock.setTimer(timeoutMs, () => {
+          cancel = this.clock.setTimer(1_000, () =>
+            this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
+          )
+        })
+        const onSettled = (): void => {
+          cancel()
+          this.#calls.delete(call)
+        }
         start().finally(onSettled).then(resolve, reject)
       })
     })
@@ -265,8 +265,9 @@ export class Process implements Endpoint {
   /** Attaches the checkers as soon as the node takes part in a cluster, before it handles its first event. */
   readonly #awaitCluster = (): void => {
     const { id, host } = this
+    if (host.history === null) return
     const status = (this.node as SimulatedNode).status()
-    if (status.state === 'starting' || status.state === 'stopped' || host.history === null) return
+    if (status.state === 'starting' || status.state === 'stopped') return
     const image = host.disk.image as LogImage
     this.#world.observers.delete(this.#awaitCluster)
     this.history = host.history

@@ -10,6 +10,28 @@ import { startNemesis } from './nemesis.ts'
 import { Operator } from './operator.ts'
 import { type Failure, World } from './world.ts'
 
+/** Situations that a large batch of runs must reach. */
+export const requiredCoverage: readonly string[] = [
+  'cluster mismatch reported',
+  'conflict truncated',
+  'fatal: WalError ERR_WAL_CORRUPT',
+  'fatal: WalError ERR_WAL_FAILED',
+  'fatal: WalError ERR_WAL_FULL',
+  'fatal: WipedNodeError ERR_LOG_LOST',
+  'forged input from a removed node',
+  'leadership transferred',
+  'lost member replaced',
+  'membership changed: add',
+  'membership changed: promote',
+  'membership changed: remove',
+  'membership changed: replace',
+  'node learned of its removal',
+  'separate cluster founded',
+  'session retry after an unknown outcome',
+  'snapshot installed',
+  'torn write dropped',
+]
+
 export interface RunResult {
   readonly config: Config
   readonly excludedFaults: ReadonlySet<string>

@@ -1,0 +1,65 @@
+/** A common interface to the two simulators. */
+
+import { builtInApplication } from '../../src/sim/full-stack/application.ts'
+import * as fullStackConfig from '../../src/sim/full-stack/config.ts'
+import * as fullStack from '../../src/sim/full-stack/run.ts'
+import { randomConfig } from '../../src/sim/raw-node/config.ts'
+import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
+import { faultKinds } from '../../src/sim/raw-node/faults/faults.ts'
+import { shrink } from '../../src/sim/raw-node/shrink.ts'
+import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
+
+export type SimulatorName = 'full-stack' | 'raw-node'
+
+export interface SeedResult {
+  readonly failure: { readonly invariant: string; readonly message: string; readonly atMs: number } | null
+  readonly simulatedMs: number
+  readonly steps: number
+  readonly commits: number
+  readonly operations: number
+  readonly faults: Iterable<readonly [string, number]>
+  readonly coverage: ReadonlyMap<string, number>
+  /** Repeats the run and returns whether its trace is the same. */
+  replays(): boolean | Promise<boolean>
+  /** Shrinks a failed run and returns its number of events. */
+  shrink(): number | Promise<number>
+}
+
+interface Simulator {
+  readonly faultKinds: readonly string[]
+  readonly requiredCoverage: readonly string[]
+  run(seed: number, seconds: number): SeedResult | Promise<SeedResult>
+}
+
+export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
+  'full-stack': {
+    faultKinds: fullStackConfig.faultKinds,
+    requiredCoverage: fullStack.requiredCoverage,
+    async run(seed, seconds) {
+      const config = { ...fullStackConfig.randomConfig(seed), faultPhaseMs: seconds * 1000 }
+      const app = builtInApplication(seed)
+      const result = await fullStack.run(config, app)
+      const { succeeded, refused, unknown } = result.calls
+      return {
+        ...result,
+        operations: succeeded + refused + unknown,
+        replays: async () => (await fullStack.run(config, app)).hash === result.hash,
+        shrink: async () => (await fullStack.shrink(result, app)).steps,
+      }
+    },
+  },
+  'raw-node': {
+    faultKinds,
+    requiredCoverage,
+    run(seed, seconds) {
+      const config = { ...randomConfig(seed), faultPhaseMs: seconds * 1000 }
+      const result = simulateRawNode(config)
+      return {
+        ...result,
+        faults: Object.entries(result.faults),
+        replays: () => simulateRawNode(config, { unchecked: true }).hash === result.hash,
+        shrink: () => shrink(result).result.tracedSteps,
+      }
+    },
+  },
+}
