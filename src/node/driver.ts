@@ -17,7 +17,7 @@ import { deferred, promiseTry, settlesWithin } from './async.ts'
 import { randomId, timeSliceMs } from './clock.ts'
 import { Conditions } from './conditions.ts'
 import { isValidEnvelope, type Operation } from './envelope.ts'
-import { isRetryable, RefusedError, ShutdownTimeoutError, WipedNodeError } from './errors.ts'
+import { isRetryable, RefusedError, ShutdownTimeoutError, WipedNodeError, withoutFix } from './errors.ts'
 import { EventQueue } from './events.ts'
 import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
 import { createLog, type Log } from './logger.ts'
@@ -345,7 +345,8 @@ export class Driver {
    * @throws RefusedError if nothing was appended
    */
   handleProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): LogIndex {
-    if (entries.length === 0 || !entries.every(isValidEnvelope))
+    const { codecs } = this.options
+    if (entries.length === 0 || !entries.every((data) => isValidEnvelope(data, codecs.command)))
       throw new RangeError('malformed propose request')
     const index = this.#append(entries, term)
     this.#outbox.expedite(peer, index + entries.length - 1)
@@ -589,7 +590,7 @@ export class Driver {
   }
 
   #isAcceptable(message: PeerMessage): boolean {
-    const { mixedCluster, maxPendingEntries, maxPendingBytes } = this.options
+    const { mixedCluster, codecs, maxPendingEntries, maxPendingBytes } = this.options
     if (message.type === 'MsgApp') {
       // Backpressure: the leader resends the entries after a later heartbeat.
       const entries = this.#applier.queuedEntries + this.#writes.backlog.entries
@@ -602,7 +603,8 @@ export class Driver {
     return (
       mixedCluster &&
       message.entries.every(
-        (entry) => entry.type !== 'EntryNormal' || entry.data === null || isValidEnvelope(entry.data),
+        (entry) =>
+          entry.type !== 'EntryNormal' || entry.data === null || isValidEnvelope(entry.data, codecs.command),
       )
     )
   }
@@ -767,7 +769,7 @@ export class Driver {
     const result = await this.#snapshotSender.send(message, (ms) => this.#conditions.sleep(ms).then(isNeeded))
     if ('error' in result && isNeeded()) {
       const { type, error } = result
-      const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${describeCause(error)}`
+      const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${withoutFix(error)}`
       // A snapshot may have become unreadable only because a newer one has replaced it.
       if (type === 'unreadable' && snapshot.index === this.#snapshotter.latest?.index) {
         this.#log('warn', `${problem}; replacing it with a new snapshot`, error)

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
+import type { Codec } from './state-machine.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
 export type SessionId = number
@@ -90,9 +91,10 @@ function readOperation(reader: ByteReader): Operation {
 }
 
 /** Returns whether a peer's entry data can be decoded. Once in the log, a malformed entry would stop every node. */
-export function isValidEnvelope(data: Uint8Array): boolean {
+export function isValidEnvelope(data: Uint8Array, commandCodec: Codec<unknown>): boolean {
   try {
-    decodeEnvelope(data)
+    const { operation } = decodeEnvelope(data)
+    if (operation.type === 'command') commandCodec.decode(operation.command)
     return true
   } catch {
     return false

@@ -3,7 +3,7 @@
  * safe to retry, and a request with an unknown outcome is not.
  */
 
-import { describeCause, RaftError } from '../core/errors.ts'
+import { describeCause, isRaftError, RaftError } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
 import type { ConfState, LogIndex, NodeId } from '../core/types.ts'
 
@@ -67,8 +67,8 @@ export function isRetryable({ reason }: { readonly reason: RefusalReason }): boo
 }
 
 /** Returns the message of an error without its advice, for use in another message. */
-export function withoutFix({ message, fix }: RaftError): string {
-  return message.slice(0, -`. ${fix}`.length)
+export function withoutFix(error: unknown): string {
+  return isRaftError(error) ? error.message.slice(0, -`. ${error.fix}`.length) : describeCause(error)
 }
 
 /** The request had no effect and is safe to retry (`ERR_REFUSED`). */

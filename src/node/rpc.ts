@@ -5,7 +5,6 @@
  */
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../codec/bytes.ts'
-import { describeCause, isRaftError } from '../core/errors.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../core/types.ts'
 import { isNodeId, isObject, isUint, validateConfState } from '../core/validate.ts'
 import type { Transport } from '../transport/transport.ts'
@@ -139,7 +138,7 @@ export function encodeResponse(value: RpcResponses[RpcRequest['type']]): Uint8Ar
 
 /** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has a `confState`. */
 export function encodeErrorResponse(error: unknown): Uint8Array {
-  const message = isRaftError(error) ? withoutFix(error) : describeCause(error)
+  const message = withoutFix(error)
   let details = {}
   if (error instanceof RefusedError) details = { reason: error.reason, leader: error.leader }
   else if (error instanceof IncompleteChangeError)
@@ -201,7 +200,7 @@ export class RpcClient {
     const delivery = promiseTry(
       () => this.#transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>,
     ).catch((error: unknown) => {
-      const problem = `The request to node ${peer} failed: ${describeCause(error)}`
+      const problem = `The request to node ${peer} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       throw mayHaveArrived === false
         ? new RefusedError('no-leader', problem, null, error)

@@ -194,8 +194,17 @@ export class Snapshotter {
     this.#isStopped = true
   }
 
-  #save(membership: Membership): Promise<SnapshotRef> {
-    return this.#applier.snapshot((chunks) => this.store.save(this.#measured(chunks)), membership)
+  async #save(membership: Membership): Promise<SnapshotRef> {
+    let saved: SnapshotRef | undefined
+    const save = async (chunks: AsyncIterable<Uint8Array>): Promise<SnapshotRef> =>
+      (saved = await this.store.save(this.#measured(chunks)))
+    try {
+      return await this.#applier.snapshot(save, membership)
+    } catch (error) {
+      // Releasing a view can fail after its data has been stored.
+      if (saved !== undefined) await this.discard(saved)
+      throw error
+    }
   }
 
   async *#measured(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
