@@ -1,32 +1,55 @@
-/** What a running node is given that it could not run with is refused before anything of it runs. */
-
 import { MemStorage, RaftNode } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, test } from 'vitest'
+import { ListMachine } from '../support/driver-cluster.ts'
 
-test.each([
+const minimalTransport = { start() {}, send() {}, stop() {} }
+
+test.each<[string, object]>([
+  ['id', { id: 0 }],
+  ['stateMachine', { stateMachine: { apply() {} } }],
+  ['storage', { storage: {} }],
+  ['transport', { transport: undefined }],
+  ['transport', { transport: minimalTransport }],
+  ['clock', { clock: { now: () => 0 } }],
+  ['random', { random: 4 }],
+  ['logger', { logger: console }],
+  ['electionTimeout', { electionTimeout: 500 }],
+  ['electionTimeoutMs', { electionTimeoutMs: 149 }],
   ['heartbeatIntervalMs', { heartbeatIntervalMs: 0.5 }],
-  ['heartbeatIntervalMs', { heartbeatIntervalMs: 0 }],
-  ['electionTimeoutMs', { electionTimeoutMs: Infinity }],
-  ['electionTimeoutMs', { heartbeatIntervalMs: 50, electionTimeoutMs: 149 }],
-  ['snapshots.everyEntries', { snapshots: { everyEntries: 0 } }],
-  ['snapshots.minRatio', { snapshots: { minRatio: -1 } }],
+  ['timeoutMs', { timeoutMs: 0 }],
+  ['diskStallTimeoutMs', { diskStallTimeoutMs: -1 }],
+  ['maxSnapshotRate', { maxSnapshotRate: NaN }],
+  ['maxPendingEntries', { maxPendingEntries: 0 }],
+  ['maxPendingBytes', { maxPendingBytes: '1' }],
+  ['maxCommandBytes', { transport: { ...minimalTransport, request() {}, maxMessageBytes: 65_536 } }],
+  ['leases', { leases: 1 }],
+  ['forward', { forward: 'no' }],
+  ['mixedCluster', { mixedCluster: null }],
+  ['bootstrap', { bootstrap: true }],
   ['bootstrap.voters', { bootstrap: { voters: [2, 3] } }],
-  ['maxCommandBytes', { maxCommandBytes: 0 }],
-  ['stateMachine', { stateMachine: { apply: () => null } }],
-])('%s is named where it is %j', async (option, wrong) => {
+  ['bootstrap.voters', { bootstrap: { voters: [1, 1] } }],
+  ['bootstrap.voters', { bootstrap: {} }],
+  ['bootstrap.learners', { bootstrap: { voters: [1], learners: [2] } }],
+  ['bootstrap.addresses', { bootstrap: { voters: [1], addresses: new Map([[1, 'a']]) } }],
+  ['codecs.query', { codecs: { query: {} } }],
+  ['codecs.command', { codecs: { command: JSON } }],
+  ['codecs.result', { codecs: { result: {} } }],
+  ['snapshots', { snapshots: true }],
+  ['snapshots.every', { snapshots: { every: 1 } }],
+  ['snapshots.everyEntries', { snapshots: { everyEntries: 0 } }],
+  ['snapshots.everyBytes', { snapshots: { everyBytes: 1.5 } }],
+  ['snapshots.minRatio', { snapshots: { minRatio: -1 } }],
+  ['snapshots.trailingEntries', { snapshots: { trailingEntries: -1 } }],
+  ['snapshots.maxRetainedBytes', { snapshots: { maxRetainedBytes: -1 } }],
+  ['raft.electionTick', { raft: { electionTick: 10 } }],
+  ['raft.trace', { raft: { trace: true } }],
+  ['maxInflightMsgs', { raft: { maxInflightMsgs: 0 } }],
+])('start rejects an invalid or unknown %s (%#)', async (option, invalid) => {
   const transport = new MemTransport(new MemNetwork())
-  const options = {
-    id: 1,
-    stateMachine: { apply: () => null, snapshot: () => new Uint8Array(), restore: () => {} },
-    storage: new MemStorage(),
-    transport,
-    bootstrap: { voters: [1] },
-    ...wrong,
-  }
-  await expect(RaftNode.start(options as never)).rejects.toMatchObject({
+  const valid = { id: 1, stateMachine: new ListMachine(), storage: new MemStorage(), transport }
+  await expect(RaftNode.start({ ...valid, ...invalid })).rejects.toMatchObject({
     name: 'OptionsError',
-    code: 'ERR_INVALID_OPTION',
     option,
   })
 })

@@ -1,61 +1,245 @@
-import { expect, test } from 'vitest'
-import { Proposals } from '../../src/node/proposals.ts'
+import { describe, expect } from 'vitest'
+import { decodeEnvelope } from '../../src/node/envelope.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
+import {
+  fill,
+  loseResponses,
+  outcomeOf,
+  range,
+  recordMessages,
+  recordRequests,
+  rejectionOf,
+  SlowMachine,
+  stallDisk,
+  track,
+} from './helpers.ts'
 
-/** What became of the entry at an index. */
-type Fate = { readonly type: 'applied'; readonly outcome: string } | { readonly type: 'lost' | 'unknown' }
+clusterTest('concurrent proposals on all nodes are applied once, in one order', async (cluster) => {
+  await cluster.found(3)
+  const applied = await Promise.all(range(1500).map((i) => cluster.node(1 + (i % 3)).propose(i)))
+  const items = (await cluster.converged()) as number[]
+  expect(items).toHaveLength(1500)
+  expect(applied.map(({ result }) => items[(result as number) - 1])).toEqual(range(1500))
+})
 
-/** What has become of it so far. */
-function watch(proposals: Proposals<string>, index: number, term: number): { fate: Fate | null } {
-  const watched: { fate: Fate | null } = { fate: null }
-  proposals.await(index, term, (outcome) => {
-    if (outcome === 'lost') watched.fate = { type: 'lost' }
-    else watched.fate = outcome === null ? { type: 'unknown' } : { type: 'applied', outcome }
+describe('forwarding', () => {
+  clusterTest('a local read on a follower sees its completed proposal', async (cluster) => {
+    await cluster.found(3)
+    const follower = cluster.node(2)
+    cluster.host(2).diskLatencyMs = 20
+    for (const i of range(5)) {
+      await follower.propose(i)
+      expect(await follower.read(null, { consistency: 'local' })).toEqual(range(i + 1))
+    }
   })
-  return watched
-}
 
-test('an entry that was overwritten here may yet be committed from another log: it is not lost before another is applied in its place (figure 8)', () => {
-  const proposals = new Proposals<string>()
-  const first = watch(proposals, 7, 2)
-  // This node led in term 2, lost its log beyond 6 to another leader, leads again in term 4, and proposes at 7 once more.
-  const second = watch(proposals, 7, 4)
-  expect([first.fate, second.fate]).toEqual([null, null])
+  clusterTest('proposals of one turn share a request, up to a size limit', async (cluster) => {
+    await cluster.found(3)
+    const requests = recordRequests(cluster, 'propose')
+    await fill(cluster.node(2), 100)
+    expect(requests).toHaveLength(1)
+    await fill(cluster.node(2), 5, 1_000_000)
+    expect(requests).toHaveLength(3)
+  })
 
-  // A leader of term 5, which still had the entry of term 2, has brought it through.
-  proposals.applied(7, 2, 'of term 2')
-  expect(first.fate).toEqual({ type: 'applied', outcome: 'of term 2' })
-  expect(second.fate).toEqual({ type: 'lost' })
+  clusterTest('with forward: false, a follower refuses and names the leader', async (cluster) => {
+    await cluster.found(3, { forward: false })
+    const node = cluster.node(2)
+    for (const call of [() => node.propose('a'), () => node.changeMembership({ remove: 3 })])
+      await expect(call()).rejects.toMatchObject({ reason: 'not-leader', leader: 1, applied: 'no' })
+  })
+
+  clusterTest('a proposal succeeds although the response is lost', async (cluster) => {
+    await cluster.found(3)
+    loseResponses(cluster, 'propose')
+    cluster.host(2).diskLatencyMs = 50
+    expect(await cluster.node(2).propose('a')).toMatchObject({ result: 1 })
+    await cluster.sleep(200)
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest('a proposal may take longer than the default timeout', async (cluster) => {
+    await cluster.found(3, { timeoutMs: 1000 })
+    recordMessages(cluster, 'MsgAppResp', false)
+    const proposal = cluster.node(2).propose('a', { timeoutMs: 5000 })
+    await cluster.sleep(2000)
+    cluster.filter = () => true
+    await proposal
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest(
+    'tags differ after a restart, so a replayed entry completes no new proposal',
+    async (cluster) => {
+      const first = await (await cluster.found(1)).propose('before')
+      const second = await (await cluster.restart(1)).propose('after')
+      expect(second.result).toBe(2)
+      const [before, after] = [first, second].map(({ index }) => {
+        const [entry] = cluster.host(1).storage.entries(index, index + 1, Infinity)
+        return decodeEnvelope((entry as { data: Uint8Array }).data)
+      })
+      expect(after?.proposal).toBe(before?.proposal)
+      expect(after?.incarnation).not.toBe(before?.incarnation)
+    },
+  )
 })
 
-test('of all that were proposed for one index, one is applied and the others are lost', () => {
-  const proposals = new Proposals<string>()
-  const watched = [2, 3, 5].map((term) => watch(proposals, 7, term))
-  proposals.applied(7, 5, 'last')
-  expect(watched.map(({ fate }) => fate?.type)).toEqual(['lost', 'lost', 'applied'])
-  const other = watch(proposals, 8, 5)
-  proposals.applied(8, 6, 'somebody else’s')
-  expect(other.fate).toEqual({ type: 'lost' })
+describe('leader changes', () => {
+  clusterTest('an overwritten proposal is submitted again', async (cluster) => {
+    const leader = await cluster.found(3)
+    cluster.network.isolate(1)
+    const proposal = leader.propose('old')
+    await (await cluster.leader([2, 3])).propose('new')
+    cluster.network.heal()
+    expect(await proposal).toMatchObject({ result: 2 })
+    expect(await cluster.converged()).toEqual(['new', 'old'])
+  })
+
+  clusterTest('a proposal that the next leader commits is not submitted again', async (cluster) => {
+    await cluster.found(3)
+    recordMessages(cluster, 'MsgAppResp', false)
+    const proposal = cluster.node(2).propose('a')
+    await cluster.sleep(20)
+    cluster.crash(1)
+    cluster.filter = () => true
+    await proposal
+    await cluster.sleep(200)
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest('a delayed request is refused in a later term of the same leader', async (cluster) => {
+    await cluster.found(3)
+    const delayed: (() => Promise<Uint8Array>)[] = []
+    cluster.intercept = (request, send) =>
+      request.type === 'propose' && delayed.push(send) === 1 ? new Promise(() => {}) : send()
+    const proposal = cluster.node(2).propose('a')
+    await cluster.elect(3)
+    await proposal
+    await cluster.elect(1)
+    await delayed[0]?.()
+    await cluster.sleep(50)
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  for (const kind of ['with', 'without'])
+    clusterTest(`a proposal ${kind} a request id follows a new leader at once`, async (cluster) => {
+      await cluster.found(3)
+      const follower = cluster.node(2)
+      const requestId = { session: await follower.openSession(), sequence: 1, acknowledged: 0 }
+      cluster.network.isolate(1)
+      const proposal = track(follower.propose('a', kind === 'with' ? { requestId } : {}))
+      await cluster.leader([2, 3])
+      await cluster.sleep(50)
+      expect(proposal.outcome).toBe('ok')
+      expect(await cluster.converged([2, 3])).toEqual(['a'])
+    })
+
+  clusterTest('a proposal with a request id is repeated after a failed request', async (cluster) => {
+    await cluster.found(3)
+    const requestId = { session: await cluster.node(2).openSession(), sequence: 1, acknowledged: 0 }
+    let failures = 2
+    cluster.intercept = (_, send) => (failures-- > 0 ? Promise.reject(new Error('connection reset')) : send())
+    await cluster.node(2).propose('a', { requestId })
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  for (const response of ['arrives', 'is lost'])
+    clusterTest(
+      `a snapshot that includes a proposal never causes a duplicate if the response ${response}`,
+      async (cluster) => {
+        const leader = await cluster.found(3, { snapshots: false })
+        const follower = cluster.node(3)
+        const requestId = { session: await follower.openSession(), sequence: 1, acknowledged: 0 }
+        if (response === 'is lost') loseResponses(cluster, 'propose')
+        cluster.filter = ({ from, to }) => from !== 3 && to !== 3
+        const outcomes = [follower.propose('plain'), follower.propose('session', { requestId })].map(
+          outcomeOf,
+        )
+        await cluster.sleep(400)
+        await leader.transferLeadership(2)
+        await cluster.node(2).barrier()
+        await cluster.node(2).snapshot()
+        cluster.intercept = (_, send) => send()
+        cluster.filter = () => true
+        expect(await Promise.all(outcomes)).toEqual(['OutcomeUnknownError', 'ok'])
+        expect(cluster.host(3).eventsOf('snapshotInstalled')).toHaveLength(1)
+        expect(await cluster.converged()).toEqual(['plain', 'session'])
+      },
+    )
 })
 
-test('nobody can tell what has become of those whose index a snapshot stands for', () => {
-  const proposals = new Proposals<string>()
-  const overtaken = [watch(proposals, 7, 2), watch(proposals, 7, 3)]
-  const beyond = watch(proposals, 9, 3)
-  proposals.replacedTo(8, 2)
-  expect(overtaken.map(({ fate }) => fate)).toEqual([{ type: 'unknown' }, { type: 'unknown' }])
-  expect(beyond.fate).toBeNull()
+describe('timeouts and aborts', () => {
+  clusterTest(
+    'the outcome is unknown after submission, and the command may still commit',
+    async (cluster) => {
+      const leader = await cluster.found(3)
+      recordMessages(cluster, 'MsgAppResp', false)
+      const controller = new AbortController()
+      const aborted = rejectionOf(leader.propose('a', { signal: controller.signal }))
+      expect(await outcomeOf(leader.propose('b', { timeoutMs: 50 }))).toBe('OutcomeUnknownError')
+      controller.abort('reason')
+      expect(await aborted).toMatchObject({
+        name: 'OutcomeUnknownError',
+        applied: 'unknown',
+        cause: 'reason',
+      })
+      cluster.filter = () => true
+      await leader.propose('c')
+      expect(await cluster.converged()).toEqual(['a', 'b', 'c'])
+    },
+  )
+
+  clusterTest('a proposal without a leader is refused and never applied', async (cluster) => {
+    const node = await cluster.found(3)
+    for (const id of [2, 3]) cluster.crash(id)
+    await cluster.until(() => node.leader === null)
+    const controller = new AbortController()
+    const aborted = outcomeOf(node.propose('a', { signal: controller.signal }))
+    expect(await outcomeOf(node.propose('b', { timeoutMs: 500 }))).toBe('timeout')
+    controller.abort()
+    expect(await aborted).toBe('aborted')
+    await cluster.start(2)
+    expect(await cluster.converged()).toEqual([])
+  })
 })
 
-// Broken: each was lost only when another entry was applied at its index, and after a change of leaders thousands waited for that in turn.
-test('what an old leader had proposed further on is lost as soon as an entry of a later term is applied: terms only grow (§5.3)', () => {
-  const proposals = new Proposals<string>()
-  const old = [7, 8, 900].map((index) => watch(proposals, index, 2))
-  const later = watch(proposals, 8, 4)
-  proposals.applied(6, 2, 'of their term')
-  expect(old.map(({ fate }) => fate)).toEqual([null, null, null])
-  proposals.applied(7, 3, 'of the next leader')
-  expect(old.map(({ fate }) => fate?.type)).toEqual(['lost', 'lost', 'lost'])
-  expect(later.fate).toBeNull()
-  proposals.applied(8, 4, 'its own')
-  expect(later.fate).toEqual({ type: 'applied', outcome: 'its own' })
+describe('backpressure', () => {
+  for (const limit of [{ maxPendingEntries: 3 }, { maxPendingBytes: 3500 }])
+    clusterTest(
+      `refuses proposals beyond ${Object.keys(limit).join()} until earlier ones complete`,
+      async (cluster) => {
+        const node = await cluster.found(1, limit)
+        const burst = () => Promise.all(range(5).map(() => outcomeOf(node.propose('x'.repeat(1000)))))
+        for (const _ of range(2))
+          expect(await burst()).toEqual(['ok', 'ok', 'ok', 'overloaded', 'overloaded'])
+        expect(await cluster.converged()).toHaveLength(6)
+      },
+    )
+
+  clusterTest(
+    'the leader counts uncommitted entries, including abandoned and forwarded ones',
+    async (cluster) => {
+      const leader = await cluster.found(3, { maxPendingEntries: 4 })
+      const resumes = [2, 3].map((id) => stallDisk(cluster.host(id)))
+      await Promise.all(range(4).map((i) => outcomeOf(leader.propose(i, { timeoutMs: 20 }))))
+      for (const id of [1, 2]) expect(await outcomeOf(cluster.node(id).propose('refused'))).toBe('overloaded')
+      for (const resume of resumes) resume()
+      await cluster.sleep(20)
+      await cluster.node(2).propose(4)
+      expect(await cluster.converged()).toEqual(range(5))
+    },
+  )
+
+  clusterTest('a follower that applies slowly stops accepting entries', async (cluster) => {
+    const leader = await cluster.found(3, {
+      maxPendingEntries: 20,
+      raft: { maxSizePerMsg: 100, maxInflightMsgs: 4 },
+    })
+    const follower = await cluster.restart(3, { machine: (host) => new SlowMachine(host, 5) })
+    let maxLag = 0
+    follower.on('logAppended', ({ to }) => (maxLag = Math.max(maxLag, to - follower.status().applied)))
+    for (const _ of range(30)) await fill(leader, 10)
+    expect(await cluster.converged()).toHaveLength(300)
+    expect(maxLag).toBeLessThan(100)
+  })
 })

@@ -14,6 +14,7 @@ import {
 } from 'quorate'
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
+import { test } from 'vitest'
 import { decodeRequest, type RpcRequest } from '../../src/node/rpc.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
@@ -61,6 +62,8 @@ export class Host {
   transport!: MemTransport
   /** Delivers forged messages and requests. */
   handler!: Required<TransportHandler>
+  /** The addresses that the node has passed to its transport. */
+  peers = new Map<NodeId, string>()
   /** The fingerprint of the last message that the node sent. */
   fingerprint = 0
   node!: TestNode
@@ -90,22 +93,19 @@ export class Host {
 }
 
 /**
- * Returns a test function that runs `body` on virtual time. Time advances whenever `body` waits, so it must not wait for
- * real timers or I/O.
+ * Defines a test that runs on virtual time. Time advances whenever `body` waits, so it must not wait for real timers or I/O.
  *
  * @example
  * ```ts
- * test('applies a command', withCluster(async (cluster) => {
+ * clusterTest('applies a command', async (cluster) => {
  *   await cluster.found(3)
  *   await cluster.node(2).propose('a')
  *   expect(await cluster.converged()).toEqual(['a'])
- * }))
+ * })
  * ```
  */
-export function withCluster<Args extends unknown[]>(
-  body: (cluster: TestCluster, ...args: Args) => Promise<void>,
-): (...args: Args) => Promise<void> {
-  return (...args) => new TestCluster().run((cluster) => body(cluster, ...args))
+export function clusterTest(title: string, body: (cluster: TestCluster) => Promise<void>): void {
+  test(title, () => new TestCluster().run(body))
 }
 
 export class TestCluster {
@@ -162,6 +162,7 @@ export class TestCluster {
     const { machine = () => new ListMachine(), ...options } = { ...this.options, ...overrides }
     host.clock = this.time.createClock()
     host.transport = new MemTransport(this.network)
+    host.peers = new Map()
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
     host.node = await RaftNode.start({
@@ -335,6 +336,8 @@ export class TestCluster {
           await turn()
         }
       },
+      setPeer: (id, address) => void host.peers.set(id, address),
+      releasePeer: (id) => void host.peers.delete(id),
       stop: () => transport.stop(),
     }
   }
@@ -351,16 +354,3 @@ const recordedEvents = [
   'clusterMismatch',
   'fatal',
 ] as const
-
-/** Returns the error with which `promise` rejects. */
-export function rejectionOf(promise: Promise<unknown>): Promise<Error> {
-  return promise.then(
-    (value) => Promise.reject(new Error(`Expected a rejection, got ${JSON.stringify(value)}`)),
-    (error: unknown) => error as Error,
-  )
-}
-
-/** Returns `[0, 1, ..., length - 1]`. */
-export function range(length: number): number[] {
-  return Array.from({ length }, (_, i) => i)
-}

@@ -3,7 +3,7 @@ import { parseFeedLine } from 'quorate/events'
 import { expect, test } from 'vitest'
 import { feedTypes } from '../../src/events/format.ts'
 
-test('what comes from a network is told apart: known, unknown, newer, broken', () => {
+test('classifies lines as known, unknown, newer or invalid', () => {
   expect(parseFeedLine('{"v":1,"type":"applied","node":1,"sequence":1,"at":1,"index":3}')).toMatchObject({
     kind: 'line',
     line: { type: 'applied', index: 3 },
@@ -19,7 +19,7 @@ test('what comes from a network is told apart: known, unknown, newer, broken', (
     expect(parseFeedLine(text).kind).toBe('invalid')
 })
 
-test('the documentation shows a line of every type that there is, and each can be read', () => {
+test('the documentation has a valid example of every line type', () => {
   const text = readFileSync(new URL('../../docs/reference/events.md', import.meta.url), 'utf8')
   const lines = [...text.matchAll(/^\{"v".*$/gm)].map(([line]) => parseFeedLine(line))
   expect(lines.filter(({ kind }) => kind !== 'line')).toEqual([])

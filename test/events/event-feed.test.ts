@@ -1,31 +1,31 @@
-import { MemStorage, type NodeEvent, OptionsError, type Status, UsageError } from 'quorate'
+import { MemStorage, type NodeEvent, type NodeStatus, OptionsError, UsageError } from 'quorate'
 import { EventFeed, type FeedLine, type FeedOptions, type FeedRequest, parseFeedLine } from 'quorate/events'
 import { afterEach, expect, test, vi } from 'vitest'
-import { DriverCluster } from '../support/driver-cluster.ts'
+import { clusterTest } from '../support/driver-cluster.ts'
 
-/** A node that says what it is told to. */
+/** A node whose events the test emits. */
 class Source {
   readonly id = 7
   sequence = 0
-  isHeard = false
+  isSubscribed = false
   isBroken = false
-  #tell: (event: NodeEvent | null) => void = () => {}
+  #push: (event: NodeEvent | null) => void = () => {}
 
-  status(): Status {
+  status(): NodeStatus {
     if (this.isBroken) throw new Error('the disk is gone')
-    return { role: 'follower', commit: this.sequence } as Status
+    return { role: 'follower', commit: this.sequence } as NodeStatus
   }
 
   async *events({ signal }: { readonly signal: AbortSignal }): AsyncGenerator<NodeEvent> {
     const queue: (NodeEvent | null)[] = []
     let wake = (): void => {}
-    this.isHeard = true
-    this.#tell = (event) => {
+    this.isSubscribed = true
+    this.#push = (event) => {
       queue.push(event)
       wake()
     }
     signal.addEventListener('abort', () => {
-      this.#tell(null)
+      this.#push(null)
     })
     for (;;) {
       while (queue.length === 0) await new Promise<void>((resolve) => (wake = resolve))
@@ -33,32 +33,31 @@ class Source {
       if (event === null) break
       yield event
     }
-    this.isHeard = false
+    this.isSubscribed = false
   }
 
-  /** Events of which nobody makes anything. */
-  async tell(count: number, type: 'applied' | 'logCommitted' = 'applied'): Promise<void> {
+  async emit(count: number, type: 'applied' | 'logCommitted' = 'applied'): Promise<void> {
     for (let i = 0; i < count; i++) {
       const sequence = ++this.sequence
-      if (this.isHeard) this.#tell({ type, node: 7, sequence, at: sequence, index: sequence, term: 1 })
+      if (this.isSubscribed) this.#push({ type, node: 7, sequence, at: sequence, index: sequence, term: 1 })
     }
     await settle()
   }
 
-  async fall(event: NodeEvent): Promise<void> {
-    this.#tell(event)
+  async emitEvent(event: NodeEvent): Promise<void> {
+    this.#push(event)
     await settle()
   }
 
   async end(): Promise<void> {
-    this.#tell(null)
+    this.#push(null)
     await settle()
   }
 }
 
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** A reader that takes as many lines as it is told to. */
+/** A reader that applies backpressure while `isReading` is false. */
 class Reader {
   readonly lines: FeedLine[] = []
   isEnded = false
@@ -80,14 +79,14 @@ class Reader {
     this.close = feed.open(sink, request)
   }
 
-  /** Takes what was sent to it, and all that follows. */
+  /** Resumes reading. */
   read(): void {
     this.isReading = true
     for (const written of this.#written.splice(0)) written()
   }
 
-  /** What came, in short. */
-  get told(): string {
+  /** The received lines in short form. */
+  get summary(): string {
     const words = this.lines.map((line) => {
       if (line.type === 'summary') return `missed ${line.from}-${line.to}`
       return 'sequence' in line ? `${line.type === 'state' ? 'state ' : ''}${line.sequence}` : line.type
@@ -110,10 +109,10 @@ async function started(more: FeedOptions = {}): Promise<{ source: Source; feed: 
   return { source, feed, first }
 }
 
-test('a reader is greeted, told the state, and then each event in order', async () => {
+test('a reader receives a hello, the state, and then each event in order', async () => {
   const { source, first } = await started()
-  await source.tell(3)
-  expect(first.told).toBe('hello, state null, 1, 2, 3')
+  await source.emit(3)
+  expect(first.summary).toBe('hello, state null, 1, 2, 3')
   expect(first.lines[0]).toEqual({
     v: 1,
     type: 'hello',
@@ -126,113 +125,113 @@ test('a reader is greeted, told the state, and then each event in order', async 
 })
 
 test.each([{ maxBufferedEvents: 0 }, { maxBufferedChars: 0 }])(
-  'a feed that keeps nothing (%o) tells those who keep up',
+  'a feed without a buffer (%o) serves readers that keep up',
   async (more) => {
     const { source, first } = await started(more)
-    await source.tell(3)
-    expect(first.told).toBe('hello, state null, 1, 2, 3')
+    await source.emit(3)
+    expect(first.summary).toBe('hello, state null, 1, 2, 3')
   },
 )
 
-test('a second reader begins at the present', async () => {
+test('a new reader starts at the latest event', async () => {
   const { source, feed } = await started()
-  await source.tell(3)
+  await source.emit(3)
   const second = new Reader(feed)
-  await source.tell(1)
-  expect(second.told).toBe('hello, state 3, 4')
+  await source.emit(1)
+  expect(second.summary).toBe('hello, state 3, 4')
   expect(second.lines[1]).toMatchObject({ status: { role: 'follower', commit: 3 } })
 })
 
-test('who comes back within the window misses nothing', async () => {
+test('a reader that resumes within the buffer misses nothing', async () => {
   const { source, feed, first } = await started()
-  await source.tell(4)
+  await source.emit(4)
   first.close()
-  await source.tell(4)
+  await source.emit(4)
   const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
-  await source.tell(1)
-  expect(back.told).toBe('hello, 5, 6, 7, 8, 9')
+  await source.emit(1)
+  expect(back.summary).toBe('hello, 5, 6, 7, 8, 9')
   expect(back.lines[0]).toMatchObject({ resumed: true })
 })
 
-test('who comes back too late is told how much is gone, then what is kept, then the state', async () => {
+test('a reader that resumes too late receives a summary, the buffered events and the state', async () => {
   const { source, feed, first } = await started()
-  await source.tell(4)
+  await source.emit(4)
   first.close()
-  await source.tell(20)
+  await source.emit(20)
   const back = new Reader(feed, { after: { incarnation: 'a', sequence: 4 } })
-  await source.tell(1)
-  expect(back.told).toBe('hello, missed 5-14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, state 24, 25')
+  await source.emit(1)
+  expect(back.summary).toBe('hello, missed 5-14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, state 24, 25')
   expect(back.lines[0]).toMatchObject({ resumed: false })
   expect(back.lines[1]).toMatchObject({ missed: {}, unseen: 10 })
 })
 
-test('who comes back after the node has begun another incarnation starts anew', async () => {
+test('a cursor from another incarnation does not resume', async () => {
   const { source, feed } = await started()
-  await source.tell(4)
+  await source.emit(4)
   const back = new Reader(feed, { after: { incarnation: 'b', sequence: 2 } })
-  expect(back.told).toBe('hello, state 4')
+  expect(back.summary).toBe('hello, state 4')
   expect(back.lines[0]).toMatchObject({ resumed: false, incarnation: 'a' })
 })
 
-test('who claims to have seen the future gets the present', async () => {
+test('a cursor beyond the latest event does not resume', async () => {
   const { source, feed } = await started()
   const early = new Reader(feed, { after: { incarnation: 'a', sequence: 1_000_000 } })
-  await source.tell(4)
+  await source.emit(4)
   const late = new Reader(feed, { after: { incarnation: 'a', sequence: Number.MAX_SAFE_INTEGER } })
-  await source.tell(1)
-  expect(early.told).toBe('hello, state null, 1, 2, 3, 4, 5')
-  expect(late.told).toBe('hello, state 4, 5')
+  await source.emit(1)
+  expect(early.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
+  expect(late.summary).toBe('hello, state 4, 5')
 })
 
-test('a reader that is slow gets what is kept for it when it reads on', async () => {
+test('a slow reader receives the buffered events', async () => {
   const { source, first } = await started({ highWaterMark: 1 })
   first.isReading = false
-  await source.tell(5)
-  expect(first.told).toBe('hello, state null, 1')
+  await source.emit(5)
+  expect(first.summary).toBe('hello, state null, 1')
   first.read()
-  expect(first.told).toBe('hello, state null, 1, 2, 3, 4, 5')
+  expect(first.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
 })
 
-test('a reader that is slower than that is brought to the present, with the count of what it missed', async () => {
+test('a reader that falls behind the buffer receives a summary and the state', async () => {
   const { source, first } = await started({ highWaterMark: 1 })
   first.isReading = false
-  await source.tell(8)
-  await source.tell(4, 'logCommitted')
-  await source.tell(8)
+  await source.emit(8)
+  await source.emit(4, 'logCommitted')
+  await source.emit(8)
   first.read()
-  await source.tell(1)
-  expect(first.told).toBe('hello, state null, 1, missed 2-20, state 20, 21')
+  await source.emit(1)
+  expect(first.summary).toBe('hello, state null, 1, missed 2-20, state 20, 21')
   expect(first.lines[3]).toMatchObject({ missed: { applied: 15, logCommitted: 4 }, unseen: 0 })
 })
 
-test('what a slow reader misses does not hurt the others', async () => {
+test('a slow reader does not delay other readers', async () => {
   const { source, feed, first } = await started({ highWaterMark: 1 })
   const stuck = new Reader(feed)
   stuck.isReading = false
-  await source.tell(30)
+  await source.emit(30)
   expect(first.lines.length).toBe(2 + 30)
   expect(stuck.lines.length).toBe(3)
 })
 
-test('only the types that were asked for come; a gap in the numbers is then no loss, and an unknown type no error', async () => {
+test('filters by type without reporting gaps, and ignores unknown types', async () => {
   const { source, feed } = await started()
   const some = new Reader(feed, { types: ['logCommitted', 'tea'] })
-  await source.tell(2)
-  await source.tell(1, 'logCommitted')
-  await source.tell(1)
-  expect(some.told).toBe('hello, state null, 3')
+  await source.emit(2)
+  await source.emit(1, 'logCommitted')
+  await source.emit(1)
+  expect(some.summary).toBe('hello, state null, 3')
 })
 
-test('events that the node itself has lost on the way are told as unseen', async () => {
+test('events that the node dropped are reported as unseen', async () => {
   const { source, first } = await started()
-  await source.tell(1)
+  await source.emit(1)
   source.sequence += 5
-  await source.tell(1)
-  expect(first.told).toBe('hello, state null, 1, missed 2-6, 7, state 7')
+  await source.emit(1)
+  expect(first.summary).toBe('hello, state null, 1, missed 2-6, 7, state 7')
   expect(first.lines[3]).toMatchObject({ missed: {}, unseen: 5 })
 })
 
-test('a reader whose connection throws is forgotten, one that calls back twice is not counted twice', async () => {
+test('removes a sink that throws, and tolerates a repeated callback', async () => {
   const { source, feed, first } = await started({ highWaterMark: 200 })
   feed.open({
     write: () => {
@@ -250,16 +249,16 @@ test('a reader whose connection throws is forgotten, one that calls back twice i
       written()
     },
   })
-  await source.tell(5)
+  await source.emit(5)
   expect(feed.size).toBe(2)
   expect(count).toBe(7)
-  expect(first.told).toBe('hello, state null, 1, 2, 3, 4, 5')
+  expect(first.summary).toBe('hello, state null, 1, 2, 3, 4, 5')
 })
 
-test('without readers the node is listened to for a while longer, and then not at all', async () => {
+test('unsubscribes lingerMs after the last reader has closed', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   const { source, feed, first } = await started({ lingerMs: 1000 })
-  await source.tell(3)
+  await source.emit(3)
   first.close()
   vi.advanceTimersByTime(900)
   const second = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
@@ -267,20 +266,20 @@ test('without readers the node is listened to for a while longer, and then not a
   expect(second.lines[0]).toMatchObject({ resumed: true })
   vi.advanceTimersByTime(1000)
   await settle()
-  expect(source.isHeard).toBe(false)
-  await source.tell(10)
-  // What happened meanwhile nobody has seen, which shows with the next event.
+  expect(source.isSubscribed).toBe(false)
+  await source.emit(10)
+  // The next event reveals the gap.
   const third = new Reader(feed, { after: { incarnation: 'a', sequence: 3 } })
   await settle()
-  await source.tell(1)
-  expect(third.told).toBe('hello, state null, missed 4-13, 14, state 14')
+  await source.emit(1)
+  expect(third.summary).toBe('hello, state null, missed 4-13, 14, state 14')
 })
 
-test('when the node stops its last event comes, and the end', async () => {
+test('delivers the last event and ends when the node stops', async () => {
   const { source, feed, first } = await started()
   const error = Object.assign(new Error('x'.repeat(5000)), { code: 'ERR_STORAGE' })
   source.isBroken = true
-  await source.fall({ type: 'fatal', node: 7, sequence: 1, at: 1, error })
+  await source.emitEvent({ type: 'fatal', node: 7, sequence: 1, at: 1, error })
   await source.end()
   expect(first.lines.at(-1)).toMatchObject({
     type: 'fatal',
@@ -291,13 +290,13 @@ test('when the node stops its last event comes, and the end', async () => {
   expect(late).toMatchObject({ isEnded: true, lines: [] })
 })
 
-test('a node whose storage has failed is told as one of which nothing is known', async () => {
+test('the state is null if the storage has failed', async () => {
   const { source, feed } = await started()
   source.isBroken = true
   expect(new Reader(feed).lines[1]).toMatchObject({ type: 'state', status: null, log: null })
 })
 
-test('payloads and lists of entries are shown up to a limit, with their length', async () => {
+test('truncates payloads and entry lists, and reports their length', async () => {
   const { source, first } = await started({ maxBytes: 4, maxEntries: 2 })
   const entries = [1, 2, 3].map((index) => ({
     type: 'EntryNormal' as const,
@@ -316,7 +315,7 @@ test('payloads and lists of entries are shown up to a limit, with their length',
     commit: 0,
     entries,
   }
-  await source.fall({ type: 'messageSent', node: 7, sequence: 1, at: 1, message })
+  await source.emitEvent({ type: 'messageSent', node: 7, sequence: 1, at: 1, message })
   const entry = { type: 'EntryNormal', term: 1, index: 1, data: { length: 5, base64: '/wCABw==' } }
   expect(first.lines.at(-1)).toMatchObject({
     v: 1,
@@ -324,7 +323,7 @@ test('payloads and lists of entries are shown up to a limit, with their length',
   })
 })
 
-test('the state tells the end of the log, and where the log begins', async () => {
+test('the state includes the bounds and the last entries of the log', async () => {
   const storage = MemStorage.bootstrap({ voters: [7] })
   const entries = [2, 3, 4].map((index) => ({ type: 'EntryNormal' as const, term: 2, index, data: null }))
   storage.append({ hardState: null, entries, snapshot: null, mustSync: true })
@@ -341,13 +340,13 @@ test.each([
   ['sequence', { after: { incarnation: 'a', sequence: -1 } }],
   ['sequence', { after: { incarnation: 'a', sequence: 1.5 } }],
   ['sequence', { after: { incarnation: 'a', sequence: 2 ** 60 } }],
-])('a request with wrong %s is refused: %j', async (_, request) => {
+])('rejects a request with invalid %s: %j', async (_, request) => {
   const { feed } = await started()
   expect(() => new Reader(feed, request as unknown as FeedRequest)).toThrow(UsageError)
   expect(feed.size).toBe(1)
 })
 
-test('options out of range and unknown ones are refused', () => {
+test('rejects invalid and unknown options', () => {
   const source = new Source()
   for (const bad of [
     { maxBufferedEvents: -1 },
@@ -358,26 +357,15 @@ test('options out of range and unknown ones are refused', () => {
     expect(() => new EventFeed(source, bad)).toThrow(OptionsError)
 })
 
-test('a real node tells its election and a write, from the first event to the applied one', async () => {
-  const cluster = await DriverCluster.start(1)
-  try {
-    const node = cluster.node(1)
-    const feed = new EventFeed(node, { log: cluster.storages.get(1) })
-    const reader = new Reader(feed)
-    await settle()
-    const { index } = await node.propose({ add: 1, to: 'x' })
-    await vi.waitFor(() => {
-      expect(reader.lines.some((line) => line.type === 'applied' && line.index === index)).toBe(true)
-    })
-    expect(reader.lines[1]).toMatchObject({ type: 'state', status: { role: 'leader', leader: 1 } })
-    const appended = reader.lines.find((line) => line.type === 'logAppended')
-    expect(appended).toMatchObject({ from: index, to: index, entryCount: 1, entries: [{ index }] })
-    for (const line of reader.lines) expect(parseFeedLine(JSON.stringify(line)).kind).toBe('line')
-    await cluster.stop()
-    await vi.waitFor(() => {
-      expect(reader.isEnded).toBe(true)
-    })
-  } finally {
-    await cluster.stop()
-  }
+clusterTest('streams the state and the events of a RaftNode', async (cluster) => {
+  const node = await cluster.found(1)
+  const reader = new Reader(new EventFeed(node, { log: cluster.host(1).storage }))
+  const { index } = await node.propose('a')
+  await node.stop()
+  await cluster.until(() => reader.isEnded)
+  expect(reader.lines[1]).toMatchObject({ type: 'state', status: { role: 'leader', leader: 1 } })
+  const appended = reader.lines.find((line) => line.type === 'logAppended')
+  expect(appended).toMatchObject({ from: index, to: index, entryCount: 1, entries: [{ index }] })
+  expect(reader.lines).toContainEqual(expect.objectContaining({ type: 'applied', index }))
+  for (const line of reader.lines) expect(parseFeedLine(JSON.stringify(line)).kind).toBe('line')
 })

@@ -1,0 +1,271 @@
+import { describe, expect } from 'vitest'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import {
+  fill,
+  holdInRestore,
+  loseResponses,
+  outcomeOf,
+  range,
+  recordMessages,
+  rejectionOf,
+  stallDisk,
+  track,
+} from './helpers.ts'
+
+/** Returns the configurations that node 1 has applied, as `voters|outgoing voters|learners`. */
+function history(cluster: TestCluster): string[] {
+  return cluster
+    .host(1)
+    .eventsOf('membershipChanged')
+    .map(({ confState }) => [confState.voters, confState.votersOutgoing, confState.learners].join('|'))
+}
+
+function untilLearner(cluster: TestCluster, id: number): Promise<void> {
+  return cluster.until(() =>
+    [1, 2, 3].every((member) => cluster.node(member).status().confState.learners.includes(id)),
+  )
+}
+
+describe('changeMembership', () => {
+  clusterTest(
+    'a new voter catches up as a learner first, and a repeated change does nothing',
+    async (cluster) => {
+      await fill(await cluster.found(3), 100)
+      await cluster.start(4)
+      for (const id of [2, 1]) {
+        const confState = await cluster.node(id).changeMembership({ add: 4 })
+        expect(confState).toMatchObject({ voters: [1, 2, 3, 4], learners: [] })
+        expect(cluster.node(id).status().confState).toEqual(confState)
+      }
+      expect(history(cluster)).toEqual(['1,2,3||4', '1,2,3,4||'])
+      expect(await cluster.converged()).toEqual(range(100))
+    },
+  )
+
+  clusterTest('a distant learner that keeps pace with constant writes is promoted', async (cluster) => {
+    const leader = await cluster.found(1)
+    cluster.latencyMs = 25
+    await cluster.start(2)
+    const change = track(leader.changeMembership({ add: 2 }))
+    while (change.outcome === 'pending') await Promise.all([leader.propose('a'), cluster.sleep(5)])
+    expect(change.outcome).toBe('ok')
+  })
+
+  clusterTest('replace uses joint consensus, after which the old voters are not needed', async (cluster) => {
+    await cluster.found(3)
+    for (const id of [4, 5]) await cluster.start(id)
+    await cluster.node(3).changeMembership({ replace: { voters: [3, 4, 5] } })
+    expect(history(cluster)).toEqual(['1,2,3|1,2,3|4,5', '1,2,3||4,5', '3,4,5|1,2,3|', '3,4,5||'])
+    for (const id of [1, 2]) cluster.crash(id)
+    await cluster.node(3).propose('a')
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  for (const [role, id] of [
+    ['leader', 1],
+    ['follower', 2],
+  ] as const)
+    clusterTest(`a ${role} can remove itself`, async (cluster) => {
+      await cluster.found(3)
+      const { voters } = await cluster.node(id).changeMembership({ remove: id })
+      expect(cluster.node(id).status().state).toBe('removed')
+      expect(cluster.ids).toEqual(voters)
+      await (await cluster.leader()).propose('a')
+    })
+
+  clusterTest('refuses invalid and concurrent changes', async (cluster) => {
+    const leader = await cluster.found(3)
+    const change = (...args: Parameters<typeof leader.changeMembership>) =>
+      outcomeOf(cluster.node(2).changeMembership(...args))
+    expect(await change({ promote: 9 })).toBe('invalid-conf-change')
+    expect(await change({ add: 3, as: 'learner' })).toBe('invalid-conf-change')
+    const concurrent = [4, 5].map((add) => change({ add, as: 'learner' }))
+    expect(await Promise.all(concurrent)).toEqual(['ok', 'conf-change-in-progress'])
+    expect(await change({ remove: 4 }, { expectedConfIndex: 1 })).toBe('membership-changed')
+    expect(history(cluster)).toEqual(['1,2,3||4'])
+  })
+
+  clusterTest('refuses a configuration without an active quorum', async (cluster) => {
+    const leader = await cluster.found(3)
+    cluster.crash(3)
+    await cluster.sleep(400)
+    expect(await outcomeOf(leader.changeMembership({ remove: 2 }))).toBe('quorum-at-risk')
+    for (const remove of [3, 2]) await leader.changeMembership({ remove })
+    expect(await outcomeOf(leader.changeMembership({ remove: 1 }))).toBe('invalid-conf-change')
+  })
+
+  clusterTest('confIndex survives a restart from a snapshot', async (cluster) => {
+    const node = await cluster.found(1)
+    await node.changeMembership({ add: 2, as: 'learner' })
+    const expectedConfIndex = node.status().confIndex
+    await node.propose('a')
+    await node.snapshot()
+    await (await cluster.restart(1)).changeMembership({ remove: 2 }, { expectedConfIndex })
+  })
+
+  for (const [role, id] of [
+    ['leader', 1],
+    ['follower', 2],
+  ] as const) {
+    clusterTest(`a change requested on the ${role} reports how far it got`, async (cluster) => {
+      await cluster.found(3)
+      const node = cluster.node(id)
+      expect(await rejectionOf(node.changeMembership({ add: 4 }, { timeoutMs: 500 }))).toMatchObject({
+        name: 'IncompleteChangeError',
+        reason: 'learner-behind',
+        confState: { voters: [1, 2, 3], learners: [4] },
+        confIndex: node.status().confIndex,
+      })
+      for (const change of [{ promote: 4 }, { replace: { voters: [1, 2, 4] } }])
+        expect(await outcomeOf(node.changeMembership(change, { timeoutMs: 300 }))).toBe('learner-behind')
+    })
+
+    clusterTest(`a change requested on the ${role} resumes on the next leader`, async (cluster) => {
+      const leader = await cluster.found(3)
+      const change = cluster.node(id).changeMembership({ replace: { voters: [1, 2, 3, 4, 5] } })
+      await untilLearner(cluster, 5)
+      await cluster.sleep(50)
+      await leader.transferLeadership(3)
+      for (const joiner of [4, 5]) await cluster.start(joiner)
+      expect((await change).voters).toEqual([1, 2, 3, 4, 5])
+    })
+  }
+
+  clusterTest('a change resumes if the leader stops while a learner catches up', async (cluster) => {
+    const leader = await cluster.found(3)
+    const change = cluster.node(2).changeMembership({ add: 4 })
+    await untilLearner(cluster, 4)
+    await leader.stop({ timeoutMs: 0 })
+    await cluster.start(4)
+    expect((await change).voters).toEqual([1, 2, 3, 4])
+  })
+
+  clusterTest('a resumed change does not override a later one', async (cluster) => {
+    const leader = await cluster.found(3)
+    const change = rejectionOf(leader.changeMembership({ replace: { voters: [1, 2, 3, 4] } }))
+    await untilLearner(cluster, 4)
+    cluster.network.isolate(1)
+    await (await cluster.leader([2, 3])).changeMembership({ add: 5, as: 'learner' })
+    cluster.network.heal()
+    expect(await change).toMatchObject({ name: 'IncompleteChangeError', reason: 'membership-changed' })
+    expect(leader.status().confState.learners).toEqual([4, 5])
+  })
+
+  clusterTest('a change that the next leader overwrites is proposed again', async (cluster) => {
+    const leader = await cluster.found(3)
+    cluster.filter = (message) => {
+      if (message.type === 'MsgApp' && message.entries.length > 0) cluster.network.isolate(1)
+      return true
+    }
+    const change = leader.changeMembership({ add: 4, as: 'learner' })
+    await cluster.leader([2, 3])
+    cluster.filter = () => true
+    cluster.network.heal()
+    expect((await change).learners).toEqual([4])
+    expect(history(cluster)).toEqual(['1,2,3||4'])
+  })
+
+  clusterTest('a new leader applies earlier changes before it plans one', async (cluster) => {
+    const leader = await cluster.found(3)
+    const { commit } = leader.status()
+    // The followers do not learn that the change is committed.
+    cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
+    await leader.changeMembership({ add: 4, as: 'learner' })
+    cluster.crash(1)
+    const elected = () => [2, 3].map((id) => cluster.node(id)).find(({ id, leader: known }) => known === id)
+    await cluster.until(() => elected() !== undefined)
+    await elected()?.changeMembership({ remove: 4 })
+    await cluster.converged()
+    expect(cluster.node(2).status().confState.learners).toEqual([])
+  })
+
+  clusterTest('the outcome is unknown if the response is lost', async (cluster) => {
+    await cluster.found(3)
+    loseResponses(cluster, 'changeMembership')
+    expect(await outcomeOf(cluster.node(2).changeMembership({ remove: 3 }))).toBe('OutcomeUnknownError')
+    expect(history(cluster)).toEqual(['1,2||'])
+  })
+})
+
+describe('transferLeadership', () => {
+  clusterTest('can be requested on any node', async (cluster) => {
+    await cluster.found(3)
+    for (const [caller, target] of [
+      [1, 1],
+      [1, 2],
+      [1, 3],
+      [1, 1],
+    ] as const) {
+      expect(await cluster.node(caller).transferLeadership(target)).toBe(target)
+      expect((await cluster.leader()).id).toBe(target)
+    }
+  })
+
+  clusterTest('proposals during a transfer are applied once', async (cluster) => {
+    const leader = await cluster.found(3)
+    const proposals = range(30).map((i) =>
+      cluster.sleep(i / 2).then(() => cluster.node(1 + (i % 3)).propose(i)),
+    )
+    await Promise.all([leader.transferLeadership(), ...proposals])
+    expect(await cluster.converged()).toHaveLength(30)
+  })
+
+  clusterTest('refuses a learner, a stranger and an unreachable voter', async (cluster) => {
+    const leader = await cluster.found(3)
+    await cluster.join(4, 'learner')
+    cluster.network.isolate(3)
+    for (const target of [3, 4, 9])
+      expect(await outcomeOf(leader.transferLeadership(target))).toBe('invalid-transferee')
+    expect(await leader.transferLeadership()).toBe(2)
+  })
+
+  clusterTest('passes over a voter that is restoring a snapshot', async (cluster) => {
+    const leader = await cluster.found(3, { snapshots: false })
+    await holdInRestore(cluster, 2)
+    await cluster.until(() =>
+      leader.status().progress.every(({ match }) => match === leader.status().lastIndex),
+    )
+    expect(await outcomeOf(leader.transferLeadership(2))).toBe('invalid-transferee')
+    expect(await leader.transferLeadership()).toBe(3)
+  })
+
+  clusterTest('passes over a voter whose disk has stalled', async (cluster) => {
+    const leader = await cluster.found(3)
+    stallDisk(cluster.host(2))
+    await leader.propose('a')
+    await cluster.sleep(200)
+    expect(await leader.transferLeadership()).toBe(3)
+  })
+
+  clusterTest(
+    'the outcome is unknown after a timeout, because the transfer may still complete',
+    async (cluster) => {
+      const leader = await cluster.found(3)
+      const delayed = recordMessages(cluster, 'MsgTimeoutNow', false)
+      expect(await outcomeOf(leader.transferLeadership(2))).toBe('OutcomeUnknownError')
+      cluster.host(2).handler.receive(delayed[0]!)
+      await cluster.until(() => leader.leader === 2)
+    },
+  )
+
+  clusterTest('waits for a slow election', async (cluster) => {
+    const leader = await cluster.found(3)
+    for (const id of [1, 3]) cluster.host(id).diskLatencyMs = 100
+    expect(await leader.transferLeadership(2)).toBe(2)
+  })
+
+  clusterTest('concurrent transfers settle without waiting for their timeout', async (cluster) => {
+    const leader = await cluster.found(3)
+    const transfers = [2, 3].map((target) => track(leader.transferLeadership(target)))
+    await cluster.sleep(500)
+    const outcomes = transfers.map(({ outcome }) => outcome)
+    expect(outcomes).not.toContain('pending')
+    expect(outcomes[(await cluster.leader()).id - 2]).toBe('ok')
+  })
+
+  clusterTest('a transfer to a given node follows a new leader at once', async (cluster) => {
+    await cluster.found(3)
+    cluster.network.isolate(1)
+    expect(await cluster.node(2).transferLeadership(3, { timeoutMs: 1500 })).toBe(3)
+  })
+})

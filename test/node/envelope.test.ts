@@ -1,0 +1,32 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../src/node/envelope.ts'
+
+const plain = { noNullPrototype: true }
+const id = fc.maxSafeNat()
+const requestId = fc.record({ session: id, sequence: id, acknowledged: id }, plain)
+const operation = fc.oneof(
+  fc.record({
+    type: fc.constant('command'),
+    requestId: fc.option(requestId),
+    command: fc.uint8Array({ maxLength: 3000, size: 'max' }),
+  }),
+  fc.record({ type: fc.constant('openSession') }),
+  fc.record({ type: fc.constant('closeSession'), session: id }),
+  fc.record({ type: fc.constant('admit'), node: id, storageId: id }),
+)
+const envelope: fc.Arbitrary<Envelope> = fc.record({ incarnation: id, proposal: id, operation })
+
+test('envelopes round-trip, although they share buffers', () => {
+  fc.assert(
+    fc.property(fc.array(envelope), (envelopes) => {
+      const encoded = envelopes.map((each) => encodeEnvelope(each))
+      expect(encoded.map((data) => decodeEnvelope(data))).toEqual(envelopes)
+    }),
+    { numRuns: 30 },
+  )
+})
+
+test.each([[[]], [[1, 1]], [[1, 1, 5]], [[1, 1, 1, 1]]])('rejects the malformed entry %j', (bytes) => {
+  expect(() => decodeEnvelope(Uint8Array.from(bytes))).toThrow(RangeError)
+})

@@ -1,0 +1,296 @@
+import { MemStorage, type NodeId, WipedNodeError } from 'quorate'
+import { describe, expect, test } from 'vitest'
+import { clusterTest, TestCluster } from '../support/driver-cluster.ts'
+import { fill, outcomeOf, range, recordRequests, rejectionOf, track } from './helpers.ts'
+
+function startAll(cluster: TestCluster, ids: readonly NodeId[]): Promise<unknown> {
+  return Promise.all(ids.map((id) => cluster.start(id)))
+}
+
+/** Checks that the running nodes form one working cluster, and that none has reported a conflict. */
+async function expectOneCluster(cluster: TestCluster): Promise<void> {
+  const { ids } = cluster
+  await Promise.all(ids.map((id) => cluster.node(id).propose(id)))
+  expect(await cluster.converged()).toEqual(expect.arrayContaining(ids))
+  expect(new Set(ids.map((id) => cluster.node(id).status().clusterId)).size).toBe(1)
+  expect(ids.flatMap((id) => mismatchedPeers(cluster, id))).toEqual([])
+}
+
+function mismatchedPeers(cluster: TestCluster, id: NodeId): NodeId[] {
+  return [
+    ...new Set(
+      cluster
+        .host(id)
+        .eventsOf('clusterMismatch')
+        .map(({ peer }) => peer),
+    ),
+  ].toSorted((a, b) => a - b)
+}
+
+/** Starts a node, cuts its power before its `step`th disk call, and restarts it. Returns false if it was running by then. */
+async function crashWhileStarting(cluster: TestCluster, id: NodeId, step: number): Promise<boolean> {
+  const host = cluster.host(id)
+  let calls = 0
+  host.disk.fault = ({ op }) => void (op !== 'close' && op !== 'open' && calls++)
+  track(cluster.start(id))
+  const hasApplied = () => host.isUp && host.node.status().applied > 1
+  await cluster.until(() => calls >= step || hasApplied())
+  if (hasApplied()) return false
+  await cluster.restart(id)
+  return true
+}
+
+describe('founding', () => {
+  clusterTest('each founding gets a unique id, which survives a restart', async (cluster) => {
+    const { clusterId } = (await cluster.found(3)).status()
+    expect(clusterId).toMatch(/^[\da-f]{13}$/)
+    expect((await cluster.restart(2, { bootstrap: undefined })).status().clusterId).toBe(clusterId)
+    await expectOneCluster(cluster)
+    for (const id of [1, 2, 3]) cluster.wipe(id)
+    expect((await cluster.found(3)).status().clusterId).not.toBe(clusterId)
+  })
+
+  clusterTest('a minority of the founders waits, and timeouts say why', async (cluster) => {
+    cluster.founders = [1, 2, 3, 4]
+    await startAll(cluster, [1, 2])
+    await expect(cluster.node(1).propose('a', { timeoutMs: 1000 })).rejects.toThrow(
+      'has not founded or joined',
+    )
+    expect(cluster.node(1).status()).toMatchObject({ state: 'starting', clusterId: null })
+    await cluster.start(3)
+    await expectOneCluster(cluster)
+  })
+
+  for (const [name, size, early] of [
+    ['a sole founder', 1, []],
+    ['one of three founders', 3, [2, 3]],
+    ['one of a bare majority', 3, [2]],
+  ] as const)
+    test(`${name} may lose power at any step`, async () => {
+      const progress = { step: 0, hasCrashed: true }
+      while (progress.hasCrashed)
+        await new TestCluster(++progress.step).run(async (cluster) => {
+          cluster.founders = range(size).map((i) => i + 1)
+          await startAll(cluster, early)
+          progress.hasCrashed = await crashWhileStarting(cluster, 1, progress.step)
+          await expectOneCluster(cluster)
+        })
+      expect(progress.step).toBeGreaterThan(10)
+    })
+
+  test('founders converge after founding under any combination of one-way link failures', async () => {
+    const links = [1, 2, 3].flatMap((from) =>
+      [1, 2, 3].filter((to) => to !== from).map((to) => [from, to] as const),
+    )
+    for (const cuts of range(2 ** links.length))
+      await new TestCluster(cuts).run(async (cluster) => {
+        cluster.founders = [1, 2, 3]
+        for (const [i, [from, to]] of links.entries())
+          if ((cuts >> i) % 2 === 1) cluster.network.cut(from, to)
+        await startAll(cluster, cluster.founders)
+        await cluster.sleep(700)
+        cluster.network.heal()
+        await expectOneCluster(cluster)
+      })
+  })
+
+  clusterTest('overlapping majorities that found concurrently become one cluster', async (cluster) => {
+    cluster.founders = [1, 2, 3, 4, 5]
+    cluster.partition([1, 2], [4, 5])
+    await startAll(cluster, cluster.founders)
+    await cluster.sleep(1500)
+    cluster.network.heal()
+    await expectOneCluster(cluster)
+  })
+
+  for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
+    clusterTest(
+      `a late founder joins ${bootstrap ? 'with' : 'without'} bootstrap, and the cluster id stays`,
+      async (cluster) => {
+        cluster.founders = [1, 2, 3]
+        cluster.options = { snapshots: false }
+        await startAll(cluster, [1, 2])
+        const leader = await cluster.elect(1)
+        await fill(leader, 3)
+        await leader.snapshot()
+        const { clusterId, term } = leader.status()
+        await cluster.start(3, { bootstrap })
+        await expectOneCluster(cluster)
+        expect(cluster.node(3).status()).toMatchObject({ clusterId, term })
+      },
+    )
+
+  clusterTest('a late founder forms a quorum with one surviving founder', async (cluster) => {
+    cluster.founders = [1, 2, 3]
+    await startAll(cluster, [1, 2])
+    await cluster.node(1).propose('a')
+    cluster.crash(2)
+    await cluster.start(3)
+    expect(await cluster.converged()).toEqual(['a'])
+    await cluster.start(2)
+    await expectOneCluster(cluster)
+  })
+
+  clusterTest('founders with different voters report it and never form two histories', async (cluster) => {
+    for (const id of [1, 2, 3])
+      await cluster.start(id, { bootstrap: { voters: id < 3 ? [1, 2, 3] : [1, 2, 3, 4, 5] } })
+    await cluster.sleep(1000)
+    for (const id of [4, 5]) await cluster.start(id, { bootstrap: { voters: [1, 2, 3, 4, 5] } })
+    const errors = await Promise.all(
+      [1, 3].map((id) => rejectionOf(cluster.node(id).propose(id, { timeoutMs: 2000 }))),
+    )
+    for (const { message } of errors)
+      expect(message).toContain('`bootstrap` must be the same on all founders')
+    expect([1, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([
+      [3, 4, 5],
+      [1, 2],
+    ])
+    for (const id of [4, 5]) cluster.crash(id)
+    await cluster.restart(3, { bootstrap: { voters: [1, 2, 3] } })
+    await cluster.node(3).propose('corrected')
+    expect(await cluster.converged()).toEqual(['corrected'])
+  })
+
+  clusterTest('founders with different addresses report it', async (cluster) => {
+    for (const id of [1, 2])
+      await cluster.start(id, { bootstrap: { voters: [1, 2], addresses: { 1: `host${id}` } } })
+    await cluster.sleep(1000)
+    expect(cluster.host(1).warnings).toEqual([
+      expect.stringContaining('[1 at host2, 2], but this node has [1 at host1, 2]'),
+    ])
+    expect(cluster.node(2).status().state).toBe('starting')
+  })
+
+  clusterTest('a misconfigured founder no longer blocks the others once it is stopped', async (cluster) => {
+    cluster.founders = [1, 2, 3]
+    await cluster.start(3, { bootstrap: { voters: [1, 2, 3, 4] } })
+    await startAll(cluster, [1, 2])
+    expect(await outcomeOf(cluster.node(1).waitForLeader({ timeoutMs: 1000 }))).toBe('timeout')
+    cluster.crash(3)
+    await cluster.node(1).propose('a')
+  })
+})
+
+describe('wiped storage', () => {
+  for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
+    clusterTest(
+      `a wiped founder stops ${bootstrap ? 'with' : 'without'} bootstrap, even if there is no leader`,
+      async (cluster) => {
+        await cluster.found(3)
+        cluster.crash(1)
+        cluster.wipe(3)
+        await cluster.restart(2)
+        await cluster.start(3, { bootstrap })
+        expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
+        expect(cluster.host(3).storage.hardState()).toBeNull()
+        await cluster.restart(3, { bootstrap })
+        expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
+      },
+    )
+
+  clusterTest('a wiped founder waits for the slower peer that knows its storage', async (cluster) => {
+    cluster.founders = [1, 2, 3]
+    await startAll(cluster, [1, 2])
+    await cluster.node(1).propose('a')
+    cluster.wipe(2)
+    cluster.intercept = ({ from, to }, send) =>
+      from === 1 || to === 1 ? cluster.sleep(200).then(send) : send()
+    await startAll(cluster, [2, 3])
+    expect(await cluster.failure(2)).toBeInstanceOf(WipedNodeError)
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest(
+    'a late founder is recognized when it is wiped, by peers that have restarted',
+    async (cluster) => {
+      cluster.founders = [1, 2, 3]
+      await startAll(cluster, [1, 2])
+      await cluster.leader()
+      await cluster.start(3)
+      await cluster.converged()
+      cluster.wipe(3)
+      await Promise.all([1, 2, 3].map((id) => cluster.restart(id)))
+      expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
+    },
+  )
+
+  for (const source of ['log', 'snapshot'])
+    clusterTest(`a wiped joiner is recognized from the ${source}, and can be replaced`, async (cluster) => {
+      await cluster.found(3, { snapshots: false })
+      await cluster.join(4)
+      await cluster.converged()
+      if (source === 'snapshot') for (const id of [1, 2, 3]) await cluster.node(id).snapshot()
+      cluster.wipe(4)
+      await Promise.all([1, 2, 3, 4].map((id) => cluster.restart(id)))
+      expect(await cluster.failure(4)).toBeInstanceOf(WipedNodeError)
+      await cluster.node(1).changeMembership({ remove: 4 })
+      await cluster.join(5)
+    })
+
+  clusterTest('two wiped founders that start a new history never merge with the third', async (cluster) => {
+    await (await cluster.found(3)).propose('old')
+    await cluster.converged()
+    cluster.crash(3)
+    for (const id of [1, 2]) cluster.wipe(id)
+    await startAll(cluster, [1, 2])
+    await fill(cluster.node(1), 5)
+    const old = await cluster.start(3)
+    await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
+    expect(await cluster.converged([1, 2])).toEqual(range(5))
+    expect(cluster.host(3).machine.items).not.toContain(1)
+    expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[3], [3], [1, 2]])
+  })
+})
+
+describe('joining', () => {
+  test('a joiner adopts the cluster id, and may lose power at any step', async () => {
+    const progress = { step: 0, hasCrashed: true }
+    while (progress.hasCrashed)
+      await new TestCluster(++progress.step).run(async (cluster) => {
+        const change = (await cluster.found(1)).changeMembership({ add: 2 }, { timeoutMs: 20_000 })
+        progress.hasCrashed = await crashWhileStarting(cluster, 2, progress.step)
+        await change
+        await expectOneCluster(cluster)
+      })
+    expect(progress.step).toBeGreaterThan(10)
+  })
+
+  clusterTest('a node that has founded its own cluster cannot be added to another', async (cluster) => {
+    const leader = await cluster.found(3)
+    await fill(leader, 3)
+    const other = await cluster.start(4, { bootstrap: { voters: [4] } })
+    await other.propose('other')
+    await expect(leader.changeMembership({ add: 4 }, { timeoutMs: 1000 })).rejects.toMatchObject({
+      reason: 'learner-behind',
+    })
+    expect(await other.read(null)).toEqual(['other'])
+    expect([1, 4].map((id) => mismatchedPeers(cluster, id))).toEqual([[4], [1]])
+  })
+
+  clusterTest('nodes with equal identities exchange no hello requests', async (cluster) => {
+    await cluster.found(3)
+    await cluster.join(4)
+    const hellos = recordRequests(cluster, 'hello')
+    await cluster.sleep(1000)
+    expect(hellos).toEqual([])
+  })
+})
+
+describe('start', () => {
+  clusterTest('rejects the storage of another node', async (cluster) => {
+    const storage = new MemStorage()
+    await cluster.start(1, { storage })
+    await expect(cluster.start(2, { storage })).rejects.toThrow('1, the node that wrote this storage')
+  })
+
+  clusterTest('rejects a log without an identity', async (cluster) => {
+    const storage = MemStorage.bootstrap({ voters: [1] })
+    await expect(cluster.start(1, { storage })).rejects.toThrow('a log without a cluster identity')
+  })
+
+  clusterTest('rejects malformed metadata', async (cluster) => {
+    const storage = new MemStorage()
+    storage.saveMetadata(Buffer.from('{"node":1}'))
+    expect(await outcomeOf(cluster.start(1, { storage }))).toBe('StorageError')
+  })
+})

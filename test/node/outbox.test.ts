@@ -1,0 +1,37 @@
+import { expect, test } from 'vitest'
+import { Outbox } from '../../src/node/outbox.ts'
+import { entriesOf } from '../support/entries.ts'
+import { message, msgApp } from '../support/messages.ts'
+
+const commitOnly = (to: number, commit: number) => msgApp([1, to, 1], { commit, entries: [] })
+
+test('delays a MsgApp without entries, and keeps the latest for each follower', () => {
+  const outbox = new Outbox()
+  expect(outbox.filter([commitOnly(2, 4), commitOnly(3, 4), commitOnly(2, 5)])).toEqual([])
+  expect(outbox.takeDelayed()).toEqual([commitOnly(2, 5), commitOnly(3, 4)])
+  expect(outbox.takeDelayed()).toEqual([])
+})
+
+test('a MsgApp with entries replaces the delayed one', () => {
+  const outbox = new Outbox()
+  const append = msgApp([1, 2, 1], { entries: entriesOf([1], 6) })
+  expect(outbox.filter([commitOnly(2, 5), append])).toEqual([append])
+  expect(outbox.takeDelayed()).toEqual([])
+})
+
+test('sends the delayed message before a read index', () => {
+  const response = message('MsgReadIndexResp', { to: 2 })
+  expect(new Outbox().filter([commitOnly(2, 5), commitOnly(3, 5), response])).toEqual([
+    commitOnly(2, 5),
+    response,
+  ])
+})
+
+test('does not delay messages to a follower until its forwarded entry is committed', () => {
+  const outbox = new Outbox()
+  outbox.expedite(2, 5)
+  expect(outbox.filter([4, 5, 6].map((commit) => commitOnly(2, commit)))).toEqual([
+    commitOnly(2, 4),
+    commitOnly(2, 5),
+  ])
+})

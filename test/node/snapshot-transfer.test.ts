@@ -1,0 +1,136 @@
+import { MemStorage } from 'quorate'
+import { expect } from 'vitest'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { fill, forgeRequest, holdInRestore, leaveBehind, range, recordRequests } from './helpers.ts'
+
+/** Starts node 3 behind a snapshot of 100 kB, and resolves during the transfer, which takes about a second. */
+async function startTransfer(cluster: TestCluster) {
+  await cluster.found(3, { snapshots: false, maxSnapshotRate: 100_000 })
+  await leaveBehind(cluster, 3, 10, 10_000)
+  const requests = recordRequests(cluster, 'snapshot')
+  await cluster.start(3)
+  await cluster.until(() => requests.length === 3)
+  return requests
+}
+
+clusterTest('a snapshot is sent in chunks at maxSnapshotRate', async (cluster) => {
+  const requests = await startTransfer(cluster)
+  const start = cluster.time.now
+  expect(await cluster.converged()).toHaveLength(10)
+  expect(requests.map(({ offset }) => offset)).toEqual(range(11).map((i) => 10_000 * i))
+  expect(cluster.time.now - start).toBeGreaterThan(750)
+  expect(cluster.host(3).eventsOf('snapshotInstalled')).toHaveLength(1)
+})
+
+for (const id of [1, 3])
+  clusterTest(
+    `a snapshot is transferred if only the ${id === 1 ? 'follower' : 'leader'} has a snapshot store`,
+    async (cluster) => {
+      const storage = new MemStorage()
+      cluster.founders = [1, 2, 3]
+      cluster.options = { snapshots: false }
+      const start = (node: number) => cluster.start(node, node === id ? { storage } : {})
+      await Promise.all([1, 2, 3].map(start))
+      await cluster.elect(1)
+      await leaveBehind(cluster, 3)
+      await start(3)
+      expect(await cluster.converged()).toEqual(range(20))
+    },
+  )
+
+clusterTest('a new member gets a snapshot whose configuration includes it', async (cluster) => {
+  const leader = await cluster.found(1, { snapshots: false })
+  await fill(leader, 5)
+  await leader.snapshot()
+  await cluster.join(2)
+  await cluster.restart(2)
+  expect(await cluster.converged()).toEqual(range(5))
+})
+
+for (const fault of ['request', 'response'])
+  clusterTest(`a transfer starts again after a lost ${fault}`, async (cluster) => {
+    await startTransfer(cluster)
+    cluster.intercept = async (_, send) => {
+      cluster.intercept = (__, next) => next()
+      if (fault === 'response') await send()
+      throw new Error('connection reset')
+    }
+    expect(await cluster.converged()).toHaveLength(10)
+    expect(cluster.host(1).warnings).toEqual([expect.stringMatching(/could not send .*: connection reset$/)])
+    await cluster.sleep(50)
+    expect(cluster.host(3).snapshotFiles).toHaveLength(1)
+  })
+
+clusterTest('the next leader replaces an interrupted transfer', async (cluster) => {
+  await startTransfer(cluster)
+  await cluster.node(2).snapshot()
+  cluster.crash(1)
+  expect(await cluster.converged()).toHaveLength(10)
+  await cluster.sleep(50)
+  expect(cluster.host(3).snapshotFiles).toHaveLength(1)
+})
+
+for (const cause of ['the sender falls silent', 'the follower stops'])
+  clusterTest(`a partial file is deleted when ${cause}`, async (cluster) => {
+    await startTransfer(cluster)
+    const host = cluster.host(3)
+    expect(host.snapshotFiles).toHaveLength(2)
+    cluster.network.isolate(3)
+    await (cause === 'the follower stops' ? host.node.stop() : cluster.sleep(5200))
+    expect(host.snapshotFiles).toHaveLength(1)
+  })
+
+clusterTest('a chunk that does not continue the transfer is refused', async (cluster) => {
+  const requests = await startTransfer(cluster)
+  await cluster.sleep(20)
+  const next = { ...requests[2]!, offset: 30_000 }
+  for (const [from, request] of [
+    [1, requests[2]!],
+    [2, next],
+    [1, { ...next, transfer: 1 }],
+    [2, { ...next, offset: 0, term: next.term - 1 }],
+  ] as const)
+    expect(await forgeRequest(cluster.host(3), from, request, [Uint8Array.of(1)])).toHaveProperty(
+      'error.reason',
+    )
+  expect(await cluster.converged()).toHaveLength(10)
+  expect(requests).toHaveLength(11)
+})
+
+clusterTest('crashes during transfers and restores leak no files', async (cluster) => {
+  const requests = await startTransfer(cluster)
+  const host = cluster.host(3)
+  const counts: number[] = []
+  for (const _ of range(3)) {
+    // Unlike a power loss, this keeps the partial file.
+    host.clock.crash()
+    host.disk.crash()
+    await cluster.start(3)
+    const sent = requests.length
+    await cluster.until(() => requests.length > sent + 1 && requests.at(-1)?.offset === 20_000)
+    counts.push(host.snapshotFiles.length)
+  }
+  for (const _ of range(3)) {
+    await holdInRestore(cluster, 3)
+    counts.push(host.snapshotFiles.length)
+  }
+  expect(Math.max(...counts)).toBe(2)
+  await cluster.restart(3)
+  expect(await cluster.converged()).toHaveLength(70)
+  expect(host.snapshotFiles).toHaveLength(1)
+})
+
+for (const damage of ['corrupt', 'missing'])
+  clusterTest(`a leader replaces its ${damage} snapshot from live state`, async (cluster) => {
+    await cluster.found(3, { snapshots: false })
+    await leaveBehind(cluster, 3)
+    const host = cluster.host(1)
+    const [path = ''] = host.snapshotFiles
+    if (damage === 'corrupt') host.disk.flipBit(path)
+    else host.disk.callSync({ op: 'remove', path })
+    await cluster.start(3)
+    expect(await cluster.converged()).toEqual(range(20))
+    expect(host.warnings).toEqual([expect.stringContaining('replacing it with a new snapshot')])
+    await cluster.restart(1)
+    expect(await cluster.converged()).toEqual(range(20))
+  })

@@ -1,0 +1,36 @@
+import { getEventListeners } from 'node:events'
+import { expect } from 'vitest'
+import { clusterTest } from '../support/driver-cluster.ts'
+import { outcomeOf, range, track } from './helpers.ts'
+
+clusterTest('requests that share a signal share one listener, and are all aborted', async (cluster) => {
+  const node = await cluster.found(1)
+  const controller = new AbortController()
+  const waits = range(50).map(() => outcomeOf(node.waitForApplied(99, { signal: controller.signal })))
+  const unrelated = track(node.waitForApplied(99))
+  expect(getEventListeners(controller.signal, 'abort')).toHaveLength(1)
+  controller.abort()
+  expect(new Set(await Promise.all(waits))).toEqual(new Set(['aborted']))
+  expect(unrelated.outcome).toBe('pending')
+})
+
+clusterTest('completed requests leave no listener on their signal', async (cluster) => {
+  await cluster.found(3)
+  const node = cluster.node(2)
+  const { signal } = new AbortController()
+  await Promise.all([node.propose('a', { signal }), node.read(null, { signal }), node.snapshot({ signal })])
+  await node.transferLeadership(3, { signal })
+  await cluster.sleep(1)
+  expect(getEventListeners(signal, 'abort')).toEqual([])
+})
+
+clusterTest('each request times out within a tick of its own deadline', async (cluster) => {
+  const node = await cluster.found(1, { timeoutMs: 300 })
+  const start = cluster.time.now
+  const elapsed = (timeoutMs?: number) =>
+    node.waitForApplied(99, { timeoutMs }).catch(() => cluster.time.now - start)
+  const unlimited = track(node.waitForApplied(99, { timeoutMs: Infinity }))
+  const times = await Promise.all([elapsed(500), elapsed(100.5), elapsed()])
+  expect(times.map((time) => Math.floor(Number(time) / 20) * 20)).toEqual([500, 100, 300])
+  expect(unlimited.outcome).toBe('pending')
+})
