@@ -77,6 +77,19 @@ describe('the packed tarball, in an empty project', () => {
     expect(project.files).toContain('dist/index.d.ts')
   })
 
+  test('loads and type-checks every entry point', () => {
+    const { exports } = JSON.parse(readFileSync(join(repository, 'package.json'), 'utf8')) as {
+      exports: object
+    }
+    const program = Object.keys(exports)
+      .filter((path) => path !== './package.json')
+      .map((path, i) => `export * as entry${i} from 'quorate${path.slice(1)}'`)
+      .join('\n')
+    expect(program).toContain("'quorate/sim'")
+    expect(run(process.execPath, [write('entries.mjs', program)], project.folder)).toBe('')
+    expect(compile(write('entries.mts', program), ['node'])).toBe('')
+  })
+
   test('runs the RawNode example with import', () => {
     const file = write('raw-node.mjs', rawNodeExample)
     expect(run(process.execPath, [file], project.folder)).toMatch(expectedOutput)
