@@ -8,6 +8,7 @@ import type { Rng } from '../env/rng.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { History } from './history.ts'
 import type { Hosts, RunningProcess } from './host.ts'
+import { probe } from './replica.ts'
 import type { World } from './world.ts'
 
 /** The number of calls of the workload by outcome. */
@@ -68,7 +69,7 @@ export class Clients {
       this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i), session: null }))
   }
 
-  /** Stops calling the workload, and waits for the calls in progress. */
+  /** Stops the clients, and waits for the calls in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true
     if (await this.#world.waitFor(() => this.#turns === 0, 600_000)) return
@@ -179,9 +180,23 @@ export class Clients {
           'ReadYourWrites',
           `node ${id} acknowledged command #${command.id} before applying it`,
         )
+      if (this.#world.faults.shouldInject('readProbe', turn.client.rng, id))
+        this.#probeAllNodes(turn.client.rng)
       return result
     }
     return this.#call(turn, process, `propose() of command #${command.id}`, propose)
+  }
+
+  /** Reads from every node just after a write has completed, when a stale read is most likely. */
+  #probeAllNodes(rng: Rng): void {
+    const { leases, timeoutMs } = this.#world.config.node
+    for (const process of this.#hosts.running) {
+      const consistency = rng.below(4) === 0 ? 'local' : leases === true ? 'lease' : 'linearizable'
+      const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
+      process
+        .call('read()', timeoutMs as number, () => process.node.read(query, { consistency }))
+        .catch((error: unknown) => isCallFailure(error) || this.#world.caught(error))
+    }
   }
 
   #refused({ host }: RunningProcess, { id }: TaggedCommand, { message }: RefusedError): void {

@@ -175,13 +175,17 @@ export class CommandLog {
     return position
   }
 
-  /** Checks that a query ran on a state that is recent enough, and records its result for `checkModel`. */
-  queried(source: Source, position: number, query: unknown, result: unknown, floor: number): void {
+  /** Checks that a query ran on a state that is recent enough. */
+  reading(node: NodeId, position: number, floor: number): void {
     if (position < floor)
       this.#world.violated(
         'Linearizability',
-        `node ${source.node} served a stale read: it lacked ${this.#describeCommand(floor)}, which a completed call had observed before the read began`,
+        `node ${node} served a stale read: it lacked ${this.#describeCommand(floor)}, which a completed call had observed before the read began`,
       )
+  }
+
+  /** Records the result of a query for `checkModel`. */
+  queried(source: Source, position: number, query: unknown, result: unknown): void {
     this.observed = Math.max(this.observed, position)
     const queries = this.#queries.get(position) ?? []
     queries.push({ query, result: { ...source, text: describe(result) } })

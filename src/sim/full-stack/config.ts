@@ -11,6 +11,8 @@ export type FaultKind =
   | 'duplicate'
   | 'straggle'
   | 'replay'
+  | 'lateRequest'
+  | 'filter'
   | 'clog'
   | 'partition'
   | 'powerLoss'
@@ -25,11 +27,13 @@ export type FaultKind =
   | 'stalledDisk'
   | 'fullDisk'
   | 'noDescriptors'
+  | 'failedOpen'
   | 'failedSync'
   | 'shortWrite'
   | 'corruptSnapshot'
   | 'corruptLog'
   | 'burst'
+  | 'readProbe'
   | 'membership'
   | 'transfer'
   | 'snapshot'
@@ -48,6 +52,8 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   duplicate: perEvent,
   straggle: perEvent,
   replay: { unit: 'ppm', rates: [3_000, 30_000, 100_000] },
+  lateRequest: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
+  filter: frequent,
   clog: frequent,
   partition: frequent,
 
@@ -67,12 +73,14 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   stalledDisk: occasional,
   fullDisk: occasional,
   noDescriptors: occasional,
+  failedOpen: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
   failedSync: { unit: 'ppm', rates: [300, 1_000, 3_000] },
   shortWrite: perEvent,
   corruptSnapshot: frequent,
   corruptLog: frequent,
 
   burst: occasional,
+  readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
   membership: frequent,
   transfer: frequent,
   snapshot: frequent,
@@ -140,7 +148,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       electionTimeoutMs,
       leases,
       forward: rng.below(8) > 0,
-      timeoutMs: rng.pick([300, 1_000, 1_000, 3_000]),
+      timeoutMs: rng.pick([300, 1_000, 3_000]),
       maxPendingEntries: rng.pick([4, 32, 65_536, 65_536]),
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
@@ -149,7 +157,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
         everyEntries: rng.pick([5, 15, 40, 150]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
-        maxRetainedBytes: rng.pick([2_000, 2 ** 28]),
+        maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
       },
       raft: {
         preVote: rng.below(5) > 0,

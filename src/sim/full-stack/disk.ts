@@ -198,9 +198,10 @@ export class Disk {
     const { faults, time } = this.#world
     const { op } = call
     let code: DiskFault | undefined
-    if ((op === 'open' || op === 'readFile' || op === 'list') && time.now < this.#noDescriptorsUntil)
-      code = 'EMFILE'
-    else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
+    if (op === 'open' || op === 'readFile' || op === 'list') {
+      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.#id))
+        code = 'EMFILE'
+    } else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
       if (faults.shouldInject('failedSync', this.#rng, this.#id)) {
         this.#world.note(`node ${this.#id}: ${op} fails with EIO`)
         code = 'EIO'

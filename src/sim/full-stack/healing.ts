@@ -39,10 +39,15 @@ export class Healing {
     await this.#replaceLostMembers(history)
     await this.#converge(history)
     await this.#checkRemovedNodes(history)
+    if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
     await this.#checkSnapshotFiles(history)
     world.note('all nodes lose power')
     for (const host of this.#hosts.all) host.kill('powerLoss')
     await this.#converge(history)
+    // These calls reveal state that the snapshots have lost, even if it is in private fields.
+    this.#clients.burst(4, world.rng.fork('after the power loss'))
+    await this.#clients.stop()
+    await this.#checkSnapshotFiles(history)
     for (const host of this.#hosts.all) host.isOff = true
     await Promise.all(this.#hosts.running.map((process) => process.stop(false)))
   }
@@ -51,6 +56,7 @@ export class Healing {
     this.#world.note('the faults end')
     this.#world.faults.stop()
     this.#hosts.wire.network.heal()
+    this.#hosts.wire.filters.clear()
     for (const host of this.#hosts.all) {
       host.disk.heal()
       host.process?.clock.setRate(1)
@@ -121,10 +127,23 @@ export class Healing {
     const lost = history.members.filter((id) => this.#isLost(id, history) && !this.#isFollowing(id, history))
     if (lost.length === 0) return
     for (const id of lost) await this.#change(history, { remove: id })
+    await this.#addNode(history)
+    this.#world.cover('lost member replaced')
+  }
+
+  /** A new node needs a snapshot, and no more entries arrive that would cause the corrupt one to be replaced. */
+  async #addNodeDespiteCorruption(history: History): Promise<void> {
+    const rng = this.#world.rng.fork('corruption')
+    if (rng.below(2) === 0) return
+    this.#world.note('a bit flips in the snapshot of the leader')
+    for (const { host } of this.#hosts.leaders) host.disk.corruptSnapshots(rng)
+    await this.#addNode(history)
+  }
+
+  async #addNode(history: History): Promise<void> {
     const host = this.#hosts.add(null)
     host.start()
     await this.#change(history, { add: host.id })
-    this.#world.cover('lost member replaced')
   }
 
   #isFollowing(id: NodeId, history: History): boolean {

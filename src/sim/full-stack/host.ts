@@ -80,6 +80,8 @@ export class Host {
   /** Whether the supervisor has given up on this host, or the operator has turned it off. */
   isOff = false
   wasWiped = false
+  /** The process that sent each read context. */
+  readonly readContexts: Map<string, Process> = new Map()
   #history: History | null = null
   #starts = 0
 
@@ -255,6 +257,12 @@ export class Process implements Endpoint {
 
   sent(message: TransportMessage): void {
     this.history?.durability.sent(this.id, message)
+    if (message.type !== 'MsgReadIndex' || message.from !== this.id) return
+    // A response may be delayed across a restart, and would then confirm a later read with the same context.
+    const context = message.context.join()
+    if ((this.host.readContexts.get(context) ?? this) !== this)
+      this.#world.violated('Linearizability', `node ${this.id} reused a read context from before its restart`)
+    this.host.readContexts.set(context, this)
   }
 
   /** Fails the run if the node passes this message to its core. */

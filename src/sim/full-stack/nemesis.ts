@@ -5,6 +5,17 @@ import type { Rng } from '../env/rng.ts'
 import type { Clients } from './clients.ts'
 import type { FaultKind } from './config.ts'
 import type { Host, Hosts } from './host.ts'
+import type { PacketType } from './transport.ts'
+
+const filteredTypes: readonly PacketType[] = [
+  'MsgApp',
+  'MsgApp',
+  'MsgAppResp',
+  'MsgHeartbeat',
+  'MsgReadIndexResp',
+  'request',
+  'response',
+]
 
 /** Calls each function at the random intervals of its fault kind, until the fault phase ends. */
 export function injectRepeatedly(
@@ -17,7 +28,7 @@ export function injectRepeatedly(
 
 export function startNemesis(hosts: Hosts, clients: Clients): void {
   const { world } = hosts
-  const { network } = hosts.wire
+  const { network, filters } = hosts.wire
   const { electionTimeoutMs } = world.config.node
   const pickHost = (rng: Rng): Host => {
     const leaders = rng.below(3) === 0 ? hosts.leaders : []
@@ -54,6 +65,16 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
         if (number === partitions) network.cut([])
       })
     },
+    filter(rng) {
+      const [{ id }, type, ms] = [
+        pickHost(rng),
+        rng.pick(filteredTypes),
+        rng.exponential(5 * electionTimeoutMs),
+      ]
+      world.note(`node ${id} receives no ${type} for ${ms} ms`)
+      filters.set(id, type)
+      world.after(ms, () => filters.delete(id))
+    },
     clog: lasting('receives messages late', 3 * electionTimeoutMs, ({ id }, ms, rng) => {
       for (const from of rng.below(2) === 0 ? hosts.all : [pickHost(rng)])
         network.clog(from.id, id, ms * 1000)
@@ -66,7 +87,13 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       world.note(`node ${running.id} stops and restarts`)
       world.spawn(running.stop(rng.below(3) > 0))
     },
-    pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
+    pause: lasting('is paused', 4 * electionTimeoutMs, ({ id, process }, ms, rng) => {
+      process?.clock.pause(ms)
+      if (rng.below(2) === 0) return
+      // A leader that misses the election of its successor relies on its own clock when it resumes.
+      network.isolate(id, true)
+      world.after(ms, () => network.isolate(id, false))
+    }),
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
       disk.fill(rng.pick([0, 100, 5_000]))

@@ -26,6 +26,9 @@ export interface TaggedQuery {
   readonly floors: ReadonlyMap<CommandLog, number>
 }
 
+/** A query that only checks how recent the state is, without calling the application. */
+export const probe: unique symbol = Symbol('probe')
+
 export const taggedCodec: Codec<TaggedCommand> = {
   encode: ({ id, bytes }) => prefixed(id, bytes),
   decode: (bytes) => ({ id: prefixOf(bytes), bytes: bytes.slice(prefixLength) }),
@@ -92,13 +95,15 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
   query({ query, floors }: TaggedQuery): unknown {
     const commands = this.#commands()
     this.#assertRestored('query')
+    commands.reading(this.#source.node, this.position, floors.get(commands) ?? 0)
+    if (query === probe) return undefined
     if (this.#machine.query === undefined)
       this.#world.violated(
         'UnexpectedError',
         'the workload called read(), but the state machine has no query()',
       )
     const result = this.#machine.query(query)
-    commands.queried(this.#source, this.position, query, result, floors.get(commands) ?? 0)
+    commands.queried(this.#source, this.position, query, result)
     return result
   }
 

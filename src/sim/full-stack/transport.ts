@@ -9,8 +9,10 @@ import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { World } from './world.ts'
 
+export type PacketType = TransportMessage['type'] | 'request' | 'response'
+
 interface Packet {
-  readonly type: 'message' | 'request' | 'response'
+  readonly type: PacketType
   readonly to: NodeId
   /** Called for each copy that arrives. */
   readonly arrive: () => void
@@ -22,6 +24,8 @@ interface Packet {
 export class Wire {
   readonly network: Network<Packet>
   readonly listeners: Map<NodeId, SimulatedTransport> = new Map()
+  /** The type of packet that each node currently does not receive. */
+  readonly filters: Map<NodeId, PacketType> = new Map()
 
   constructor({ time, config, faults }: World) {
     this.network = new Network<Packet>(
@@ -83,7 +87,12 @@ export class SimulatedTransport implements Transport {
         if (peer.#endpoint.history !== history) peer.#endpoint.mustIgnore(copy, 'ClusterIsolation')
         peer.handler?.receive(copy)
       }
-      this.#transmit(id, bytes, { type: 'message', to, lost, arrive: () => this.#atPeer(to, deliver, lost) })
+      this.#transmit(id, bytes, {
+        type: message.type,
+        to,
+        lost,
+        arrive: () => this.#atPeer(to, deliver, lost),
+      })
     }
   }
 
@@ -124,7 +133,11 @@ export class SimulatedTransport implements Transport {
 
   #transmit(from: NodeId, bytes: Uint8Array, packet: Packet): void {
     this.#world.trace(from, crc32(bytes))
-    this.#wire.network.send(packet, from)
+    const { network, filters } = this.#wire
+    if (filters.get(packet.to) === packet.type) packet.lost()
+    else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))
+      this.#world.after(this.#rng.exponential(1_000), () => network.send(packet, from))
+    else network.send(packet, from)
   }
 
   /** Calls `deliver` in the process that is listening as node `to`. */

@@ -1,3 +1,15 @@
+import { randomConfig, simulateRawNode } from 'quorate/sim/raw-node'
+import { expect, test } from 'vitest'
 import { testSeeds } from './seeds.ts'
 
 testSeeds(1, 25)
+
+test('rejects unknown options', () => {
+  const config = randomConfig(1)
+  const [stateMachine, prevote, trace] = [{ stateMachine: {} }, { prevote: true }, { trace: true }]
+  expect(() => simulateRawNode({ ...config, ...stateMachine })).toThrow('no option `stateMachine`')
+  expect(() => simulateRawNode({ ...config, raft: { ...config.raft, ...prevote } })).toThrow(
+    'no option `prevote`',
+  )
+  expect(() => simulateRawNode(config, { unchecked: true, ...trace })).toThrow('no option `trace`')
+})
