@@ -94,8 +94,7 @@ export class Shrinker<Result extends ShrinkableResult> {
 
   /** Lowers a numeric setting towards `min`. */
   *reduce(name: keyof Result['config'], min: number): Reduction<Result> {
-    const set = (value: number): Reduction<Result, boolean> =>
-      this.try({ [name]: value } as Partial<Result['config']>)
+    const set = (value: number): Reduction<Result, boolean> => this.try({ [name]: value })
     for (;;) {
       const config: Result['config'] = this.best.config
       const current = config[name] as number

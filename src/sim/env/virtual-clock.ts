@@ -55,6 +55,7 @@ export class VirtualTime {
           else if (scheduler.steps % eventsPerTurn === 0) setImmediate(drain)
           else drain()
         } catch (error) {
+          // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- passes on what the event threw
           reject(error)
         }
       }

@@ -81,13 +81,13 @@ export class Clients {
     const turn: Turn = { client, history: null }
     const handled = <T>(call: Promise<T>): Promise<T> => {
       this.#turns++
-      const done = (error?: unknown): void => {
+      const count = (error?: unknown): void => {
         this.#turns--
         if (error instanceof RefusedError) this.counts.refused++
         else if (error instanceof OutcomeUnknownError) this.counts.unknown++
         else if (error === undefined) this.counts.succeeded++
       }
-      call.then(() => done(), done)
+      call.then(() => count(), count)
       return call
     }
     this.#turns++
@@ -191,6 +191,7 @@ export class Clients {
   #probeAllNodes(rng: Rng): void {
     const { leases, timeoutMs } = this.#world.config.node
     for (const process of this.#hosts.running) {
+      if (process.history === null) continue
       const consistency = rng.below(4) === 0 ? 'local' : leases === true ? 'lease' : 'linearizable'
       const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
       process

@@ -1,6 +1,7 @@
 /** Canonical text for application values, used both to compare them and to show them. */
 
 import { Buffer } from 'node:buffer'
+import { types } from 'node:util'
 
 /**
  * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map
@@ -14,14 +15,14 @@ export function describe(value: unknown, ancestors: unknown[] = []): string {
   if (ancestors.includes(value)) return 'circular'
   if (ArrayBuffer.isView(value))
     return `bytes ${JSON.stringify(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('latin1'))}`
-  if (value instanceof Date) return `Date(${value.getTime()})`
-  if (value instanceof Error) return `${value.name}(${JSON.stringify(value.message)})`
+  if (types.isDate(value)) return `Date(${value.getTime()})`
+  if (types.isNativeError(value)) return `${value.name}(${JSON.stringify(value.message)})`
   ancestors.push(value)
   const inner = (item: unknown): string => describe(item, ancestors)
   let text: string
   if (Array.isArray(value)) text = `[${value.map(inner).join(', ')}]`
-  else if (value instanceof Set) text = `Set ${unordered(Array.from(value, inner))}`
-  else if (value instanceof Map)
+  else if (types.isSet(value)) text = `Set ${unordered(Array.from(value, inner))}`
+  else if (types.isMap(value))
     text = `Map ${unordered(Array.from(value, ([key, item]) => `${inner(key)} => ${inner(item)}`))}`
   else {
     const fields = Object.entries(value).filter(([, item]) => typeof item !== 'function')

@@ -116,10 +116,9 @@ export class SimulatedTransport implements Transport {
       const deliver = (peer: SimulatedTransport): void => {
         if (isDelivered) return
         isDelivered = true
-        peer.handler?.handleRequest?.(id, bytes).then((response) => {
-          if (peer.handler === null) lost()
-          else respond(response)
-        }, lost)
+        peer.handler
+          ?.handleRequest?.(id, bytes)
+          .then((response) => (peer.handler === null ? lost() : respond(response)), lost)
       }
       this.#transmit(id, bytes, { type: 'request', to, lost, arrive: () => this.#atPeer(to, deliver, lost) })
     })
