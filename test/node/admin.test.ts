@@ -2,6 +2,7 @@ import { describe, expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import {
   fill,
+  forgeRequest,
   holdInRestore,
   loseResponses,
   outcomeOf,
@@ -24,6 +25,13 @@ function untilLearner(cluster: TestCluster, id: number): Promise<void> {
   return cluster.until(() =>
     [1, 2, 3].every((member) => cluster.node(member).status().confState.learners.includes(id)),
   )
+}
+
+/** Resolves as soon as node 2 or 3 becomes the leader, before it has committed an entry. */
+async function firstElected(cluster: TestCluster): Promise<number> {
+  const find = () => [2, 3].find((id) => cluster.node(id).leader === id)
+  await cluster.until(() => find() !== undefined)
+  return find()!
 }
 
 describe('changeMembership', () => {
@@ -172,12 +180,41 @@ describe('changeMembership', () => {
     cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
     await leader.changeMembership({ add: 4, as: 'learner' })
     cluster.crash(1)
-    const elected = () => [2, 3].map((id) => cluster.node(id)).find(({ id, leader: known }) => known === id)
-    await cluster.until(() => elected() !== undefined)
-    await elected()?.changeMembership({ remove: 4 })
+    await cluster.node(await firstElected(cluster)).changeMembership({ remove: 4 })
     await cluster.converged()
     expect(cluster.node(2).status().confState.learners).toEqual([])
   })
+
+  clusterTest(
+    'a request that arrives before the removal of its sender is applied is refused',
+    async (cluster) => {
+      const leader = await cluster.found(3)
+      await cluster.join(4, 'learner')
+      const { commit } = leader.status()
+      cluster.network.isolate(4)
+      cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
+      await leader.changeMembership({ remove: 4 })
+      cluster.crash(1)
+      const request = {
+        type: 'changeMembership',
+        change: { remove: 1 },
+        expectedConfIndex: null,
+        timeoutMs: 1000,
+      } as const
+      const response = await forgeRequest(cluster.host(await firstElected(cluster)), 4, request)
+      expect(response.error?.reason).toBe('removed')
+    },
+  )
+
+  clusterTest(
+    'the outcome is unknown if the caller times out before it has applied the change',
+    async (cluster) => {
+      await cluster.found(3)
+      stallDisk(cluster.host(2))
+      const change = cluster.node(2).changeMembership({ add: 4, as: 'learner' }, { timeoutMs: 100 })
+      await expect(change).rejects.toThrow('The change is committed, but this node has not applied it')
+    },
+  )
 
   clusterTest('the outcome is unknown if the response is lost', async (cluster) => {
     await cluster.found(3)
@@ -234,6 +271,7 @@ describe('transferLeadership', () => {
     stallDisk(cluster.host(2))
     await leader.propose('a')
     await cluster.sleep(200)
+    expect(await outcomeOf(leader.transferLeadership(2))).toBe('invalid-transferee')
     expect(await leader.transferLeadership()).toBe(3)
   })
 
@@ -247,6 +285,17 @@ describe('transferLeadership', () => {
       await cluster.until(() => leader.leader === 2)
     },
   )
+
+  clusterTest('a timeout is a refusal only before the transfer has started', async (cluster) => {
+    const leader = await cluster.found(3)
+    cluster.network.isolate(3)
+    recordMessages(cluster, 'MsgTimeoutNow', false)
+    expect(await outcomeOf(leader.transferLeadership(3, { timeoutMs: 50 }))).toBe('timeout')
+    for (const caller of [1, 2, 3])
+      expect(await outcomeOf(cluster.node(caller).transferLeadership(2, { timeoutMs: 20 }))).toBe(
+        'OutcomeUnknownError',
+      )
+  })
 
   clusterTest('waits for a slow election', async (cluster) => {
     const leader = await cluster.found(3)

@@ -160,6 +160,21 @@ describe('a mixed cluster', () => {
     expect(cluster.node(3).status().clusterId).toBeNull()
   })
 
+  clusterTest('sends another implementation a snapshot in which it is a member', async (cluster) => {
+    const leader = await cluster.found(1, { mixedCluster: true, snapshots: false })
+    const sent: (readonly NodeId[])[] = []
+    cluster.filter = (message) => {
+      // Like etcd/raft and raft-rs, the joiner does not echo replication sessions.
+      if (message.type === 'MsgAppResp') Object.assign(message, { session: null })
+      if (message.type === 'MsgSnap') sent.push(message.snapshot.confState.learners)
+      return true
+    }
+    await leader.propose('a')
+    await cluster.join(2)
+    expect(sent).toEqual([[2]])
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
   clusterTest('accepts MsgProp only from a member, and only with well-formed entries', async (cluster) => {
     await cluster.found(3, { mixedCluster: true })
     for (const [from, data] of [

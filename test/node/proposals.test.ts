@@ -1,5 +1,7 @@
+import { RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { decodeEnvelope } from '../../src/node/envelope.ts'
+import { encodeErrorResponse } from '../../src/node/rpc.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import {
   fill,
@@ -156,7 +158,8 @@ describe('leader changes', () => {
           outcomeOf,
         )
         await cluster.sleep(400)
-        await leader.transferLeadership(2)
+        await leader.snapshot()
+        await leader.transferLeadership(response === 'arrives' ? 1 : 2)
         await cluster.node(2).barrier()
         await cluster.node(2).snapshot()
         cluster.intercept = (_, send) => send()
@@ -169,6 +172,20 @@ describe('leader changes', () => {
 })
 
 describe('timeouts and aborts', () => {
+  clusterTest('the outcome stays unknown if a retry is refused', async (cluster) => {
+    await cluster.found(3)
+    const requestId = { session: await cluster.node(2).openSession(), sequence: 1, acknowledged: 0 }
+    cluster.host(2).diskLatencyMs = 100
+    const refusal = encodeErrorResponse(new RefusedError('overloaded', 'Full'))
+    cluster.intercept = async (_, send) => {
+      cluster.intercept = () => Promise.resolve(refusal)
+      await send()
+      throw new Error('connection reset')
+    }
+    expect(await outcomeOf(cluster.node(2).propose('a', { requestId }))).toBe('OutcomeUnknownError')
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
   clusterTest(
     'the outcome is unknown after submission, and the command may still commit',
     async (cluster) => {

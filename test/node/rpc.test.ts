@@ -228,7 +228,8 @@ describe('fuzzing', () => {
       for (const call of calls)
         await call().catch((error: unknown) => expect(error).toBeInstanceOf(RaftError))
     cluster.intercept = (_, send) => send()
-    expect(cluster.ids).toEqual([1, 2, 3])
+    // A well-formed response can report that the node was removed.
+    expect(node.status().state).not.toBe('stopped')
     await cluster.converged()
   })
 })

@@ -38,7 +38,7 @@ for (const id of [1, 3])
     },
   )
 
-clusterTest('a new member gets a snapshot whose configuration includes it', async (cluster) => {
+clusterTest('a new member catches up from a snapshot that predates it', async (cluster) => {
   const leader = await cluster.found(1, { snapshots: false })
   await fill(leader, 5)
   await leader.snapshot()
@@ -60,6 +60,21 @@ for (const fault of ['request', 'response'])
     await cluster.sleep(50)
     expect(cluster.host(3).snapshotFiles).toHaveLength(1)
   })
+
+clusterTest('a leader cancels a transfer when it steps down', async (cluster) => {
+  const requests = await startTransfer(cluster)
+  await cluster.node(1).transferLeadership(2)
+  expect(await cluster.converged()).toHaveLength(10)
+  await cluster.sleep(1000)
+  expect(requests.filter(({ from }) => from === 1)).toHaveLength(3)
+})
+
+clusterTest('a follower refuses another snapshot while it is restoring one', async (cluster) => {
+  const { term } = (await cluster.found(3, { snapshots: false })).status()
+  await holdInRestore(cluster, 3)
+  const request = { type: 'snapshot', transfer: 1, term, offset: 0, last: null } as const
+  expect(await forgeRequest(cluster.host(3), 1, request)).toHaveProperty('error.reason', 'overloaded')
+})
 
 clusterTest('the next leader replaces an interrupted transfer', async (cluster) => {
   await startTransfer(cluster)

@@ -115,6 +115,14 @@ describe('transient store errors', () => {
       },
     )
 
+  clusterTest('a failure to record a snapshot in the log is fatal', async (cluster) => {
+    const node = await cluster.found(1)
+    cluster.host(1).disk.fault = ({ op }, path) =>
+      op === 'write' && path.endsWith('.wal') ? 'EIO' : undefined
+    track(node.snapshot())
+    expect(await cluster.failure(1)).toMatchObject({ code: 'ERR_WAL_FAILED' })
+  })
+
   clusterTest('a founder retries its initial snapshot', async (cluster) => {
     cluster.founders = [1, 2]
     failSnapshotFiles(cluster, 1, 'open', 'EMFILE')
