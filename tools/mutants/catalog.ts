@@ -768,6 +768,14 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '    try {\n      yield* writeAll(active.file, record, active.offset)\n    } catch {}\n',
   },
   {
+    id: 'W42b',
+    description: 'the WAL accepts writes after a failed sync',
+    file: `${wal}group-commit.ts`,
+    find: 'reject(this.#failure)\n    return this.#failure\n',
+    replace:
+      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
+  },
+  {
     id: 'W43',
     description: 'a short write is treated as complete',
     file: 'src/storage/fs/steps.ts',
@@ -882,15 +890,6 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
-  {
-    id: 'W42b',
-    description: 'the WAL accepts writes after a failed sync',
-    file: `${wal}group-commit.ts`,
-    find: 'reject(this.#failure)\n    return this.#failure\n',
-    replace:
-      'reject(this.#failure)\n    const failure = this.#failure\n    this.#failure = null\n    return failure\n',
-    suites: walSuites,
-  },
   {
     id: 'W44',
     description: 'the checksum chain between records is not verified',

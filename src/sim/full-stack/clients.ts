@@ -25,6 +25,8 @@ interface Session {
   sequence: number
   /** The sequence numbers of the commands that may still be retried. */
   readonly open: Set<number>
+  /** The latest command that succeeded. */
+  previous?: { readonly command: TaggedCommand; readonly requestId: RequestId }
 }
 
 interface Client {
@@ -139,13 +141,16 @@ export class Clients {
     let success: { readonly result: unknown } | null = null
     let unknown: OutcomeUnknownError | null = null
     let refusal = new RefusedError('stopped', 'No node of the cluster is running')
-    for (let attempt = 0; attempt < 4 && (success === null || client.rng.below(4) === 0); attempt++) {
+    const attempts = client.rng.pick([1, 4])
+    for (let attempt = 0; attempt < attempts && (success === null || client.rng.below(4) === 0); attempt++) {
       if (attempt > 0) await this.#world.sleep(client.rng.exponential(50))
       const process = this.#pick(client.rng, ({ history }) => history === session.history)
       if (process === undefined) continue
       const requestId = { session: session.id, sequence, acknowledged: Math.min(...session.open) - 1 }
       try {
         success = { result: await this.#attempt(turn, process, command, floors, requestId) }
+        if (client.rng.below(8) === 0) this.#repeatPrevious(process, session)
+        session.previous = { command, requestId }
         if (unknown !== null) this.#world.cover('session retry after an unknown outcome')
       } catch (error) {
         if (error instanceof RefusedError) refusal = error
@@ -162,6 +167,19 @@ export class Clients {
     if (success !== null) return success.result
     if (unknown === null) session.history?.commands.refused(command.id, refusal.message)
     throw unknown ?? refusal
+  }
+
+  /** Repeats a request that the session has already acknowledged, like a retry that was delayed in a proxy. */
+  #repeatPrevious(process: RunningProcess, { previous }: Session): void {
+    if (previous === undefined) return
+    const { command, requestId } = previous
+    this.#callInBackground(process, 'propose()', () => process.node.propose(command, { requestId }))
+  }
+
+  #callInBackground(process: RunningProcess, name: string, call: () => Promise<unknown>): void {
+    process
+      .call(name, this.#world.config.node.timeoutMs as number, call)
+      .catch((error: unknown) => isCallFailure(error) || this.#world.caught(error))
   }
 
   async #attempt(
@@ -181,22 +199,20 @@ export class Clients {
           `node ${id} acknowledged command #${command.id} before applying it`,
         )
       if (this.#world.faults.shouldInject('readProbe', turn.client.rng, id))
-        this.#probeAllNodes(turn.client.rng)
+        this.probeAllNodes(turn.client.rng)
       return result
     }
     return this.#call(turn, process, `propose() of command #${command.id}`, propose)
   }
 
-  /** Reads from every node just after a write has completed, when a stale read is most likely. */
-  #probeAllNodes(rng: Rng): void {
-    const { leases, timeoutMs } = this.#world.config.node
+  /** Reads from every node, at a time when a stale read is likely. */
+  probeAllNodes(rng: Rng): void {
+    const { leases } = this.#world.config.node
     for (const process of this.#hosts.running) {
       if (process.history === null) continue
       const consistency = rng.below(4) === 0 ? 'local' : leases === true ? 'lease' : 'linearizable'
       const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
-      process
-        .call('read()', timeoutMs as number, () => process.node.read(query, { consistency }))
-        .catch((error: unknown) => isCallFailure(error) || this.#world.caught(error))
+      this.#callInBackground(process, 'read()', () => process.node.read(query, { consistency }))
     }
   }
 

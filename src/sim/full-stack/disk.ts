@@ -39,6 +39,8 @@ export class Disk {
   }
   #stalledUntil = 0
   #noDescriptorsUntil = 0
+  /** The path of each descriptor that has been read from and is still open. */
+  readonly #readers = new Map<number, string>()
   /** The flipped bit of each corrupted snapshot file. */
   readonly #corrupted = new Map<string, number>()
 
@@ -50,7 +52,10 @@ export class Disk {
       random: toRandom(this.#rng.fork('survival')),
       schedule: (call, run) => this.#schedule(call, run),
     })
-    this.files.fault = (call) => this.#fault(call)
+    this.files.fault = (call, path) => {
+      this.#checkReaders(call, path)
+      return this.#fault(call)
+    }
   }
 
   /** The stored cluster identity. */
@@ -85,6 +90,7 @@ export class Disk {
   /** Ends the use by a process. */
   release(how: 'crash' | 'powerLoss'): void {
     this.#user = null
+    this.#readers.clear()
     this.files[how]()
   }
 
@@ -191,6 +197,13 @@ export class Disk {
     if (isSync && faults.shouldInject('slowDisk', rng, this.#id)) delay *= 50
     if (faults.shouldInject('powerLossInIo', rng, this.#id)) user.losePower()
     user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
+  }
+
+  #checkReaders(call: FileCall, path: string): void {
+    if (call.op === 'read') this.#readers.set(call.file, path)
+    else if (call.op === 'close') this.#readers.delete(call.file)
+    else if (call.op === 'remove' && [...this.#readers.values()].includes(path))
+      this.#world.violated('StorageDurability', `node ${this.#id} deleted ${path} while it was being read`)
   }
 
   #fault(call: FileCall): string | number | undefined {

@@ -48,8 +48,29 @@ export class Healing {
     this.#clients.burst(4, world.rng.fork('after the power loss'))
     await this.#clients.stop()
     await this.#checkSnapshotFiles(history)
-    for (const host of this.#hosts.all) host.isOff = true
-    await Promise.all(this.#hosts.running.map((process) => process.stop(false)))
+    await this.#converge(history)
+    await this.#stopAll()
+    await this.#compactAlone(this.#hosts.get(world.rng.fork('alone').pick(history.members)))
+  }
+
+  async #stopAll(): Promise<void> {
+    const { all, running } = this.#hosts
+    for (const host of all) host.isOff = true
+    await Promise.all(running.map((process) => process.stop(false)))
+    await this.#world.sleep(5)
+  }
+
+  /** Without peers, no write repeats the term and vote, so they must survive the deletion of the old segments. */
+  async #compactAlone(host: Host): Promise<void> {
+    this.#world.note(`node ${host.id} starts alone, takes a snapshot and stops`)
+    host.isOff = false
+    host.start()
+    if (!(await this.#world.waitFor(() => host.running !== null, limitMs)))
+      this.#stalled(`node ${host.id} does not start`)
+    await this.#world.sleep(20)
+    await this.#checkSnapshotFilesOf(host)
+    await this.#stopAll()
+    await (await host.disk.open(null)).close()
   }
 
   #stopFaults(): void {
@@ -190,15 +211,16 @@ export class Healing {
       this.#stalled('a removed node does not learn of its removal')
   }
 
-  /** After a new snapshot, no other snapshot file may remain. */
   async #checkSnapshotFiles(history: History): Promise<void> {
-    const check = async ({ id, running, disk }: Host): Promise<void> => {
-      if (running === null) return
-      await running.call('snapshot()', limitMs, () => running.node.snapshot())
-      if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
-      this.#world.violated('BoundedResources', `node ${id} keeps ${disk.snapshotFiles.length} snapshot files`)
-    }
-    await Promise.all(history.members.map((id) => check(this.#hosts.get(id))))
+    await Promise.all(history.members.map((id) => this.#checkSnapshotFilesOf(this.#hosts.get(id))))
+  }
+
+  /** After a new snapshot, no other snapshot file may remain. */
+  async #checkSnapshotFilesOf({ id, running, disk }: Host): Promise<void> {
+    if (running === null) return
+    await running.call('snapshot()', limitMs, () => running.node.snapshot())
+    if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
+    this.#world.violated('BoundedResources', `node ${id} keeps ${disk.snapshotFiles.length} snapshot files`)
   }
 
   #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {

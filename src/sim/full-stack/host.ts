@@ -347,7 +347,18 @@ export class Process implements Endpoint {
     this.#world.cover(`fatal: ${(error as Error).name} ${code}`)
     this.#world.log(() => `node ${id} exits: ${message}`)
     if (error instanceof WipedNodeError) host.isOff = true
+    if (code === 'ERR_WAL_FAILED' && this.node !== null && !this.#isStopping) this.#checkFailStop()
     this.#exit()
+  }
+
+  #checkFailStop(): void {
+    const write = this.#storage?.write({ hardState: null, entries: [], snapshot: null, mustSync: false })
+    const accepted = (): never =>
+      this.#world.violated(
+        'StorageDurability',
+        `the WAL of node ${this.id} accepted a write after an I/O error`,
+      )
+    this.#world.spawn(Promise.resolve(write).then(accepted, () => {}))
   }
 
   /** Exits after the node has stopped. */

@@ -92,6 +92,7 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       if (rng.below(2) === 0) return
       // A leader that misses the election of its successor relies on its own clock when it resumes.
       network.isolate(id, true)
+      world.after(0.99 * ms, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(id, false))
     }),
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),

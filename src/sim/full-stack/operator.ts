@@ -195,6 +195,14 @@ export class Operator {
       host.disk.wipe()
       host.wasWiped = true
     }
+    if (rng.below(3) === 0) return
+    // Without the survivors, a wiped majority founds a new cluster.
+    const { network } = this.#hosts.wire
+    const survivors = peers.filter((host) => host.history !== null).map(({ id }) => id)
+    const ms = rng.between(1_000, 4_000)
+    this.#world.note(`nodes [${survivors.join()}] are unreachable for ${ms} ms`)
+    for (const id of survivors) network.isolate(id, true)
+    this.#world.after(ms, () => survivors.forEach((id) => network.isolate(id, false)))
   }
 
   /** Sends forged input in the name of a removed node, to a node that has applied the removal. */
