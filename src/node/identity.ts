@@ -14,6 +14,7 @@ import type { NodeId, Term } from '../core/types.ts'
 import { isNodeId, isObject, isUint } from '../core/validate.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import { idRange, randomId } from './clock.ts'
+import { WipedNodeError } from './errors.ts'
 import type { InitialVoter, Membership } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 
@@ -33,6 +34,8 @@ interface Metadata {
   readonly node: NodeId
   readonly storageId: number
   readonly cluster: Cluster | null
+  /** The peer that knew an earlier storage of this node, if any. */
+  readonly wipeReportedBy?: NodeId | undefined
 }
 
 /** The message by which two nodes compare their identities. The request and the response have the same form. */
@@ -68,7 +71,8 @@ export class Identity {
   readonly #storageId: number
   #cluster: Cluster | null = null
   #fingerprint: number | null = null
-  /** Serializes changes to `#cluster`. */
+  #wipeReportedBy: NodeId | undefined
+  /** Serializes writes of the metadata. */
   #updates: Promise<void> = Promise.resolve()
   /** Until this node has a cluster: the latest hello of each reachable peer. */
   readonly #hellos = new Map<NodeId, Hello>()
@@ -85,10 +89,12 @@ export class Identity {
   /**
    * Reads the identity, or creates one in an empty storage.
    * @throws OptionsError if the storage belongs to another node, or has a log but no identity
+   * @throws WipedNodeError if an earlier start found that this storage replaces a lost one
    */
   static async open(options: ResolvedNodeOptions): Promise<Identity> {
     const { id, storage, random } = options
     let metadata = readMetadata(storage, id)
+    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy)
     if (!options.mixedCluster && (metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
@@ -132,7 +138,11 @@ export class Identity {
   /** Compares a peer's identity with this node's, and durably merges what the peer knows about late founders. */
   async receive(peer: NodeId, hello: Hello, membership: Membership): Promise<Verdict> {
     const cluster = this.#cluster
-    if (cluster === null) return this.#receiveAsNewNode(peer, hello)
+    if (cluster === null) {
+      const verdict = this.#receiveAsNewNode(peer, hello)
+      if (verdict.type === 'wiped') await this.#recordWipe(peer)
+      return verdict
+    }
     if (hello.cluster === null) {
       if (membership.removed.has(peer)) return compatible
       const known = this.#storageIdOf(peer, membership)
@@ -241,11 +251,27 @@ export class Identity {
     const update = async (): Promise<void> => {
       const cluster = change(this.#cluster)
       if (cluster === null || digest(cluster.id, cluster.founders) === this.#fingerprint) return
-      await writeMetadata(this.#storage, { node: this.#options.id, storageId: this.#storageId, cluster })
+      await this.#write(cluster)
       this.#publish(cluster)
     }
     this.#updates = this.#updates.then(update)
     return this.#updates
+  }
+
+  /** Otherwise, wiped founders that a supervisor keeps restarting would found a cluster as soon as the peer is down. */
+  #recordWipe(peer: NodeId): Promise<void> {
+    this.#wipeReportedBy = peer
+    this.#updates = this.#updates.then(() => this.#write(this.#cluster))
+    return this.#updates
+  }
+
+  #write(cluster: Cluster | null): Promise<void> {
+    return writeMetadata(this.#storage, {
+      node: this.#options.id,
+      storageId: this.#storageId,
+      cluster,
+      wipeReportedBy: this.#wipeReportedBy,
+    })
   }
 
   #publish(cluster: Cluster): void {

@@ -108,6 +108,7 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
    * @throws OptionsError if an option is unknown, out of range or contradicts another, or the storage belongs to another node
    * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
+   * @throws WipedNodeError if the node has already stopped with this error on this storage
    */
   static async start<Command, Result, Query = never, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,

@@ -183,10 +183,19 @@ describe('wiped storage', () => {
         await cluster.start(3, { bootstrap })
         expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
         expect(cluster.host(3).storage.hardState()).toBeNull()
-        await cluster.restart(3, { bootstrap })
-        expect(await cluster.failure(3)).toBeInstanceOf(WipedNodeError)
       },
     )
+
+  clusterTest('founders that were found wiped cannot start while the third is down', async (cluster) => {
+    await cluster.found(3)
+    for (const id of [2, 3]) {
+      cluster.wipe(id)
+      await cluster.start(id)
+      await cluster.failure(id)
+    }
+    cluster.crash(1)
+    for (const id of [2, 3]) await expect(cluster.restart(id)).rejects.toThrow(WipedNodeError)
+  })
 
   clusterTest('a wiped founder waits for the slower peer that knows its storage', async (cluster) => {
     cluster.founders = [1, 2, 3]
