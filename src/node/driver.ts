@@ -92,6 +92,8 @@ export class Driver {
   #isScheduled = false
   /** The time left for commands and queries in this turn of the event loop. */
   #budgetMs = timeSliceMs
+  /** Whether a mass timeout continues in the next turn of the event loop. */
+  #isExpiring = false
 
   // Leadership.
   #leader: NodeId | null = null
@@ -829,12 +831,8 @@ export class Driver {
   #runPeriodicWork(): void {
     const { id, clock, electionTimeoutMs, diskStallTimeoutMs } = this.options
     const now = clock.now()
-    const isNew = this.#participation === 'waiting'
     this.#transmit(this.#outbox.takeDelayed())
-    this.#waiters.expire(
-      now,
-      this.#conflict ?? (isNew ? 'this node has not founded or joined a cluster' : null),
-    )
+    if (!this.#isExpiring) this.#expireRequests()
     this.rpc.expire(now)
     this.#snapshotReceiver.expire(now)
     if (this.#leader === id) {
@@ -848,6 +846,14 @@ export class Driver {
       this.#pollPeersAt = now + 2 * electionTimeoutMs
       for (const peer of memberIds(this.membership.confState)) this.#greet(peer)
     }
+  }
+
+  #expireRequests(): void {
+    const { clock } = this.options
+    const isNew = this.#participation === 'waiting'
+    const explanation = this.#conflict ?? (isNew ? 'this node has not founded or joined a cluster' : null)
+    this.#isExpiring = !this.#waiters.expire(clock.now(), explanation)
+    if (this.#isExpiring) clock.defer(() => this.#expireRequests())
   }
 
   /** Transfers leadership, because heartbeats would otherwise keep a leader with a stalled disk in office. */

@@ -26,21 +26,34 @@ export interface Waiter {
 }
 
 /** Returns the error for a request that was cancelled before it could have any effect. */
-export function refusalError(what: string, { reason, message, cause }: Cancellation): RefusedError {
-  return new RefusedError(reason, `${what}: ${message}`, null, cause)
+export function refusalError(what: string, cancellation: Cancellation): Error {
+  const { reason, message, cause } = cancellation
+  const problem = `${what}: ${message}`
+  return sharedError(cancellation, problem, () => new RefusedError(reason, problem, null, cause))
 }
 
 /** Returns the error for a request that was cancelled after submission. */
-export function unknownOutcomeError(what: string, { message, cause }: Cancellation): OutcomeUnknownError {
-  return new OutcomeUnknownError(`${what}, but its outcome is unknown: ${message}`, cause)
+export function unknownOutcomeError(what: string, cancellation: Cancellation): Error {
+  const problem = `${what}, but its outcome is unknown: ${cancellation.message}`
+  return sharedError(cancellation, problem, () => new OutcomeUnknownError(problem, cancellation.cause))
+}
+
+const errorsByCancellation = new WeakMap<Cancellation, Map<string, Error>>()
+
+/** One abort or stop may cancel a whole backlog, and creating an error per request would block for seconds. */
+function sharedError(cancellation: Cancellation, problem: string, create: () => Error): Error {
+  const errors = errorsByCancellation.get(cancellation) ?? new Map<string, Error>()
+  const error = errors.get(problem) ?? create()
+  errorsByCancellation.set(cancellation, errors.set(problem, error))
+  return error
 }
 
 export function abortCancellation(signal: AbortSignal): Cancellation {
   return { reason: 'aborted', message: 'the signal was aborted', cause: signal.reason }
 }
 
-/** Creating an error takes microseconds, so a mass timeout is spread over several ticks. */
-const maxExpiredPerTick = 500
+/** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
+const maxExpiredPerCall = 250
 
 /** Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer per request. */
 export class Waiters {
@@ -95,20 +108,25 @@ export class Waiters {
   }
 
   /**
-   * Cancels the requests whose deadline has passed.
+   * Cancels a limited number of the requests whose deadline has passed. Returns false if some remain.
    * @param explanation - a known cause of delays, to include in the errors
    */
-  expire(now: number, explanation: string | null = null): void {
-    if (now < this.#earliest) return
+  expire(now: number, explanation: string | null = null): boolean {
+    if (now < this.#earliest) return true
     const suffix = explanation === null ? '' : ` (${explanation})`
     let expired = 0
     this.#earliest = Infinity
     for (const waiter of this.#waiters) {
       const { deadline, timeoutMs } = waiter.context
-      if (deadline <= now && expired++ < maxExpiredPerTick)
+      if (deadline > now) this.#earliest = Math.min(this.#earliest, deadline)
+      else if (expired++ < maxExpiredPerCall)
         waiter.cancel({ reason: 'timeout', message: `timed out after ${timeoutMs} ms${suffix}` })
-      else if (deadline < this.#earliest) this.#earliest = deadline
+      else {
+        this.#earliest = -Infinity
+        return false
+      }
     }
+    return true
   }
 
   /** Cancels all current and future requests. */
@@ -122,7 +140,8 @@ export class Waiters {
     if (existing !== undefined) return existing.waiters
     const waiters = new Set<Waiter>()
     const abort = (): void => {
-      for (const waiter of waiters) waiter.cancel(abortCancellation(signal))
+      const cancellation = abortCancellation(signal)
+      for (const waiter of waiters) waiter.cancel(cancellation)
     }
     signal.addEventListener('abort', abort)
     this.#signals.set(signal, { waiters, abort })

@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events'
 import { expect } from 'vitest'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { outcomeOf, range, track } from './helpers.ts'
+import { outcomeOf, range, rejectionOf, track } from './helpers.ts'
 
 clusterTest('requests that share a signal share one listener, and are all aborted', async (cluster) => {
   const node = await cluster.found(1)
@@ -34,3 +34,25 @@ clusterTest('each request times out within a tick of its own deadline', async (c
   expect(times.map((time) => Math.floor(Number(time) / 20) * 20)).toEqual([500, 100, 300])
   expect(unlimited.outcome).toBe('pending')
 })
+
+clusterTest('a mass timeout is not delayed by a long tick', async (cluster) => {
+  const node = await cluster.found(1, { heartbeatIntervalMs: 500, electionTimeoutMs: 1500 })
+  const start = cluster.time.now
+  await Promise.allSettled(range(3000).map(() => node.waitForApplied(99, { timeoutMs: 1000 })))
+  expect(cluster.time.now - start).toBeLessThan(1200)
+})
+
+for (const cause of ['abort', 'stop'])
+  clusterTest(`one ${cause} creates one error for each outcome, not for each request`, async (cluster) => {
+    const node = await cluster.found(3)
+    const controller = new AbortController()
+    const { signal } = controller
+    cluster.network.isolate(1)
+    const requests = range(50).flatMap((i) => [node.propose(i, { signal }), node.read(null, { signal })])
+    const errors = Promise.all(requests.map(rejectionOf))
+    await cluster.sleep(20)
+    if (cause === 'abort') controller.abort()
+    else await cluster.stop(1)
+    const distinct = [...new Set(await errors)]
+    expect(distinct.map(({ name }) => name)).toEqual(['OutcomeUnknownError', 'RefusedError'])
+  })
