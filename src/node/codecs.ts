@@ -48,9 +48,18 @@ function isJson(value: unknown, depth: number): boolean {
   if (value === null) return true
   const className = classNameOf(value)
   if (depth >= maxDepth || (className !== 'Object' && className !== 'Array')) return false
+  if (hasIgnoredProperties(value)) return false
   for (const item of Array.isArray(value) ? value : Object.values(value))
     if (!isJson(item, depth + 1)) return false
   return true
+}
+
+/** Returns whether an object has symbol keys, or an array has holes or named properties. */
+function hasIgnoredProperties(value: object): boolean {
+  if (Array.isArray(value)) return Object.values(value).length !== value.length
+  return Object.getOwnPropertySymbols(value).some((key) =>
+    Object.prototype.propertyIsEnumerable.call(value, key),
+  )
 }
 
 /** Classes are compared by name, because values may come from another realm, as they do under Jest. */
@@ -67,6 +76,8 @@ function tag(value: unknown, path: readonly (string | number)[]): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw unsupported(`a ${typeof value}`, path)
   if (typeof value !== 'object' || value === null) return value
   if (path.length >= maxDepth) throw unsupported('a circular or too deeply nested value', path.slice(0, 5))
+  if (hasIgnoredProperties(value))
+    throw unsupported(Array.isArray(value) ? 'an array with holes or named properties' : 'a symbol key', path)
   const tagProperties = (object: object): unknown =>
     Object.entries(object).map(([key, item]) => [key, tag(item, [...path, key])])
   const className = classNameOf(value)

@@ -62,6 +62,9 @@ export type Verdict =
   /** This node has been removed. */
   | { readonly type: 'removed' }
 
+/** Allows for name resolution and connection setup, which can take much longer than an election timeout. */
+const minFoundingDelayMs = 2000
+
 const compatible: Verdict = { type: 'compatible' }
 
 /** Owns a node's identity, and decides when a node with an empty storage may take part in a cluster. */
@@ -187,7 +190,8 @@ export class Identity {
     }
     // A founder that has not responded yet may be the one that knows this node's earlier storage.
     this.#readySince ??= now
-    const hasWaited = now - this.#readySince >= 2 * this.#options.electionTimeoutMs
+    const hasWaited =
+      now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minFoundingDelayMs)
     if (!hasWaited && !this.contacts().every((id) => this.#hellos.has(id))) return null
     const storageId = this.#storageId
     const founders = cluster.founders.map((founder) =>

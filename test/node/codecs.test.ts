@@ -74,6 +74,8 @@ test.each<[string, unknown]>([
   ['a function at `a.0`', { a: [() => {}] }],
   ['a function at `toJSON`', { toJSON: () => 1 }],
   ['a symbol', Symbol('s')],
+  ['a symbol key at `a`', { a: { [Symbol('s')]: 1 } }],
+  ['an array with holes or named properties', /a/.exec('a')],
   ['an instance of URL at `link`', { link: new URL('https://example.com') }],
   ['an instance of Float64Array', new Float64Array(1)],
   ['an instance of RegExp at `0.1`', new Map([[1, /x/]])],

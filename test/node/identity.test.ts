@@ -236,6 +236,17 @@ describe('wiped storage', () => {
       await cluster.join(5)
     })
 
+  clusterTest('two wiped founders wait for a third that is slow to connect', async (cluster) => {
+    await (await cluster.found(3)).propose('old')
+    await cluster.converged()
+    for (const id of [1, 2]) cluster.wipe(id)
+    cluster.partition([1, 2], [3])
+    await startAll(cluster, [1, 2])
+    await cluster.sleep(1000)
+    cluster.network.heal()
+    for (const id of [1, 2]) expect(await cluster.failure(id)).toMatchObject({ code: 'ERR_LOG_LOST' })
+  })
+
   clusterTest('two wiped founders that start a new history never merge with the third', async (cluster) => {
     await (await cluster.found(3)).propose('old')
     await cluster.converged()
