@@ -12,6 +12,7 @@ export type FaultKind =
   | 'straggle'
   | 'replay'
   | 'lateRequest'
+  | 'cutAfterRequest'
   | 'filter'
   | 'clog'
   | 'partition'
@@ -20,6 +21,7 @@ export type FaultKind =
   | 'crash'
   | 'restart'
   | 'pause'
+  | 'pausedLeader'
   | 'skew'
   | 'slowApply'
   | 'slowSnapshot'
@@ -53,6 +55,7 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   straggle: perEvent,
   replay: { unit: 'ppm', rates: [3_000, 30_000, 100_000] },
   lateRequest: { unit: 'ppm', rates: [30_000, 100_000, 200_000] },
+  cutAfterRequest: { unit: 'ppm', rates: [10_000, 30_000, 100_000] },
   filter: frequent,
   clog: frequent,
   partition: frequent,
@@ -62,12 +65,13 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   crash: frequent,
   restart: frequent,
   pause: frequent,
+  pausedLeader: occasional,
   /** Maximum deviation of clock speed, in percent. */
   skew: { unit: 'degree', rates: [5, 20, 50] },
   /** Milliseconds per command. */
   slowApply: { unit: 'degree', rates: [1, 3, 10] },
   /** Mean milliseconds per snapshot chunk and per restore. */
-  slowSnapshot: { unit: 'degree', rates: [10, 50, 300] },
+  slowSnapshot: { unit: 'degree', rates: [20, 100, 500] },
 
   slowDisk: { unit: 'ppm', rates: [3_000, 10_000, 30_000] },
   stalledDisk: occasional,
@@ -149,7 +153,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       leases,
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
-      maxPendingEntries: rng.pick([4, 32, 65_536, 65_536]),
+      maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),

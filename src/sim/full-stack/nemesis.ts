@@ -11,6 +11,7 @@ const filteredTypes: readonly PacketType[] = [
   'MsgApp',
   'MsgApp',
   'MsgAppResp',
+  'MsgAppResp',
   'MsgHeartbeat',
   'MsgReadIndexResp',
   'request',
@@ -71,7 +72,7 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
         rng.pick(filteredTypes),
         rng.exponential(5 * electionTimeoutMs),
       ]
-      world.note(`node ${id} receives no ${type} for ${ms} ms`)
+      world.note(`node ${id} neither sends nor receives any ${type} for ${ms} ms`)
       filters.set(id, type)
       world.after(ms, () => filters.delete(id))
     },
@@ -87,14 +88,19 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       world.note(`node ${running.id} stops and restarts`)
       world.spawn(running.stop(rng.below(3) > 0))
     },
-    pause: lasting('is paused', 4 * electionTimeoutMs, ({ id, process }, ms, rng) => {
-      process?.clock.pause(ms)
-      if (rng.below(2) === 0) return
-      // A leader that misses the election of its successor relies on its own clock when it resumes.
-      network.isolate(id, true)
-      world.after(0.99 * ms, () => clients.probeAllNodes(rng))
-      world.after(ms, () => network.isolate(id, false))
-    }),
+    pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
+    // A leader that misses the election of its successor has only its own clock to tell that its lease has expired.
+    pausedLeader(rng) {
+      const [leader] = hosts.leaders
+      if (leader === undefined) return
+      const ms = rng.between(3, 5) * electionTimeoutMs
+      world.note(`leader ${leader.id} is paused and disconnected for ${ms} ms`)
+      leader.clock.pause(ms)
+      network.isolate(leader.id, true)
+      world.after(0.8 * ms, () => clients.burst(6, rng))
+      world.after(ms - 1, () => clients.probeAllNodes(rng))
+      world.after(ms, () => network.isolate(leader.id, false))
+    },
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
       disk.fill(rng.pick([0, 100, 5_000]))

@@ -24,7 +24,7 @@ interface Packet {
 export class Wire {
   readonly network: Network<Packet>
   readonly listeners: Map<NodeId, SimulatedTransport> = new Map()
-  /** The type of packet that each node currently does not receive. */
+  /** The type of packet that each node currently neither sends nor receives. */
   readonly filters: Map<NodeId, PacketType> = new Map()
 
   constructor({ time, config, faults }: World) {
@@ -116,6 +116,7 @@ export class SimulatedTransport implements Transport {
       const deliver = (peer: SimulatedTransport): void => {
         if (isDelivered) return
         isDelivered = true
+        if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, id)) this.#disconnect()
         peer.handler
           ?.handleRequest?.(id, bytes)
           .then((response) => (peer.handler === null ? lost() : respond(response)), lost)
@@ -130,10 +131,18 @@ export class SimulatedTransport implements Transport {
     return Promise.resolve()
   }
 
+  #disconnect(): void {
+    const { id } = this.#endpoint
+    const ms = this.#rng.exponential(1_500)
+    this.#world.note(`node ${id} is disconnected for ${ms} ms, just after its request has arrived`)
+    this.#wire.network.isolate(id, true)
+    this.#world.after(ms, () => this.#wire.network.isolate(id, false))
+  }
+
   #transmit(from: NodeId, bytes: Uint8Array, packet: Packet): void {
     this.#world.trace(from, crc32(bytes))
     const { network, filters } = this.#wire
-    if (filters.get(packet.to) === packet.type) packet.lost()
+    if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
     else if (packet.type === 'request' && this.#world.faults.shouldInject('lateRequest', this.#rng, from))
       this.#world.after(this.#rng.exponential(1_000), () => network.send(packet, from))
     else network.send(packet, from)
