@@ -74,11 +74,20 @@ export class OptionsError extends RaftError {
   /** The option's name. */
   declare readonly option: string
 
-  constructor(option: string, expected: string, value: unknown, fix?: string) {
-    const summary = `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
+  /** @param expected - describes the valid values, or is `null` if the option does not exist */
+  constructor(option: string, expected: string | null, value: unknown, fix?: string) {
+    const summary =
+      expected === null
+        ? `Unknown option \`${option}\`, set to ${describeValue(value)}`
+        : `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
     super('ERR_INVALID_OPTION', summary, fix ?? `Correct the \`${option}\` option`, value)
     this.option = option
   }
+}
+
+/** Returns the error for an option that is not among `names`. */
+export function unknownOptionError(option: string, names: readonly string[], value: unknown): OptionsError {
+  return new OptionsError(option, null, value, `The valid options are ${names.join(', ')}`)
 }
 
 /** A method was called with an invalid argument or in an invalid state. The call had no effect. */

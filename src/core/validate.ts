@@ -7,7 +7,14 @@
  */
 
 import { entrySize, payloadSize } from './entry-size.ts'
-import { argumentError, assertValid, describeValue, OptionsError, unexpectedArgumentError } from './errors.ts'
+import {
+  argumentError,
+  assertValid,
+  describeValue,
+  OptionsError,
+  unexpectedArgumentError,
+  unknownOptionError,
+} from './errors.ts'
 import type { ProposedEntry } from './messages.ts'
 import type {
   ByteCount,
@@ -216,13 +223,7 @@ export function withDefaults<
   // for...in includes inherited options.
   for (const name in options) {
     const value: unknown = options[name]
-    if (!Object.hasOwn(resolved, name))
-      throw new OptionsError(
-        name,
-        `one of ${Object.keys(resolved).join(', ')}`,
-        value,
-        `There is no option \`${name}\`; check the spelling`,
-      )
+    if (!Object.hasOwn(resolved, name)) throw unknownOptionError(name, Object.keys(resolved), value)
     if (value === null && resolved[name] !== undefined)
       throw new OptionsError(name, 'a value', value, 'Omit it to use the default')
     if (value === undefined) continue

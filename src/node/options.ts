@@ -1,7 +1,7 @@
 /** Options of RaftNode, with their defaults and validation. */
 
 import { emptyConfState } from '../core/conf-state.ts'
-import { OptionsError } from '../core/errors.ts'
+import { OptionsError, unknownOptionError } from '../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../core/options.ts'
 import type { Random } from '../core/random.ts'
 import type { NodeId } from '../core/types.ts'
@@ -309,12 +309,7 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
   for (const name in value) {
     if (names.includes(name)) continue
     const option = path === 'options' ? name : `${path}.${name}`
-    throw new OptionsError(
-      option,
-      `one of ${names.join(', ')}`,
-      (value as Record<string, unknown>)[name],
-      `There is no option \`${option}\`; check the spelling`,
-    )
+    throw unknownOptionError(option, names, (value as Record<string, unknown>)[name])
   }
 }
 

@@ -175,7 +175,9 @@ describe('conflicting options', () => {
 test('rejects a misspelled option and lists the valid ones', () => {
   const error = errorFor({ ...required, electonTick: 5 })
   expect(error.option).toBe('electonTick')
-  expect(error.message).toMatch(/electionTick.*check the spelling/)
+  expect(error.message).toMatch(
+    /^Unknown option `electonTick`, set to 5.* The valid options are .*electionTick/,
+  )
   expect(error.value).toBe(5)
 })
 

@@ -470,7 +470,7 @@ describe('withDefaults', () => {
   test('rejects an unknown option and lists the valid ones', () => {
     const input = { id: 1, limt: 3 }
     expect(errorMessage(() => withDefaults(input, defaults as never))).toMatch(
-      /one of id, limit, verbose, log.*no option `limt`/,
+      /Unknown option `limt`.* are id, limit, verbose, log/,
     )
   })
 

@@ -1,6 +1,6 @@
 import { createSecureContext } from 'node:tls'
 import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
-import { describeCause, describeValue, OptionsError } from '../../core/errors.ts'
+import { describeCause, describeValue, OptionsError, unknownOptionError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
@@ -166,8 +166,7 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
   }
   const names = Object.keys(resolved)
   for (const [name, value] of Object.entries(options))
-    if (!names.includes(name))
-      throw new OptionsError(name, `one of ${names.join(', ')}`, value, 'Check the spelling')
+    if (!names.includes(name)) throw unknownOptionError(name, names, value)
   checkObjects(resolved)
   checkNumbers(resolved)
   checkSecure(resolved, resolved.listen.host, 'listen')
