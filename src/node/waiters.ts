@@ -120,7 +120,7 @@ export class Waiters {
       const { deadline, timeoutMs } = waiter.context
       if (deadline > now) this.#earliest = Math.min(this.#earliest, deadline)
       else if (expired++ < maxExpiredPerCall)
-        waiter.cancel({ reason: 'timeout', message: `timed out after ${timeoutMs} ms${suffix}` })
+        waiter.cancel({ reason: 'timeout', message: `timed out after ${Math.round(timeoutMs)} ms${suffix}` })
       else {
         this.#earliest = -Infinity
         return false

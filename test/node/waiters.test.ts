@@ -35,6 +35,11 @@ clusterTest('each request times out within a tick of its own deadline', async (c
   expect(unlimited.outcome).toBe('pending')
 })
 
+clusterTest('a timeout is reported in whole milliseconds', async (cluster) => {
+  const node = await cluster.found(1)
+  await expect(node.waitForApplied(99, { timeoutMs: 99.7295 })).rejects.toThrow('timed out after 100 ms')
+})
+
 clusterTest('a mass timeout is not delayed by a long tick', async (cluster) => {
   const node = await cluster.found(1, { heartbeatIntervalMs: 500, electionTimeoutMs: 1500 })
   const start = cluster.time.now

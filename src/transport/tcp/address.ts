@@ -110,7 +110,7 @@ export class AddressBook {
   }
 }
 
-function isAddress(
+export function isAddress(
   { host, port }: { readonly host?: unknown; readonly port?: unknown },
   allowAnyPort: boolean,
 ): boolean {

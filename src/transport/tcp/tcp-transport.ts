@@ -2,7 +2,14 @@ import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import type { Transport, TransportHandler, TransportMessage } from '../transport.ts'
-import { checkAddress, evictOldest, maxUnknownPeers, parseAddress, type PeerAddress } from './address.ts'
+import {
+  checkAddress,
+  evictOldest,
+  isAddress,
+  maxUnknownPeers,
+  parseAddress,
+  type PeerAddress,
+} from './address.ts'
 import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
 import { Peer } from './peer.ts'
@@ -137,6 +144,13 @@ export class TcpTransport implements Transport {
   setPeer(id: NodeId, target: PeerAddress | string): void {
     if (!isNodeId(id)) throw argumentError('`id` to be a node id', id, 'Pass a safe integer >= 1')
     const address = typeof target === 'string' ? parseAddress(target) : target
+    if (typeof target === 'string' && !isAddress(address, false))
+      throw new OptionsError(
+        'address',
+        '"host:port"',
+        target,
+        'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
+      )
     checkAddress('address', address)
     checkSecure(this.#context.options, address.host, `connect to node ${id}`)
     const { addresses, self } = this.#context

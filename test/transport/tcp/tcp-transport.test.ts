@@ -157,6 +157,11 @@ test('flushes a completed response before stopping', async () => {
   expect(await pending).toEqual(Buffer.of(42))
 })
 
+test('names the expected form of an invalid address string', async () => {
+  const node1 = await startTransport(1, noopHandler, { peers: new Map() })
+  expect(() => node1.setPeer(2, 'example.com')).toThrow('to be "host:port", got "example.com"')
+})
+
 test('reports a peer as unreachable if an address change drops a message', async () => {
   const lost: number[] = []
   const node1 = await startTransport(
