@@ -31,11 +31,11 @@ export interface AppliedBatch {
   readonly entries: readonly Entry[]
   readonly bytes: number
   readonly completions: readonly Completion[]
-  /** A configuration change ends a batch. One that is invalid is skipped, on every node alike. */
+  /** A configuration change ends a batch. Every node skips an invalid one. */
   readonly confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
 }
 
-/** Also bounds the work that follows a batch, when the proposers' promises resolve. */
+/** Limits a batch, and therefore the number of proposals whose promises resolve at once. */
 const maxBatchEntries = 1024
 
 export class Applier {
@@ -173,7 +173,7 @@ export class Applier {
         resume()
         source = await callStateMachine('serialize', () => captured.serialize())
       }
-      return await save(this.#yielding(serialize(header, source, resume)))
+      return await save(this.#timeSliced(serialize(header, source, resume)))
     } finally {
       resume()
       await callStateMachine('release', () => view?.release?.())
@@ -188,7 +188,7 @@ export class Applier {
   async restore(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     this.#mode = 'restoring'
     const machine = this.#machine
-    const source = this.#yielding(chunks)
+    const source = this.#timeSliced(chunks)
     let readFailure: { readonly error: unknown } | undefined
     // This iterator has no `return`, so the source stays open if the state machine stops reading.
     const reader: AsyncIterableIterator<Uint8Array> = {
@@ -310,7 +310,7 @@ export class Applier {
   }
 
   /** Passes chunks through, and yields to the event loop after each time slice even if the source never blocks. */
-  async *#yielding(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  async *#timeSliced(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
     let sliceEnd = this.#clock.now() + timeSliceMs
     for await (const chunk of chunks) {
       // Buffer's `slice` and `toString` differ from those of Uint8Array, and behavior must not depend on the store.

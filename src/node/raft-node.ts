@@ -196,6 +196,7 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   /**
    * Changes the membership and waits for all steps, such as a new voter catching up as a learner. Keep a removed node
    * running until it is absent from `status().confState` on all remaining members: until then they may need its vote.
+   * The timeout covers all steps. A change that is already in effect, such as removing a non-member, succeeds.
    * @returns the new configuration
    * @throws RefusedError if nothing changed
    * @throws IncompleteChangeError if only some steps completed

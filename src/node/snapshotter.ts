@@ -12,7 +12,7 @@ import type { Membership } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import { concatChunks } from './snapshot-format.ts'
 
-/** The store for a storage that has none: the reference is the data itself. */
+/** Used if the storage has no snapshot store. The reference is the data itself. */
 const inlineStore: SnapshotStore = {
   save: concatChunks,
   async *read(data) {
@@ -44,8 +44,9 @@ export class Snapshotter {
   /** Entries and bytes applied since the last snapshot. */
   #entries = 0
   #bytes = 0
-  /** All bytes applied so far, and that total at earlier indexes. */
+  /** All bytes applied so far. */
   #totalBytes = 0
+  /** Samples of `#totalBytes` at earlier indexes, for estimating the size of the retained log. */
   #marks = [{ index: 0, totalBytes: 0 }]
   #isRequested = false
   #failures = 0
@@ -102,7 +103,7 @@ export class Snapshotter {
   }
 
   /**
-   * Takes a snapshot at the applied index. It is `null` if a newer one from the leader was stored in the meantime.
+   * Takes a snapshot at the applied index. The result's `snapshot` is `null` if a newer one from the leader was stored first.
    * @throws if the storage fails, which is fatal
    */
   async take(): Promise<SnapshotResult> {

@@ -206,7 +206,7 @@ export class CommandLog {
       if (text === actual.text) return
       if (createModel === null)
         this.#diverged(
-          `a replay differs in the result of ${what()}`,
+          `running the same commands on a new state machine gave a different result for ${what()}`,
           { node: 0, isRestored: false, text },
           actual,
           replay,
@@ -253,7 +253,7 @@ export class CommandLog {
   /** Reports a difference. A snapshot is its cause only if replays without one always agree with one of the replicas. */
   #diverged(problem: string, a: Observation, b: Observation, replay: () => string): never {
     const label = ({ node, isRestored }: Source): string =>
-      node === 0 ? 'replay' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
+      node === 0 ? 'new state machine' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
     const message = problem + showDifference([label(a), a.text], [label(b), b.text])
     if (a.isRestored || b.isRestored) {
       const texts = new Set(Array.from({ length: replays }, replay))

@@ -32,7 +32,7 @@ export class Healing {
     this.#stopFaults()
     await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
     const history = await this.#findWorkingCluster()
-    // Calls that succeed now observe everything that the faults have left behind.
+    // The clients keep running briefly, so that successful calls observe the state after the faults.
     await world.sleep(300)
     await this.#clients.stop()
     if (history === null) return world.cover('no cluster is left')
@@ -60,13 +60,13 @@ export class Healing {
     await this.#world.sleep(5)
   }
 
-  /** Without peers, no write repeats the term and vote, so they must survive the deletion of the old segments. */
+  /** Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide their loss. */
   async #compactAlone(host: Host): Promise<void> {
     this.#world.note(`node ${host.id} starts alone, takes a snapshot and stops`)
     host.isOff = false
     host.start()
     if (!(await this.#world.waitFor(() => host.running !== null, limitMs)))
-      this.#stalled(`node ${host.id} does not start`)
+      this.#failLiveness(`node ${host.id} does not start`)
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(host)
     await this.#stopAll()
@@ -74,7 +74,7 @@ export class Healing {
   }
 
   #stopFaults(): void {
-    this.#world.note('the faults end')
+    this.#world.note('fault injection ends, and the final checks begin')
     this.#world.faults.stop()
     this.#hosts.wire.network.heal()
     this.#hosts.wire.filters.clear()
@@ -90,7 +90,7 @@ export class Healing {
     }
   }
 
-  /** Returns a cluster that commits entries. If mistakes have cost every cluster its quorum, it recovers one. */
+  /** Returns a cluster that commits entries. If operator mistakes have left no cluster with a quorum, recovers one. */
   async #findWorkingCluster(): Promise<History | null> {
     const { all, histories } = this.#hosts
     let working: History | null = null
@@ -99,23 +99,23 @@ export class Healing {
         if (await this.#probe(leader, 'openSession')) working ??= leader.history
       return working !== null
     }
-    const mustRecover = (): boolean =>
+    const expectsQuorum = (): boolean =>
       !this.#operator.hasMadeMistake || histories.some((one) => this.#hasQuorum(one))
     if (await this.#retry(commits, 3_000)) return working
-    if (await this.#retry(async () => !mustRecover() || commits(), limitMs)) {
+    if (await this.#retry(async () => !expectsQuorum() || commits(), limitMs)) {
       if (await commits()) return working
-    } else this.#stalled('no leader commits entries')
+    } else this.#failLiveness('no leader commits entries')
     const lastIndex = ({ disk }: Host): number => disk.image?.last.index ?? 0
     for (const host of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
       if (!(await this.#operator.recover(host))) continue
       host.start()
       if (await this.#retry(commits, limitMs)) return working
-      this.#stalled('the recovered cluster commits no entries')
+      this.#failLiveness('the recovered cluster commits no entries')
     }
     return null
   }
 
-  /** Returns whether the operator's mistakes have left a majority of every configuration of a cluster. */
+  /** Returns whether the operator's mistakes have left a majority available in every configuration of a cluster. */
   #hasQuorum(history: History): boolean {
     const voterSets = [...history.configurations.values()].flatMap((conf) => [
       conf.voters,
@@ -143,7 +143,7 @@ export class Healing {
     )
   }
 
-  /** Removes the members that mistakes have cost, and adds an empty node in their place. */
+  /** Removes the members that were lost through operator mistakes, and adds one empty node. */
   async #replaceLostMembers(history: History): Promise<void> {
     const lost = history.members.filter((id) => this.#isLost(id, history) && !this.#isFollowing(id, history))
     if (lost.length === 0) return
@@ -152,7 +152,7 @@ export class Healing {
     this.#world.cover('lost member replaced')
   }
 
-  /** A new node needs a snapshot, and no more entries arrive that would cause the corrupt one to be replaced. */
+  /** The leader must replace a corrupt snapshot for a new node, even though no writes trigger a new snapshot. */
   async #addNodeDespiteCorruption(history: History): Promise<void> {
     const rng = this.#world.rng.fork('corruption')
     if (rng.below(2) === 0) return
@@ -182,7 +182,7 @@ export class Healing {
       )
     }
     if (!(await this.#retry(attempt, limitMs)))
-      this.#stalled(`the change ${JSON.stringify(change)} does not succeed`)
+      this.#failLiveness(`the change ${JSON.stringify(change)} does not succeed`)
   }
 
   /** Waits until every member serves a write and a read. */
@@ -196,7 +196,8 @@ export class Healing {
     }
     for (const id of history.members) {
       const isDone = async (): Promise<boolean> => !history.members.includes(id) || serves(id)
-      if (!(await this.#retry(isDone, limitMs))) this.#stalled(`node ${id} does not serve writes and reads`)
+      if (!(await this.#retry(isDone, limitMs)))
+        this.#failLiveness(`node ${id} does not serve writes and reads`)
     }
   }
 
@@ -208,7 +209,7 @@ export class Healing {
       return state !== 'removed' && memberIds(confState).some((peer) => history.members.includes(peer))
     }
     if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isUnaware), limitMs)))
-      this.#stalled('a removed node does not learn of its removal')
+      this.#failLiveness('a removed node does not learn of its removal')
   }
 
   async #checkSnapshotFiles(history: History): Promise<void> {
@@ -236,7 +237,7 @@ export class Healing {
     return true
   }
 
-  #stalled(problem: string): never {
+  #failLiveness(problem: string): never {
     const { all, histories } = this.#hosts
     const lines = all.map(({ id, running, history }) => {
       if (running === null) return `node ${id}: down`

@@ -55,8 +55,8 @@ export interface RunOptions {
 /** Options of {@link simulate}. */
 export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> extends RunOptions {
   /**
-   * Returns a new, empty state machine. It is called at each start of a node. Its methods may be async, but must not wait
-   * for real timers or I/O.
+   * Returns a new, empty state machine. It is called at each start of a node. Its snapshot and restore methods may be
+   * async, but must not wait for real timers or I/O.
    * @defaultValue a set of counters
    */
   readonly stateMachine?: (() => Machine & StateMachine<Command, Result, Query, QueryResult>) | undefined
@@ -73,7 +73,8 @@ export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> e
    */
   readonly model?: (() => NoInfer<SequentialModel<Command, Result, Query, QueryResult>>) | undefined
   /**
-   * Returns the data that must be equal on all replicas. Use it to include private fields or to exclude caches.
+   * Returns the data that must be equal on all replicas. Use it to exclude caches, or if the state machine has both public
+   * and private fields: by default, its private fields are then not compared.
    * @defaultValue the public fields of the state machine, or its snapshot if it has none
    */
   readonly state?: ((stateMachine: Machine) => unknown) | undefined
@@ -121,10 +122,11 @@ export class SimulationError extends RaftError {
       ...timeline.slice(-maxTimelineLines),
     ]
     const summary = `Seed ${seed} violated ${invariant} after ${(atMs / 1000).toFixed(3)} s of simulated time`
-    const fix = `To replay it, add these options, and \`log: console.log\` for details: ${JSON.stringify(replay)}`
+    const fix = `To replay it, add these options (\`log: console.log\` shows details): ${JSON.stringify(replay)}`
     super('ERR_SIMULATION', summary, fix, replay, cause)
-    const faultReport = events.length === 0 ? 'No fault was injected.' : `Faults:\n  ${events.join('\n  ')}`
-    const report = `${summary}: ${message}\n\n${faultReport}\n\n${fix}`
+    const timelineReport =
+      events.length === 0 ? 'No fault was injected.' : `Timeline:\n  ${events.join('\n  ')}`
+    const report = `${summary}: ${message}\n\n${timelineReport}\n\n${fix}`
     // The stack trace begins with a copy of the message.
     if (this.stack !== undefined) this.stack = this.stack.replace(this.message, () => report)
     this.message = report
@@ -172,7 +174,12 @@ export async function simulate<Machine, Command, Result, Query = never, QueryRes
     for (const [kind, count] of result.faults) faults[kind] = (faults[kind] ?? 0) + count
   }
   if (calls.succeeded + calls.refused + calls.unknown === 0)
-    throw new OptionsError('workload', 'a function that calls `propose` or `read`', options.workload)
+    throw new OptionsError(
+      'workload',
+      'a function that calls `propose` or `read`',
+      options.workload,
+      'It made no calls in any run',
+    )
   return { hash: (hash >>> 0).toString(16).padStart(8, '0'), simulatedMs, calls, faults }
 }
 
