@@ -7,9 +7,9 @@ testSeeds(1, 25)
 test('rejects unknown options', () => {
   const config = randomConfig(1)
   const [stateMachine, prevote, trace] = [{ stateMachine: {} }, { prevote: true }, { trace: true }]
-  expect(() => simulateRawNode({ ...config, ...stateMachine })).toThrow('no option `stateMachine`')
+  expect(() => simulateRawNode({ ...config, ...stateMachine })).toThrow('Unknown option `stateMachine`')
   expect(() => simulateRawNode({ ...config, raft: { ...config.raft, ...prevote } })).toThrow(
-    'no option `prevote`',
+    'Unknown option `prevote`',
   )
-  expect(() => simulateRawNode(config, { unchecked: true, ...trace })).toThrow('no option `trace`')
+  expect(() => simulateRawNode(config, { unchecked: true, ...trace })).toThrow('Unknown option `trace`')
 })
