@@ -102,9 +102,7 @@ function decodeAddresses(context: Uint8Array | null): readonly (readonly [NodeId
   if (context === null) return []
   try {
     const addresses: unknown = JSON.parse(decodeText(context))
-    return isAddresses(addresses)
-      ? Object.entries(addresses).map(([id, address]) => [Number(id), address])
-      : []
+    return isAddresses(addresses) ? addressEntries(addresses) : []
   } catch {
     return []
   }
@@ -143,6 +141,16 @@ export function validateChange(value: unknown): string | null {
   const [other] = Object.keys(others)
   if (other !== undefined) return `\`replace.${other}\` is unknown`
   return validateConfState({ ...emptyConfState, voters, learners })
+}
+
+/** Returns the addresses that a change sets. */
+export function addressesOf(change: MembershipChange): readonly (readonly [NodeId, string])[] {
+  if ('replace' in change) return addressEntries(change.addresses ?? {})
+  return 'add' in change && change.address !== undefined ? [[change.add, change.address]] : []
+}
+
+function addressEntries(addresses: Addresses): readonly (readonly [NodeId, string])[] {
+  return Object.entries(addresses).map(([id, address]) => [Number(id), address])
 }
 
 /** One configuration change of a plan. */

@@ -280,7 +280,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   return {
     ...options,
     storage: toAsyncStorage(options.storage),
-    founders: bootstrap === null ? null : resolveFounders(bootstrap, id),
+    founders: bootstrap === null ? null : resolveFounders(bootstrap, id, transport),
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     diskStallTimeoutMs,
@@ -313,13 +313,19 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
   }
 }
 
-function resolveFounders(bootstrap: BootstrapOptions, id: NodeId): readonly InitialVoter[] {
+function resolveFounders(
+  bootstrap: BootstrapOptions,
+  id: NodeId,
+  transport: Transport,
+): readonly InitialVoter[] {
   assertKnownOptions('bootstrap', bootstrap, ['voters', 'addresses'])
   const { voters, addresses = {} } = bootstrap
   if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
     throw new OptionsError('bootstrap.voters', `distinct node ids that include ${id}`, voters)
   if (!isAddresses(addresses))
     throw new OptionsError('bootstrap.addresses', 'an object that maps node ids to strings', addresses)
+  for (const [voter, address] of Object.entries(addresses))
+    transport.validateAddress?.(Number(voter), address)
   return voters.toSorted((a, b) => a - b).map((voter) => ({ id: voter, address: addresses[voter] ?? null }))
 }
 

@@ -8,7 +8,7 @@ import type { Applied } from './applier.ts'
 import { Driver, type NodeStatus } from './driver.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import type { EventStream, Listener, NodeEvents } from './events.ts'
-import { type MembershipChange, validateChange } from './membership.ts'
+import { addressesOf, type MembershipChange, validateChange } from './membership.ts'
 import { assertKnownOptions, type RaftNodeOptions, resolveNodeOptions } from './options.ts'
 import { serveRequest } from './rpc-server.ts'
 import { abortCancellation, refusalError, type RequestContext } from './waiters.ts'
@@ -208,6 +208,8 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
     if (expectedConfIndex !== null) assertInteger('expectedConfIndex', expectedConfIndex, 0)
     const advice = 'Pass { add }, { promote }, { remove } or { replace }'
     assertValid(validateChange(change), 'a membership change', advice, change)
+    for (const [id, address] of addressesOf(change))
+      this.#driver.options.transport.validateAddress?.(id, address)
     return this.#admin.changeMembership(change, expectedConfIndex, context)
   }
 

@@ -64,6 +64,8 @@ export interface Transport {
   request?(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
   /** Sets the address of node `id`, as recorded in the cluster's configuration. */
   setPeer?(id: NodeId, address: string): void
+  /** Throws if `setPeer` would reject the address. RaftNode calls it before it replicates an address. */
+  validateAddress?(id: NodeId, address: string): void
   /**
    * Signals that node `id` has left the cluster, so the connection to it need not be kept open. Messages may
    * still be sent to it.

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { type NodeId, RaftNode } from 'quorate'
+import { MemStorage, type NodeId, RaftNode } from 'quorate'
 import { TcpTransport } from 'quorate/tcp'
 import { WalStorage } from 'quorate/wal'
 import { expect, onTestFinished, test } from 'vitest'
@@ -50,6 +50,9 @@ test('nodes on TCP and the WAL found a cluster, send a snapshot to a joiner and 
   await Promise.all(founders.map(({ node }) => fill(node, 10, 10_000)))
   for (const { node } of founders) await node.barrier().then(() => node.snapshot())
   const joiner = await start(3)
+  await expect(founders[0]!.node.changeMembership({ add: 3, address: 'no-port' })).rejects.toThrow(
+    'host:port',
+  )
   await founders[0]!.node.changeMembership({ add: 3, address: addressOf(3) })
   expect(await joiner.node.read(null)).toHaveLength(20)
   await Promise.all([...founders, joiner].map(({ close }) => close()))
@@ -57,6 +60,17 @@ test('nodes on TCP and the WAL found a cluster, send a snapshot to a joiner and 
 
   // Node 2 knows the address of node 3 only from its log.
   for (const { node } of await Promise.all([2, 3].map(start))) expect(await node.read(null)).toHaveLength(20)
+})
+
+test('a bootstrap address that the transport rejects fails the start', async () => {
+  const started = RaftNode.start({
+    id: 1,
+    storage: new MemStorage(),
+    stateMachine: new ListMachine(),
+    transport: new TcpTransport({ cluster: 'test', listen: { port: 0 }, peers: new Map() }),
+    bootstrap: { voters: [1, 2], addresses: { 2: '10.0.0.2:7000' } },
+  })
+  await expect(started).rejects.toMatchObject({ code: 'ERR_TRANSPORT_INSECURE' })
 })
 
 // Windows has no limit on file descriptors that a shell can set.

@@ -143,16 +143,7 @@ export class TcpTransport implements Transport {
    */
   setPeer(id: NodeId, target: PeerAddress | string): void {
     if (!isNodeId(id)) throw argumentError('`id` to be a node id', id, 'Pass a safe integer >= 1')
-    const address = typeof target === 'string' ? parseAddress(target) : target
-    if (typeof target === 'string' && !isAddress(address, false))
-      throw new OptionsError(
-        'address',
-        '"host:port"',
-        target,
-        'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
-      )
-    checkAddress('address', address)
-    checkSecure(this.#context.options, address.host, `connect to node ${id}`)
+    const address = this.#resolveAddress(id, target)
     const { addresses, self } = this.#context
     const peer = this.#peers.get(id)
     const before = peer?.status().address
@@ -162,6 +153,11 @@ export class TcpTransport implements Transport {
     if (before?.host !== after?.host || before?.port !== after?.port)
       peer?.reset(connectionError(`The address of node ${id} changed`, 'No action is needed'))
     this.#peerFor(id).keepConnected()
+  }
+
+  /** Throws the error that {@link TcpTransport.setPeer} would throw for this address. */
+  validateAddress(id: NodeId, address: string): void {
+    this.#resolveAddress(id, address)
   }
 
   /** Deletes the address of node `id` and closes the connections to it. Inbound ones are still accepted. */
@@ -192,6 +188,20 @@ export class TcpTransport implements Transport {
   status(): readonly TcpPeerStatus[] {
     const peers = [...this.#peers.values()].filter(({ hasLeft }) => !hasLeft)
     return peers.map((peer) => peer.status()).sort((a, b) => a.id - b.id)
+  }
+
+  #resolveAddress(id: NodeId, target: PeerAddress | string): PeerAddress {
+    const address = typeof target === 'string' ? parseAddress(target) : target
+    if (typeof target === 'string' && !isAddress(address, false))
+      throw new OptionsError(
+        'address',
+        '"host:port"',
+        target,
+        'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
+      )
+    checkAddress('address', address)
+    checkSecure(this.#context.options, address.host, `connect to node ${id}`)
+    return address
   }
 
   #isRunning(): boolean {
