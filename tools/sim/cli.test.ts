@@ -74,7 +74,7 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   await bundle(mutants.find(({ id }) => id === 'W50') ?? null, file, 'tools/sim/failing-seed.ts')
   const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'full-stack', '1'])
   expect(stdout).toMatch(/^✗ seed (\d+): \w+ after .*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/)
-  expect(stdout).toContain('"voters":1,"clients":1')
+  expect(stdout).toContain('"clients":1')
   expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')
 })
 

@@ -69,9 +69,9 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   /** Maximum deviation of clock speed, in percent. */
   skew: { unit: 'degree', rates: [5, 20, 50] },
   /** Milliseconds per command. */
-  slowApply: { unit: 'degree', rates: [1, 3, 10] },
+  slowApply: { unit: 'degree', rates: [1, 10, 80] },
   /** Mean milliseconds per snapshot chunk and per restore. */
-  slowSnapshot: { unit: 'degree', rates: [20, 100, 500] },
+  slowSnapshot: { unit: 'degree', rates: [10, 50, 200] },
 
   slowDisk: { unit: 'ppm', rates: [3_000, 10_000, 30_000] },
   stalledDisk: occasional,

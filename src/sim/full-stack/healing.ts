@@ -36,6 +36,7 @@ export class Healing {
     await world.sleep(300)
     await this.#clients.stop()
     if (history === null) return world.cover('no cluster is left')
+    await this.#checkOtherClusters(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
     await this.#checkRemovedNodes(history)
@@ -70,7 +71,14 @@ export class Healing {
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(host)
     await this.#stopAll()
-    await (await host.disk.open(null)).close()
+    // Each open copies the last record to a new segment, so it takes several rounds to delete every earlier write.
+    for (let round = 0; round < 3; round++) {
+      const storage = await host.disk.open(null)
+      const index = host.disk.image?.snapshot?.index ?? 0
+      if (index >= storage.firstIndex()) storage.compact(index)
+      await storage.writeMetadata(storage.metadata() as Uint8Array)
+      await storage.close()
+    }
   }
 
   #stopFaults(): void {
@@ -141,6 +149,26 @@ export class Healing {
         ({ history: other, disk }) => other === history && !haveSameOrigin(cluster, disk.cluster ?? cluster),
       )
     )
+  }
+
+  /** A node of another cluster must have another id, and must report the conflict if it contacts this one. */
+  async #checkOtherClusters(history: History): Promise<void> {
+    const isOurs = (id: NodeId): boolean => this.#hosts.get(id).running?.history === history
+    const isSilent = ({ id, node, history: own, hasReportedMismatch }: RunningProcess): boolean => {
+      if (own === null || own === history || hasReportedMismatch) return false
+      const { state, confState, leader } = node.status()
+      return state === 'running' && (leader ?? id) === id && memberIds(confState).some(isOurs)
+    }
+    if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isSilent), limitMs)))
+      this.#failLiveness('a node of another cluster does not report the mismatch')
+    const owners = new Map<string | null, History>()
+    for (const { node, history: own } of this.#hosts.running) {
+      if (own === null) continue
+      const { clusterId } = node.status()
+      if ((owners.get(clusterId) ?? own) !== own)
+        this.#world.violated('ClusterIsolation', `two separate clusters have the id ${clusterId}`)
+      owners.set(clusterId, own)
+    }
   }
 
   /** Removes the members that were lost through operator mistakes, and adds one empty node. */

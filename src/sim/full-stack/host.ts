@@ -146,6 +146,7 @@ export class Process implements Endpoint {
   history: History | null = null
   #storage: WalStorage | null = null
   #isStopping = false
+  hasReportedMismatch = false
 
   constructor(hosts: Hosts, host: Host, rng: Rng) {
     const { world, app, wire } = hosts
@@ -303,6 +304,7 @@ export class Process implements Endpoint {
     })
     node.on('clusterMismatch', ({ message }) => {
       world.cover('cluster mismatch reported')
+      this.hasReportedMismatch = true
       const { wipe, recovery, wrongBootstrap } = world.config.faults
       if (wipe + recovery + wrongBootstrap === 0)
         world.violated(

@@ -64,7 +64,7 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
     this.#commands = commands
     this.#machine = app.stateMachine()
     this.#source = { node: id, isRestored: false }
-    this.#isSlow = this.#rng.below(2) === 0
+    this.#isSlow = this.#rng.below(3) === 0
     if (this.#machine.restoreFrom !== undefined)
       this.restoreFrom = async (chunks) => {
         this.#isRestoring = true
@@ -163,7 +163,7 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
   }
 
   async #delay(): Promise<void> {
-    const meanMs = this.#world.faults.rate('slowSnapshot')
+    const meanMs = this.#world.faults.rate('slowSnapshot') * (this.#isSlow ? 10 : 1)
     if (meanMs === 0) return
     await new Promise<void>((resolve) => this.#clock.setTimer(this.#rng.exponential(meanMs), resolve))
   }
