@@ -768,15 +768,18 @@ export class Driver {
       return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
     }
     this.#outgoingSnapshots.set(to, message)
-    const result = await this.#snapshotSender.send(message, (ms) => this.#conditions.sleep(ms).then(isNeeded))
+    const readable = { ...message, snapshot: this.#snapshotter.readable(snapshot) }
+    const result = await this.#snapshotSender.send(readable, (ms) =>
+      this.#conditions.sleep(ms).then(isNeeded),
+    )
     if ('error' in result && isNeeded()) {
       const { type, error } = result
       const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${withoutFix(error)}`
       // A snapshot may have become unreadable only because a newer one has replaced it.
       if (type === 'unreadable' && snapshot.index === this.#snapshotter.latest?.index) {
         this.#log('warn', `${problem}; replacing it with a new snapshot`, error)
-        this.#snapshotter.request()
-        // The new snapshot needs a later index.
+        this.#snapshotter.replaceLatest()
+        // The snapshot in the log can only be replaced at a later index.
         if (this.#raw.status().lastIndex === snapshot.index) this.#raw.propose(new Uint8Array())
       } else this.#log(error instanceof RefusedError ? 'info' : 'warn', problem, error)
       // The core retries after the next heartbeat, but the cause is likely to last longer.

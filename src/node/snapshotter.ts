@@ -40,6 +40,10 @@ export class Snapshotter {
   readonly #log: Log
   /** The snapshots that the log has referred to, and whose data has not been deleted. */
   #stored: Snapshot[] = []
+  /** Stands in for an unreadable snapshot at the applied index, since the log accepts a new one only at a later index. */
+  #copy: Snapshot | null = null
+  /** The index of an unreadable snapshot that has no copy yet. */
+  #unreadableIndex: LogIndex | null = null
   #lastSize = 0
   /** Entries and bytes applied since the last snapshot. */
   #entries = 0
@@ -78,13 +82,24 @@ export class Snapshotter {
     return (
       (isLarge || this.#isRequested) &&
       this.#options.clock.now() >= this.#retryAt &&
-      this.#applier.index > (this.latest?.index ?? 0)
+      (this.#applier.index > (this.latest?.index ?? 0) || this.#applier.index === this.#unreadableIndex)
     )
   }
 
   /** Makes a snapshot due as soon as an entry after the latest one is applied, whatever the policy. */
   request(): void {
     this.#isRequested = true
+  }
+
+  /** Makes a snapshot due at once, because the latest one is unreadable. */
+  replaceLatest(): void {
+    this.#isRequested = true
+    this.#unreadableIndex = this.latest?.index ?? null
+  }
+
+  /** Returns the snapshot to send in place of one from the log. */
+  readable(snapshot: Snapshot): Snapshot {
+    return this.#copy?.index === snapshot.index ? this.#copy : snapshot
   }
 
   recordApplied(entries: number, bytes: number): void {
@@ -103,7 +118,7 @@ export class Snapshotter {
   }
 
   /**
-   * Takes a snapshot at the applied index. The result's `snapshot` is `null` if a newer one from the leader was stored first.
+   * Takes a snapshot at the applied index. The result's `snapshot` is `null` if the log already has one at or after that index.
    * @throws if the storage fails, which is fatal
    */
   async take(): Promise<SnapshotResult> {
@@ -114,6 +129,12 @@ export class Snapshotter {
       data = await this.#save(membership)
     } catch (error) {
       return this.#failed(error)
+    }
+    const { latest } = this
+    if (index === latest?.index) {
+      await this.#setCopy({ ...latest, data })
+      this.#unreadableIndex = null
+      return { snapshot: null }
     }
     let snapshot: Snapshot
     try {
@@ -178,6 +199,7 @@ export class Snapshotter {
     const obsolete = this.#stored.filter(({ index }) => index < latest)
     this.#stored = this.#stored.filter(({ index }) => index >= latest)
     for (const { data } of obsolete) await this.discard(data)
+    if (this.#copy !== null && this.#copy.index < latest) await this.#setCopy(null)
   }
 
   /** Deletes the data that a crash left behind. No other snapshot may be in use. */
@@ -193,6 +215,12 @@ export class Snapshotter {
   /** Makes a save or restore in progress fail at its next chunk. */
   stop(): void {
     this.#isStopped = true
+  }
+
+  async #setCopy(copy: Snapshot | null): Promise<void> {
+    const previous = this.#copy
+    this.#copy = copy
+    if (previous !== null) await this.discard(previous.data)
   }
 
   async #save(membership: Membership): Promise<SnapshotRef> {

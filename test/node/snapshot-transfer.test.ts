@@ -135,6 +135,23 @@ clusterTest('crashes during transfers and restores leak no files', async (cluste
   expect(host.snapshotFiles).toHaveLength(1)
 })
 
+clusterTest(
+  'a leader sends its live state if its snapshot is corrupt and the quorum needs the follower',
+  async (cluster) => {
+    await cluster.found(3, { snapshots: false })
+    await leaveBehind(cluster, 3)
+    const host = cluster.host(1)
+    host.disk.flipBit(host.snapshotFiles[0]!)
+    cluster.crash(2)
+    await cluster.start(3)
+    expect(await cluster.converged([1, 3])).toEqual(range(20))
+    await cluster.sleep(1_000)
+    expect(host.snapshotFiles).toHaveLength(1)
+    await cluster.restart(1)
+    expect(await cluster.converged([1, 3])).toEqual(range(20))
+  },
+)
+
 for (const damage of ['corrupt', 'missing'])
   clusterTest(`a leader replaces its ${damage} snapshot from live state`, async (cluster) => {
     await cluster.found(3, { snapshots: false })
