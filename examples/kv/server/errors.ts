@@ -46,6 +46,8 @@ export function toHttpError(error: unknown): HttpError {
     return fromRaftError(504, error, { fix, applied: 'unknown' })
   }
   if (error instanceof RaftError && error.code === 'ERR_INVALID_ARGUMENT') return fromRaftError(400, error)
+  if (error instanceof RaftError && error.code === 'ERR_TRANSPORT_INSECURE')
+    return fromRaftError(400, error, { fix: 'Use a loopback address, or run the cluster with TLS' })
   const { statusCode = 500, code, message } = error as FastifyError
   return new HttpError(statusCode, statusCode < 500 ? code : 'ERR_INTERNAL', message)
 }

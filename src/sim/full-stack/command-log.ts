@@ -279,12 +279,12 @@ export class CommandLog {
   #describeState(machine: Machine): string {
     if (this.#app.state !== null) return describe(this.#app.state(machine))
     const text = describe(machine)
-    if (text !== '{}') return text
+    if (text !== '{}' && !usesPrivateFields(machine)) return text
     // The state is in private fields or closures, so only a snapshot reveals it.
     const snapshot = machine.snapshot()
-    if (isBytes(snapshot)) return describe(snapshot)
-    if (Symbol.iterator in snapshot) return Array.from(snapshot, (chunk) => describe(chunk)).join(' ')
-    const problem = 'the state machine has no public fields and its snapshot is not synchronous'
+    const chunks = isBytes(snapshot) ? [snapshot] : snapshot
+    if (Symbol.iterator in chunks) return [text, ...Array.from(chunks, (chunk) => describe(chunk))].join(' ')
+    const problem = 'the state machine has private state and its snapshot is not synchronous'
     this.#world.violated(
       'UnexpectedError',
       `replicas cannot be compared: ${problem}; pass the \`state\` option`,
@@ -304,6 +304,14 @@ export class CommandLog {
     const problem = `command #${id} was applied at index ${index}, but its caller was told: ${refusal}`
     this.#world.violated('RefusedNeverApplied', problem)
   }
+}
+
+/** Private fields are invisible to reflection, but they appear in the source text of the class. */
+function usesPrivateFields(machine: object): boolean {
+  const prototype = Object.getPrototypeOf(machine) as object | null
+  return (
+    prototype !== null && (String(prototype.constructor).includes('this.#') || usesPrivateFields(prototype))
+  )
 }
 
 const determinismAdvice =

@@ -73,9 +73,8 @@ export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> e
    */
   readonly model?: (() => NoInfer<SequentialModel<Command, Result, Query, QueryResult>>) | undefined
   /**
-   * Returns the data that must be equal on all replicas. Use it to exclude caches, or if the state machine has both public
-   * and private fields: by default, its private fields are then not compared.
-   * @defaultValue the public fields of the state machine, or its snapshot if it has none
+   * Returns the data that must be equal on all replicas. Use it to exclude caches, or to include data in closures.
+   * @defaultValue the public fields of the state machine, and also its snapshot if it has private fields or no public ones
    */
   readonly state?: ((stateMachine: Machine) => unknown) | undefined
   /** The `codecs` option of the nodes. */

@@ -144,11 +144,22 @@ describe('a faulty application', () => {
     expect(error).toMatchObject({ code: 'ERR_SIMULATION', invariant })
   })
 
-  test('is compared by its snapshot if all its fields are private', async () => {
-    const stateMachine = () => {
-      let total = 0
-      return { apply: () => void (total += calls++), snapshot: () => encode(total), restore() {} }
-    }
+  class WithPrivateField {
+    name = 'counter'
+    #total = 0
+    apply = () => void (this.#total += calls++)
+    snapshot = () => encode(this.#total)
+    restore() {}
+  }
+  const withClosure = () => {
+    let total = 0
+    return { apply: () => void (total += calls++), snapshot: () => encode(total), restore() {} }
+  }
+
+  test.each([
+    ['a closure', withClosure],
+    ['a private field', () => new WithPrivateField()],
+  ])('is compared by its snapshot if its state is in %s', async (_, stateMachine) => {
     const run = simulate({
       voters: 3,
       faults: [],

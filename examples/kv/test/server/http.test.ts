@@ -134,6 +134,12 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
   ['oversized JSON', ['POST', '/members', 'x'.repeat(65 * 1024)], 413, tooLarge],
   ['a member without an address', ['POST', '/members', '{"id":2}'], 400, invalid],
   ['an invalid port', ['POST', '/members', '{"id":2,"address":"a:99999"}'], 400, 'ERR_INVALID_ADDRESS'],
+  [
+    'a remote member without TLS',
+    ['POST', '/members', '{"id":2,"address":"10.0.0.2:1"}'],
+    400,
+    'ERR_TRANSPORT_INSECURE',
+  ],
   ['member ID 0', ['POST', '/members', '{"id":0,"address":"127.0.0.1:1"}'], 400, invalid],
   ['a non-numeric member ID', ['DELETE', '/members/one'], 400, invalid],
   ['removal of member 0', ['DELETE', '/members/0'], 400, 'ERR_INVALID_ARGUMENT'],
