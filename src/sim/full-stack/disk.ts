@@ -21,6 +21,8 @@ interface DiskUser {
   readonly losePower: () => void
 }
 
+const sectorSize = 512
+
 export class Disk {
   readonly files: SimulatedFileSystem
   /** The faults that the current process has been exposed to. */
@@ -218,8 +220,11 @@ export class Disk {
       if (faults.shouldInject('failedSync', this.#rng, this.#id)) {
         this.#world.note(`node ${this.#id}: ${op} fails with EIO`)
         code = 'EIO'
-      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#id))
-        return this.#rng.between(1, call.bytes.length)
+      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#id)) {
+        // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as corruption.
+        const toBoundary = sectorSize - (call.position % sectorSize)
+        return Math.min(call.bytes.length, toBoundary + sectorSize * this.#rng.below(2))
+      }
     }
     if (code !== undefined) this.exposedTo.add(code)
     return code
