@@ -18,7 +18,7 @@ interface ShrinkableResult {
 }
 
 /** A run to try. */
-export interface Candidate<Config> {
+interface Candidate<Config> {
   readonly config: Config
   readonly excludedFaults: ReadonlySet<string>
   /** Whether the candidate is only an improvement if its trace is shorter. */

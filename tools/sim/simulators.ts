@@ -11,7 +11,7 @@ import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
 
 export type SimulatorName = 'full-stack' | 'raw-node'
 
-export interface SeedResult {
+interface SeedResult {
   readonly failure: { readonly invariant: string; readonly message: string; readonly atMs: number } | null
   readonly simulatedMs: number
   readonly steps: number

@@ -14,7 +14,7 @@ type RateUnit =
   /** Severity of a permanent condition, in a unit specific to the kind. */
   | 'degree'
 
-export interface FaultSpec {
+interface FaultSpec {
   readonly unit: RateUnit
   /** The rates a run chooses from, mildest first. */
   readonly rates: readonly number[]
