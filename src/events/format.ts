@@ -2,7 +2,7 @@
 
 import type { Entry, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import type { NodeStatus } from '../node/driver.ts'
-import type { NodeEvent } from '../node/events.ts'
+import { eventTypes, type NodeEvent } from '../node/events.ts'
 
 /** The format version. It increases when a field is removed or changes meaning, but not for additions. */
 export const feedVersion = 1
@@ -160,22 +160,7 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   hello: true,
   state: true,
   summary: true,
-  termChanged: true,
-  roleChanged: true,
-  electionStarted: true,
-  voteGranted: true,
-  leaderElected: true,
-  messageSent: true,
-  messageReceived: true,
-  logAppended: true,
-  logCommitted: true,
-  applied: true,
-  snapshotTaken: true,
-  snapshotInstalled: true,
-  membershipChanged: true,
-  removed: true,
-  clusterMismatch: true,
-  fatal: true,
+  ...eventTypes,
 }
 
 /** Parses and classifies a line of the feed. Never throws. */

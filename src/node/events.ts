@@ -211,7 +211,7 @@ export class EventQueue {
   }
 }
 
-const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
+export const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
   termChanged: true,
   roleChanged: true,
   electionStarted: true,

@@ -236,6 +236,28 @@ describe('wiped storage', () => {
       await cluster.join(5)
     })
 
+  clusterTest(
+    'a wiped late founder that reaches only an uninformed member cannot merge the histories',
+    async (cluster) => {
+      cluster.founders = [1, 2, 3]
+      await startAll(cluster, [1, 2])
+      await cluster.node(2).propose('common')
+      await cluster.converged()
+      cluster.crash(1)
+      await (await cluster.start(3)).propose('first')
+      await cluster.converged([2, 3])
+      cluster.crash(2)
+      cluster.wipe(3)
+      await startAll(cluster, [1, 3])
+      await cluster.node(1).propose('second')
+      const old = await cluster.start(2)
+      await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
+      expect(await cluster.converged([1, 3])).toEqual(['common', 'second'])
+      expect(cluster.host(2).machine.items).not.toContain('second')
+      expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[2], [1, 3], [2]])
+    },
+  )
+
   clusterTest('two wiped founders wait for a third that is slow to connect', async (cluster) => {
     await (await cluster.found(3)).propose('old')
     await cluster.converged()

@@ -133,7 +133,7 @@ export class Disk {
     }
   }
 
-  /** Undoes `corruptSnapshots`, like an operator who restores the files from a backup. Returns false if none was corrupt. */
+  /** Undoes `corruptSnapshots`, as if the files were restored from a backup. Returns false if none was corrupt. */
   repairSnapshots(): boolean {
     const paths = this.snapshotFiles.filter((path) => this.#corrupted.has(path))
     for (const path of paths) {
