@@ -28,6 +28,7 @@ export class History {
   readonly #ledger = new Ledger(1)
   #confState: ConfState | null = null
   #confIndex: LogIndex = 0
+  #isRecovered = false
 
   constructor(world: World, app: Application, cluster: Cluster) {
     const context: ClusterContext = {
@@ -54,6 +55,7 @@ export class History {
 
   /** Starts this history with the whole log of a recovered node, whose compacted part comes from `parent`. */
   inherit(parent: History, log: LogImage): void {
+    this.#isRecovered = true
     for (let index = 2; index <= log.last.index; index++) {
       const term = (index < log.firstIndex ? parent.#ledger.committedTerm(index) : log.term(index)) as Term
       this.#ledger.commit(term, term)
@@ -73,7 +75,9 @@ export class History {
     for (const id of memberIds(confState))
       if (this.removedAt.has(id))
         this.#world.violated('RemovedNodeIsolation', `removed node ${id} is a member again at index ${index}`)
-    for (const id of this.members) if (!isMember(confState, id)) this.removedAt.set(id, index)
+    // The founder of a recovered cluster may be absent from the earlier configurations that its log replays.
+    const previous = this.#confState === null && this.#isRecovered ? [] : this.members
+    for (const id of previous) if (!isMember(confState, id)) this.removedAt.set(id, index)
     this.configurations.set(index, confState)
     this.#confState = confState
     this.#confIndex = index

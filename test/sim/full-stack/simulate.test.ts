@@ -210,3 +210,17 @@ test.each<[string, object]>([
     option,
   })
 })
+
+test('accepts a recovery from a node that was added after the latest snapshot', async () => {
+  const lines: string[] = []
+  await simulate({
+    seed: 3173,
+    durationMs: 9061,
+    voters: 1,
+    clients: 1,
+    faults: ['membership', 'recovery'],
+    excludedFaults: ['recovery-12mwqu'],
+    log: (line) => lines.push(line),
+  })
+  expect(lines.join('\n')).toContain('recovers a cluster from node 3')
+})
