@@ -25,15 +25,8 @@ const steps = [
   ['lint', ['oxlint --type-aware']],
   ['layers', ['depcruise src examples']],
   ['citations', ['node tools/citations.mjs']],
-  [
-    'types-6',
-    [
-      'tsconfig.json',
-      'tsconfig.src.json',
-      'tsconfig.browser-tests.json',
-      'examples/visualizer/tsconfig.json',
-    ].map((config) => `${tsc6} ${config}`),
-  ],
+  // tsup and typedoc compile src/ with TypeScript 6. Everything else needs only the much faster version 7.
+  ['types-6', [`${tsc6} tsconfig.src.json`]],
   [
     'types-7',
     [
