@@ -33,7 +33,7 @@ export type MembershipChange =
         readonly voters: readonly NodeId[]
         readonly learners?: readonly NodeId[] | undefined
       }
-      readonly addresses?: Addresses | undefined
+      readonly addresses?: Readonly<Record<number, string>> | undefined
     }
 
 type Addresses = Readonly<Record<number, string>>
