@@ -27,8 +27,11 @@ export interface TransportHandler {
   /**
    * Handles a peer's {@link Transport.request} and returns the response. If it throws, the peer's request
    * fails, but the error itself is not sent.
+   * @param peerName - The member name that the transport has authenticated, if any.
    */
-  handleRequest?(peer: NodeId, request: Uint8Array): Promise<Uint8Array>
+  handleRequest?(peer: NodeId, request: Uint8Array, peerName?: string): Promise<Uint8Array>
+  /** Returns the response to a peer's {@link Transport.discover}. It is smaller than 64 KiB. */
+  describe?(): Uint8Array
 }
 
 /**
@@ -44,6 +47,8 @@ export interface TransportHandler {
 export interface Transport {
   /** Maximum size of a message in bytes, if there is one. It also limits the size of a command. */
   readonly maxMessageBytes?: number
+  /** The address at which peers reach this node. Read it after `start`. Required by named nodes. */
+  readonly advertisedAddress?: string | null
   /** Starts sending and receiving messages as node `self`. */
   start(self: NodeId, handler: TransportHandler): Promise<void>
   /**
@@ -62,8 +67,21 @@ export interface Transport {
    * signal, so stop listening to it once the promise settles.
    */
   request?(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
-  /** Sets the address of node `id`, as recorded in the cluster's configuration. */
-  setPeer?(id: NodeId, address: string): void
+  /**
+   * Asks the node at `address` to describe its cluster, and resolves with the result of that node's
+   * {@link TransportHandler.describe}. It works before `start`, and is authenticated like any connection.
+   * Required by named nodes.
+   *
+   * Set `isPermanent: true` on the error if retrying cannot help: the node belongs to another cluster, its
+   * credentials do not match, or it is not a quorate node.
+   * @param signal - Cancels the operation.
+   */
+  discover?(address: string, signal?: AbortSignal): Promise<Uint8Array>
+  /**
+   * Sets the address of node `id`, as recorded in the cluster's configuration.
+   * @param name - The member's name. A transport that authenticates names accepts `id` only under this name.
+   */
+  setPeer?(id: NodeId, address: string, name?: string): void
   /** Throws if `setPeer` would reject the address. RaftNode calls it before it replicates an address. */
   validateAddress?(id: NodeId, address: string): void
   /**
