@@ -19,9 +19,15 @@ export interface MemNetworkOptions {
   readonly maxQueued?: number | undefined
 }
 
+/** Options of a {@link MemTransport}. */
+export interface MemTransportOptions {
+  /** Any string that is unique on the network, such as the member's name. Named nodes require an address. */
+  readonly address?: string | undefined
+}
+
 /**
  * An in-process network for tests and examples, shared by all nodes of a cluster. It passes messages by
- * reference and can simulate partitions.
+ * reference and can simulate partitions, in which a node is identified by its id or its address.
  *
  * @example
  * ```ts
@@ -34,7 +40,9 @@ export interface MemNetworkOptions {
  */
 export class MemNetwork {
   readonly #running = new Map<NodeId, MemTransport>()
-  readonly #cuts = new Set<string>()
+  readonly #addresses = new Map<string, MemTransport>()
+  readonly #cuts: (readonly [from: NodeId | string, to: NodeId | string])[] = []
+  readonly #isolated = new Set<NodeId | string>()
   readonly #schedule: (callback: () => void) => void
   /** See {@link MemNetworkOptions.maxQueued}. */
   readonly maxQueued: number
@@ -50,22 +58,19 @@ export class MemNetwork {
   }
 
   /** Silently drops all traffic in one direction, including requests and responses, until {@link heal}. */
-  cut(from: NodeId, to: NodeId): void {
-    this.#cuts.add(`${from}>${to}`)
+  cut(from: NodeId | string, to: NodeId | string): void {
+    this.#cuts.push([from, to])
   }
 
-  /** Cuts the links between a node and every other running node, in both directions. */
-  isolate(id: NodeId): void {
-    for (const other of this.#running.keys()) {
-      if (other === id) continue
-      this.cut(id, other)
-      this.cut(other, id)
-    }
+  /** Cuts the links between a node and every other node, in both directions, until {@link heal}. */
+  isolate(node: NodeId | string): void {
+    this.#isolated.add(node)
   }
 
   /** Restores all links. */
   heal(): void {
-    this.#cuts.clear()
+    this.#cuts.length = 0
+    this.#isolated.clear()
   }
 
   /** @internal */
@@ -74,28 +79,47 @@ export class MemNetwork {
   }
 
   /** @internal */
-  isCut(from: NodeId, to: NodeId): boolean {
-    return this.#cuts.has(`${from}>${to}`)
+  isCut(from: NodeId | string, to: NodeId | string): boolean {
+    if (this.#cuts.length === 0 && this.#isolated.size === 0) return false
+    const [sender, receiver] = [this.#aliases(from), this.#aliases(to)]
+    return (
+      [...sender, ...receiver].some((node) => this.#isolated.has(node)) ||
+      this.#cuts.some((cut) => sender.includes(cut[0]) && receiver.includes(cut[1]))
+    )
   }
 
   /** @internal */
-  find(id: NodeId): MemTransport | undefined {
-    return this.#running.get(id)
+  find(node: NodeId | string): MemTransport | undefined {
+    return typeof node === 'string' ? this.#addresses.get(node) : this.#running.get(node)
   }
 
   /** @internal */
   register(id: NodeId, transport: MemTransport): void {
     this.#running.set(id, transport)
+    if (transport.advertisedAddress !== null) this.#addresses.set(transport.advertisedAddress, transport)
   }
 
   /** @internal */
   unregister(id: NodeId, transport: MemTransport): void {
+    const address = transport.advertisedAddress
     if (this.#running.get(id) === transport) this.#running.delete(id)
+    if (address !== null && this.#addresses.get(address) === transport) this.#addresses.delete(address)
+  }
+
+  /** Returns the id and the address of a node, or only the given one if the node is not running. */
+  #aliases(node: NodeId | string): (NodeId | string)[] {
+    const transport = this.find(node)
+    for (const [id, running] of this.#running) {
+      if (running === transport) return [id, running.advertisedAddress ?? id]
+    }
+    return [node]
   }
 }
 
 /** The {@link Transport} of one node on a {@link MemNetwork}. */
 export class MemTransport implements Transport {
+  /** See {@link MemTransportOptions.address}. */
+  readonly advertisedAddress: string | null
   readonly #network: MemNetwork
   readonly #queued = new Map<NodeId, number>()
   /** Reject functions of the requests in flight. */
@@ -105,9 +129,15 @@ export class MemTransport implements Transport {
   #self: NodeId = 0
   #handler: TransportHandler | null = null
 
-  /** @param network - The network shared by all nodes. */
-  constructor(network: MemNetwork) {
+  /**
+   * @param network - The network shared by all nodes.
+   * @throws OptionsError if `address` is not a non-empty string
+   */
+  constructor(network: MemNetwork, { address }: MemTransportOptions = {}) {
+    if (address !== undefined && (typeof address !== 'string' || address === ''))
+      throw new OptionsError('address', 'a non-empty string', address)
     this.#network = network
+    this.advertisedAddress = address ?? null
   }
 
   /**
@@ -159,6 +189,25 @@ export class MemTransport implements Transport {
         ),
       )
     })
+  }
+
+  /** Asks the node at `address` to describe its cluster. Rejects if it is not running or a link is cut. */
+  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    const network = this.#network
+    await new Promise<void>((resolve) => network.schedule(resolve))
+    if (signal?.aborted === true) throw asError(signal.reason)
+    const self = this.advertisedAddress ?? this.#self
+    const target = network.find(address)
+    if (target === undefined || network.isCut(self, address) || network.isCut(address, self))
+      throw discoveryError(`No node is reachable at ${address}`, 'Check the address', false)
+    const handler = target.#handler
+    if (handler?.describe === undefined)
+      throw discoveryError(`The node at ${address} does not support discovery`, 'Check the address', true)
+    try {
+      return handler.describe()
+    } catch {
+      throw discoveryError(`The node at ${address} failed to describe its cluster`, 'Retry later', false)
+    }
   }
 
   stop(): Promise<void> {
@@ -250,6 +299,10 @@ function requestError(problem: string, mayHaveArrived: boolean): UsageError {
     ? 'The request may have taken effect; retry only if it is idempotent'
     : 'The request had no effect'
   return Object.assign(new UsageError('ERR_TRANSPORT_REQUEST_FAILED', problem, fix), { mayHaveArrived })
+}
+
+function discoveryError(problem: string, fix: string, isPermanent: boolean): UsageError {
+  return Object.assign(new UsageError('ERR_TRANSPORT_CONNECTION', problem, fix), { isPermanent })
 }
 
 function asError(value: unknown): Error {
