@@ -5,6 +5,9 @@ import { type Micros, Scheduler } from './scheduler.ts'
 /** The number of events after which the run loop lets the host's timers and I/O run. */
 const eventsPerTurn = 20_000
 
+/** The wall time at which virtual time starts. */
+export const wallEpoch: number = Date.UTC(2030, 0, 1)
+
 /**
  * A timeline that advances only while `run`, `runUntil` or `settle` is pending. All promise callbacks run
  * between two events, so code that takes its timers and I/O from here is deterministic. An exception in an
@@ -86,6 +89,8 @@ export class VirtualClock {
   #busyUntil: Micros = 0
   #pausedUntil: Micros = 0
   #isCrashed = false
+  /** The error of `wallTime()` in milliseconds. Changing it simulates a step of the system clock. */
+  wallOffsetMs = 0
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler
@@ -99,6 +104,11 @@ export class VirtualClock {
   /** Returns the local time in milliseconds. It never decreases. */
   now(): number {
     return (this.#offset + this.#rate * this.#time) / 1000
+  }
+
+  /** Returns the local wall time in whole milliseconds since the Unix epoch. */
+  wallTime(): number {
+    return wallEpoch + Math.floor(this.now() + this.wallOffsetMs)
   }
 
   /** Calls `callback` after `ms` local milliseconds. Returns a function that cancels the timer. */
