@@ -194,6 +194,10 @@ function throwIfHeld(directory: string, number: number, env: Environment): void 
   if (holder === null) return
   const state = stateOf(holder, directory, env)
   if (state === 'dead') return
+  if (state === 'alive' && holder.pid === process.pid && holder.pidNamespace === env.pidNamespace) {
+    const fix = 'Close the node or storage that uses it, or use another directory'
+    throw new WalError('ERR_WAL_LOCKED', 'The directory is locked by this process', { file }, undefined, fix)
+  }
   const container = holder.pidNamespace === env.pidNamespace ? '' : ' in another container'
   const owner = `process ${holder.pid} on ${holder.host}`
   if (state === 'alive')

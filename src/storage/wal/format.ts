@@ -17,7 +17,7 @@
  */
 
 import { crc32 } from 'node:zlib'
-import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { LogIndex } from '../../core/types.ts'
 import { type Steps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { WalError } from '../fs/wal-error.ts'
@@ -168,7 +168,8 @@ const segmentMagic = 'QRTE-WAL'
 /** Identifies a log. Stored in the header of every file. */
 export interface LogIdentity {
   readonly cluster: string
-  readonly node: NodeId
+  /** The member name, or the node id in decimal. */
+  readonly node: string
   /** 16 random hex digits chosen at creation. They distinguish the logs of one node before and after a wipe. */
   readonly logId: string
 }
@@ -274,12 +275,12 @@ function readHeader<Content>(
 
 function writeIdentity(writer: ByteWriter, { cluster, node, logId }: LogIdentity): void {
   writer.text(cluster)
-  writer.uvarint(node)
+  writer.text(node)
   writer.text(logId)
 }
 
 function readIdentity(reader: ByteReader): LogIdentity {
-  return { cluster: reader.text(), node: reader.uvarint(), logId: reader.text() }
+  return { cluster: reader.text(), node: reader.text(), logId: reader.text() }
 }
 
 export function isSameLog(a: LogIdentity, b: LogIdentity): boolean {

@@ -221,7 +221,7 @@ function* readManifest({ directory, identity }: RecoveryOptions, names: readonly
   if (cluster === identity.cluster && node === identity.node) return manifest
   throw new WalError(
     'ERR_WAL_ID_MISMATCH',
-    `Expected the log of node ${identity.node} in cluster ${JSON.stringify(identity.cluster)}, found node ${node} in cluster ${JSON.stringify(cluster)}`,
+    `Expected the log of node ${JSON.stringify(identity.node)} in cluster ${JSON.stringify(identity.cluster)}, found node ${JSON.stringify(node)} in cluster ${JSON.stringify(cluster)}`,
     { file: directory },
   )
 }

@@ -36,8 +36,8 @@ export interface WalOptions {
   readonly directory: string
   /** The cluster name, 1 to 200 bytes of UTF-8. Must match an existing log. */
   readonly cluster: string
-  /** The node id. Must match an existing log. */
-  readonly node: NodeId
+  /** The node id, or a member name of 1 to 200 bytes of UTF-8. It is stored as text and must match an existing log. */
+  readonly node: NodeId | string
   /**
    * The size of a segment file in bytes, from 4 KiB to 1 GiB. Compaction frees whole segments. To keep startup fast,
    * the first segment after opening has at most 1 MiB, and each later one is four times larger, up to this size.
@@ -88,7 +88,7 @@ function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
   const { directory, cluster, node, segmentSize, tornTail, fileSystem } = options
   checkString('directory', directory, 'a path', 4096)
   checkString('cluster', cluster, 'a string of 1 to 200 bytes', 200)
-  if (!isNodeId(node)) throw new OptionsError('node', 'a safe integer >= 1', node)
+  if (!isNodeId(node)) checkString('node', node, 'a safe integer >= 1 or a string of 1 to 200 bytes', 200)
   if (!Number.isSafeInteger(segmentSize) || segmentSize < 4096 || segmentSize > 2 ** 30)
     throw new OptionsError('segmentSize', 'an integer from 4096 to 2^30', segmentSize)
   if (!['strict', 'lenient'].includes(tornTail))
@@ -392,7 +392,7 @@ function* openLog(options: ResolvedWalOptions): Steps<OpenLog> {
     const fileSystem = withLockCheck(options.fileSystem, directory, lock)
     const layout = { directory, segmentSize, firstSegmentSize: Math.min(segmentSize, firstSegmentSize) }
     const maxMergeBytes = layout.firstSegmentSize / 4
-    const identity = { cluster, node, logId: randomHex(random, 8) }
+    const identity = { cluster, node: String(node), logId: randomHex(random, 8) }
     const recovered = yield* recover({ directory, identity, tornTail, maxMergeBytes })
     const memory = toMemStorage(recovered)
     const snapshotDirectory = `${directory}/snapshots`

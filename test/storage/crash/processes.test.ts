@@ -170,6 +170,9 @@ test('rejects opening a locked directory from the same process or another', asyn
   const directory = temporaryDirectory()
   const storage = openPlain(directory)
   expect(() => openPlain(directory)).toThrow(expect.objectContaining({ code: 'ERR_WAL_LOCKED' }) as Error)
+  expect(() => openPlain(`${directory}/.`)).toThrow(/locked by this process/)
+  // A new segment is created only while the lock is held.
+  storage.append(batchOf({ entries: entriesFrom(1, 1, 1, 2 ** 21) }))
   const other = spawnSync(process.execPath, [program, directory, 'sync', 'plain', '4'], {
     encoding: 'utf8',
   })

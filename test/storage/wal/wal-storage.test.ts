@@ -270,6 +270,16 @@ describe('open', () => {
       expect(walErrorOf(() => openOn(afterKill(disk), other)).code).toBe('ERR_WAL_ID_MISMATCH')
   })
 
+  test('identifies a log by a member name of up to 200 bytes', () => {
+    const disk = new SimulatedFileSystem()
+    const identity = { cluster: 'c'.repeat(200), node: 'n'.repeat(200) }
+    openOn(disk, identity).append(batchOf({ entries: [entryOf(1, 1)] }))
+    expect(openOn(afterKill(disk), identity).lastIndex()).toBe(1)
+    expect(() => openOn(afterKill(disk), { ...identity, node: 'app-1' })).toThrow(
+      /node "app-1" .* found node "n{200}"/,
+    )
+  })
+
   test('rejects a second open, and writes after close', async () => {
     const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
@@ -325,6 +335,8 @@ describe('open', () => {
       { cluster: '' },
       { cluster: 'x'.repeat(201) },
       { node: 0 },
+      { node: '' },
+      { node: 'x'.repeat(201) },
       { segmentSize: 100 },
       { tornTail: 'maybe' },
       { fileSystem: {} },
@@ -389,6 +401,21 @@ describe('inline snapshots', () => {
     storage.compact(69)
     await storage.close()
     expect(disk.usedBytes).toBeLessThan(20_000)
+  })
+
+  test('compacts up to a snapshot with empty data, also after reopening', async () => {
+    const disk = new SimulatedFileSystem()
+    let storage = openOn(disk)
+    for (let index = 1; index <= 40; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 1000)] }))
+    const snapshot = await storage.writeSnapshot(38, confState(), new Uint8Array())
+    for (const index of [20, 38]) {
+      const { usedBytes } = disk
+      storage.compact(index)
+      await storage.close()
+      storage = openOn(disk)
+      expect([storage.firstIndex(), storage.snapshot()]).toEqual([index + 1, snapshot])
+      expect(disk.usedBytes).toBeLessThan(usedBytes)
+    }
   })
 
   test('keeps the segment that holds the snapshot, and fails to open without it', async () => {
