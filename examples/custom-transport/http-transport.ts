@@ -6,25 +6,28 @@ import { type Destination, post } from './post.ts'
 import { SendQueue } from './send-queue.ts'
 import { type Route, routeOf, routes } from './routes.ts'
 
-/** The loopback port of each node. */
-export type Ports = ReadonlyMap<NodeId, number>
-
 const maxBodyBytes = 64 * 2 ** 20
 
 /** `/request/<from>/<to>`. The body is the request, and the body of a 200 response is the response. */
 const requestPath = /^\/request\/(\d+)\/(\d+)$/
 
-/** Sends batches of messages as JSON over HTTP, without TLS or authentication. */
+/** Sends batches of messages as JSON over HTTP, without TLS or authentication. Addresses are URLs. */
 export class HttpTransport implements Transport {
-  readonly #ports: Ports
+  readonly advertisedAddress: string
+  readonly #peers: Map<NodeId, string>
   readonly #server: Server
   readonly #agent = new Agent({ keepAlive: true })
   readonly #queues = new Map<string, SendQueue>()
   #self: NodeId = 0
   #handler: TransportHandler | null = null
 
-  constructor(ports: Ports) {
-    this.#ports = ports
+  /**
+   * @param address - The URL to listen on, such as `http://127.0.0.1:7000`.
+   * @param peers - The URLs of the other nodes. A named `RaftNode` supplies them through `setPeer` instead.
+   */
+  constructor(address: string, peers: ReadonlyMap<NodeId, string> = new Map()) {
+    this.advertisedAddress = address
+    this.#peers = new Map(peers)
     this.#server = createServer((request, response) => {
       void this.#serve(request).then((result) =>
         typeof result === 'number' ? response.writeHead(result).end() : response.end(result),
@@ -37,7 +40,8 @@ export class HttpTransport implements Transport {
     this.#self = self
     return new Promise((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen(this.#ports.get(self), '127.0.0.1', () => {
+      const { host, port } = this.#destinationAt(this.advertisedAddress)
+      this.#server.listen(port, host, () => {
         this.#handler = handler
         resolve()
       })
@@ -52,7 +56,7 @@ export class HttpTransport implements Transport {
     const fail = (reason: string, mayHaveArrived: boolean, cause?: unknown): never => {
       throw Object.assign(new Error(`Request to node ${to} failed: ${reason}`, { cause }), { mayHaveArrived })
     }
-    const destination = this.#destinationOf(to) ?? fail('its port is unknown', false)
+    const destination = this.#destinationOf(to) ?? fail('its address is unknown', false)
     if (this.#handler === null) fail('the transport is not running', false)
     const { status, body } = await post(destination, `/request/${this.#self}/${to}`, request, signal).catch(
       (error: unknown) =>
@@ -60,6 +64,26 @@ export class HttpTransport implements Transport {
     )
     // Any status other than 200 and 500 means that the peer did not call its handler.
     return status === 200 ? body : fail(`HTTP status ${status}`, status === 500)
+  }
+
+  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    const { status, body } = await post(this.#destinationAt(address), '/describe', '', signal)
+    if (status === 200) return body
+    // A 404 means that the server is not a node, so retrying cannot help.
+    throw Object.assign(new Error(`Cannot discover ${address}: HTTP status ${status}`), {
+      isPermanent: status === 404,
+    })
+  }
+
+  setPeer(id: NodeId, address: string): void {
+    this.validateAddress(id, address)
+    if (this.#peers.get(id) === address) return
+    this.#peers.set(id, address)
+    for (const route of routes) this.#queues.delete(`${id} ${route}`)
+  }
+
+  validateAddress(_id: NodeId, address: string): void {
+    if (!URL.canParse(address)) throw new TypeError(`Expected a URL, got "${address}"`)
   }
 
   stop(): Promise<void> {
@@ -72,8 +96,13 @@ export class HttpTransport implements Transport {
   }
 
   #destinationOf(id: NodeId): Destination | undefined {
-    const port = this.#ports.get(id)
-    return port === undefined ? undefined : { host: '127.0.0.1', port, agent: this.#agent }
+    const address = this.#peers.get(id)
+    return address === undefined ? undefined : this.#destinationAt(address)
+  }
+
+  #destinationAt(address: string): Destination {
+    const { hostname, port } = new URL(address)
+    return { host: hostname, port: Number(port || 80), agent: this.#agent }
   }
 
   #queueFor(message: TransportMessage): SendQueue | undefined {
@@ -100,6 +129,7 @@ export class HttpTransport implements Transport {
 
   /** Returns a response body, or the HTTP status of a response without one. */
   async #serve(request: IncomingMessage): Promise<Uint8Array | number> {
+    if (request.url === '/describe') return this.#describe()
     const ids = requestPath.exec(request.url ?? '')
     if (ids === null && !routes.includes(request.url as Route)) return 404
     if (request.method !== 'POST') return 405
@@ -107,6 +137,14 @@ export class HttpTransport implements Transport {
     return ids === null
       ? this.#receive(request)
       : this.#handleRequest(Number(ids[1]), Number(ids[2]), request)
+  }
+
+  #describe(): Uint8Array | number {
+    try {
+      return this.#handler?.describe?.() ?? 503
+    } catch {
+      return 500
+    }
   }
 
   async #handleRequest(from: NodeId, to: NodeId, request: IncomingMessage): Promise<Uint8Array | number> {

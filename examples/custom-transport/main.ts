@@ -15,12 +15,13 @@ function freePort(): Promise<number> {
   })
 }
 
-const ports = new Map<NodeId, number>()
-for (const id of ids) ports.set(id, await freePort())
+const peers = new Map<NodeId, string>()
+for (const id of ids) peers.set(id, `http://127.0.0.1:${await freePort()}`)
 
-const members = ids.map((id) => {
+const members = [...peers].map(([id, address]) => {
   const storage = MemStorage.bootstrap({ voters: ids })
-  return { id, storage, node: new RawNode({ id, storage }), transport: new HttpTransport(ports), value: '' }
+  const transport = new HttpTransport(address, peers)
+  return { id, storage, node: new RawNode({ id, storage }), transport, value: '' }
 })
 
 /** Sends, persists and applies each Ready, in the order that the contract requires. */

@@ -12,7 +12,12 @@ export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'
 export type { TransportHooks, TransportNetwork } from './transport-suite/fixture.ts'
-export { MemNetwork, type MemNetworkOptions, MemTransport } from '../transport/mem-transport.ts'
+export {
+  MemNetwork,
+  type MemNetworkOptions,
+  MemTransport,
+  type MemTransportOptions,
+} from '../transport/mem-transport.ts'
 export type { MaybePromise, TestFunction } from './runner.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'

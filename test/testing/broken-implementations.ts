@@ -9,6 +9,7 @@ import { brokenSnapshotStores } from './storage-suite/broken-snapshot-stores.ts'
 import { brokenSnapshots } from './storage-suite/broken-snapshots.ts'
 import { brokenWrites } from './storage-suite/broken-writes.ts'
 import { hooksFor } from './storage-suite/journal-storage.ts'
+import { brokenDiscovery } from './transport-suite/broken-discovery.ts'
 import { brokenReports } from './transport-suite/broken-reports.ts'
 import { brokenRequests } from './transport-suite/broken-requests.ts'
 import { brokenTransports } from './transport-suite/broken-transports.ts'
@@ -34,7 +35,7 @@ const storages = [
   detectedBy,
 ])
 
-const transports = [...brokenTransports, ...brokenReports, ...brokenRequests].map(
+const transports = [...brokenTransports, ...brokenReports, ...brokenRequests, ...brokenDiscovery].map(
   ([bug, Broken, detectedBy]): BrokenImplementation => [
     `a transport that ${bug}`,
     (test) => {

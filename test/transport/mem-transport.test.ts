@@ -7,7 +7,7 @@ import { heartbeat, Recorder, snap } from '../support/recorder.ts'
 async function startNodes(count: number, options: MemNetworkOptions = {}) {
   const network = new MemNetwork(options)
   const recorders = Array.from({ length: count }, () => new Recorder())
-  const transports = recorders.map(() => new MemTransport(network))
+  const transports = recorders.map((_, i) => new MemTransport(network, { address: `node-${i + 1}` }))
   for (const [i, transport] of transports.entries()) await transport.start(i + 1, recorders[i]!)
   return { network, recorders, transports }
 }
@@ -36,6 +36,23 @@ describe('partitions', () => {
     await setTimeout(2)
     expect(recorders.map(({ heartbeatTerms }) => heartbeatTerms)).toEqual([[], [], [8]])
   })
+
+  test.each([1, 'node-1'])(
+    'isolating %s affects messages and discovery, even by a later node',
+    async (node) => {
+      const { network, recorders, transports } = await startNodes(2)
+      Object.assign(recorders[0]!, { describe: () => Uint8Array.of(1) })
+      network.isolate(node)
+      const joiner = new MemTransport(network, { address: 'joiner' })
+      transports[1]!.send([heartbeat(2, 1)])
+      await expect(joiner.discover('node-1')).rejects.toMatchObject({ isPermanent: false })
+      expect(recorders[0]!.received).toEqual([])
+      network.heal()
+      expect(await joiner.discover('node-1')).toEqual(Uint8Array.of(1))
+      network.cut(node, 'joiner')
+      await expect(joiner.discover('node-1')).rejects.toMatchObject({ isPermanent: false })
+    },
+  )
 
   test('reports a snapshot sent over a cut link as failed', async () => {
     const { network, recorders, transports } = await startNodes(2)
@@ -157,7 +174,7 @@ describe.each(schedulers)('Transport contract, %s', (_, schedule) => {
     test,
     create: () => {
       const network = new MemNetwork({ schedule, maxQueued: 200 })
-      return { open: () => new MemTransport(network) }
+      return { open: (id) => new MemTransport(network, { address: `node-${id}` }) }
     },
     wait: setTimeout,
     quietMs: 10,

@@ -27,6 +27,7 @@ describe('FramedTransport', () => {
       return { open: () => new FramedTransport(addresses, 'etcd') }
     },
     wait: setTimeout,
+    skip: { discover: 'the nodes of a mixed cluster have no names' },
     timeoutMs: 5000,
     quietMs: 30,
     overloadBytes: 2 ** 25,

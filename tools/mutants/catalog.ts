@@ -503,6 +503,8 @@ const tcpSuites = [
   'test/transport/tcp/server.test.ts',
   'test/transport/tcp/authentication.test.ts',
   'test/transport/tcp/framing.test.ts',
+  'test/transport/tcp/names.test.ts',
+  'test/transport/tcp/discover.test.ts',
 ]
 
 export const fullStackMutants: readonly Mutant[] = [
@@ -957,7 +959,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'T46e',
     description: 'the handshake accepts an untrusted or expired certificate',
-    file: `${tcp}handshake.ts`,
+    file: `${tcp}tls.ts`,
     find: 'if (socket.authorized && hasCertificate)',
     replace: 'if (hasCertificate)',
     suites: ['test/transport/tcp/authentication.test.ts'],
@@ -985,6 +987,54 @@ export const suiteMutants: readonly SuiteMutant[] = [
     find: 'if (message.term === this.#snapshotTerm)',
     replace: 'if (true)',
     suites: ['test/transport/tcp/snapshots.test.ts'],
+  },
+  {
+    id: 'T47',
+    description: 'a bound id is accepted under another name',
+    file: `${tcp}handshake.ts`,
+    find: 'if (name === expected)',
+    replace: 'if (true)',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T47b',
+    description: 'the dialer does not verify the identity of the listener',
+    file: `${tcp}dial.ts`,
+    find: 'validateIdentity(context, id, reply.name, altNames)',
+    replace: 'null',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T47c',
+    description: 'inbound connections stay open when their id is bound to another name',
+    file: `${tcp}tcp-transport.ts`,
+    find: '      this.#inbound.enforceName(id, expectedName)\n',
+    replace: '',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T47d',
+    description: 'a dialer with a secret accepts a server certificate instead',
+    file: `${tcp}tls.ts`,
+    find: "new Error('The peer did not use the pre-shared key')",
+    replace: 'undefined',
+    suites: tcpSuites,
+  },
+  {
+    id: 'T47e',
+    description: 'the key does not depend on the secret',
+    file: `${tcp}tls.ts`,
+    find: 'scryptSync(secret,',
+    replace: "scryptSync('',",
+    suites: tcpSuites,
+  },
+  {
+    id: 'T47f',
+    description: 'a dial to the old id of a wiped member is reported as an error',
+    file: `${tcp}handshake.ts`,
+    find: 'hello.to !== self && hello.toName === name',
+    replace: 'false',
+    suites: tcpSuites,
   },
 ]
 

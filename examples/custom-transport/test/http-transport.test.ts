@@ -8,13 +8,17 @@ import { freePorts } from '../../../test/support/tcp-network.ts'
 import { Recorder } from '../../../test/support/recorder.ts'
 import { runExample } from '../../../test/support/child.ts'
 
+async function freeAddresses(count: number): Promise<string[]> {
+  return (await freePorts(count)).map((port) => `http://127.0.0.1:${port}`)
+}
+
 describe('HttpTransport', () => {
   transportSuite({
     test,
     create: async (ids) => {
-      const free = await freePorts(ids.length)
-      const ports = new Map(ids.map((id, index) => [id, free[index] ?? 0]))
-      return { open: () => new HttpTransport(ports) }
+      const free = await freeAddresses(ids.length)
+      const peers = new Map(ids.map((id, index) => [id, free[index]!]))
+      return { open: (id) => new HttpTransport(peers.get(id)!, peers) }
     },
     wait: setTimeout,
     timeoutMs: 5000,
@@ -33,12 +37,12 @@ describe('HttpTransport', () => {
       421,
     ],
   ])('rejects %s', async (_, { path, method, body }, status) => {
-    const [port = 0] = await freePorts(1)
-    const transport = new HttpTransport(new Map([[1, port]]))
+    const [address = ''] = await freeAddresses(1)
+    const transport = new HttpTransport(address)
     const recorder = new Recorder()
     await transport.start(1, recorder)
     const init = { method, body }
-    const response = await fetch(`http://127.0.0.1:${port}${path}`, init)
+    const response = await fetch(address + path, init)
     expect(response.status).toBe(status)
     expect(recorder.received).toEqual([])
     await transport.stop()
@@ -50,13 +54,13 @@ describe('HttpTransport', () => {
   })
 
   test('carries the forwarded proposals and the snapshots of RaftNode', async () => {
-    const ports = new Map((await freePorts(2)).map((port, index) => [index + 1, port]))
+    const peers = new Map((await freeAddresses(2)).map((address, index) => [index + 1, address]))
     const start = async (id: NodeId) => {
       let text = ''
       const node = await RaftNode.start<string, number, null, number>({
         id,
         storage: new MemStorage(),
-        transport: new HttpTransport(ports),
+        transport: new HttpTransport(peers.get(id)!, peers),
         bootstrap: id === 1 ? { voters: [1] } : undefined,
         timeoutMs: 30_000,
         stateMachine: {

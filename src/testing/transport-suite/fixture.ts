@@ -38,6 +38,8 @@ export class Peer implements TransportHandler {
   onReceive: () => void = () => {}
   /** Produces the response to a request. Echoes the request by default. */
   onRequest: (request: Uint8Array) => Promise<Uint8Array> = (request) => Promise.resolve(request)
+  /** Produces the response to a discovery. */
+  describe: () => Uint8Array = () => new Uint8Array()
   /** The sender of each request. */
   readonly requests: NodeId[] = []
   readonly received: TransportMessage[] = []
@@ -108,10 +110,16 @@ export class TransportFixture {
     return peers
   }
 
-  async start(id: NodeId): Promise<Peer> {
+  /** Creates a node without starting it. */
+  async open(id: NodeId): Promise<Peer> {
     const network = this.#network as TransportNetwork
     const peer = new Peer(id, await network.open(id), this)
     this.#running.add(peer)
+    return peer
+  }
+
+  async start(id: NodeId): Promise<Peer> {
+    const peer = await this.open(id)
     await peer.transport.start(id, peer)
     return peer
   }

@@ -2,6 +2,7 @@ import { OptionsError } from '../../core/errors.ts'
 import { checkFunction, checkOptions, parseSkips, registerSuite, type TestFunction } from '../runner.ts'
 import { TransportFixture, type TransportCase, type TransportHooks } from './fixture.ts'
 import { deliveryCases } from './delivery.ts'
+import { discoveryCases } from './discovery.ts'
 import { failureCases } from './failures.ts'
 import { requestCases } from './requests.ts'
 
@@ -9,7 +10,10 @@ import { requestCases } from './requests.ts'
 export interface TransportSuiteOptions extends TransportHooks {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
-  /** Reasons for skipping tests, keyed by test name. The key `request` skips all tests of that method. */
+  /**
+   * Reasons for skipping tests, keyed by test name. The key `request` skips all tests of that method, and `discover`
+   * all tests of what only named nodes require.
+   */
   readonly skip?: Readonly<Record<string, string>> | undefined
   /**
    * How long to wait for an expected event. Keep it below your test runner's timeout.
@@ -28,11 +32,16 @@ export interface TransportSuiteOptions extends TransportHooks {
   readonly overloadBytes?: number | undefined
 }
 
-const cases: readonly TransportCase[] = [...deliveryCases, ...failureCases, ...requestCases]
+const cases: readonly TransportCase[] = [
+  ...deliveryCases,
+  ...failureCases,
+  ...requestCases,
+  ...discoveryCases,
+]
 
 /**
- * Registers tests of the `Transport` contract, including `request`. The tests tolerate lost, duplicated and
- * reordered messages, and fail on any that are altered or misrouted.
+ * Registers tests of the `Transport` contract, including `request` and `discover`. The tests tolerate lost,
+ * duplicated and reordered messages, and fail on any that are altered or misrouted.
  *
  * @example
  * ```ts
@@ -59,9 +68,11 @@ export function transportSuite(options: TransportSuiteOptions): void {
   registerSuite({
     test: options.test,
     cases,
-    reasonToSkip: parseSkips(options.skip, cases, [
-      { name: 'request', isProvided: options.skip?.['request'] === undefined },
-    ]),
+    reasonToSkip: parseSkips(
+      options.skip,
+      cases,
+      ['request', 'discover'].map((name) => ({ name, isProvided: options.skip?.[name] === undefined })),
+    ),
     setUp: () => new TransportFixture(options, { timeoutMs, quietMs }, overloadBytes),
     tearDown: (fixture) => fixture.tearDown(),
   })

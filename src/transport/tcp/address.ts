@@ -28,13 +28,14 @@ export function evictOldest<Key>(map: Map<Key, unknown>, capacity: number): void
 
 /**
  * Chooses a peer's address from three sources, in order: the cluster's membership (`setPeer`), the `peers`
- * option, and the peer's own handshake.
+ * option, and the peer's own handshake. It also holds the names that `setPeer` has bound to ids.
  */
 export class AddressBook {
   readonly #configured: Map<NodeId, PeerAddress>
   readonly #resolve: (id: NodeId) => PeerAddress | undefined
   readonly #fromMembership = new Map<NodeId, PeerAddress>()
   readonly #advertised = new Map<NodeId, PeerAddress>()
+  readonly #names = new Map<NodeId, string>()
   /** Failed dials per peer since its membership address last changed. */
   readonly #dialFailures = new Map<NodeId, number>()
 
@@ -65,6 +66,19 @@ export class AddressBook {
       (address) => address !== undefined,
     )
     return candidates[failures % candidates.length]
+  }
+
+  /** Returns whether the membership or the `peers` option has an address for the node. */
+  isKnown(id: NodeId): boolean {
+    return this.#fromMembership.has(id) || this.#tryFindConfigured(id) !== undefined
+  }
+
+  nameOf(id: NodeId): string | undefined {
+    return this.#names.get(id)
+  }
+
+  setName(id: NodeId, name: string): void {
+    this.#names.set(id, name)
   }
 
   #findConfigured(id: NodeId): PeerAddress | undefined {
@@ -105,7 +119,13 @@ export class AddressBook {
   }
 
   remove(id: NodeId): void {
-    for (const map of [this.#configured, this.#fromMembership, this.#advertised, this.#dialFailures])
+    for (const map of [
+      this.#configured,
+      this.#fromMembership,
+      this.#advertised,
+      this.#names,
+      this.#dialFailures,
+    ])
       map.delete(id)
   }
 }
@@ -138,6 +158,16 @@ export function parseAddress(text: string): PeerAddress {
   return { host, port: /^\d{1,5}$/.test(text.slice(colon + 1)) ? Number(text.slice(colon + 1)) : NaN }
 }
 
+/** The inverse of {@link parseAddress}. */
+export function formatAddress({ host, port }: PeerAddress): string {
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+/** Returns whether `host` stands for all interfaces. Peers cannot connect to such an address. */
+export function isWildcard(host: string): boolean {
+  return host === '0.0.0.0' || /^[0:]*::[0:]*$/.test(host)
+}
+
 /** Returns whether `host` is a loopback address or `localhost`. `dial` also checks the resolved address. */
 export function isLoopback(host: string): boolean {
   const bare = host.replace(/^::ffff:/i, '')
@@ -150,7 +180,7 @@ export function insecureError(operation: string, value: string): TransportError 
   return new TransportError(
     'ERR_TRANSPORT_INSECURE',
     `Cannot ${operation} without TLS: ${value} is not a loopback address`,
-    'Pass `tls: { ca, cert, key }` (see docs/reference/transport.md), or `insecure: true` if every host on the network may read and write the log',
+    'Pass the same `secret` on all nodes, or `tls: { ca, cert, key }`, or `insecure: true` if every host on the network may read and write the log',
     { value },
   )
 }

@@ -2,7 +2,8 @@ import type { NodeId } from '../../core/types.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { TransportHandler, TransportMessage } from '../transport.ts'
 import { AddressBook, evictOldest, maxUnknownPeers, type PeerAddress } from './address.ts'
-import type { ResolvedTcpOptions, TcpTlsOptions } from './options.ts'
+import type { ResolvedTcpOptions } from './options.ts'
+import type { Credentials } from './tls.ts'
 import { TransportError } from './errors.ts'
 
 /** Identical errors are reported once per interval. A rejected peer redials about once a second. */
@@ -16,7 +17,7 @@ export class TransportContext {
   readonly options: ResolvedTcpOptions
   readonly addresses: AddressBook
   /** The current credentials; `setTls` replaces them. */
-  tls: TcpTlsOptions | null
+  credentials: Credentials | null
   self: NodeId = 0
   /** `null` unless the transport is running. */
   handler: TransportHandler | null = null
@@ -28,7 +29,20 @@ export class TransportContext {
   constructor(options: ResolvedTcpOptions) {
     this.options = options
     this.addresses = new AddressBook(options.peers)
-    this.tls = options.tls
+    this.credentials = options.credentials
+  }
+
+  /** This node's name. Empty for an unnamed node that has not started. */
+  get name(): string {
+    return this.options.name ?? (this.self === 0 ? '' : String(this.self))
+  }
+
+  /** Returns the only name under which node `id` is accepted, or `undefined` if the id is not bound. */
+  expectedName(id: NodeId): string | undefined {
+    const name = this.addresses.nameOf(id)
+    if (name !== undefined || this.options.name !== null) return name
+    // The configured peers of an unnamed node have the default name, so they cannot claim each other's ids.
+    return this.addresses.isKnown(id) ? String(id) : undefined
   }
 
   /** Delivers a message. Returns `false` if the transport has stopped or the handler threw. */

@@ -2,18 +2,19 @@ import { connect as connectTcp, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import { insecureError, isLoopback, lookup, type PeerAddress } from './address.ts'
+import { formatAddress, insecureError, isLoopback, lookup, type PeerAddress } from './address.ts'
 import {
-  validateCertificateName,
   decodeReply,
   encodeHello,
   type StreamType,
   readHandshake,
+  validateIdentity,
   versions,
 } from './handshake.ts'
 import type { TransportContext } from './context.ts'
-import { checkSecure, tlsOptions } from './options.ts'
+import { checkSecure, isName } from './options.ts'
 import { connectionError, handshakeError, TransportError } from './errors.ts'
+import { dialerOptions, peerAltNames, tlsError } from './tls.ts'
 
 /** A socket that has completed the handshake. */
 export interface DialResult {
@@ -22,18 +23,34 @@ export interface DialResult {
   readonly head: Buffer
   /** The peer's incarnation. */
   readonly incarnation: number
+  /** The peer's name. */
+  readonly name: string
+}
+
+interface Target {
+  /** `null` if any node of the cluster may respond. */
+  readonly id: NodeId | null
+  readonly stream: StreamType
+  /** Identifies the target in errors. */
+  readonly label: string
 }
 
 /**
- * Connects to a peer and performs the handshake. Calls `done` once, asynchronously, unless canceled.
+ * Connects to a peer, or to whichever node has an address, and performs the handshake. Calls `done` once,
+ * asynchronously, unless canceled.
  * @returns a function that cancels the attempt
  */
 export function dial(
   context: TransportContext,
-  to: NodeId,
+  to: NodeId | PeerAddress,
   stream: StreamType,
   done: (result: DialResult | TransportError) => void,
 ): () => void {
+  const { options, addresses } = context
+  const target: Target =
+    typeof to === 'number'
+      ? { id: to, stream, label: `node ${addresses.nameOf(to) ?? to}` }
+      : { id: null, stream, label: formatAddress(to) }
   let socket: Socket | null = null
   let address: PeerAddress | null = null
   let isSettled = false
@@ -43,27 +60,29 @@ export function dial(
     clearTimeout(timer)
     if (result instanceof Error) {
       socket?.destroy()
-      if (address !== null) context.addresses.reportDialFailure(to, address)
+      if (address !== null && target.id !== null) addresses.reportDialFailure(target.id, address)
     }
     done(result)
   }
+  const fail = (error: unknown): void => settle(asTransportError(context, target, socket, error))
   const timer = setTimeout(() => {
+    const phase = socket?.connecting === false ? ' waiting for a quorate handshake' : ''
     settle(
       connectionError(
-        `Cannot connect to node ${to}: timed out after ${context.options.connectTimeoutMs} ms`,
+        `Cannot connect to ${target.label}: timed out after ${options.connectTimeoutMs} ms${phase}`,
         'Check that it is running and its address is correct, or raise `connectTimeoutMs`',
       ),
     )
-  }, context.options.connectTimeoutMs)
+  }, options.connectTimeoutMs)
   // Deferred so that address errors also reach `done` asynchronously.
   const start = setImmediate(() => {
     try {
-      address = addressOf(context, to)
-      checkSecure(context.options, address.host, `connect to node ${to}`)
-      socket = openSocket(context, to, address)
-      clientHandshake(context, to, stream, socket, settle)
+      address = typeof to === 'number' ? addressOf(context, to) : to
+      checkSecure(options, address.host, `connect to ${target.label}`)
+      socket = openSocket(context, address)
+      clientHandshake(context, target, socket, settle, fail)
     } catch (error) {
-      settle(asTransportError(error, to))
+      fail(error)
     }
   })
   return () => {
@@ -81,87 +100,97 @@ function addressOf(context: TransportContext, to: NodeId): PeerAddress {
   return address
 }
 
-function openSocket(context: TransportContext, to: NodeId, { host, port }: PeerAddress): Socket {
-  const { tls } = context
-  if (tls === null) return connectTcp({ host, port, noDelay: true, lookup })
-  return connectTls({
-    host,
-    port,
-    lookup,
-    // Certificates identify nodes, not hosts, so disable SNI and replace the host name check.
-    servername: '',
-    ...tlsOptions(tls),
-    checkServerIdentity: (_, { subjectaltname }) =>
-      validateCertificateName(subjectaltname, context.options.cluster, to) ?? undefined,
-  }).setNoDelay(true)
+function openSocket({ credentials }: TransportContext, { host, port }: PeerAddress): Socket {
+  if (credentials === null) return connectTcp({ host, port, noDelay: true, lookup })
+  return connectTls({ host, port, lookup, ...dialerOptions(credentials) }).setNoDelay(true)
 }
 
 function clientHandshake(
   context: TransportContext,
-  to: NodeId,
-  stream: StreamType,
+  target: Target,
   socket: Socket,
-  settle: (result: DialResult | TransportError) => void,
+  succeed: (result: DialResult) => void,
+  fail: (error: unknown) => void,
 ): void {
-  const { options, self, listenAddress } = context
-  const fail = (error: unknown): void => settle(asTransportError(error, to))
+  const { options, credentials, listenAddress, name } = context
+  let altNames: string | null = ''
   readHandshake(
     socket,
     (handshake, head) => {
-      let incarnation: number
+      let peer: Pick<DialResult, 'incarnation' | 'name'>
       try {
-        incarnation = checkReply(context, to, handshake)
+        peer = checkReply(context, target, handshake, altNames)
       } catch (error) {
         return fail(error)
       }
-      settle({ socket, head, incarnation })
+      succeed({ socket, head, ...peer })
     },
-    fail,
+    (error) =>
+      fail(
+        error instanceof TransportError
+          ? new TransportError(error.code, `Cannot connect to ${target.label}: ${error.problem}`, error.fix)
+          : error,
+      ),
   )
-  socket.once(context.tls === null ? 'connect' : 'secureConnect', () => {
+  socket.once(credentials === null ? 'connect' : 'secureConnect', () => {
     // Even `localhost` can resolve to another machine.
-    if (context.tls === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
-      return fail(insecureError(`connect to node ${to}`, socket.remoteAddress ?? ''))
+    if (credentials === null && !options.insecure && !isLoopback(socket.remoteAddress ?? ''))
+      return fail(insecureError(`connect to ${target.label}`, socket.remoteAddress ?? ''))
+    altNames = peerAltNames(credentials, socket)
     const { cluster, incarnation, advertise } = options
     const { host, port } = advertise ?? { host: '', port: listenAddress?.port ?? 0 }
-    socket.write(encodeHello({ ...versions, stream, from: self, to, incarnation, cluster, host, port }))
+    const { id, stream } = target
+    const route =
+      id === null
+        ? { from: 0, to: 0, toName: '' }
+        : { from: context.self, to: id, toName: context.addresses.nameOf(id) ?? '' }
+    socket.write(encodeHello({ ...versions, ...route, stream, incarnation, cluster, host, port, name }))
   })
 }
 
-/** Validates the handshake reply and returns the peer's incarnation. */
-function checkReply({ options }: TransportContext, to: NodeId, handshake: Buffer): number {
+function checkReply(
+  context: TransportContext,
+  { id, label }: Target,
+  handshake: Buffer,
+  altNames: string | null,
+): Pick<DialResult, 'incarnation' | 'name'> {
+  const { cluster } = context.options
   const reply = decodeReply(handshake)
-  if (reply.status !== 'accepted')
-    throw handshakeError(
-      `Node ${to} rejected the handshake (${reply.status}): ${reply.text.slice(0, 400)}`,
-      'Check the options of both nodes',
-    )
+  if (reply.status !== 'accepted') {
+    const problem = `Cannot connect to ${label}: it rejected the handshake (${reply.status}): ${reply.text}`
+    throw reply.status === 'busy' || reply.status === 'replaced'
+      ? connectionError(problem, 'Retry later')
+      : handshakeError(problem, 'Check the options of both nodes')
+  }
   if (reply.version < versions.min || reply.version > versions.max)
     throw handshakeError(
-      `Node ${to} chose protocol version ${reply.version}, but this node supports ${versions.min} to ${versions.max}`,
+      `Cannot connect to ${label}: it chose protocol version ${reply.version}, but this node supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
     )
-  if (reply.cluster !== options.cluster || reply.from !== to)
+  if (reply.cluster !== cluster || reply.from !== (id ?? reply.from) || !isName(reply.name))
     throw handshakeError(
-      `Expected node ${to} of cluster ${options.cluster}, got node ${reply.from} of cluster ${reply.cluster}`,
-      `Correct the address of node ${to} in \`peers\``,
+      `Expected ${label} of cluster ${cluster}, got node ${reply.from} of cluster ${reply.cluster}`,
+      'Correct the address',
     )
-  return reply.incarnation
+  const error = validateIdentity(context, id, reply.name, altNames)
+  if (error !== null) throw handshakeError(`Cannot connect to ${label}: ${error.problem}`, error.fix)
+  return { incarnation: reply.incarnation, name: reply.name }
 }
 
-function asTransportError(error: unknown, to: NodeId): TransportError {
+function asTransportError(
+  { credentials }: TransportContext,
+  { label }: Target,
+  socket: Socket | null,
+  error: unknown,
+): TransportError {
   if (error instanceof TransportError) return error
-  const { code = '' } = (error ?? {}) as { readonly code?: string }
-  if (/^(ERR_TLS|ERR_SSL|CERT_|SELF_SIGNED|DEPTH_ZERO|UNABLE_TO|ERR_OSSL)/.test(code))
-    return handshakeError(
-      `TLS handshake with node ${to} failed: ${describeCause(error)}`,
-      'Check that both nodes have an unexpired certificate signed by a `ca` that the other trusts',
+  return (
+    (credentials === null || socket === null ? null : tlsError(credentials, label, socket, error as Error)) ??
+    connectionError(
+      `Cannot connect to ${label}: ${describeCause(error)}`,
+      'Check that it is running and its address is correct',
       error,
     )
-  return connectionError(
-    `Cannot connect to node ${to}: ${describeCause(error)}`,
-    'Check that it is running and its address is correct',
-    error,
   )
 }
 

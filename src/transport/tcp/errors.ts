@@ -1,4 +1,4 @@
-import { RaftError, type RaftErrorCode } from '../../core/errors.ts'
+import { describeValue, RaftError, type RaftErrorCode } from '../../core/errors.ts'
 
 /** The codes of a {@link TransportError}. */
 export type TransportErrorCode = Extract<RaftErrorCode, `ERR_TRANSPORT_${string}`>
@@ -7,8 +7,8 @@ export type TransportErrorCode = Extract<RaftErrorCode, `ERR_TRANSPORT_${string}
  * An error from the TCP transport. `code` is one of:
  *
  * - `ERR_TRANSPORT_LISTEN`: the transport cannot listen or accept connections.
- * - `ERR_TRANSPORT_INSECURE`: a non-loopback address was used without `tls` or `insecure: true`.
- * - `ERR_TRANSPORT_HANDSHAKE`: the peer has the wrong identity, certificate or protocol.
+ * - `ERR_TRANSPORT_INSECURE`: a non-loopback address was used without `secret`, `tls` or `insecure: true`.
+ * - `ERR_TRANSPORT_HANDSHAKE`: the peer has the wrong identity, secret, certificate or protocol.
  * - `ERR_TRANSPORT_CONNECTION`: a connection failed, timed out or delivered an invalid frame.
  * - `ERR_TRANSPORT_MESSAGE`: a single message or snapshot could not be sent or received.
  * - `ERR_TRANSPORT_HANDLER`: this node's handler threw.
@@ -20,6 +20,10 @@ export class TransportError extends RaftError {
   declare readonly code: TransportErrorCode
   /** For a failed request, whether it may have reached the peer's handler. If not, it is safe to retry. */
   readonly mayHaveArrived: boolean
+  /** Whether retrying cannot help until the configuration of either node changes. */
+  readonly isPermanent: boolean
+  /** @internal The message without the suggested remedy. */
+  readonly problem: string
 
   constructor(
     code: TransportErrorCode,
@@ -28,7 +32,9 @@ export class TransportError extends RaftError {
     details: { readonly cause?: unknown; readonly value?: unknown; readonly mayHaveArrived?: boolean } = {},
   ) {
     super(code, problem, fix, details.value, details.cause)
+    this.problem = problem
     this.mayHaveArrived = details.mayHaveArrived ?? false
+    this.isPermanent = code === 'ERR_TRANSPORT_HANDSHAKE' || code === 'ERR_TRANSPORT_INSECURE'
   }
 }
 
@@ -49,4 +55,9 @@ export function requestError(problem: string, mayHaveArrived: boolean): Transpor
 
 export function notRunningError(problem: string): TransportError {
   return new TransportError('ERR_TRANSPORT_STOPPED', problem, 'Use it between `start` and `stop`')
+}
+
+export function abortError(reason: unknown): Error {
+  if (reason instanceof Error) return reason
+  return requestError(`The request was aborted: ${describeValue(reason)}`, true)
 }

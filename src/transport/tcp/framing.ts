@@ -25,6 +25,8 @@ export const FrameType = {
   ping: 4,
   /** u32 sequence number of the ping, or 0 if unsolicited. Sent by the listener. */
   pong: 5,
+  /** The result of the handler's `describe`. The only frame on a discovery stream. Sent by the listener. */
+  description: 6,
 } as const
 
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
@@ -33,6 +35,8 @@ export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 export const ResponseStatus = { ok: 0, failed: 1, rejected: 2 } as const
 
 export const headerSize = 9
+
+export const maxDescriptionBytes: number = 64 * 1024
 
 /** Maximum payload size by frame type. Types that are not listed are rejected. */
 export type FrameLimits = Readonly<Partial<Record<number, number>>>
@@ -63,7 +67,7 @@ function writeHeader(buffer: Buffer, offset: number, type: FrameType, length: nu
   buffer.writeUInt32LE(crc32(buffer.subarray(offset + 4, offset + headerSize + length)), offset)
 }
 
-function encodeHeader(type: FrameType, payload: Uint8Array): Buffer {
+export function encodeHeader(type: FrameType, payload: Uint8Array): Buffer {
   const header = Buffer.allocUnsafe(headerSize)
   header.writeUInt32LE(payload.length, 4)
   header[8] = type

@@ -1,5 +1,5 @@
 /**
- * The connection handshake and peer authentication.
+ * The connection handshake.
  *
  * The dialer sends a hello and the listener replies. The envelope is the same in every protocol version:
  *
@@ -8,21 +8,22 @@
  *
  * The bodies in version 1 are:
  *
- *     hello     stream:u8 from:u64 to:u64 incarnation:u64 port:u16 host:text cluster:text
- *     accepted  from:u64 incarnation:u64 cluster:text
+ *     hello     stream:u8 from:u64 to:u64 incarnation:u64 port:u16 host:text cluster:text name:text toName:text
+ *     accepted  from:u64 incarnation:u64 cluster:text name:text
  *     rejected  the reason in UTF-8
  *
  * `text` is a u8 length followed by UTF-8. The CRC covers all preceding bytes. Integers are little-endian.
  */
 
 import type { Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
 import { crc32 } from 'node:zlib'
 import type { PeerMessage } from '../../core/messages.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
 import type { TransportContext } from './context.ts'
 import { connectionError, handshakeError, type TransportError } from './errors.ts'
+import { isName } from './options.ts'
+import { sameCredentialsFix, validateCertificateName } from './tls.ts'
 
 interface VersionRange {
   readonly min: number
@@ -37,9 +38,12 @@ export const maxHandshakeBytes = 1024
 const magic = Buffer.from('QRTE', 'latin1')
 const headerSize = 8
 
-/** Each stream type has its own connection, so that heartbeats never queue behind bulk data. */
-export type StreamType = 'control' | 'bulk' | 'snapshot'
-const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot']
+/**
+ * Each stream type has its own connection, so that heartbeats never queue behind bulk data. A `discovery`
+ * connection carries one frame from the listener, and its `from` and `to` are 0.
+ */
+export type StreamType = 'control' | 'bulk' | 'snapshot' | 'discovery'
+const streamTypes: readonly StreamType[] = ['control', 'bulk', 'snapshot', 'discovery']
 
 export interface Hello extends VersionRange {
   readonly stream: StreamType
@@ -51,6 +55,10 @@ export interface Hello extends VersionRange {
   /** The dialer's listen address. An empty host means the source address of the connection. */
   readonly host: string
   readonly port: number
+  /** The dialer's name. Empty only if an unnamed node discovers before it starts. */
+  readonly name: string
+  /** The name that the dialer has bound to `to`, or empty. */
+  readonly toName: string
 }
 
 export type Reply =
@@ -60,6 +68,7 @@ export type Reply =
       readonly from: NodeId
       readonly incarnation: number
       readonly cluster: string
+      readonly name: string
     }
   | { readonly status: RejectReason; readonly text: string }
 
@@ -74,6 +83,8 @@ const statuses = [
   'superseded',
   'malformed',
   'busy',
+  'replaced',
+  'unsupported',
 ] as const
 
 export type RejectReason = Exclude<(typeof statuses)[number], 'accepted'>
@@ -88,7 +99,7 @@ export function encodeHello(hello: Hello): Buffer {
   return encodeEnvelope(
     hello.min,
     hello.max,
-    Buffer.concat([body, encodeText(hello.host), encodeText(hello.cluster)]),
+    Buffer.concat([body, ...[hello.host, hello.cluster, hello.name, hello.toName].map(encodeText)]),
   )
 }
 
@@ -102,7 +113,11 @@ export function encodeReply(reply: Reply): Buffer {
   const body = Buffer.alloc(16)
   body.writeBigUInt64LE(BigInt(reply.from), 0)
   body.writeBigUInt64LE(BigInt(reply.incarnation), 8)
-  return encodeEnvelope(reply.version, 0, Buffer.concat([body, encodeText(reply.cluster)]))
+  return encodeEnvelope(
+    reply.version,
+    0,
+    Buffer.concat([body, encodeText(reply.cluster), encodeText(reply.name)]),
+  )
 }
 
 /**
@@ -129,12 +144,24 @@ export function decodeHello(bytes: Buffer): Hello | VersionRange {
   if (min > versions.max || max < versions.min) return { min, max }
   const body = bytes.subarray(headerSize, -4)
   return decodeBody(body, () => {
-    const [host, next] = readText(body, 27)
-    const [cluster] = readText(body, next)
+    const readText = textReader(body, 27)
+    const [host, cluster, name, toName] = [readText(), readText(), readText(), readText()]
     const stream = streamTypes[body[0] ?? 255]
     if (stream === undefined) throw new RangeError('unknown stream type')
     const [from, to, incarnation] = [readU64(body, 1), readU64(body, 9), readU64(body, 17)]
-    return { min, max, stream, from, to, incarnation, port: body.readUInt16LE(25), host, cluster }
+    return {
+      min,
+      max,
+      stream,
+      from,
+      to,
+      incarnation,
+      port: body.readUInt16LE(25),
+      host,
+      cluster,
+      name,
+      toName,
+    }
   })
 }
 
@@ -144,8 +171,16 @@ export function decodeReply(bytes: Buffer): Reply {
   const body = bytes.subarray(headerSize, -4)
   if (status !== 'accepted') return { status, text: body.toString('utf8') }
   return decodeBody(body, () => {
-    const [cluster] = readText(body, 16)
-    return { status, version: bytes[4] ?? 0, from: readU64(body, 0), incarnation: readU64(body, 8), cluster }
+    const readText = textReader(body, 16)
+    const [cluster, name] = [readText(), readText()]
+    return {
+      status,
+      version: bytes[4] ?? 0,
+      from: readU64(body, 0),
+      incarnation: readU64(body, 8),
+      cluster,
+      name,
+    }
   })
 }
 
@@ -184,9 +219,11 @@ function badMagicError(bytes: Buffer): Error {
   // TLS record types: 22 is a handshake, 21 an alert.
   const isTls = bytes[0] === 22 || bytes[0] === 21
   return handshakeError(
-    isTls ? 'The peer uses TLS, but this node does not' : 'The peer did not send a quorate handshake',
     isTls
-      ? 'Pass `tls` on all nodes, or on none'
+      ? 'The peer uses TLS, but this node has neither `secret` nor `tls`'
+      : 'The peer did not send a quorate handshake',
+    isTls
+      ? sameCredentialsFix
       : 'Check the address, and that only nodes of this cluster connect to this port',
   )
 }
@@ -202,12 +239,15 @@ function encodeText(value: string): Buffer {
   return Buffer.concat([Buffer.of(bytes.length), bytes])
 }
 
-/** Returns the string and the offset after it. */
-function readText(bytes: Buffer, offset: number): [string, number] {
-  const length = bytes.readUInt8(offset)
-  const end = offset + 1 + length
-  if (end > bytes.length) throw new RangeError('truncated string')
-  return [bytes.toString('utf8', offset + 1, end), end]
+/** Returns a function that reads consecutive strings. */
+function textReader(bytes: Buffer, offset: number): () => string {
+  let end = offset
+  return () => {
+    const start = end + 1
+    end = start + bytes.readUInt8(end)
+    if (end > bytes.length) throw new RangeError('truncated string')
+    return bytes.toString('utf8', start, end)
+  }
 }
 
 /** Reads one hello or reply, pauses the socket, and calls either `done` or `fail` once. */
@@ -231,7 +271,7 @@ export function readHandshake(
     onError(
       connectionError(
         'The connection closed before the handshake completed',
-        'Check the log of the peer. Possible causes: TLS mismatch, shutdown, too many pending handshakes',
+        'Check the log of the peer. It may be stopping, have too many pending handshakes, or not be a quorate node',
       ),
     )
   }
@@ -257,105 +297,88 @@ export interface Rejection {
 
 /**
  * Checks a dialer's protocol version and identity.
- * @param altNames - The subject alternative names of its certificate, or `null` without TLS.
+ * @param altNames - The subject alternative names of its certificate, or `null` without certificates.
  */
 export function validateHello(
-  { options, self }: TransportContext,
+  context: TransportContext,
   hello: Hello | VersionRange,
   altNames: string | null,
 ): { readonly status: 'accepted'; readonly hello: Hello; readonly version: number } | Rejection {
+  const { options, name } = context
   const version = Math.min(hello.max, versions.max)
   if (version < Math.max(hello.min, versions.min) || !('cluster' in hello))
     return rejection(
       'version',
-      `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${self} supports ${versions.min} to ${versions.max}`,
+      `The peer supports protocol versions ${hello.min} to ${hello.max}, but node ${name} supports ${versions.min} to ${versions.max}`,
       'Run releases that share a protocol version',
+    )
+  const isDiscovery = hello.stream === 'discovery'
+  if (!(isName(hello.name) || (isDiscovery && hello.name === '')) || !(isDiscovery || isNodeId(hello.from)))
+    return rejection(
+      'malformed',
+      'The peer sent an invalid name or node id',
+      'Run the same release on all nodes',
     )
   if (hello.cluster !== options.cluster)
     return rejection(
       'cluster',
-      `The peer is in cluster ${JSON.stringify(hello.cluster)}, but node ${self} is in ${JSON.stringify(options.cluster)}`,
+      `${hello.name === '' ? 'The peer' : `Node ${hello.name}`} is in cluster ${JSON.stringify(hello.cluster)}, but node ${name} is in ${JSON.stringify(options.cluster)}`,
       'Correct the address or the `cluster` option',
     )
+  const misrouted = isDiscovery ? null : validateRoute(context, hello)
+  if (misrouted !== null) return misrouted
+  const error = validateIdentity(context, isDiscovery ? null : hello.from, hello.name, altNames)
+  return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
+}
+
+/** Checks that the dialer has reached the node that it meant to, and that this is another node. */
+function validateRoute({ options, self, name }: TransportContext, hello: Hello): Rejection | null {
+  // Expected while a wiped member returns: its old id remains in the configuration until it is replaced. The
+  // dialer may be this node itself.
+  if (hello.to !== self && hello.toName === name)
+    return {
+      status: 'replaced',
+      error: connectionError(`Node ${name} now has id ${self}, not ${hello.to}`, 'No action is needed'),
+    }
+  const target = isName(hello.toName) ? hello.toName : hello.to
   if (hello.from === self)
     return hello.incarnation === options.incarnation
-      ? rejection(
-          'self',
-          `Node ${self} connected to itself`,
-          `Correct the address of node ${hello.to} in \`peers\``,
-        )
+      ? rejection('self', `Node ${name} connected to itself`, `Correct the address of node ${target}`)
       : rejection(
           'self',
           `Another process claims to be node ${self}`,
           'Stop one of the two processes; node ids must be unique',
         )
-  if (hello.to !== self)
-    return rejection(
-      'node',
-      `The peer dialed node ${hello.to}, but this is node ${self}`,
-      `Correct the address of node ${hello.to} in \`peers\``,
-    )
-  if (!isNodeId(hello.from)) return rejection('malformed', 'The peer sent an invalid node id', 'Use ids >= 1')
-  const error = altNames === null ? null : validateCertificateName(altNames, options.cluster, hello.from)
-  return error === null ? { status: 'accepted', hello, version } : { status: 'identity', error }
+  if (hello.to === self) return null
+  return rejection(
+    'node',
+    `The peer dialed node ${target}, but this is node ${name}`,
+    `Correct the address of node ${target}`,
+  )
+}
+
+/**
+ * Returns an error unless the peer's certificate covers the name that it claims, and the name may use the id. A
+ * peer with an unknown id may be joining, so it is accepted under any name that it can prove.
+ */
+export function validateIdentity(
+  context: TransportContext,
+  id: NodeId | null,
+  name: string,
+  altNames: string | null,
+): TransportError | null {
+  const error = altNames === null ? null : validateCertificateName(altNames, context.options.cluster, name)
+  if (error !== null || id === null) return error
+  const expected = context.expectedName(id) ?? name
+  if (name === expected) return null
+  return handshakeError(
+    `Node ${name} claims id ${id}, which belongs to node ${expected}`,
+    'Check the addresses, and that the transport of each node has the `name` of that node',
+  )
 }
 
 export function rejection(status: RejectReason, problem: string, fix: string): Rejection {
   return { status, error: handshakeError(problem, fix) }
-}
-
-/**
- * Returns the URI that a node's certificate must have as a subject alternative name, such as
- * `quorate://orders/3`. The common name and host names are ignored, so a node can move between hosts.
- */
-export function certificateName(cluster: string, id: NodeId): string {
-  return `quorate://${cluster}/${id}`
-}
-
-/** Returns an error unless the dialer presented an unexpired certificate signed by the cluster's CA. */
-export function validateCertificateChain(socket: TLSSocket, host: string): TransportError | null {
-  // `authorized` is not enough: it is true for a resumed session that never had a certificate.
-  const hasCertificate = 'raw' in socket.getPeerCertificate()
-  if (socket.authorized && hasCertificate) return null
-  const problem = hasCertificate
-    ? `an untrusted certificate: ${String(socket.authorizationError)}`
-    : 'no certificate'
-  return handshakeError(
-    `${host} presented ${problem}`,
-    "Issue that node a valid certificate from this cluster's `ca`; `setTls` installs it without a restart",
-  )
-}
-
-/** Returns an error unless `altNames`, in Node's `subjectaltname` format, identifies node `id`. */
-export function validateCertificateName(
-  altNames: string | undefined,
-  cluster: string,
-  id: NodeId,
-): TransportError | null {
-  const expected = certificateName(cluster, id)
-  const uris = parseUris(altNames ?? '')
-  if (uris.includes(expected)) return null
-  return handshakeError(
-    `Expected a certificate for ${expected}, got one for ${uris.length === 0 ? 'no URI' : uris.join(', ').slice(0, 200)}`,
-    `Issue the node a certificate with the subject alternative name URI:${expected}, or correct the address of node ${id}`,
-  )
-}
-
-/**
- * Extracts the URIs from a `subjectaltname` string. Node quotes names that contain a comma. These are
- * skipped, so that a crafted name cannot inject another node's URI.
- */
-function parseUris(altNames: string): string[] {
-  const uris: string[] = []
-  const pattern = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,"]*)(?:, |$)/y
-  while (pattern.lastIndex < altNames.length) {
-    const match = pattern.exec(altNames)
-    // Trust no part of a malformed list.
-    if (match === null) return []
-    const [, kind, value = ''] = match
-    if (kind === 'URI' && !value.startsWith('"')) uris.push(value)
-  }
-  return uris
 }
 
 /** Followers forward these to the leader unchanged, so `from` can differ from the sending peer. */

@@ -1,10 +1,10 @@
-import { createSecureContext } from 'node:tls'
 import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
-import { describeCause, describeValue, OptionsError, unknownOptionError } from '../../core/errors.ts'
+import { OptionsError, unknownOptionError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
 import type { TransportError } from './errors.ts'
+import { checkTls, type Credentials, deriveKey, type TcpTlsOptions } from './tls.ts'
 
 /** Serializes messages for the TCP transport. */
 export interface MessageCodec {
@@ -12,16 +12,6 @@ export interface MessageCodec {
   encode(message: TransportMessage): Uint8Array
   /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
   decode(bytes: Uint8Array): TransportMessage
-}
-
-/** Credentials for mutual TLS, in PEM format. */
-export interface TcpTlsOptions {
-  /** Trusted CA certificates. Use a CA dedicated to this cluster. */
-  readonly ca: string | Buffer | readonly (string | Buffer)[]
-  /** This node's certificate, with `URI:quorate://<cluster>/<node id>` among its subject alternative names. */
-  readonly cert: string | Buffer
-  /** The private key of `cert`. */
-  readonly key: string | Buffer
 }
 
 /** Options of a {@link TcpTransport}. */
@@ -32,22 +22,34 @@ export interface TcpOptions {
    */
   readonly cluster: string
   /**
+   * The member's name, as passed to `RaftNode.start`: 1 to 128 letters, digits, `.`, `_` or `-`. Certificates
+   * identify this name.
+   * @defaultValue the node id as a string
+   */
+  readonly name?: string | undefined
+  /**
    * The address to listen on. Port 0 picks a free port; read it from {@link TcpTransport.address}.
    * @defaultValue `host` is 127.0.0.1
    */
   readonly listen: { readonly host?: string | undefined; readonly port: number }
   /**
    * Addresses of the other nodes; an entry for this node is ignored. They take precedence over addresses that
-   * peers advertise. An address from the cluster's membership (`setPeer`) is tried before either.
+   * peers advertise. An address from the cluster's membership (`setPeer`) is tried before either. Named
+   * nodes do not need this option.
    */
-  readonly peers: Peers
+  readonly peers?: Peers | undefined
   /**
    * The message encoding. Must be the same on all nodes.
    * @defaultValue etcd's raftpb protobuf format, from `quorate/codec`
    */
   readonly codec?: MessageCodec | undefined
-  /** Enables mutual TLS 1.3. Required for non-loopback addresses, unless `insecure` is set. */
+  /** Enables mutual TLS 1.3. Non-loopback addresses require this option, `secret` or `insecure`. */
   readonly tls?: TcpTlsOptions | undefined
+  /**
+   * A random string of at least 16 characters that all nodes share, as an alternative to `tls`. It enables
+   * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name.
+   */
+  readonly secret?: string | undefined
   /**
    * Allows plaintext TCP on non-loopback addresses. Any host that can reach the port can then read and write
    * the log.
@@ -55,7 +57,7 @@ export interface TcpOptions {
    */
   readonly insecure?: boolean | undefined
   /**
-   * The address that this node advertises to peers when it connects.
+   * The address at which peers reach this node. A named node that listens on all interfaces requires it.
    * @defaultValue the source address of the connection and the listening port
    */
   readonly advertise?: PeerAddress | undefined
@@ -120,10 +122,11 @@ export interface TcpOptions {
 
 export interface ResolvedTcpOptions {
   readonly cluster: string
+  readonly name: string | null
   readonly listen: { readonly host: string; readonly port: number }
   readonly peers: Peers
   readonly codec: MessageCodec
-  readonly tls: TcpTlsOptions | null
+  readonly credentials: Credentials | null
   readonly insecure: boolean
   readonly advertise: PeerAddress | null
   readonly onError: (error: TransportError, peer: NodeId | null) => void
@@ -147,10 +150,11 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
   checkRequired(options)
   const resolved: ResolvedTcpOptions = {
     cluster: options.cluster,
+    name: options.name ?? null,
     listen: { host: options.listen.host ?? '127.0.0.1', port: options.listen.port },
-    peers: options.peers,
+    peers: options.peers ?? new Map(),
     codec: options.codec ?? new RaftpbCodec(),
-    tls: options.tls ?? null,
+    credentials: resolveCredentials(options),
     insecure: options.insecure ?? false,
     advertise: options.advertise ?? null,
     onError: options.onError ?? (() => {}),
@@ -164,9 +168,10 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     backoff: options.backoff ?? { min: 50, max: 1000 },
     incarnation: options.incarnation ?? Date.now(),
   }
-  const names = Object.keys(resolved)
-  for (const [name, value] of Object.entries(options))
-    if (!names.includes(name)) throw unknownOptionError(name, names, value)
+  const names = Object.keys(resolved).flatMap((name) => (name === 'credentials' ? ['tls', 'secret'] : name))
+  // The value is omitted because the option may be a misspelled `secret`.
+  for (const name of Object.keys(options))
+    if (!names.includes(name)) throw unknownOptionError(name, names, '<redacted>')
   checkObjects(resolved)
   checkNumbers(resolved)
   checkSecure(resolved, resolved.listen.host, 'listen')
@@ -177,7 +182,7 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
 
 function checkRequired(options: unknown): void {
   if (typeof options !== 'object' || options === null)
-    throw new OptionsError('options', 'an object', options, 'Pass at least { cluster, listen, peers }')
+    throw new OptionsError('options', 'an object', options, 'Pass at least { cluster, listen }')
   const { cluster, listen } = options as { readonly cluster?: unknown; readonly listen?: unknown }
   if (typeof cluster !== 'string' || !/^[\w.-]{1,64}$/.test(cluster))
     throw new OptionsError('cluster', '1 to 64 letters, digits, ".", "_" or "-"', cluster)
@@ -197,44 +202,24 @@ function checkObjects(options: ResolvedTcpOptions): void {
     throw new OptionsError('codec', 'an object with the functions encode and decode', options.codec)
   if (typeof options.onError !== 'function') throw new OptionsError('onError', 'a function', options.onError)
   if (typeof options.insecure !== 'boolean') throw new OptionsError('insecure', 'a boolean', options.insecure)
-  if (options.tls !== null) checkTls(options.tls)
+  if (options.name !== null) checkName(options.name)
 }
 
-/** @throws OptionsError if a credential is missing or invalid, or the key does not match the certificate */
-export function checkTls(tls: TcpTlsOptions): void {
-  // With a missing or empty `ca`, Node would trust every public CA.
-  for (const name of ['ca', 'cert', 'key'] as const) {
-    const value: unknown = tls[name]
-    const parts: readonly unknown[] = name === 'ca' && Array.isArray(value) ? value : [value]
-    if (
-      parts.length > 0 &&
-      parts.every((part) => (typeof part === 'string' || Buffer.isBuffer(part)) && part.length > 0)
-    )
-      continue
-    throw new OptionsError(`tls.${name}`, 'PEM, as a string or a Buffer', describeValue(value))
-  }
-  try {
-    createSecureContext(tlsOptions(tls))
-  } catch (cause) {
-    throw new OptionsError(
-      'tls',
-      'valid PEM credentials',
-      describeCause(cause),
-      'Check that `key` matches `cert` and that no file is corrupted',
-    )
-  }
+export function isName(name: unknown): name is string {
+  return typeof name === 'string' && /^[\w.-]{1,128}$/.test(name)
 }
 
-/** Returns the `node:tls` options shared by the dialer and the listener. */
-export function tlsOptions({ ca, cert, key }: TcpTlsOptions): {
-  ca: string | Buffer | (string | Buffer)[]
-  cert: string | Buffer
-  key: string | Buffer
-  minVersion: 'TLSv1.3'
-  rejectUnauthorized: true
-} {
-  const authorities = typeof ca === 'string' || Buffer.isBuffer(ca) ? ca : [...ca]
-  return { ca: authorities, cert, key, minVersion: 'TLSv1.3', rejectUnauthorized: true }
+/** @throws OptionsError if `name` is not a member name */
+export function checkName(name: unknown): void {
+  if (!isName(name)) throw new OptionsError('name', '1 to 128 letters, digits, ".", "_" or "-"', name)
+}
+
+function resolveCredentials({ tls, secret }: TcpOptions): Credentials | null {
+  if (tls === undefined) return secret === undefined ? null : deriveKey(secret)
+  if (secret !== undefined)
+    throw new OptionsError('secret', 'omitted if `tls` is set', '<redacted>', 'Pass only one of them')
+  checkTls(tls)
+  return tls
 }
 
 function checkNumbers(options: ResolvedTcpOptions): void {
@@ -256,5 +241,6 @@ function checkRange(name: string, value: number, min: number, max: number): void
 
 /** @throws TransportError (`ERR_TRANSPORT_INSECURE`) if the options do not allow plaintext TCP with `host` */
 export function checkSecure(options: ResolvedTcpOptions, host: string, operation: string): void {
-  if (options.tls === null && !options.insecure && !isLoopback(host)) throw insecureError(operation, host)
+  if (options.credentials === null && !options.insecure && !isLoopback(host))
+    throw insecureError(operation, host)
 }

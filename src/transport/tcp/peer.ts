@@ -66,6 +66,13 @@ export class Peer {
     }
   }
 
+  /** Drops the connections that were established under another name. */
+  enforceName(name: string): void {
+    for (const stream of this.#streams)
+      if ((stream.peerName ?? name) !== name)
+        stream.reset(connectionError(`The peer with id ${this.id} is not node ${name}`, 'Check its address'))
+  }
+
   send(message: TransportMessage): void {
     if (message.type === 'MsgSnap') return void this.#sendSnapshot(message)
     const isBulk = message.type === 'MsgApp' || message.type === 'MsgProp'

@@ -1,6 +1,5 @@
 import type { NodeId } from '../../core/types.ts'
-import { describeValue } from '../../core/errors.ts'
-import { requestError, type TransportError } from './errors.ts'
+import { abortError, requestError, type TransportError } from './errors.ts'
 import { ResponseStatus } from './framing.ts'
 
 interface PendingRequest {
@@ -35,7 +34,7 @@ export class RpcClient {
     send: (payload: Uint8Array) => boolean,
   ): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      if (signal?.aborted === true) return reject(asError(signal.reason))
+      if (signal?.aborted === true) return reject(abortError(signal.reason))
       const id = this.#nextId()
       const payload = Buffer.allocUnsafe(4 + request.length)
       payload.writeUInt32LE(id, 0)
@@ -56,7 +55,7 @@ export class RpcClient {
         cleanUp()
         reject(error)
       }
-      const abort = (): void => fail(asError(signal?.reason))
+      const abort = (): void => fail(abortError(signal?.reason))
       const onTimeout = (): void =>
         fail(requestError(`Request to node ${this.#peer} timed out after ${this.#timeoutMs} ms`, true))
       const timer = signal === undefined ? setTimeout(onTimeout, this.#timeoutMs) : undefined
@@ -92,9 +91,4 @@ export class RpcClient {
     while (this.#pending.has(this.#lastId))
     return this.#lastId
   }
-}
-
-function asError(reason: unknown): Error {
-  if (reason instanceof Error) return reason
-  return requestError(`The request was aborted: ${describeValue(reason)}`, true)
 }

@@ -1,13 +1,20 @@
 /** The inbound side of the transport: accepts connections and delivers their messages and requests. */
 
 import { createServer as createTcp, type Server, type Socket } from 'node:net'
-import { createServer as createTls, type Server as TlsServer, TLSSocket } from 'node:tls'
+import { createServer as createTls, type Server as TlsServer, type TLSSocket } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import type { PeerAddress } from './address.ts'
 import { Connection } from './connection.ts'
-import { FrameType, messageLimits, ResponseStatus, snapshotLimits } from './framing.ts'
+import {
+  encodeHeader,
+  FrameType,
+  maxDescriptionBytes,
+  messageLimits,
+  ResponseStatus,
+  snapshotLimits,
+} from './framing.ts'
 import {
   decodeHello,
   encodeReply,
@@ -15,18 +22,27 @@ import {
   validateHello,
   type StreamType,
   readHandshake,
-  type RejectReason,
   rejection,
   type Rejection,
   validateSender,
-  validateCertificateChain,
 } from './handshake.ts'
 import type { TransportContext } from './context.ts'
 import type { PeerStats } from './status.ts'
-import { tlsOptions, type TcpTlsOptions } from './options.ts'
-import { handshakeError, TransportError } from './errors.ts'
+import {
+  certificateOptions,
+  type Credentials,
+  listenerOptions,
+  peerAltNames,
+  sameCredentialsFix,
+  type TcpTlsOptions,
+  tlsError,
+  validateCertificateChain,
+} from './tls.ts'
+import { connectionError, handshakeError, TransportError } from './errors.ts'
 
 const maxPendingHandshakes = 64
+
+const tlsHandshakeRecord = 22
 
 interface PendingHandshake {
   readonly socket: Socket
@@ -38,7 +54,9 @@ export class Listener {
   readonly #context: TransportContext
   readonly #inbound: InboundConnections
   readonly #onAccept: (hello: Hello, socket: Socket) => void
-  readonly #server: Server | TlsServer
+  readonly #server: Server = createTcp({ noDelay: true })
+  /** Does not listen: `#startTls` passes sockets to it. */
+  readonly #tlsServer: TlsServer | null
   readonly #sockets = new Set<Socket>()
   /** Keyed by remote address and port, because a TLS connection has two socket objects. */
   readonly #pendingHandshakes = new Map<string, PendingHandshake>()
@@ -51,34 +69,13 @@ export class Listener {
     this.#context = context
     this.#inbound = inbound
     this.#onAccept = onAccept
-    if (context.tls === null) this.#server = createTcp({ noDelay: true })
-    else {
-      // With `rejectUnauthorized`, Node drops a bad certificate without explanation. `#handleHello` verifies
-      // it instead and sends the reason to the peer.
-      const options = {
-        ...tlsOptions(context.tls),
-        requestCert: true,
-        rejectUnauthorized: false,
-        noDelay: true,
-      }
-      this.#server = createTls(options)
-      this.#server.on('tlsClientError', (cause: NodeJS.ErrnoException, socket: Socket) => {
-        // The peer hung up, or this node closed the socket and has already reported why.
-        if (cause.code === 'ECONNRESET') return
-        context.report(
-          handshakeError(
-            `TLS handshake with ${hostOf(socket)} failed: ${describeCause(cause)}`,
-            'Check that all nodes set `tls` and that nothing else connects to this port',
-            cause,
-          ),
-          null,
-        )
-      })
-    }
-    // Order matters: `#readHello` closes sockets that are not tracked.
-    this.#server.on('connection', (socket: Socket) => this.#track(socket))
-    const readyEvent = context.tls === null ? 'connection' : 'secureConnection'
-    this.#server.on(readyEvent, (socket: Socket) => this.#readHello(socket))
+    const tlsServer = context.credentials === null ? null : this.#createTlsServer(context.credentials)
+    this.#tlsServer = tlsServer
+    this.#server.on('connection', (socket: Socket) => {
+      this.#track(socket)
+      if (tlsServer === null) this.#readHello(socket)
+      else socket.once('data', (chunk: Buffer) => this.#startTls(tlsServer, socket, chunk))
+    })
   }
 
   /** @throws TransportError (`ERR_TRANSPORT_LISTEN`) if the address cannot be bound */
@@ -114,7 +111,7 @@ export class Listener {
   }
 
   setTls(tls: TcpTlsOptions): void {
-    if ('setSecureContext' in this.#server) this.#server.setSecureContext(tlsOptions(tls))
+    this.#tlsServer?.setSecureContext(certificateOptions(tls))
   }
 
   /** Stops accepting connections, and destroys the remaining sockets once `finished` settles. */
@@ -127,6 +124,32 @@ export class Listener {
         for (const socket of this.#sockets) socket.destroy()
       })
     })
+  }
+
+  #createTlsServer(credentials: Credentials): TlsServer {
+    const context = this.#context
+    const onUnexpectedKey = (socket: Socket): void =>
+      context.report(
+        handshakeError(`${hostOf(socket)} uses a \`secret\`, but this node uses \`tls\``, sameCredentialsFix),
+        null,
+      )
+    return createTls(listenerOptions(credentials, onUnexpectedKey))
+      .on('secureConnection', (socket) => this.#readHello(socket))
+      .on('tlsClientError', (cause, socket) => {
+        const error = tlsError(credentials, hostOf(socket), socket, cause)
+        if (error !== null) context.report(error, null)
+      })
+  }
+
+  /** Inspects the first byte, because OpenSSL would disconnect a plaintext dialer without telling it why. */
+  #startTls(tlsServer: TlsServer, socket: Socket, chunk: Buffer): void {
+    if (chunk[0] !== tlsHandshakeRecord) {
+      const option = 'psk' in (this.#context.credentials ?? {}) ? 'a `secret`' : '`tls`'
+      const problem = `${hostOf(socket)} connected without TLS, but the listening node requires ${option}`
+      return this.#reject(socket, rejection('identity', problem, sameCredentialsFix))
+    }
+    socket.pause().unshift(chunk)
+    tlsServer.emit('connection', socket)
   }
 
   #track(socket: Socket): void {
@@ -184,50 +207,79 @@ export class Listener {
         this.#removePending(key)
         this.#handleHello(socket, handshake, head)
       },
-      (error) => this.#closeWithError(socket, error),
+      (error) => {
+        // A client that just disconnects is routine: a port probe, or a dialer that was stopped.
+        if (error instanceof TransportError && error.isPermanent)
+          this.#reject(socket, { status: 'malformed', error })
+        else socket.destroy()
+      },
     )
   }
 
   #handleHello(socket: Socket, handshake: Buffer, head: Buffer): void {
-    const certificateError =
-      socket instanceof TLSSocket ? validateCertificateChain(socket, hostOf(socket)) : null
-    if (certificateError !== null) return this.#reject(socket, 'identity', certificateError)
-    let hello: ReturnType<typeof decodeHello>
+    const context = this.#context
+    const altNames = peerAltNames(context.credentials, socket)
+    const untrusted = altNames === null ? null : validateCertificateChain(socket as TLSSocket, hostOf(socket))
+    if (untrusted !== null) return this.#reject(socket, { status: 'identity', error: untrusted })
+    let decoded: ReturnType<typeof decodeHello>
     try {
-      hello = decodeHello(handshake)
+      decoded = decodeHello(handshake)
     } catch (error) {
-      return this.#reject(socket, 'malformed', error as TransportError)
+      return this.#reject(socket, { status: 'malformed', error: error as TransportError })
     }
-    const altNames = socket instanceof TLSSocket ? (socket.getPeerCertificate().subjectaltname ?? '') : null
-    const result = validateHello(this.#context, hello, altNames)
-    if (result.status !== 'accepted') return this.#reject(socket, result.status, result.error)
-    const denied = this.#inbound.checkAdmission(result.hello)
-    if (denied !== null) return this.#reject(socket, denied.status, denied.error)
-    const { cluster, incarnation } = this.#context.options
-    const { self: from } = this.#context
-    socket.write(encodeReply({ status: 'accepted', version: result.version, from, incarnation, cluster }))
-    this.#onAccept(result.hello, socket)
-    this.#inbound.add(result.hello, socket, head)
+    const result = validateHello(context, decoded, altNames)
+    if (result.status !== 'accepted') return this.#reject(socket, result)
+    const { hello, version } = result
+    const { cluster, incarnation } = context.options
+    const { self: from, name } = context
+    const reply = encodeReply({ status: 'accepted', version, from, incarnation, cluster, name })
+    if (hello.stream === 'discovery') return this.#describe(socket, reply)
+    const denied = this.#inbound.checkAdmission(hello)
+    if (denied !== null) return this.#reject(socket, denied)
+    socket.write(reply)
+    this.#onAccept(hello, socket)
+    this.#inbound.add(hello, socket, head)
   }
 
-  #reject(socket: Socket, status: RejectReason, error: TransportError): void {
-    socket.write(encodeReply({ status, text: error.message }))
+  #describe(socket: Socket, reply: Buffer): void {
+    const { handler, name, options } = this.#context
+    const busy = (reason: string): void =>
+      this.#reject(socket, {
+        status: 'busy',
+        error: connectionError(`Node ${name} ${reason}`, 'Retry later'),
+      })
+    if (handler === null) return busy('is stopping')
+    let description: Uint8Array | undefined
+    try {
+      description = handler.describe?.()
+    } catch {
+      // As with requests, the error may contain private details.
+      return busy('failed to describe its cluster')
+    }
+    if (description === undefined || description.length > maxDescriptionBytes)
+      return this.#reject(
+        socket,
+        rejection(
+          'unsupported',
+          `Node ${name} has no description of at most ${maxDescriptionBytes} bytes`,
+          'Check the `describe` method of its transport handler',
+        ),
+      )
+    socket.write(Buffer.concat([reply, encodeHeader(FrameType.description, description), description]))
+    // A dialer that does not read must not keep the connection open.
+    socket.setTimeout(options.connectTimeoutMs, () => socket.destroy()).destroySoon()
+  }
+
+  #reject(socket: Socket, { status, error }: Rejection): void {
+    socket.write(encodeReply({ status, text: error.problem }))
     this.#closeWithError(socket, error)
   }
 
-  #closeWithError(socket: Socket, error: Error): void {
+  /** Connection errors are routine, so only other errors are reported. */
+  #closeWithError(socket: Socket, error: TransportError): void {
     if (socket.destroyed) return
     socket.destroySoon()
-    this.#context.report(
-      error instanceof TransportError
-        ? error
-        : handshakeError(
-            `Connection lost during the handshake: ${error.message}`,
-            'Check the log of the peer',
-            error,
-          ),
-      null,
-    )
+    if (error.code !== 'ERR_TRANSPORT_CONNECTION') this.#context.report(error, null)
   }
 }
 
@@ -244,6 +296,7 @@ const maxInboundConnections = 1024
 
 interface InboundConnection {
   readonly peer: NodeId
+  readonly name: string
   readonly stream: StreamType
   readonly incarnation: number
   readonly connection: Connection
@@ -281,7 +334,7 @@ export class InboundConnections {
 
   /** Adds a connection, closing the peer's previous one of that type and any from earlier incarnations. */
   add(hello: Hello, socket: Socket, head: Buffer): void {
-    const { from: peer, stream, incarnation } = hello
+    const { from: peer, name, stream, incarnation } = hello
     for (const other of this.#connections)
       if (other.peer === peer && (other.stream === stream || other.incarnation < incarnation))
         this.#remove(other)
@@ -302,13 +355,19 @@ export class InboundConnections {
     const connection = new Connection(socket, connectionOptions, callbacks, undefined, head)
     const receiver = new MessageReceiver(
       this.#context,
-      peer,
+      hello,
       this.#statsFor(peer),
       connection,
       this.#activeRequests,
     )
-    const inbound: InboundConnection = { peer, stream, incarnation, connection }
+    const inbound: InboundConnection = { peer, name, stream, incarnation, connection }
     this.#connections.add(inbound)
+  }
+
+  /** Closes the connections that were accepted for `peer` under another name. */
+  enforceName(peer: NodeId, name: string): void {
+    for (const inbound of this.#connections)
+      if (inbound.peer === peer && inbound.name !== name) this.#remove(inbound)
   }
 
   /** Flushes responses and closes all connections. */
@@ -337,20 +396,22 @@ const noBytes = new Uint8Array()
 class MessageReceiver {
   readonly #context: TransportContext
   readonly #peer: NodeId
+  readonly #peerName: string
   readonly #stats: PeerStats
   readonly #connection: Connection
   readonly #activeRequests: ActiveRequests
 
   constructor(
     context: TransportContext,
-    peer: NodeId,
+    { from, name }: Hello,
     stats: PeerStats,
     connection: Connection,
     activeRequests: ActiveRequests,
   ) {
     this.#activeRequests = activeRequests
     this.#context = context
-    this.#peer = peer
+    this.#peer = from
+    this.#peerName = name
     this.#stats = stats
     this.#connection = connection
   }
@@ -413,7 +474,7 @@ class MessageReceiver {
       active.bytes += request.length
       this.#activeRequests.set(this.#peer, active)
       try {
-        response = await handler.handleRequest(this.#peer, request)
+        response = await handler.handleRequest(this.#peer, request, this.#peerName)
       } catch {
         // The peer learns only that the request failed; the error may contain private details.
       }

@@ -16,6 +16,7 @@ type StreamState =
       readonly connection: Connection
       readonly openedAt: number
       readonly incarnation: number
+      readonly peerName: string
     }
   | { readonly name: 'backoff'; readonly timer: NodeJS.Timeout }
 
@@ -80,6 +81,11 @@ export class Stream {
   /** The incarnation of the connected peer, or `Infinity` while disconnected. */
   get incarnation(): number {
     return this.#state.name === 'open' ? this.#state.incarnation : Infinity
+  }
+
+  /** The name of the connected peer, or `null` while disconnected. */
+  get peerName(): string | null {
+    return this.#state.name === 'open' ? this.#state.peerName : null
   }
 
   get rttMs(): number | null {
@@ -177,7 +183,7 @@ export class Stream {
     this.#usedSinceDial = false
   }
 
-  #onOpen({ socket, head, incarnation }: DialResult, batch: FrameBatch): void {
+  #onOpen({ socket, head, incarnation, name }: DialResult, batch: FrameBatch): void {
     const { maxMessageBytes, pingIntervalMs, frameTimeoutMs } = this.#context.options
     const connectionOptions = {
       limits: responseLimits(maxMessageBytes),
@@ -198,7 +204,7 @@ export class Stream {
     }
     const connection = new Connection(socket, connectionOptions, callbacks, batch, head)
     this.#reportedUnreachable = false
-    this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation }
+    this.#state = { name: 'open', connection, openedAt: performance.now(), incarnation, peerName: name }
   }
 
   #onClose(error: TransportError): void {

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import { describeValue, OptionsError, UsageError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
@@ -5,21 +6,25 @@ import type { Transport, TransportHandler, TransportMessage } from '../transport
 import {
   checkAddress,
   evictOldest,
+  formatAddress,
   isAddress,
+  isWildcard,
   maxUnknownPeers,
   parseAddress,
   type PeerAddress,
 } from './address.ts'
+import { discover } from './discover.ts'
 import type { Hello } from './handshake.ts'
 import { Listener, InboundConnections } from './server.ts'
 import { Peer } from './peer.ts'
 import { TransportContext } from './context.ts'
 import { PeerStats, type TcpPeerStatus } from './status.ts'
-import { checkSecure, checkTls, resolveTcpOptions, type TcpOptions, type TcpTlsOptions } from './options.ts'
+import { checkName, checkSecure, resolveTcpOptions, type TcpOptions } from './options.ts'
+import { checkTls, type TcpTlsOptions } from './tls.ts'
 import { connectionError, requestError, notRunningError } from './errors.ts'
 
 /**
- * A {@link Transport} over TCP with optional mutual TLS.
+ * A {@link Transport} over TCP with optional authentication by mutual TLS or a shared secret.
  *
  * Every node dials every other node and sends messages only on its outbound connections: one for heartbeats
  * and votes, one for entries and requests, and one for snapshots. See docs/reference/transport.md.
@@ -41,6 +46,8 @@ export class TcpTransport implements Transport {
   readonly #peers = new Map<NodeId, Peer>()
   readonly #stats = new Map<NodeId, PeerStats>()
   readonly #inbound: InboundConnections
+  /** Cancels pending discoveries on `stop`. */
+  readonly #stopping = new AbortController()
   #listener: Listener | null = null
   #state: 'new' | 'running' | 'stopped' = 'new'
   #stopped: Promise<void> | null = null
@@ -52,11 +59,21 @@ export class TcpTransport implements Transport {
   constructor(options: TcpOptions) {
     this.#context = new TransportContext(resolveTcpOptions(options))
     this.#inbound = new InboundConnections(this.#context, (id) => this.#statsFor(id))
+    setMaxListeners(0, this.#stopping.signal)
   }
 
   /** The bound address, including the port picked for port 0. `null` before `start`. */
   get address(): PeerAddress | null {
     return this.#context.listenAddress
+  }
+
+  /**
+   * The address at which peers reach this node, as `host:port`: the `advertise` option, or else the bound address.
+   * `null` if that is not known yet or stands for all interfaces.
+   */
+  get advertisedAddress(): string | null {
+    const address = this.#context.options.advertise ?? this.address
+    return address === null || isWildcard(address.host) ? null : formatAddress(address)
   }
 
   /**
@@ -129,6 +146,18 @@ export class TcpTransport implements Transport {
     return this.#peerFor(to).request(request, signal)
   }
 
+  /**
+   * Asks the node at `address` (`host:port`) to describe its cluster, over a new connection. Works before `start`.
+   * @throws TransportError if the node is unreachable or the handshake fails; see `isPermanent`
+   * @throws OptionsError, with `isPermanent: true`, if the address is invalid
+   * @throws the abort reason of `signal`
+   */
+  async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    const target = parseAddress(address)
+    if (!isAddress(target, false)) throw Object.assign(addressError(address), { isPermanent: true })
+    return discover(this.#context, target, [this.#stopping.signal, ...(signal === undefined ? [] : [signal])])
+  }
+
   /** Closes all connections, allowing up to 200 ms for queued messages to be written. */
   stop(): Promise<void> {
     this.#stopped ??= this.#stop()
@@ -138,17 +167,25 @@ export class TcpTransport implements Transport {
   /**
    * Sets the address of node `id`, and reconnects if it changed.
    * @param target - An address object, or a string such as `10.0.0.1:7000`.
-   * @throws OptionsError if the address is invalid
+   * @param name - Binds the id to this name. Connections that claim the id under another name are closed.
+   * @throws OptionsError if the address or the name is invalid
    * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without TLS
    */
-  setPeer(id: NodeId, target: PeerAddress | string): void {
+  setPeer(id: NodeId, target: PeerAddress | string, name?: string): void {
     if (!isNodeId(id)) throw argumentError('`id` to be a node id', id, 'Pass a safe integer >= 1')
     const address = this.#resolveAddress(id, target)
+    if (name !== undefined) checkName(name)
     const { addresses, self } = this.#context
     const peer = this.#peers.get(id)
     const before = peer?.status().address
     addresses.set(id, { host: address.host, port: address.port })
+    if (name !== undefined) addresses.setName(id, name)
     if (!this.#isRunning() || id === self) return
+    const expectedName = this.#context.expectedName(id)
+    if (expectedName !== undefined) {
+      this.#inbound.enforceName(id, expectedName)
+      peer?.enforceName(expectedName)
+    }
     const after = peer?.status().address
     if (before?.host !== after?.host || before?.port !== after?.port)
       peer?.reset(connectionError(`The address of node ${id} changed`, 'No action is needed'))
@@ -177,11 +214,17 @@ export class TcpTransport implements Transport {
    * @throws OptionsError if the credentials are invalid or the transport was created without `tls`
    */
   setTls(tls: TcpTlsOptions): void {
-    if (this.#context.tls === null)
-      throw new OptionsError('tls', 'passed to the constructor first', tls, 'Create the transport with `tls`')
+    const { credentials } = this.#context
+    if (credentials === null || 'psk' in credentials)
+      throw new OptionsError(
+        'tls',
+        'passed to the constructor first',
+        undefined,
+        'Create the transport with `tls`',
+      )
     checkTls(tls)
     this.#listener?.setTls(tls)
-    this.#context.tls = tls
+    this.#context.credentials = tls
   }
 
   /** Returns the status of each peer, sorted by id. Omits released peers that have disconnected. */
@@ -192,13 +235,7 @@ export class TcpTransport implements Transport {
 
   #resolveAddress(id: NodeId, target: PeerAddress | string): PeerAddress {
     const address = typeof target === 'string' ? parseAddress(target) : target
-    if (typeof target === 'string' && !isAddress(address, false))
-      throw new OptionsError(
-        'address',
-        '"host:port"',
-        target,
-        'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
-      )
+    if (typeof target === 'string' && !isAddress(address, false)) throw addressError(target)
     checkAddress('address', address)
     checkSecure(this.#context.options, address.host, `connect to node ${id}`)
     return address
@@ -212,6 +249,7 @@ export class TcpTransport implements Transport {
     this.#state = 'stopped'
     this.#context.handler = null
     const error = notRunningError('The transport was stopped')
+    this.#stopping.abort(error)
     const closing = Array.from(this.#peers.values(), (peer) => peer.stop(error))
     const inboundClosed = this.#inbound.stop()
     await Promise.all([...closing, inboundClosed, this.#listener?.close(inboundClosed)])
@@ -257,6 +295,15 @@ export class TcpTransport implements Transport {
     )
     if (type === 'MsgSnap') this.#context.snapshotSent(to, 'failure')
   }
+}
+
+function addressError(address: string): OptionsError {
+  return new OptionsError(
+    'address',
+    '"host:port"',
+    address,
+    'Use a form like "10.0.0.1:7000" or "[::1]:7000"',
+  )
 }
 
 function argumentError(expected: string, value: unknown, fix: string): UsageError {

@@ -62,6 +62,10 @@ export class FakeTransport implements Transport {
     this.network = network
   }
 
+  get advertisedAddress(): string {
+    return String(this.self)
+  }
+
   start(self: NodeId, handler: TransportHandler): Promise<void> {
     this.self = self
     this.handler = handler
@@ -81,6 +85,15 @@ export class FakeTransport implements Transport {
       if (target?.handler?.handleRequest === undefined) return reject(new Error('not running'))
       target.failOnStop.push(reject)
       target.handler.handleRequest(this.self, request).then(resolve, reject)
+    })
+  }
+
+  discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const description = this.network.running.get(Number(address))?.handler?.describe?.()
+      if (description === undefined) reject(new Error('not running'))
+      else resolve(description)
     })
   }
 

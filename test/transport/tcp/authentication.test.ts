@@ -251,7 +251,7 @@ describe('a dialer with an untrusted certificate', () => {
     expect(node.errors[0]?.message).toMatch(
       /^127\.0\.0\.1 presented .* a valid certificate from this cluster's `ca`/,
     )
-    expect(node2.transport.status()[0]?.lastError).toMatch(/Node 1 rejected the handshake \(identity\)/)
+    expect(node2.transport.status()[0]?.lastError).toMatch(/node 1: it rejected the handshake \(identity\)/)
     expect(node2.transport.status()[0]?.lastError).toMatch(reason)
     expect(node.recorder.received).toEqual([])
   })
@@ -310,7 +310,7 @@ test('a TLS listener reports a plaintext dialer', async () => {
   const node2 = await startNode(2, { peers: new Map([[1, local(node.port)]]) })
   node2.transport.send([heartbeat(2, 1)])
   await until(() => node.errors.length > 0, 'an error')
-  expect(node.errors[0]?.message).toMatch(/^TLS handshake with 127\.0\.0\.1 failed/)
+  expect(node.errors[0]?.message).toMatch(/^127\.0\.0\.1 connected without TLS/)
 })
 
 test('the openssl commands in docs/reference/transport.md produce working certificates', async () => {
@@ -323,11 +323,12 @@ test('the openssl commands in docs/reference/transport.md produce working certif
   const file = (name: string): Buffer => readFileSync(join(folder, name))
   const optionsOf = (id: NodeId): Partial<TcpOptions> => ({
     cluster: 'orders',
-    tls: { ca: file('ca.crt'), cert: file(`node-${id}.crt`), key: file(`node-${id}.key`) },
+    name: `orders-${id}`,
+    tls: { ca: file('ca.crt'), cert: file(`orders-${id}.crt`), key: file(`orders-${id}.key`) },
   })
   const mixed = {
     ...optionsOf(1),
-    tls: { ca: file('ca.crt'), cert: file('node-1.crt'), key: file('node-2.key') },
+    tls: { ca: file('ca.crt'), cert: file('orders-1.crt'), key: file('orders-2.key') },
   }
   await expect(startNode(1, mixed)).rejects.toThrow(/`key` matches `cert`/)
   const [node1, node2] = await startPair(optionsOf)

@@ -111,7 +111,14 @@ export async function fuzzListener(numRuns: number): Promise<void> {
 
 /** Fuzzes all three outbound connections of node 1 as the listener of node 2. */
 export async function fuzzDialer(numRuns: number): Promise<void> {
-  const reply = encodeReply({ status: 'accepted', version: 1, from: 2, incarnation: 5, cluster: 'test' })
+  const reply = encodeReply({
+    status: 'accepted',
+    version: 1,
+    from: 2,
+    incarnation: 5,
+    cluster: 'test',
+    name: '2',
+  })
   let frames: Buffer = Buffer.alloc(0)
   const server = createServer((socket) => {
     readHandshake(

@@ -1,8 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
-  validateCertificateName,
-  certificateName,
   decodeHello,
   decodeReply,
   encodeHello,
@@ -11,6 +9,7 @@ import {
   type Hello,
   maxHandshakeBytes,
 } from '../../../src/transport/tcp/handshake.ts'
+import { certificateName, validateCertificateName } from '../../../src/transport/tcp/tls.ts'
 
 const hello: Hello = {
   min: 1,
@@ -22,6 +21,8 @@ const hello: Hello = {
   cluster: 'orders',
   host: 'node-3.example',
   port: 7000,
+  name: 'app-3',
+  toName: 'app-0',
 }
 
 describe('handshake encoding', () => {
@@ -30,13 +31,15 @@ describe('handshake encoding', () => {
     const hellos = fc.record({
       min: fc.constant(1),
       max: fc.integer({ min: 1, max: 255 }),
-      stream: fc.constantFrom('control', 'bulk', 'snapshot'),
+      stream: fc.constantFrom('control', 'bulk', 'snapshot', 'discovery'),
       from: id,
       to: id,
       incarnation: fc.nat(Number.MAX_SAFE_INTEGER),
       cluster: fc.stringMatching(/^[\w.-]{1,64}$/),
       host: fc.stringMatching(/^[\w.:-]{0,255}$/),
       port: fc.nat(65_535),
+      name: fc.stringMatching(/^[\w.-]{0,128}$/),
+      toName: fc.stringMatching(/^[\w.-]{0,128}$/),
     }) satisfies fc.Arbitrary<Hello>
     fc.assert(
       fc.property(hellos, (original) => {
@@ -55,6 +58,7 @@ describe('handshake encoding', () => {
       from: 2 ** 40,
       incarnation: 7,
       cluster: 'orders',
+      name: 'app-0',
     } as const
     expect(decodeReply(encodeReply(acceptance))).toEqual(acceptance)
     const rejection = { status: 'cluster', text: 'The peer belongs to cluster "other"' } as const
@@ -74,7 +78,7 @@ describe('handshake encoding', () => {
     for (let length = 0; length < bytes.length; length++)
       expect([0, bytes.length]).toContain(handshakeSize(bytes.subarray(0, length)))
     expect(() => handshakeSize(Buffer.from('G'))).toThrow(/did not send a quorate handshake/)
-    expect(() => handshakeSize(Buffer.of(22, 3, 1))).toThrow(/uses TLS, but this node does not/)
+    expect(() => handshakeSize(Buffer.of(22, 3, 1))).toThrow(/uses TLS, but this node has neither/)
     const long = Buffer.from(bytes)
     long.writeUInt16LE(5000, 6)
     expect(() => handshakeSize(long)).toThrow(/has 5012 bytes; the limit is 1024/)
@@ -96,8 +100,8 @@ describe('handshake encoding', () => {
 describe('certificate names', () => {
   test('finds the URI of the node among other names', () => {
     const names = 'DNS:localhost, URI:https://example.com/a, URI:quorate://orders/3, IP Address:127.0.0.1'
-    expect(validateCertificateName(names, 'orders', 3)).toBeNull()
-    expect(certificateName('orders', 3)).toBe('quorate://orders/3')
+    expect(validateCertificateName(names, 'orders', '3')).toBeNull()
+    expect(certificateName('orders', '3')).toBe('quorate://orders/3')
   })
 
   test.each([
@@ -105,17 +109,19 @@ describe('certificate names', () => {
     ['for another cluster', 'URI:quorate://other/3'],
     ['with the URI as a DNS name', 'DNS:quorate://orders/3'],
     ['with a longer URI', 'URI:quorate://orders/3/4'],
+    ['shared by another cluster', 'URI:quorate://other/*'],
+    ['with a partial wildcard', 'URI:quorate://orders/3*, URI:quorate://*/3'],
     ['without names', ''],
     ['with malformed names', 'nonsense'],
   ])('rejects a certificate %s', (_, names) => {
-    expect(validateCertificateName(names, 'orders', 3)?.message).toContain(
+    expect(validateCertificateName(names, 'orders', '3')?.message).toContain(
       'Expected a certificate for quorate://orders/3',
     )
   })
 
   test('does not split a quoted name at a comma', () => {
-    expect(validateCertificateName('URI:"x, URI:quorate://orders/3, y"', 'orders', 3)).not.toBeNull()
-    expect(validateCertificateName('DNS:"a\\", URI:quorate://orders/3, \\"b"', 'orders', 3)).not.toBeNull()
-    expect(validateCertificateName('DNS:"a, b", URI:quorate://orders/3', 'orders', 3)).toBeNull()
+    expect(validateCertificateName('URI:"x, URI:quorate://orders/3, y"', 'orders', '3')).not.toBeNull()
+    expect(validateCertificateName('DNS:"a\\", URI:quorate://orders/3, \\"b"', 'orders', '3')).not.toBeNull()
+    expect(validateCertificateName('DNS:"a, b", URI:quorate://orders/3', 'orders', '3')).toBeNull()
   })
 })

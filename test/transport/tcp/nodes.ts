@@ -21,6 +21,8 @@ export const hello: Hello = {
   cluster: 'test',
   host: '',
   port: 0,
+  name: '2',
+  toName: '',
 }
 
 export interface TestNode {
@@ -38,7 +40,6 @@ export async function startNode(id: NodeId, options: Partial<TcpOptions> = {}): 
   const transport = new TcpTransport({
     cluster: 'test',
     listen: { port: 0 },
-    peers: new Map(),
     codec: testCodec,
     backoff: { min: 10, max: 50 },
     onError: (error) => void errors.push(error),

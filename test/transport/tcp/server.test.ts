@@ -34,7 +34,7 @@ async function expectRejected(node: TestNode, client: RawClient, reason: RegExp)
 describe('before the handshake', () => {
   test.each([
     ['garbage', 'GET / HTTP/1.1\r\nHost: node-1\r\n\r\n', /did not send a quorate handshake/],
-    ['TLS on a plaintext port', Buffer.of(22, 3, 1, 2, 0, 1, 0, 1), /uses TLS, but this node does not/],
+    ['TLS on a plaintext port', Buffer.of(22, 3, 1, 2, 0, 1, 0, 1), /uses TLS, but this node has neither/],
     ['an oversized handshake', Buffer.from('QRTE\x01\x01\xff\xff', 'latin1'), /the limit is 1024/],
     ['a handshake with a bad checksum', flipBit(encodeHello(hello)), /Handshake checksum mismatch/],
     ['an unknown stream type', encodeHello({ ...hello, stream: 'x' as 'bulk' }), /cannot decode/i],

@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import type { NodeId } from 'quorate'
 import { certificateName, type TcpTlsOptions } from 'quorate/tcp'
 import { transportSuite } from 'quorate/testing'
-import { afterAll, test } from 'vitest'
+import { afterAll, describe, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
 import { tcpNetwork } from '../../support/tcp-network.ts'
 
@@ -17,15 +17,16 @@ function credentialsOf(id: NodeId): TcpTlsOptions {
 
 afterAll(() => authority.remove())
 
-transportSuite({
-  test,
-  create: (ids) =>
-    tcpNetwork(ids, (id) => ({
-      tls: credentialsOf(id),
-      maxQueueBytes: 2 ** 24,
-    })),
-  wait: setTimeout,
-  timeoutMs: 5000,
-  quietMs: 30,
-  overloadBytes: 2 ** 25,
+describe.each([
+  ['certificates', (id: NodeId) => ({ tls: credentialsOf(id) })],
+  ['a secret', () => ({ secret: 'a secret for the contract test' })],
+])('with %s', (_, optionsOf) => {
+  transportSuite({
+    test,
+    create: (ids) => tcpNetwork(ids, (id) => ({ ...optionsOf(id), maxQueueBytes: 2 ** 24 })),
+    wait: setTimeout,
+    timeoutMs: 5000,
+    quietMs: 30,
+    overloadBytes: 2 ** 25,
+  })
 })

@@ -1,0 +1,98 @@
+/** Tests of the members that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
+
+import type { Transport } from '../../transport/transport.ts'
+import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
+import type { Peer, TransportCase, TransportFixture } from './fixture.ts'
+import { heartbeat } from './messages.ts'
+
+type Outcome = { readonly description: Uint8Array } | { readonly error: unknown }
+
+function missing(what: string): ConformanceError {
+  return new ConformanceError(
+    `Expected the transport to have ${what}. If it is not for named nodes, pass \`skip: { discover: 'reason' }\``,
+  )
+}
+
+function addressOf({ transport: { advertisedAddress } }: Peer): string {
+  if (typeof advertisedAddress !== 'string') throw missing('an `advertisedAddress` after `start`')
+  return advertisedAddress
+}
+
+async function discover(
+  fixture: TransportFixture,
+  transport: Transport,
+  address: string,
+  signal?: AbortSignal,
+): Promise<Outcome> {
+  if (transport.discover === undefined) throw missing('a `discover` method')
+  const outcomes: Outcome[] = []
+  transport.discover(address, signal).then(
+    (description) => outcomes.push({ description }),
+    (error: unknown) => outcomes.push({ error }),
+  )
+  await fixture.until(`the discovery of ${address} to settle`, () => outcomes.length > 0)
+  return outcomes[0] as Outcome
+}
+
+function assertTransientFailure(situation: string, outcome: Outcome): void {
+  if ('description' in outcome)
+    throw new ConformanceError(`Expected discovery to fail ${situation}, got ${show(outcome.description)}`)
+  const { isPermanent } = (outcome.error ?? {}) as { readonly isPermanent?: unknown }
+  assert(isPermanent !== true, `\`isPermanent\` not to be true ${situation}`, 'true')
+}
+
+const cases: readonly TransportCase[] = [
+  {
+    name: 'discovers the current description of a node, before and after start',
+    async run(fixture) {
+      const [node1] = (await fixture.peers([1, 2], [1])) as readonly [Peer]
+      const node2 = await fixture.open(2)
+      const expectDescription = async (description: Uint8Array): Promise<void> => {
+        node1.describe = () => description
+        const outcome = await discover(fixture, node2.transport, addressOf(node1))
+        assertEqual('the outcome of the discovery', outcome, { description })
+      }
+      await expectDescription(patternBytes(64 * 1024 - 1))
+      await node2.transport.start(2, node2)
+      await expectDescription(Uint8Array.of(7))
+    },
+  },
+  {
+    name: 'fails a discovery as transient if it is aborted, the handler throws or the node is down',
+    async run(fixture) {
+      const [node1, { transport }] = (await fixture.peers([1, 2])) as readonly [Peer, Peer]
+      const address = addressOf(node1)
+      assertTransientFailure(
+        'after an abort',
+        await discover(fixture, transport, address, AbortSignal.abort()),
+      )
+      node1.describe = () => {
+        throw new Error('The handler failed')
+      }
+      assertTransientFailure('if the handler throws', await discover(fixture, transport, address))
+      await fixture.stop(node1)
+      assertTransientFailure('if the node is down', await discover(fixture, transport, address))
+    },
+  },
+  {
+    name: 'delivers to the advertised address of a node with an id of 48 bits',
+    async run(fixture) {
+      const id = 2 ** 48 - 1
+      const [node1, joiner] = (await fixture.peers([1, id])) as readonly [Peer, Peer]
+      for (const [from, to] of [
+        [node1, joiner],
+        [joiner, node1],
+      ] as const) {
+        from.transport.validateAddress?.(to.id, addressOf(to))
+        from.transport.setPeer?.(to.id, addressOf(to))
+        await fixture.deliver(from, to, [heartbeat(from.id, to.id, 1)])
+      }
+    },
+  },
+]
+
+export const discoveryCases: readonly TransportCase[] = cases.map(({ name, run }) => ({
+  name,
+  run,
+  needs: 'discover',
+}))

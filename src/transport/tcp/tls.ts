@@ -1,0 +1,212 @@
+/** Authentication with TLS 1.3, by certificates or by a pre-shared key (RFC 8446 §2.2). */
+
+import { scryptSync } from 'node:crypto'
+import type { Socket } from 'node:net'
+import {
+  type ConnectionOptions,
+  createSecureContext,
+  type SecureContextOptions,
+  type TlsOptions,
+  TLSSocket,
+} from 'node:tls'
+import { describeCause, describeValue, OptionsError } from '../../core/errors.ts'
+import { handshakeError, type TransportError } from './errors.ts'
+
+/** Credentials for mutual TLS, in PEM format. */
+export interface TcpTlsOptions {
+  /** Trusted CA certificates. Use a CA dedicated to this cluster. */
+  readonly ca: string | Buffer | readonly (string | Buffer)[]
+  /**
+   * This node's certificate. Its subject alternative names include `URI:quorate://<cluster>/<name>`, or
+   * `URI:quorate://<cluster>/*` if all members share it.
+   */
+  readonly cert: string | Buffer
+  /** The private key of `cert`. */
+  readonly key: string | Buffer
+}
+
+/** Certificates, or the key derived from the `secret` option. */
+export type Credentials = TcpTlsOptions | { readonly psk: Buffer }
+
+const pskIdentity = 'quorate'
+
+/** OpenSSL associates the key from `pskCallback` with SHA-256, so the cipher suite must use that hash. */
+const pskOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' } as const
+
+export const sameCredentialsFix = 'Pass the same `secret` on all nodes, or `tls` on all nodes'
+
+/**
+ * Derives the pre-shared key. A recorded handshake allows offline guessing, which scrypt makes expensive.
+ * @throws OptionsError if the secret is too short; the error does not contain it
+ */
+export function deriveKey(secret: unknown): Credentials {
+  if (typeof secret === 'string' && secret.length >= 16)
+    return { psk: scryptSync(secret, 'quorate pre-shared key', 32) }
+  throw new OptionsError(
+    'secret',
+    'a string of at least 16 characters',
+    '<redacted>',
+    'Generate one with `openssl rand -base64 32`',
+  )
+}
+
+/** @throws OptionsError if a credential is missing or invalid, or the key does not match the certificate */
+export function checkTls(tls: TcpTlsOptions): void {
+  // With a missing or empty `ca`, Node would trust every public CA.
+  for (const name of ['ca', 'cert', 'key'] as const) {
+    const value: unknown = tls[name]
+    const parts: readonly unknown[] = name === 'ca' && Array.isArray(value) ? value : [value]
+    if (
+      parts.length > 0 &&
+      parts.every((part) => (typeof part === 'string' || Buffer.isBuffer(part)) && part.length > 0)
+    )
+      continue
+    throw new OptionsError(`tls.${name}`, 'PEM, as a string or a Buffer', describeValue(value))
+  }
+  try {
+    createSecureContext(certificateOptions(tls))
+  } catch (cause) {
+    throw new OptionsError(
+      'tls',
+      'valid PEM credentials',
+      describeCause(cause),
+      'Check that `key` matches `cert` and that no file is corrupted',
+    )
+  }
+}
+
+export function certificateOptions({ ca, cert, key }: TcpTlsOptions): SecureContextOptions {
+  const authorities = typeof ca === 'string' || Buffer.isBuffer(ca) ? ca : [...ca]
+  return { ca: authorities, cert, key, minVersion: 'TLSv1.3' }
+}
+
+export function dialerOptions(credentials: Credentials): ConnectionOptions {
+  // Certificates identify members, not hosts, so SNI and the host name check are disabled. The handshake checks
+  // the name once the peer has stated it.
+  const common = { servername: '', rejectUnauthorized: true }
+  if (!('psk' in credentials))
+    return { ...common, ...certificateOptions(credentials), checkServerIdentity: () => undefined }
+  return {
+    ...common,
+    ...pskOptions,
+    pskCallback: () => ({ psk: credentials.psk, identity: pskIdentity }),
+    // A server can ignore the key and present a certificate from a public CA. Node calls this only in that case.
+    checkServerIdentity: () => new Error('The peer did not use the pre-shared key'),
+  }
+}
+
+/** @param onUnexpectedKey - Called if a dialer offers a pre-shared key to a listener that uses certificates. */
+export function listenerOptions(
+  credentials: Credentials,
+  onUnexpectedKey: (socket: Socket) => void,
+): TlsOptions {
+  // Without a certificate of its own, the listener cannot complete a handshake with a dialer that lacks the key.
+  if ('psk' in credentials)
+    return {
+      ...pskOptions,
+      pskCallback: (_, identity) => (identity === pskIdentity ? credentials.psk : null),
+    }
+  return {
+    ...certificateOptions(credentials),
+    requestCert: true,
+    // With `rejectUnauthorized`, Node drops a bad certificate without explanation. The listener calls
+    // `validateCertificateChain` instead and sends the reason to the peer.
+    rejectUnauthorized: false,
+    pskCallback: (socket, identity) => {
+      if (identity === pskIdentity) onUnexpectedKey(socket)
+      return null
+    },
+  }
+}
+
+/** Explains a failed TLS handshake on either side. Returns `null` if the cause is not specific to TLS. */
+export function tlsError(
+  credentials: Credentials,
+  peer: string,
+  socket: Socket,
+  cause: Error & { readonly code?: string | undefined; readonly reason?: string },
+): TransportError | null {
+  const { code = '', reason = cause.message } = cause
+  const fail = (problem: string, fix: string): TransportError =>
+    handshakeError(`TLS handshake with ${peer} failed: ${problem}`, fix, cause)
+  const usesKey = 'psk' in credentials
+  if (typeof (socket as { readonly authorizationError?: unknown }).authorizationError === 'string')
+    return usesKey
+      ? fail('it presented a certificate, but this node uses a `secret`', sameCredentialsFix)
+      : fail(reason, 'Check that it has an unexpired certificate signed by a `ca` that this node trusts')
+  if (!/^ERR_(TLS|SSL|OSSL)/.test(code)) return null
+  if (/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG/.test(code))
+    return fail(
+      'it is not a quorate node, or has neither `secret` nor `tls`',
+      `Check the address. ${sameCredentialsFix}`,
+    )
+  if (usesKey && /BINDER_DOES_NOT_VERIFY|ILLEGAL_PARAMETER|DECRYPT_ERROR/.test(code))
+    return fail('it has a different `secret`', 'Pass the same `secret` on all nodes')
+  return fail(usesKey ? `it does not use a \`secret\` (${reason})` : reason, sameCredentialsFix)
+}
+
+/**
+ * Returns the URI that a member's certificate must have as a subject alternative name, such as
+ * `quorate://orders/app-0`. The common name and host names are ignored, so a member can move between hosts.
+ * @param name - The member's name, its id if it has no name, or `*` for a certificate that all members share.
+ */
+export function certificateName(cluster: string, name: string | number): string {
+  return `quorate://${cluster}/${name}`
+}
+
+/** Returns the subject alternative names of the peer's certificate, or `null` unless certificates are in use. */
+export function peerAltNames(credentials: Credentials | null, socket: Socket): string | null {
+  if (credentials === null || 'psk' in credentials) return null
+  return socket instanceof TLSSocket ? (socket.getPeerCertificate().subjectaltname ?? '') : ''
+}
+
+/** Returns an error unless the dialer presented an unexpired certificate signed by the cluster's CA. */
+export function validateCertificateChain(socket: TLSSocket, host: string): TransportError | null {
+  // `authorized` is not enough: it is true for a resumed session that never had a certificate.
+  const hasCertificate = 'raw' in socket.getPeerCertificate()
+  if (socket.authorized && hasCertificate) return null
+  const problem = hasCertificate
+    ? `an untrusted certificate: ${String(socket.authorizationError)}`
+    : 'no certificate'
+  return handshakeError(
+    `${host} presented ${problem}`,
+    "Issue that node a valid certificate from this cluster's `ca`",
+  )
+}
+
+/**
+ * Returns an error unless `altNames`, in Node's `subjectaltname` format, identifies the member. An empty name
+ * stands for any member: an unnamed node has no id before it starts.
+ */
+export function validateCertificateName(
+  altNames: string,
+  cluster: string,
+  name: string,
+): TransportError | null {
+  const expected = certificateName(cluster, name)
+  const uris = parseUris(altNames)
+  const matches = (uri: string): boolean =>
+    name === '' ? uri.startsWith(expected) : uri === expected || uri === certificateName(cluster, '*')
+  if (uris.some(matches)) return null
+  return handshakeError(
+    `Expected a certificate for ${expected}, got one for ${uris.length === 0 ? 'no URI' : uris.join(', ').slice(0, 200)}`,
+    `Issue the node a certificate with the subject alternative name URI:${expected}`,
+  )
+}
+
+/**
+ * Extracts the URIs from a `subjectaltname` string. Node quotes names that contain a comma. These are
+ * skipped, so that a crafted name cannot inject another node's URI.
+ */
+function parseUris(altNames: string): string[] {
+  const uris: string[] = []
+  const pattern = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,"]*)(?:, |$)/y
+  while (pattern.lastIndex < altNames.length) {
+    const match = pattern.exec(altNames)
+    // Trust no part of a malformed list.
+    if (match === null) return []
+    const [, kind, value = ''] = match
+    if (kind === 'URI' && !value.startsWith('"')) uris.push(value)
+  }
+  return uris
+}
