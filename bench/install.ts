@@ -1,4 +1,4 @@
-/** Installs the third-party packages that only the benchmarks use. */
+/** Installs the third-party packages and builds the Go programs that only the benchmarks use. */
 
 import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,6 +6,8 @@ import { compile } from '../test/support/compile.ts'
 
 /** Build cache. It is outside node_modules so that it survives `npm ci`. */
 export const buildCache: string = join(process.cwd(), '.peers')
+
+export const exe: string = process.platform === 'win32' ? '.exe' : ''
 
 /**
  * Installs the dependencies of the package in `source`, unless they are cached, and returns their folder.
@@ -35,4 +37,29 @@ export async function installPackages(
     progress,
   )
   return folder
+}
+
+/**
+ * Builds the Go module in `source` and returns the path of the program.
+ * @throws UnavailableError if Go is missing or the download fails
+ */
+export async function buildGoProgram(
+  name: string,
+  source: string,
+  progress: (line: string) => void,
+): Promise<string> {
+  const folder = join(buildCache, 'go')
+  const program = join(folder, `${name}${exe}`)
+  await compile(
+    {
+      source,
+      folder,
+      probe: ['go', 'version'],
+      needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
+      fetch: ['go', 'mod', 'download'],
+      command: ['go', 'build', '-mod=readonly', '-o', program, '.'],
+    },
+    progress,
+  )
+  return program
 }

@@ -1,48 +1,20 @@
 /** The command line of `npm run bench`. See docs/performance.md. */
 
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
+import { UnavailableError } from '../test/support/compile.ts'
 import { codecBenchmark } from './codec.bench.ts'
 import { coreBenchmark } from './core.bench.ts'
 import { growthBenchmark } from './growth.bench.ts'
-import { benchKv, type KvMeasurement, type KvResult } from './kv.bench.ts'
-import {
-  atMost,
-  type Benchmark,
-  describeMachine,
-  formatJson,
-  formatTables,
-  reportTargets,
-  type Row,
-} from './report.ts'
+import { kvBenchmark } from './kv.bench.ts'
+import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
+import { libraryNames } from './node/libraries.ts'
+import { workloadNames } from './node/throughput.ts'
+import { type Benchmark, describeMachine, formatJson, formatTables, reportTargets } from './report.ts'
 import { retainedBenchmark } from './retained.bench.ts'
 import { sizeBenchmark } from './size.bench.ts'
 import { stepBenchmark } from './step.bench.ts'
 import { runTcpReceiver, tcpBenchmark } from './tcp.bench.ts'
 import { walBenchmark } from './wal.bench.ts'
-
-const kvBenchmark: Benchmark<KvResult> = {
-  run: benchKv,
-  rows: ({ connections, quorate, etcd, etcdVersion }) => [
-    kvRow(connections, 'quorate', quorate),
-    etcd
-      ? kvRow(connections, `etcd ${etcdVersion}`, etcd)
-      : { connections, 'not run': 'etcd is not installed' },
-  ],
-  targets: ({ connections, quorate }) => [atMost(`failed puts, ${connections} in flight`, quorate.failed, 0)],
-}
-
-function kvRow(connections: number, service: string, measurement: KvMeasurement): Row {
-  const { putsPerSecond, spreadPercent, p50, p99, max } = measurement
-  return {
-    connections,
-    service,
-    'puts/s': putsPerSecond,
-    '± %': spreadPercent,
-    'p50 ms': p50,
-    'p99 ms': p99,
-    'max ms': max,
-  }
-}
 
 const program = new Command('npm run bench --')
   .option('--json', 'print one JSON object per result')
@@ -59,17 +31,30 @@ function register<Result extends object>(
     .action(async () => {
       if ((name === 'core' || name === 'retained') && globalThis.gc === undefined)
         program.error(`error: ${name} requires --expose-gc; run it with "npm run bench"`)
-      const { json } = program.opts<{ json?: true }>()
-      if (!json) console.log(describeMachine())
-      const results: Result[] = []
-      await benchmark.run((result) => {
-        results.push(result)
-        if (json) console.log(formatJson(result))
-      })
-      if (!json) console.log(formatTables(results.flatMap(benchmark.rows)))
-      const targets = results.flatMap((result) => benchmark.targets?.(result) ?? [])
-      if (reportTargets(targets, json ? console.error : console.log) !== 0) process.exitCode = 1
+      await run(benchmark)
     })
+}
+
+async function run<Result extends object>(benchmark: Benchmark<Result>): Promise<void> {
+  const { json } = program.opts<{ json?: true }>()
+  if (!json) console.log(describeMachine())
+  const results: Result[] = []
+  try {
+    await benchmark.run((result) => {
+      results.push(result)
+      if (json) console.log(formatJson(result))
+    })
+  } finally {
+    // A late failure must not discard the earlier results.
+    if (!json && results.length > 0) console.log(formatTables(results.flatMap(benchmark.rows)))
+    const targets = results.flatMap((result) => benchmark.targets?.(result) ?? [])
+    const missed = reportTargets(targets, json ? console.error : console.log) !== 0
+    if (missed && !benchmark.targetsAreAdvisory) process.exitCode = 1
+  }
+}
+
+function listOption(flags: string, description: string, choices: readonly string[]): Option {
+  return new Option(flags, description).choices(choices).default(choices, 'all')
 }
 
 register('core', 'throughput and allocation of RawNode', coreBenchmark)
@@ -82,7 +67,21 @@ register('tcp', 'TcpTransport throughput on loopback', tcpBenchmark)
 register('kv', 'the KV example compared with etcd', kvBenchmark)
 register('size', 'browser bundle sizes', sizeBenchmark)
 program
+  .command('node')
+  .description('durable nodes compared with dragonboat and hashicorp/raft; restart time and memory at scale')
+  .addOption(listOption('--parts <names...>', 'measurements to run', partNames))
+  .addOption(listOption('--workloads <names...>', 'throughput workloads', workloadNames))
+  .addOption(listOption('--libraries <names...>', 'libraries in the throughput comparison', libraryNames))
+  .option('--quick', 'use short turns and a twentieth of the data')
+  .addHelpText('after', '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.')
+  .action((options: NodeOptions) => run(nodeBenchmark(options)))
+program
   .command('tcp-receiver <port>', { hidden: true })
   .action((port: string) => runTcpReceiver(Number(port)))
 
-await program.parseAsync()
+try {
+  await program.parseAsync()
+} catch (error) {
+  console.error(`error: ${error instanceof Error ? error.message : String(error)}`)
+  process.exitCode = error instanceof UnavailableError ? 2 : 1
+}

@@ -10,6 +10,8 @@ export interface Benchmark<Result> {
   readonly run: (report: (result: Result) => void) => void | Promise<void>
   readonly rows: (result: Result) => readonly Row[]
   readonly targets?: (result: Result) => readonly Target[]
+  /** If set, a missed target does not change the exit code. */
+  readonly targetsAreAdvisory?: true
 }
 
 /** A bound on a count, or on a ratio measured within one run. Absolute rates depend on the machine and have none. */
@@ -56,6 +58,11 @@ export function formatTables(rows: readonly Row[]): string {
 /** Formats a result as one line of JSON, adding the machine and the date. */
 export function formatJson(result: object): string {
   return JSON.stringify({ ...result, machine: describeMachine(), date: new Date().toISOString() })
+}
+
+/** Prints progress to stderr, so that stdout contains only results. */
+export function logProgress(line: string): void {
+  console.error(`  ${line.trim()}`)
 }
 
 export function describeMachine(): string {

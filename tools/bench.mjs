@@ -20,7 +20,8 @@ if (name === 'peers') {
   const flags = name === 'core' || name === 'retained' ? ['--expose-gc'] : []
   // An allocation sample must fit in the young generation (see bench/allocation.ts).
   if (name === 'core') flags.push('--max-semi-space-size=256', '--min-semi-space-size=256')
-  runBundled(['bench/main.ts'], flags, args)
+  const workers = name === 'node' ? ['bench/node/quorate-process.ts', 'bench/node/sqlite-process.ts'] : []
+  runBundled(['bench/main.ts', ...workers], flags, args)
 }
 
 function runBundled(entryPoints, nodeFlags, programArgs) {
@@ -33,6 +34,7 @@ function runBundled(entryPoints, nodeFlags, programArgs) {
       absWorkingDir: root,
       entryPoints,
       outdir,
+      entryNames: '[name]',
       outExtension: { '.js': '.mjs' },
       bundle: true,
       packages: 'external',
@@ -47,5 +49,7 @@ function runBundled(entryPoints, nodeFlags, programArgs) {
 }
 
 function runNode(nodeArgs) {
+  // Ctrl-C also reaches the benchmark. This process must outlive it to remove the bundle.
+  process.on('SIGINT', () => {})
   process.exitCode = spawnSync(process.execPath, nodeArgs, { cwd: root, stdio: 'inherit' }).status ?? 1
 }

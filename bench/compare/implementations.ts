@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { compile } from '../../test/support/compile.ts'
-import { buildCache, installPackages } from '../install.ts'
+import { buildCache, buildGoProgram, exe, installPackages } from '../install.ts'
 import type { Variant } from './runner.ts'
 
 export interface Implementation {
@@ -11,7 +11,6 @@ export interface Implementation {
   prepare(progress: (line: string) => void): Promise<readonly Variant[]>
 }
 
-const exe = process.platform === 'win32' ? '.exe' : ''
 /** Flags required by bench/allocation.ts. */
 const allocationFlags = ['--expose-gc', '--max-semi-space-size=256', '--min-semi-space-size=256']
 
@@ -36,17 +35,7 @@ function quorate(scriptFolder: string): Implementation {
 const etcd: Implementation = {
   name: 'etcd-io/raft',
   prepare: async (progress) => {
-    const folder = join(buildCache, 'go')
-    const program = join(folder, `peer${exe}`)
-    const recipe = {
-      source: 'bench/compare/go',
-      folder,
-      probe: ['go', 'version'],
-      needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
-      fetch: ['go', 'mod', 'download'],
-      command: ['go', 'build', '-mod=readonly', '-o', program, '.'],
-    } as const
-    await compile(recipe, progress)
+    const program = await buildGoProgram('etcd-raft', 'bench/compare/go', progress)
     // GOMAXPROCS=1 keeps the garbage collector on the same core as the cluster.
     const variant = (name: string, ...args: readonly string[]): Variant => {
       const command = { program, args, env: { GOMAXPROCS: '1' } }

@@ -6,7 +6,15 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { describeMachine, formatJson, formatTables, reportTargets, type Row, type Target } from '../report.ts'
+import {
+  describeMachine,
+  formatJson,
+  formatTables,
+  logProgress,
+  reportTargets,
+  type Row,
+  type Target,
+} from '../report.ts'
 import { parseResults, renderChart } from './chart.ts'
 import { updateResultsSection } from './docs.ts'
 import { implementations } from './implementations.ts'
@@ -57,12 +65,12 @@ async function compareCores(): Promise<0 | 1 | 2> {
   return reportTargets(targets, options.json ? console.error : console.log)
 }
 
-/** Builds the available libraries. Progress goes to stderr, so that stdout contains only results. */
+/** Builds the available libraries. */
 async function buildVariants(): Promise<Variant[]> {
   const variants: Variant[] = []
   for (const implementation of implementations(dirname(fileURLToPath(import.meta.url)))) {
     try {
-      variants.push(...(await implementation.prepare((line) => console.error(`  ${line.trim()}`))))
+      variants.push(...(await implementation.prepare(logProgress)))
     } catch (error) {
       if (!(error instanceof UnavailableError)) throw error
       console.error(`not run  ${implementation.name}: ${error.message}`)

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
-import { parseAllocation, parseHello, parseTurn, validateLoaded, WorkerError } from './protocol.ts'
+import { WorkerError } from '../worker.ts'
+import { parseAllocation, parseHello, parseTurn, validateLoaded } from './protocol.ts'
 
 const workload = { nodes: 3, inFlight: 64, payloadBytes: 100, compactEvery: 10_000 }
 const valid = {

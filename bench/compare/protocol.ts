@@ -10,6 +10,8 @@
  * `load` creates a new cluster. Responses are validated so that a worker that loses entries cannot report a result.
  */
 
+import { type Fields, parseObject, positiveNumber, WorkerError } from '../worker.ts'
+
 /** The arguments of a `load` request. */
 export interface Workload {
   readonly nodes: number
@@ -39,11 +41,6 @@ export interface Turn extends Applied {
 /** The response to `allocation`. */
 interface Allocation extends Applied {
   readonly bytesPerEntry: number
-}
-
-/** A worker exited, timed out or sent an invalid response. */
-export class WorkerError extends Error {
-  override readonly name = 'WorkerError'
 }
 
 export function parseHello(line: string): Hello {
@@ -96,27 +93,6 @@ function parseApplied(response: Fields, line: string, { nodes, payloadBytes: siz
       throw new WorkerError(`expected ${count * size} payload bytes, got ${payloadBytes[node]}: ${line}`)
   }
   return { applied, payloadBytes }
-}
-
-type Fields = Readonly<Record<string, unknown>>
-
-function parseObject(line: string): Fields {
-  let value: unknown
-  try {
-    value = JSON.parse(line)
-  } catch (error) {
-    throw new WorkerError(`response is not JSON: ${line}`, { cause: error })
-  }
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new WorkerError(`response is not an object: ${line}`)
-  return value as Fields
-}
-
-function positiveNumber(response: Fields, name: string, line: string): number {
-  const value = response[name]
-  if (typeof value !== 'number' || !Number.isFinite(value) || value <= 0)
-    throw new WorkerError(`${name} must be a positive number: ${line}`)
-  return value
 }
 
 function integerArray(response: Fields, name: string, line: string): readonly number[] {

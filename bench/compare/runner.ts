@@ -1,7 +1,6 @@
 /** Runs worker processes one at a time in short alternating turns, so that background noise affects them equally. */
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
-import { createInterface } from 'node:readline'
+import { type Command, turnOrder, Worker } from '../worker.ts'
 import {
   type Hello,
   parseAllocation,
@@ -9,15 +8,8 @@ import {
   parseTurn,
   type Turn,
   validateLoaded,
-  WorkerError,
   type Workload,
 } from './protocol.ts'
-
-interface Command {
-  readonly program: string
-  readonly args: readonly string[]
-  readonly env?: Readonly<Record<string, string>>
-}
 
 /** One configuration of a library, with the commands that start its workers. */
 export interface Variant {
@@ -45,7 +37,6 @@ export interface Measurement extends Hello {
 }
 
 const defaultWorkload: Workload = { nodes: 3, inFlight: 64, payloadBytes: 100, compactEvery: 10_000 }
-const responseTimeoutMs = 300_000
 
 /** Yields, for each number of proposals in flight, the measurements of every variant with three and five nodes. */
 export async function* measureVariants(
@@ -53,9 +44,9 @@ export async function* measureVariants(
   inFlightLevels: readonly number[],
   schedule: Schedule,
 ): AsyncGenerator<Measurement[]> {
-  const workers: Worker[] = []
-  const start = async (name: string, command: Command): Promise<{ worker: Worker; hello: Hello }> => {
-    const worker = new Worker(name, command)
+  const workers: ClusterWorker[] = []
+  const start = async (name: string, command: Command): Promise<{ worker: ClusterWorker; hello: Hello }> => {
+    const worker = new ClusterWorker(name, command)
     workers.push(worker)
     const hello = await worker.receive(parseHello)
     await worker.load(defaultWorkload, schedule.initialWarmUpMs)
@@ -72,7 +63,7 @@ export async function* measureVariants(
     }
 
     for (const inFlight of inFlightLevels) {
-      const runs: { worker: Worker; measurement: Measurement }[] = []
+      const runs: { worker: ClusterWorker; measurement: Measurement }[] = []
       for (const { name, nodes, allocationWorker, worker, hello } of cases) {
         const workload = { ...defaultWorkload, nodes, inFlight }
         await allocationWorker.load(workload, schedule.warmUpMs)
@@ -80,91 +71,44 @@ export async function* measureVariants(
         await worker.load(workload, schedule.warmUpMs)
         runs.push({ worker, measurement: { name, ...hello, workload, turns: [], bytesPerEntry } })
       }
-      for (let turn = 0; turn < schedule.turns; turn++) {
-        // Rotate which worker goes first.
-        const first = turn % runs.length
-        for (const { worker, measurement } of [...runs.slice(first), ...runs.slice(0, first)])
+      for (let turn = 0; turn < schedule.turns; turn++)
+        for (const { worker, measurement } of turnOrder(runs, turn))
           measurement.turns.push(await worker.run(schedule.turnMs))
-      }
       yield runs.map(({ measurement }) => measurement)
     }
   } finally {
-    for (const worker of workers) worker.close()
+    await Promise.all(workers.map((worker) => worker.kill()))
   }
 }
 
-/** A child process that implements protocol.ts. */
-class Worker {
-  readonly #name: string
-  readonly #child: ChildProcessWithoutNullStreams
-  readonly #lines: AsyncIterator<string>
-  readonly #closed: Promise<unknown>
-  #stderr = ''
+/** A worker that implements protocol.ts. */
+class ClusterWorker extends Worker {
   #workload = defaultWorkload
   #applied = 0
-
-  constructor(name: string, { program, args, env }: Command) {
-    this.#name = name
-    this.#child = spawn(program, args, { env: { ...process.env, ...env } })
-    this.#closed = new Promise((resolve) => {
-      this.#child.once('close', resolve)
-    })
-    // receive() reports a dead worker when its stdout ends.
-    this.#child.stdin.on('error', () => {})
-    this.#child.on('error', (error) => {
-      this.#stderr += error.message
-    })
-    this.#child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      this.#stderr = (this.#stderr + text).slice(-4000)
-    })
-    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
-  }
 
   /** Creates a new cluster and warms it up. */
   async load(workload: Workload, warmUpMs: number): Promise<void> {
     const { nodes, inFlight, payloadBytes, compactEvery } = workload
-    this.#child.stdin.write(`load ${nodes} ${inFlight} ${payloadBytes} ${compactEvery}\n`)
-    await this.receive((line) => validateLoaded(line, nodes))
+    await this.request(`load ${nodes} ${inFlight} ${payloadBytes} ${compactEvery}`, (line) =>
+      validateLoaded(line, nodes),
+    )
     this.#workload = workload
     this.#applied = 0
     await this.run(warmUpMs)
   }
 
   async run(cpuMs: number): Promise<Turn> {
-    this.#child.stdin.write(`run ${cpuMs}\n`)
-    const turn = await this.receive((line) => parseTurn(line, this.#applied, this.#workload))
+    const turn = await this.request(`run ${cpuMs}`, (line) => parseTurn(line, this.#applied, this.#workload))
     this.#applied += turn.entries
     return turn
   }
 
   /** Returns the bytes allocated per entry, sampled over at least two full batches. */
   async measureAllocation(): Promise<number> {
-    this.#child.stdin.write(`allocation ${Math.max(1024, 2 * this.#workload.inFlight)}\n`)
-    const { bytesPerEntry } = await this.receive((line) => parseAllocation(line, this.#workload))
+    const entries = Math.max(1024, 2 * this.#workload.inFlight)
+    const { bytesPerEntry } = await this.request(`allocation ${entries}`, (line) =>
+      parseAllocation(line, this.#workload),
+    )
     return Math.round(bytesPerEntry)
-  }
-
-  /** Reads and parses the next response. Errors are prefixed with the variant's name. */
-  async receive<Response>(parse: (line: string) => Response): Promise<Response> {
-    const timeout = setTimeout(() => {
-      this.#stderr += `no response within ${responseTimeoutMs / 1000} s`
-      this.close()
-    }, responseTimeoutMs)
-    try {
-      const next = await this.#lines.next()
-      if (next.done !== true) return parse(next.value)
-      await this.#closed
-      throw new WorkerError(`worker exited unexpectedly\n${this.#stderr}`.trim())
-    } catch (error) {
-      if (!(error instanceof WorkerError)) throw error
-      throw new WorkerError(`${this.#name}: ${error.message}`, { cause: error })
-    } finally {
-      clearTimeout(timeout)
-    }
-  }
-
-  close(): void {
-    this.#child.stdin.end()
-    this.#child.kill()
   }
 }

@@ -3,6 +3,7 @@
 import { performance } from 'node:perf_hooks'
 import { createInterface } from 'node:readline'
 import { measureAllocation } from '../allocation.ts'
+import { respond } from '../worker.ts'
 import type { StateMachine } from './state-machine.ts'
 import type { Workload } from './protocol.ts'
 
@@ -93,8 +94,4 @@ function appliedCounts({ machines }: WorkerCluster): {
 function cpuMicros(): number {
   const { user, system } = process.cpuUsage()
   return user + system
-}
-
-function respond(response: object): void {
-  process.stdout.write(`${JSON.stringify(response)}\n`)
 }

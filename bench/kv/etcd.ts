@@ -1,72 +1,70 @@
-/** A three-node etcd cluster with default settings, accessed through its JSON gateway. */
+/** A three-node etcd cluster with default settings. The program in ./go contains the server and its gRPC client. */
 
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { type Address, formatAddress } from '../../examples/kv/address.ts'
-import { httpAddress, raftAddress } from '../../examples/kv/cli/local-node.ts'
-import type { PutRequest } from './throughput.ts'
+import { promisify } from 'node:util'
+import { buildGoProgram } from '../install.ts'
+import type { Load, ThroughputReport } from './throughput.ts'
 
 const ids = [1, 2, 3]
-const url = (address: Address): string => `http://${formatAddress(address)}`
+const execute = promisify(execFile)
 
-/** Returns the version of the `etcd` on the PATH, or `null` if there is none. */
-export function installedEtcdVersion(): string | null {
-  const { status, stdout } = spawnSync('etcd', ['--version'], { encoding: 'utf8' })
-  return status === 0 ? (/etcd Version: (\S+)/.exec(stdout)?.[1] ?? 'unknown') : null
+/** @throws UnavailableError if Go is missing or the download fails */
+export async function buildEtcd(
+  progress: (line: string) => void,
+): Promise<{ program: string; version: string }> {
+  const program = await buildGoProgram('etcd', 'bench/kv/go', progress)
+  const { stdout } = await execute(program, ['version'])
+  return { program, version: stdout.trim() }
 }
 
-export const etcdPut: PutRequest = (key, value) => ({
-  method: 'POST',
-  path: '/v3/kv/put',
-  body: JSON.stringify({ key: Buffer.from(key).toString('base64'), value: value.toString('base64') }),
-})
-
 export class EtcdCluster {
-  readonly addresses: readonly Address[]
+  readonly #program: string
+  readonly #endpoints: readonly string[]
   readonly #processes: readonly ChildProcess[]
   readonly #exited: Promise<unknown>
 
-  constructor(directory: string, basePort: number) {
-    this.addresses = ids.map((id) => httpAddress(basePort, id))
-    const peerUrl = (id: number): string => url(raftAddress(basePort, id))
+  constructor(program: string, directory: string, basePort: number) {
+    const clientUrl = (id: number): string => `http://127.0.0.1:${basePort + id}`
+    const peerUrl = (id: number): string => `http://127.0.0.1:${basePort + 1000 + id}`
+    this.#program = program
+    this.#endpoints = ids.map(clientUrl)
     this.#processes = ids.map((id) => {
-      const clientUrl = url(httpAddress(basePort, id))
       const args = [
         `--name=n${id}`,
         `--data-dir=${join(directory, `etcd-${id}`)}`,
-        `--listen-client-urls=${clientUrl}`,
-        `--advertise-client-urls=${clientUrl}`,
+        `--listen-client-urls=${clientUrl(id)}`,
+        `--advertise-client-urls=${clientUrl(id)}`,
         `--listen-peer-urls=${peerUrl(id)}`,
         `--initial-advertise-peer-urls=${peerUrl(id)}`,
         `--initial-cluster=${ids.map((peer) => `n${peer}=${peerUrl(peer)}`).join(',')}`,
-        '--logger=zap',
         '--log-level=error',
+        `--log-outputs=${join(directory, `etcd-${id}.log`)}`,
       ]
       // Linux shares CPU time per session, so give each process its own session, as the KV nodes have.
-      return spawn('etcd', args, { stdio: 'ignore', detached: true })
+      return spawn(program, args, { stdio: 'ignore', detached: true })
     })
     this.#exited = Promise.all(this.#processes.map((child) => once(child, 'exit')))
   }
 
-  /** Returns the leader's ID (1 to 3), or `null` if there is no leader yet. */
-  async leader(): Promise<number | null> {
-    const results = await Promise.all(this.addresses.map((address) => isLeader(address).catch(() => false)))
-    return ids[results.indexOf(true)] ?? null
+  /** Waits for a leader, then applies the same load as `measureThroughput` does to the KV example. */
+  async measureThroughput({
+    connections,
+    seconds,
+    keys,
+    valueBytes,
+    signal,
+  }: Load): Promise<ThroughputReport> {
+    const load = JSON.stringify({ endpoints: this.#endpoints, connections, seconds, keys, valueBytes })
+    const { stdout } = await execute(this.#program, ['put', load], { signal })
+    const exited = this.#processes.findIndex(({ exitCode, signalCode }) => (exitCode ?? signalCode) !== null)
+    if (exited !== -1) throw new Error(`etcd node ${exited + 1} exited unexpectedly`)
+    return JSON.parse(stdout) as ThroughputReport
   }
 
   async stop(): Promise<void> {
     for (const child of this.#processes) child.kill('SIGKILL')
     await this.#exited
   }
-}
-
-async function isLeader(address: Address): Promise<boolean> {
-  const response = await fetch(`${url(address)}/v3/maintenance/status`, {
-    method: 'POST',
-    body: '{}',
-    signal: AbortSignal.timeout(1000),
-  })
-  const { leader, header } = (await response.json()) as { leader?: string; header: { member_id: string } }
-  return leader === header.member_id
 }

@@ -18,7 +18,7 @@ import { type Check, checkFailover, checkSoak, formatCheck } from './checks.ts'
 import { formatFailover, runFailover } from './failover.ts'
 import { formatLatency } from './latencies.ts'
 import { formatSoak, runSoak, type SoakOptions } from './soak.ts'
-import { kvPut, measureThroughput } from './throughput.ts'
+import { measureThroughput } from './throughput.ts'
 
 interface Options extends SoakOptions, TimingOptions {
   readonly json?: true
@@ -67,7 +67,6 @@ async function throughput({ at, leader, connections = 64, seconds, keys, bytes }
   if (addresses.length === 0) throw new CommandFailure(`No ${leader ? 'leader' : 'node'} is available`)
   const report = await measureThroughput({
     addresses,
-    put: kvPut,
     connections,
     seconds,
     keys,

@@ -4,20 +4,18 @@ import autocannon from 'autocannon'
 import { type Address, formatAddress } from '../../examples/kv/address.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 
-/** Builds the request that writes `value` to `key`. */
-export type PutRequest = (key: string, value: Buffer) => autocannon.Request
-
-export const kvPut: PutRequest = (key, body) => ({ method: 'PUT', path: `/kv/${key}`, body })
-
-interface ThroughputOptions {
-  /** Connections are assigned to these addresses round-robin. */
-  readonly addresses: readonly Address[]
-  readonly put: PutRequest
+export interface Load {
+  /** Number of requests in flight. */
   readonly connections: number
   readonly seconds: number
   readonly keys: number
   readonly valueBytes: number
   readonly signal: AbortSignal
+}
+
+interface ThroughputOptions extends Load {
+  /** Connections are assigned to these addresses round-robin. */
+  readonly addresses: readonly Address[]
 }
 
 export interface ThroughputReport extends LatencySummary {
@@ -30,8 +28,8 @@ export interface ThroughputReport extends LatencySummary {
 
 /** Writes with one request in flight per connection, after a warm-up of a tenth of `seconds`. */
 export async function measureThroughput(options: ThroughputOptions): Promise<ThroughputReport> {
-  const { addresses, put, connections, keys, signal } = options
-  const value = Buffer.alloc(options.valueBytes, 'x')
+  const { addresses, connections, keys, signal } = options
+  const body = Buffer.alloc(options.valueBytes, 'x')
   const warmUpSeconds = options.seconds / 10
   const start = performance.now() + warmUpSeconds * 1000
   // autocannon's own histogram has a resolution of 1 ms, which is too coarse on loopback.
@@ -48,7 +46,14 @@ export async function measureThroughput(options: ThroughputOptions): Promise<Thr
         duration: warmUpSeconds + options.seconds,
         sampleInt: 100,
         requests: [
-          { setupRequest: (request) => ({ ...request, ...put(`bench-${nextKey++ % keys}`, value) }) },
+          {
+            setupRequest: (request) => ({
+              ...request,
+              method: 'PUT',
+              path: `/kv/bench-${nextKey++ % keys}`,
+              body,
+            }),
+          },
         ],
       },
       (error: Error | null, result) => {

@@ -1,0 +1,146 @@
+/** Measures how restart time and memory depend on the amount of data. Sizes are decimal: 1 MB is 10^6 bytes. */
+
+import { parseHello } from '../compare/protocol.ts'
+import { median, medianRatio, roundTo } from '../statistics.ts'
+import { parseObject, positiveNumber, turnOrder, type Worker, WorkerError } from '../worker.ts'
+import { Cluster } from './cluster.ts'
+import { bundledScript } from './libraries.ts'
+import { parseStatus } from './protocol.ts'
+import { freeAddresses, withWorkspace } from './workspace.ts'
+
+export interface RestartResult {
+  readonly bench: 'node'
+  readonly part: 'restart'
+  /** Medians over the turns. `openMs` excludes the time that Node.js takes to start and to load the modules. */
+  readonly databases: readonly {
+    readonly megabytes: number
+    readonly openMs: number
+    readonly processMs: number
+  }[]
+  /** `openMs` of the large database as a multiple of the small one's: the median of the per-turn ratios. */
+  readonly ratio: number
+}
+
+export interface MemoryResult {
+  readonly bench: 'node'
+  readonly part: 'log' | 'snapshot'
+  readonly activity: string
+  /** The size of the commands in the log, or of the rows in the snapshot. */
+  readonly megabytes: number
+  readonly seconds: number
+  readonly peakRssMegabytes: number
+}
+
+const logEntryBytes = 1024
+/** The size of a row in sqlite-process.ts. */
+const rowsPerMegabyte = 1000
+
+/** Restarts two single-node SQLite clusters in alternating turns, each time after a write and SIGKILL. */
+export function measureRestart(smallMb: number, largeMb: number, turns: number): Promise<RestartResult> {
+  return withWorkspace(async (start) => {
+    const databases = [smallMb, largeMb].map((megabytes) => ({
+      megabytes,
+      open: () => start(bundledScript('sqlite-process'), { name: `sqlite-${megabytes}` }),
+      openMs: [] as number[],
+      processMs: [] as number[],
+    }))
+    for (const { megabytes, open } of databases) await createDatabase(open(), megabytes)
+
+    for (let turn = 0; turn < turns; turn++)
+      for (const { megabytes, open, openMs, processMs } of turnOrder(databases, turn)) {
+        const startedAt = performance.now()
+        const node = open()
+        openMs.push(await node.receive(field('openMs')))
+        processMs.push(performance.now() - startedAt)
+        await node.request('insert 1', lastRowIs(megabytes * rowsPerMegabyte + turn + 1))
+        await node.kill()
+      }
+
+    const [small = [], large = []] = databases.map(({ openMs }) => openMs)
+    return {
+      bench: 'node',
+      part: 'restart',
+      databases: databases.map(({ megabytes, openMs, processMs }) => ({
+        megabytes,
+        openMs: roundTo(median(openMs), 1),
+        processMs: roundTo(median(processMs), 1),
+      })),
+      ratio: roundTo(medianRatio(large, small), 2),
+    }
+  })
+}
+
+/** Writes a log that is never compacted, then replays it in a new process. */
+export function measureLog(megabytes: number): Promise<MemoryResult[]> {
+  return withWorkspace(async (start) => {
+    const open = (): Worker => start(bundledScript('quorate-process'), { name: 'log', snapshots: false })
+    const writer = open()
+    const cluster = new Cluster('log', [writer])
+    await cluster.start()
+    let startedAt = performance.now()
+    for (let entries = 0; entries * logEntryBytes < megabytes * 1e6;)
+      entries += (await cluster.run({ inFlight: 1024, payloadBytes: logEntryBytes }, 100)).operations
+    const written = await writer.request('status', parseStatus)
+    const log = { part: 'log', megabytes: Math.round(written.bytes / 1e6) } as const
+    const write = await memoryResult(writer, startedAt, { ...log, activity: 'write a log' })
+    await writer.kill()
+
+    startedAt = performance.now()
+    const reader = open()
+    await reader.receive(parseHello)
+    const replayed = await reader.request('replay', parseStatus)
+    if (replayed.commands !== written.commands || replayed.hash !== written.hash)
+      throw new WorkerError(`log: wrote ${JSON.stringify(written)}, replayed ${JSON.stringify(replayed)}`)
+    return [write, await memoryResult(reader, startedAt, { ...log, activity: 'reopen and replay a log' })]
+  })
+}
+
+/** Adds a node to a SQLite cluster. The leader is a new process, so that its peak excludes writing the database. */
+export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
+  return withWorkspace(async (start) => {
+    const command = bundledScript('sqlite-process')
+    const [senderAddress = '', receiverAddress = ''] = await freeAddresses(2)
+    const openSender = (): Worker => start(command, { name: 'sender', listen: senderAddress })
+    await createDatabase(openSender(), megabytes)
+    const sender = openSender()
+    await sender.receive(parseObject)
+    await sender.request('compact', parseObject)
+
+    const startedAt = performance.now()
+    const receiver = start(command, { name: 'receiver', listen: receiverAddress, join: [senderAddress] })
+    await receiver.receive(lastRowIs(megabytes * rowsPerMegabyte))
+    await receiver.request('restores', field('restores'))
+    const snapshot = { part: 'snapshot', megabytes } as const
+    return [
+      await memoryResult(sender, startedAt, { ...snapshot, activity: 'send a snapshot' }),
+      await memoryResult(receiver, startedAt, { ...snapshot, activity: 'receive a snapshot' }),
+    ]
+  })
+}
+
+async function createDatabase(node: Worker, megabytes: number): Promise<void> {
+  const rows = megabytes * rowsPerMegabyte
+  await node.receive(parseObject)
+  await node.request(`insert ${rows}`, lastRowIs(rows))
+  await node.kill()
+}
+
+async function memoryResult(
+  node: Worker,
+  startedAt: number,
+  fields: Pick<MemoryResult, 'part' | 'activity' | 'megabytes'>,
+): Promise<MemoryResult> {
+  const seconds = roundTo((performance.now() - startedAt) / 1000, 1)
+  const peakRssBytes = await node.request('memory', field('peakRssBytes'))
+  return { bench: 'node', ...fields, seconds, peakRssMegabytes: Math.round(peakRssBytes / 1e6) }
+}
+
+function field(name: string): (line: string) => number {
+  return (line) => positiveNumber(parseObject(line), name, line)
+}
+
+function lastRowIs(expected: number): (line: string) => void {
+  return (line) => {
+    if (parseObject(line)['lastRow'] !== expected) throw new WorkerError(`expected ${expected} rows: ${line}`)
+  }
+}

@@ -1,0 +1,61 @@
+/** Owns the processes and the temporary files of one measurement. */
+
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { UnavailableError } from '../../test/support/compile.ts'
+import { type Command, Worker } from '../worker.ts'
+import type { NodeSettings } from './protocol.ts'
+
+/** Starts a node. Nodes with the same name share a directory, so a second call restarts the node. */
+export type StartNode = (command: Command, settings: Omit<NodeSettings, 'directory'>) => Worker
+
+/** Calls `measure`, then kills its nodes and removes their files, also after a failure or a signal. */
+export async function withWorkspace<T>(measure: (start: StartNode) => Promise<T>): Promise<T> {
+  const root = createDirectory(process.env['QUORATE_BENCH_DIR'] ?? tmpdir())
+  const workers: Worker[] = []
+  const killAll = (): Promise<unknown> => Promise.all(workers.map((worker) => worker.kill()))
+  const interrupted = new AbortController()
+  const interrupt = (): void => {
+    interrupted.abort(new Error('Interrupted'))
+    void killAll()
+  }
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  try {
+    return await measure(({ program, args }, settings) => {
+      interrupted.signal.throwIfAborted()
+      const json = JSON.stringify({ ...settings, directory: join(root, settings.name) })
+      const worker = new Worker(settings.name, { program, args: [...args, json] })
+      workers.push(worker)
+      return worker
+    })
+  } catch (error) {
+    interrupted.signal.throwIfAborted()
+    throw error
+  } finally {
+    await killAll()
+    rmSync(root, { recursive: true })
+    process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
+  }
+}
+
+function createDirectory(parent: string): string {
+  try {
+    return mkdtempSync(join(parent, 'quorate-node-'))
+  } catch (error) {
+    throw new UnavailableError(`Cannot create a directory in ${parent}: ${(error as Error).message}`, {
+      cause: error,
+    })
+  }
+}
+
+/** Returns distinct loopback addresses that are not in use. */
+export async function freeAddresses(count: number): Promise<string[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
+  await Promise.all(servers.map((server) => once(server, 'listening')))
+  const addresses = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`)
+  await Promise.all(servers.map((server) => once(server.close(), 'close')))
+  return addresses
+}
