@@ -184,8 +184,7 @@ function checkRequired(options: unknown): void {
   if (typeof options !== 'object' || options === null)
     throw new OptionsError('options', 'an object', options, 'Pass at least { cluster, listen }')
   const { cluster, listen } = options as { readonly cluster?: unknown; readonly listen?: unknown }
-  if (typeof cluster !== 'string' || !/^[\w.-]{1,64}$/.test(cluster))
-    throw new OptionsError('cluster', '1 to 64 letters, digits, ".", "_" or "-"', cluster)
+  checkCluster(cluster)
   if (typeof listen !== 'object' || listen === null)
     throw new OptionsError('listen', 'an address like { host: "127.0.0.1", port: 7000 }', listen)
 }
@@ -203,6 +202,12 @@ function checkObjects(options: ResolvedTcpOptions): void {
   if (typeof options.onError !== 'function') throw new OptionsError('onError', 'a function', options.onError)
   if (typeof options.insecure !== 'boolean') throw new OptionsError('insecure', 'a boolean', options.insecure)
   if (options.name !== null) checkName(options.name)
+}
+
+/** @throws OptionsError if `cluster` is not a cluster name */
+export function checkCluster(cluster: unknown): void {
+  if (typeof cluster !== 'string' || !/^[\w.-]{1,64}$/.test(cluster))
+    throw new OptionsError('cluster', '1 to 64 letters, digits, ".", "_" or "-"', cluster)
 }
 
 export function isName(name: unknown): name is string {

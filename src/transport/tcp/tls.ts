@@ -1,6 +1,6 @@
 /** Authentication with TLS 1.3, by certificates or by a pre-shared key (RFC 8446 §2.2). */
 
-import { scryptSync } from 'node:crypto'
+import { createPrivateKey, scryptSync, X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import {
   type ConnectionOptions,
@@ -65,6 +65,13 @@ export function checkTls(tls: TcpTlsOptions): void {
   }
   try {
     createSecureContext(certificateOptions(tls))
+    // Node accepts a key of another type than the certificate, and ignores invalid CA certificates.
+    if (!new X509Certificate(tls.cert).checkPrivateKey(createPrivateKey(tls.key)))
+      throw new Error('key values mismatch')
+    for (const pem of [tls.ca]
+      .flat()
+      .flatMap((part) => String(part).match(/-----BEGIN(?:(?!-----BEGIN)[^])*/g) ?? ['']))
+      void new X509Certificate(pem)
   } catch (cause) {
     throw new OptionsError(
       'tls',

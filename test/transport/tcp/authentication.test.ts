@@ -1,6 +1,7 @@
 /** Tests over real sockets that nodes verify each other's cluster, id, version and certificate. */
 
 import { execFileSync } from 'node:child_process'
+import { generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { connect as connectTcp, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -181,6 +182,25 @@ describe('with TLS', () => {
     node.transport.send([heartbeat(1, 2)])
     await until(() => node.recorder.unreachables.length > 0 && peer.errors.length > 0, 'both to notice')
     expect(peer.recorder.received).toEqual([])
+  })
+
+  const [ca, otherCa] = [tlsOf[1].ca as string, tlsOf.foreign.ca as string]
+  test.each([
+    ['a CA that is not PEM', { ca: 'garbage' }],
+    ['a truncated CA bundle', { ca: otherCa + ca.slice(0, 200) }],
+    [
+      'a key of another type',
+      { key: generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }) },
+    ],
+  ])('rejects %s', async (_, change) => {
+    await expect(startNode(1, { tls: { ...tlsOf[1], ...change } })).rejects.toMatchObject({ option: 'tls' })
+  })
+
+  test('accepts a CA bundle with comments', async () => {
+    const bundle = `# old\n${otherCa}# new\n${ca}`
+    const [node, peer] = await startPair((id) => ({ tls: { ...tlsOf[id as 1 | 2], ca: bundle } }))
+    node.transport.send([heartbeat(1, 2, 5)])
+    await until(() => peer.recorder.heartbeatTerms.includes(5), 'a message')
   })
 
   test('setTls replaces the certificate of a running node', async () => {
