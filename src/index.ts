@@ -43,7 +43,6 @@ export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'
 export {
-  type CallOptions,
   type ChangeOptions,
   type Consistency,
   type EventOptions,
@@ -52,26 +51,48 @@ export {
   type ReadOptions,
   type StopOptions,
 } from './node/raft-node.ts'
-export type { Codecs, BootstrapOptions, RaftNodeOptions, SnapshotPolicy } from './node/options.ts'
+export type {
+  CallOptions,
+  Codecs,
+  BootstrapOptions,
+  RaftNodeOptions,
+  SnapshotPolicy,
+} from './node/options.ts'
 export type { Applied } from './node/applier.ts'
 export type { NodeStatus } from './node/driver.ts'
-export type { LogRecord } from './node/logger.ts'
+export type { LogFields, Logger } from './node/logger.ts'
+export type { FollowerMetrics, Latency, Metrics } from './node/metrics.ts'
+export type { Health } from './node/monitor.ts'
+export type { Leadership, LeaderTask } from './node/leader-tasks.ts'
+export type { Session } from './node/session.ts'
 export type { SessionId, RequestId } from './node/envelope.ts'
-export type { MembershipChange } from './node/membership.ts'
+export type { Member, MembershipChange } from './node/membership.ts'
 export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/events.ts'
 export type { Clock } from './node/clock.ts'
 export {
+  BackupError,
+  CommandRejectedError,
   IncompleteChangeError,
+  JoinError,
   OutcomeUnknownError,
   RefusedError,
   type RefusalReason,
   ResultCodecError,
   StateMachineError,
+  StateMismatchError,
   WipedNodeError,
   ShutdownTimeoutError,
 } from './node/errors.ts'
 export { bytesCodec, jsonCodec } from './node/codecs.ts'
-export type { ApplyContext, Codec, SnapshotBytes, SnapshotView, StateMachine } from './node/state-machine.ts'
+export type {
+  ApplyContext,
+  Awaitable,
+  Codec,
+  DurableStateMachine,
+  SnapshotBytes,
+  SnapshotView,
+  StateMachine,
+} from './node/state-machine.ts'
 
 export {
   ConfChangeError,

@@ -11,7 +11,14 @@ import {
   RefusedError,
   withoutFix,
 } from './errors.ts'
-import { type Membership, type MembershipChange, planChange, type Step } from './membership.ts'
+import {
+  findMember,
+  type Membership,
+  type MembershipChange,
+  planChange,
+  type ResolvedChange,
+  type Step,
+} from './membership.ts'
 import type { RpcResponses } from './rpc.ts'
 import { refusalError, type RequestContext, unknownOutcomeError } from './waiters.ts'
 
@@ -36,11 +43,15 @@ export class Admin {
     return driver.leader
   }
 
-  /** Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps. */
+  /**
+   * Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps.
+   * @param forward - overrides the `forward` option, for the node's own requests
+   */
   async changeMembership(
-    change: MembershipChange,
+    change: MembershipChange<NodeId>,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
+    forward: boolean = this.#driver.options.forward,
   ): Promise<ConfState> {
     const driver = this.#driver
     let partial: IncompleteChangeError | null = null
@@ -50,6 +61,7 @@ export class Admin {
       try {
         const result = await this.#onLeader(context, {
           isIdempotent: false,
+          forward,
           local: () => this.changeAsLeader(change, expected, context),
           remote: (leader, timeoutMs) =>
             driver.rpc.request(
@@ -70,6 +82,7 @@ export class Admin {
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
+      forward: this.#driver.options.forward,
       local: () => this.transferAsLeader(target, context),
       remote: (leader, timeoutMs) =>
         this.#driver.rpc.request(
@@ -81,12 +94,51 @@ export class Admin {
   }
 
   /**
+   * Adds a named node as a learner. A member with the same name is removed first, unless it is running.
+   * @throws RefusedError if the node was not added
+   */
+  async joinAsLeader(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const { id: self, clock, electionTimeoutMs, transport } = driver.options
+    this.#assertLeader()
+    try {
+      transport.validateAddress?.(id, address)
+    } catch (error) {
+      throw this.#refusal('invalid-conf-change', withoutFix(error))
+    }
+    const namesake = findMember(driver.membership, name)
+    if (namesake !== undefined && namesake.id !== id) {
+      // Messages from a process that has just died may arrive during the first election timeout.
+      const since = clock.now() + electionTimeoutMs
+      const isAlive = (): boolean => namesake.id === self || driver.peers.lastSeen(namesake.id) > since
+      const isDecided = (): boolean => {
+        this.#assertLeader()
+        return isAlive() || clock.now() >= since + electionTimeoutMs
+      }
+      await this.#until(isDecided, context, `Node ${name} may still be running`)
+      if (isAlive())
+        throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
+      driver.log(
+        'warn',
+        `node ${name} has returned without its storage; replacing id ${namesake.id} with ${id}`,
+        {
+          member: name,
+          oldId: namesake.id,
+          newId: id,
+        },
+      )
+      await this.changeAsLeader({ remove: namesake.id }, null, context, id)
+    }
+    await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
+  }
+
+  /**
    * Carries out all steps of a change.
    * @throws RefusedError if nothing changed, for example because this node is not the leader
    * @throws IncompleteChangeError if only some steps took effect
    */
   async changeAsLeader(
-    change: MembershipChange,
+    change: ResolvedChange,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
     requester: NodeId = this.#driver.options.id,
@@ -157,12 +209,13 @@ export class Admin {
     operation: {
       /** Whether it may be sent to a new leader while the old one has not responded. */
       readonly isIdempotent: boolean
+      readonly forward: boolean
       readonly local: () => Promise<T>
       readonly remote: (leader: NodeId, timeoutMs: number) => Promise<T>
     },
   ): Promise<T> {
     const driver = this.#driver
-    const { id, clock, forward, transport, tickMs } = driver.options
+    const { id, clock, transport, tickMs } = driver.options
     let isInDoubt = false
     const attempt = async (leader: NodeId): Promise<{ readonly value: T } | null> => {
       if (leader === id) return { value: await operation.local() }
@@ -187,7 +240,7 @@ export class Admin {
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
-        if (leader !== id && (!forward || transport.request === undefined))
+        if (leader !== id && (!operation.forward || transport.request === undefined))
           throw new RefusedError('not-leader', `Node ${id} is not the leader`, leader)
         const result = await attempt(leader).catch((error: unknown) => {
           if (error instanceof RefusedError && isRetryable(error)) return null

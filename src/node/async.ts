@@ -34,3 +34,27 @@ export function settlesWithin(clock: Clock, ms: number, promise: Promise<unknown
     promise.then(settled, settled)
   })
 }
+
+/** Recognizes the promises of other realms and libraries too. */
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof (value as Partial<PromiseLike<unknown>> | null | undefined)?.then === 'function'
+}
+
+/** A computation that yields the promises that it must wait for. */
+export type Steps<T> = Generator<PromiseLike<unknown>, T, void>
+
+/** Runs a computation synchronously until it first yields, so that a synchronous one costs no promise. */
+export function runSteps<T>(steps: Steps<T>): T | Promise<T> {
+  const first = steps.next()
+  if (first.done === true) return first.value
+  const finish = async (): Promise<T> => {
+    let step: IteratorResult<PromiseLike<unknown>, T> = first
+    while (step.done !== true)
+      step = await Promise.resolve(step.value).then(
+        () => steps.next(),
+        (error: unknown) => steps.throw(error),
+      )
+    return step.value
+  }
+  return finish()
+}

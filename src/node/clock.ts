@@ -6,6 +6,8 @@ import type { Random } from '../core/random.ts'
 export interface Clock {
   /** Returns monotonic time in milliseconds. */
   now(): number
+  /** Returns the time in milliseconds since the epoch, like `Date.now`. It is used for timestamps only, and may jump. */
+  wallTime(): number
   /** Invokes `callback` once after `ms` milliseconds. Returns a function that cancels the timer. */
   setTimer(ms: number, callback: () => void): () => void
   /** Invokes `callback` in a later turn of the event loop, after pending I/O, like `setImmediate`. */
@@ -17,6 +19,7 @@ const maxDelayMs = 2 ** 31 - 1
 
 export const systemClock: Clock = {
   now: () => performance.now(),
+  wallTime: () => Date.now(),
   setTimer(ms, callback) {
     const timer = setTimeout(callback, Math.min(ms, maxDelayMs))
     return () => clearTimeout(timer)

@@ -5,7 +5,7 @@
  * driver calls its parts, and they return values; none of them refers to the driver.
  */
 
-import { isMember, memberIds } from '../core/conf-state.ts'
+import { isJoint, isMember, memberIds } from '../core/conf-state.ts'
 import { describeCause, isRaftError, MessageError } from '../core/errors.ts'
 import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
 import { RawNode } from '../core/raw-node.ts'
@@ -14,23 +14,35 @@ import type { EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts
 import type { TransportHandler, TransportMessage } from '../transport/transport.ts'
 import { type Applied, type AppliedBatch, Applier } from './applier.ts'
 import { deferred, promiseTry, settlesWithin } from './async.ts'
+import { Checksums } from './checksums.ts'
 import { randomId, timeSliceMs } from './clock.ts'
 import { Conditions } from './conditions.ts'
-import { isValidEnvelope, type Operation } from './envelope.ts'
-import { isRetryable, RefusedError, ShutdownTimeoutError, WipedNodeError, withoutFix } from './errors.ts'
+import { type ChecksumReport, isValidEnvelope, type Operation, setTimestamp } from './envelope.ts'
+import {
+  isRetryable,
+  RefusedError,
+  ShutdownTimeoutError,
+  StateMismatchError,
+  WipedNodeError,
+  withoutFix,
+} from './errors.ts'
 import { EventQueue } from './events.ts'
 import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
+import { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 import { createLog, type Log } from './logger.ts'
-import { initialMembership, type Membership } from './membership.ts'
+import { initialMembership, type Membership, nameOf } from './membership.ts'
+import type { Metrics } from './metrics.ts'
+import { type Health, Monitor } from './monitor.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import { Outbox } from './outbox.ts'
 import { Peers } from './peers.ts'
 import { Proposals, type Submission } from './proposals.ts'
 import { Reads, type ReadTarget } from './reads.ts'
 import { RpcClient, type SnapshotRequest } from './rpc.ts'
-import { SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts'
-import { type SnapshotResult, Snapshotter } from './snapshotter.ts'
+import { type SendResult, SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts'
+import { isMarker, type SnapshotResult, Snapshotter } from './snapshotter.ts'
 import {
+  abortCancellation,
   type Cancellation,
   refusalError,
   type RequestContext,
@@ -53,14 +65,15 @@ export interface NodeStatus extends Status {
 }
 
 const maxBatchBytes = 4 * 1024 * 1024
+export const defaultWriteTimeoutMs = 10_000
 
 export class Driver {
   readonly options: ResolvedNodeOptions
   readonly events: EventQueue
   readonly rpc: RpcClient
-  readonly #log: Log
+  readonly log: Log
+  readonly peers: Peers
   readonly #identity: Identity
-  readonly #peers: Peers
   readonly #conditions: Conditions
   readonly #writes: WriteQueue
   readonly #waiters = new Waiters()
@@ -71,13 +84,20 @@ export class Driver {
   readonly #snapshotSender: SnapshotSender
   readonly #snapshotReceiver: SnapshotReceiver
   readonly #outbox = new Outbox()
-  /** Replaced once, when a founder has written its initial snapshot. */
+  readonly #checksums: Checksums
+  readonly #leaderTasks: LeaderTasks
+  readonly #monitor: Monitor
+  /** Replaced once, when the state has been loaded. */
   #raw: RawNode
 
   // Lifecycle.
   #lifecycle: 'opening' | 'running' | 'draining' | 'stopped' = 'opening'
   #participation: 'waiting' | 'joining' | 'active' = 'waiting'
   #isRemoved = false
+  #hasCaughtUp = false
+  /** Aborts the node's own requests when it starts to drain. */
+  readonly #draining = new AbortController()
+  #released: Promise<void> | null = null
   /** Reported while the core cannot be asked. */
   #lastStatus: Status
   readonly #stopped = deferred()
@@ -94,6 +114,8 @@ export class Driver {
   #budgetMs = timeSliceMs
   /** Whether a mass timeout continues in the next turn of the event loop. */
   #isExpiring = false
+
+  #commitIndex: LogIndex = 0
 
   // Leadership.
   #leader: NodeId | null = null
@@ -114,21 +136,24 @@ export class Driver {
     const incarnation = randomId(random)
     this.options = options
     this.#identity = identity
-    this.#log = createLog(id, clock, options.logger)
+    this.log = createLog(options.name ?? String(id), clock, options.logger)
     this.events = new EventQueue(id, clock, (error) => {
-      this.#log('error', `a listener threw: ${describeCause(error)}`, error)
+      this.log('error', `a listener threw: ${describeCause(error)}`, { err: error })
     })
     this.rpc = new RpcClient(transport, clock, identity)
-    this.#peers = new Peers(options, this.rpc, this.#log)
+    this.peers = new Peers(options, this.rpc, this.log)
     this.#conditions = new Conditions(clock)
     this.#writes = new WriteQueue(options)
     this.#proposals = new Proposals(options, incarnation, this.#waiters)
     this.#reads = new Reads(this.#waiters, clock, random)
-    this.#applier = new Applier(options, incarnation)
-    this.#snapshotter = new Snapshotter(options, this.#applier, this.#log)
+    this.#applier = new Applier(options, incarnation, identity.stateId)
+    this.#snapshotter = new Snapshotter(options, this.#applier, this.log)
     this.#snapshotSender = new SnapshotSender(options, this.#snapshotter.store, this.rpc)
     this.#snapshotReceiver = new SnapshotReceiver(options, this.#snapshotter.store)
-    this.#raw = this.#createRawNode()
+    this.#checksums = new Checksums(options)
+    this.#leaderTasks = new LeaderTasks(options, this.log)
+    this.#monitor = new Monitor(options, this.peers, this.log)
+    this.#raw = this.#createRawNode(undefined)
     this.#lastStatus = this.#raw.status()
   }
 
@@ -137,17 +162,23 @@ export class Driver {
     const identity = await Identity.open(options)
     const driver = new Driver(options, identity)
     const isNew = identity.cluster === null && !options.mixedCluster
+    const applier = driver.#applier
+    const stored = identity.isRestoring ? null : await applier.database?.load(options.storage)
+    if (stored !== null && stored !== undefined) applier.resume(stored)
+    // A named node that joins is not a founder, and has no use for its initial state.
+    const mayFound = options.founders === null ? options.name === null : options.founders.length > 1
+    if (isNew && mayFound) identity.initialState = await applier.checksum()
     const cluster = isNew ? identity.decide(options.clock.now()) : null
     if (!isNew || cluster !== null) await driver.#activate(cluster)
-    else driver.#peers.update(initialMembership(options.founders ?? []))
+    else driver.peers.update(initialMembership(options.founders ?? []))
     return driver
   }
 
   /** Starts the transport and the timer. */
-  async start(handleRequest: NonNullable<TransportHandler['handleRequest']>): Promise<void> {
+  async start(requests: Required<Pick<TransportHandler, 'handleRequest' | 'describe'>>): Promise<void> {
     const { id, clock, transport } = this.options
     await transport.start(id, {
-      handleRequest,
+      ...requests,
       receive: (message) => this.#handle(() => this.#receive(message)),
       unreachable: (peer) => this.#handle(() => this.#raw.reportUnreachable(peer)),
       snapshotSent: (peer, outcome) => this.#handle(() => this.#raw.reportSnapshot(peer, outcome)),
@@ -156,6 +187,11 @@ export class Driver {
     this.#lastTickAt = clock.now()
     this.#startTimer()
     this.wake()
+  }
+
+  /** Ends the `starting` health state. */
+  markCaughtUp(): void {
+    this.#hasCaughtUp = true
   }
 
   // Requests.
@@ -167,6 +203,16 @@ export class Driver {
 
   get leader(): NodeId | null {
     return this.#leader
+  }
+
+  /** The leader, unless this node has not heard from it recently. A learner never times out its leader. */
+  get activeLeader(): NodeId | null {
+    const leader = this.#leader
+    return leader === null || leader === this.options.id || this.peers.isActive(leader) ? leader : null
+  }
+
+  get cluster(): Cluster | null {
+    return this.#identity.cluster
   }
 
   get membership(): Membership {
@@ -201,6 +247,44 @@ export class Driver {
     }
   }
 
+  health(): Health {
+    if (this.#lifecycle !== 'running') return 'stopped'
+    if (this.#isRemoved) return 'removed'
+    if (this.activeLeader === null && this.#monitor.hasNoQuorum) return 'no-quorum'
+    if (!this.#hasCaughtUp || this.#writes.snapshots.length > 0) return 'starting'
+    return this.activeLeader === null ? 'electing' : 'ready'
+  }
+
+  metrics(): Metrics {
+    const { id: self, role, term, commit, lastIndex, progress } = this.status()
+    const { leaderChanges, snapshotsInstalled, commitLatency, applyLatency } = this.#monitor
+    return {
+      isLeader: role === 'leader',
+      hasLeader: this.activeLeader !== null,
+      term,
+      commitIndex: commit,
+      appliedIndex: this.#applier.index,
+      leaderChanges,
+      snapshotsInstalled,
+      stateMismatches: this.#checksums.mismatches,
+      fsync: this.#writes.latency.summary(),
+      commit: commitLatency.summary(),
+      apply: applyLatency.summary(),
+      pendingProposals: this.#proposals.size,
+      pendingReads: this.#reads.size,
+      pendingWrites: this.#writes.inFlight,
+      applyBacklog: Math.max(0, commit - this.#applier.index),
+      followers: progress
+        .filter(({ id }) => id !== self)
+        .map(({ id, match }) => ({
+          id,
+          name: nameOf(this.membership, id),
+          lagEntries: lastIndex - match,
+          isActive: this.peers.isActive(id),
+        })),
+    }
+  }
+
   /** @throws RefusedError unless the node accepts new requests */
   assertServing(): void {
     const { id } = this.options
@@ -210,6 +294,30 @@ export class Driver {
 
   context(timeoutMs: number, signal: AbortSignal | null = null): RequestContext {
     return { deadline: this.options.clock.now() + timeoutMs, timeoutMs, signal }
+  }
+
+  /** Returns the context for a request of the node itself, which must not delay a shutdown. */
+  backgroundContext(timeoutMs: number): RequestContext {
+    return this.context(timeoutMs, this.#draining.signal)
+  }
+
+  /** Resolves after `ms` milliseconds, or when the node stops. */
+  sleep(ms: number): Promise<void> {
+    return this.#conditions.sleep(ms)
+  }
+
+  /** Registers a task, and returns a function that cancels it. */
+  whileLeader(task: LeaderTask): () => void {
+    this.wake()
+    return this.#leaderTasks.add(task)
+  }
+
+  /** Aborts the leader tasks for good, and waits up to `timeoutMs` for them to end. */
+  async stopLeaderTasks(timeoutMs: number): Promise<void> {
+    const { clock } = this.options
+    const deadline = clock.now() + timeoutMs
+    this.#leaderTasks.close()
+    await this.#conditions.when(() => this.#leaderTasks.isIdle || clock.now() >= deadline)
   }
 
   /** Replicates an operation, and resolves when this node has applied it. */
@@ -226,7 +334,14 @@ export class Driver {
 
   /** Runs a query on the state machine, once this node has applied `target`. */
   query(target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
-    return this.#read(target, context, () => this.#applier.query(query))
+    return this.#read(target, context, () => {
+      const result = this.#applier.query(query)
+      if (!(result instanceof Promise)) return result
+      void this.#spawn(Promise.allSettled([result]).then(() => this.wake()))
+      return this.race(result, context, (cancellation) =>
+        refusalError('The query has not completed', cancellation),
+      )
+    })
   }
 
   /** Settles like `promise`, or rejects with `toError(cancellation)` if the request is cancelled first. */
@@ -267,6 +382,32 @@ export class Driver {
     return this.#snapshotter.latest
   }
 
+  /** Yields `encode(snapshot, data)` for a snapshot of the current state. A slow reader does not delay the node. */
+  async *exportSnapshot(
+    context: RequestContext,
+    encode: (snapshot: Snapshot, data: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array> {
+    const refusal = (cancellation: Cancellation): Error =>
+      refusalError('The snapshot is not complete', cancellation)
+    const isPossible = (): boolean => this.#canTakeSnapshot() && this.#applier.index > 0
+    while (!isPossible()) await this.until(isPossible, context, refusal)
+    const copy = this.#exclusively(() => this.#snapshotter.takeCopy())
+    try {
+      const snapshot = await this.race(copy, context, refusal)
+      for await (const chunk of encode(snapshot, this.#snapshotter.store.read(snapshot.data))) {
+        if (context.signal?.aborted === true) throw refusal(abortCancellation(context.signal))
+        yield chunk
+      }
+    } finally {
+      void this.#spawn(
+        copy.then(
+          ({ data }) => this.#snapshotter.discard(data),
+          () => {},
+        ),
+      )
+    }
+  }
+
   /**
    * Returns the first voter that confirms that it has applied as much as this leader and could take over, or `null`. A
    * matching log is not enough: the voter may be restoring a snapshot or shutting down (thesis §3.10).
@@ -278,7 +419,7 @@ export class Driver {
       .filter(({ id }) => id !== self && id === (target ?? id) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
     // Other implementations do not support the request.
-    if (mixedCluster) return candidates.find(({ id }) => this.#peers.isActive(id))?.id ?? null
+    if (mixedCluster) return candidates.find(({ id }) => this.peers.isActive(id))?.id ?? null
     const request = { type: 'readyToLead', index: this.#applier.index } as const
     const responses = candidates.map(({ id }) =>
       this.rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
@@ -290,7 +431,7 @@ export class Driver {
   markRemoved(): void {
     if (this.#isRemoved || this.#isStopped()) return
     this.#isRemoved = true
-    this.#log('warn', 'this node has been removed from the cluster and refuses all requests')
+    this.log('warn', 'this node has been removed from the cluster and refuses all requests')
     this.events.enqueue('removed', { term: this.status().term })
     this.#reads.cancelAll(removal)
     this.wake()
@@ -312,16 +453,15 @@ export class Driver {
    * @throws ShutdownTimeoutError if the storage or the state machine is still in use after `writeTimeoutMs`
    */
   async stop(drainMs: number, writeTimeoutMs: number): Promise<void> {
-    const { id, clock } = this.options
+    const { clock } = this.options
     const deadline = clock.now() + drainMs
     if (this.#lifecycle === 'running') this.#lifecycle = 'draining'
+    this.#draining.abort()
     await this.#conditions.when(() => this.#waiters.size === 0 || clock.now() >= deadline)
     if (!this.#isStopped()) this.#handle(() => this.#transmit(this.#outbox.takeDelayed()))
     this.#shutDown({ reason: 'stopped', message: 'the node stopped' })
-    const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
-    const isIdle = await settlesWithin(clock, writeTimeoutMs, idle)
-    await this.#disconnected.finally(this.#stopped.resolve)
-    if (!isIdle) throw new ShutdownTimeoutError(id, writeTimeoutMs)
+    // After a failure, `stopped` has been rejected by then.
+    await this.#release(writeTimeoutMs).finally(this.#stopped.resolve)
   }
 
   // Requests from peers.
@@ -378,7 +518,9 @@ export class Driver {
       throw new RefusedError('overloaded', `Node ${id} is restoring an earlier snapshot`)
     const data = await this.#snapshotReceiver.receive(peer, request, payloads).catch((error: unknown) => {
       if (!(error instanceof RefusedError))
-        this.#log('warn', `could not store a snapshot from node ${peer}: ${describeCause(error)}`, error)
+        this.log('warn', `could not store a snapshot from node ${peer}: ${describeCause(error)}`, {
+          err: error,
+        })
       throw error
     })
     if (data === null || last === null) return
@@ -406,6 +548,7 @@ export class Driver {
         if (this.membership.removed.has(this.options.id)) this.markRemoved()
       } else this.#tryToJoin()
       this.#runTimeSlice()
+      if (!this.#leaderTasks.isEmpty) this.#leaderTasks.update(this.#establishedTerm())
       if (this.#canTakeSnapshot() && this.#snapshotter.isDue) void this.#takeSnapshot()
       this.#conditions.evaluate()
       this.events.flush()
@@ -428,6 +571,7 @@ export class Driver {
 
   #setLeader(leader: NodeId | null): void {
     this.#lastStatus = this.#raw.status()
+    this.#monitor.setLeader(this.#leader, leader, this.#lastStatus.term)
     if (leader === this.#leader) return
     this.#leader = leader
     this.#submitAt = -Infinity
@@ -436,6 +580,13 @@ export class Driver {
     this.#conflict = null
     this.#proposals.leaderElected(this.#lastStatus.term)
     this.wake()
+  }
+
+  /** Returns the term if this node leads it, has applied all entries of earlier terms (§8), and is not giving it up. */
+  #establishedTerm(): Term | null {
+    if (this.#leader !== this.options.id || !this.isServing) return null
+    const { role, term, transferee } = this.#raw.status()
+    return role === 'leader' && this.#applier.term === term && transferee === null ? term : null
   }
 
   async #write(write: MsgStorageAppend): Promise<void> {
@@ -457,43 +608,90 @@ export class Driver {
     for (let responses; (responses = this.#writes.takeResponses()) !== null;)
       for (const response of responses) this.#raw.step(response)
     const snapshot = this.#writes.snapshotToRestore
-    if (snapshot !== null && snapshot.index > this.#applier.index && this.#applier.isIdle)
+    if (
+      snapshot !== null &&
+      snapshot.index > this.#applier.index &&
+      this.#applier.isWritable &&
+      !this.#applier.hasBacklog
+    )
       void this.#spawn(this.#install(snapshot))
   }
 
   /** Applies entries and runs queries for a limited time, so that a backlog starves neither heartbeats nor the host. */
   #runTimeSlice(): void {
-    if (this.#applier.isRestoring) return
     if (this.#budgetMs <= 0) return this.wake()
     const { clock } = this.options
+    const applier = this.#applier
     const start = clock.now()
-    const batch = this.#applier.applyBatch(start + timeSliceMs)
-    if (batch !== null) this.#applied(batch)
-    const hasServedReads = this.#reads.execute(this.#applier.index, clock.now() + timeSliceMs)
+    const batch = applier.applyBatch()
+    if (batch instanceof Promise) void this.#spawn(batch.then(() => this.#process()))
+    else if (batch !== null) this.#applied(batch)
+    const isWriterWaiting = applier.hasBacklog || this.#writes.snapshotToRestore !== null
+    // A stream of overlapping queries must not keep entries from being applied.
+    const canRead = applier.isReadable && !(applier.hasRunningQueries && isWriterWaiting)
+    const hasServedReads = !canRead || this.#reads.execute(applier.index, clock.now() + timeSliceMs)
     this.#budgetMs -= clock.now() - start
-    const canApply = this.#applier.queuedEntries > 0 && !this.#applier.isPaused
-    const isUnblocked =
-      batch !== null && (this.#proposals.queued > 0 || this.#writes.snapshotToRestore !== null)
-    if (canApply || isUnblocked || !hasServedReads) this.wake()
+    const isUnblocked = batch !== null && (this.#proposals.queued > 0 || isWriterWaiting)
+    if ((applier.isWritable && (applier.hasBacklog || isUnblocked)) || !hasServedReads) this.wake()
   }
 
-  #applied({ entries, bytes, completions, confChange }: AppliedBatch): void {
+  #applied(batch: AppliedBatch): void {
+    const { id, clock } = this.options
+    const { entries, bytes, completions, confChange } = batch
     const { index, term, membership } = this.#applier
     if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
     else if (confChange !== null) {
       this.#raw.applyConfChange(confChange.entry)
-      this.#peers.update(membership)
+      this.#setMembership(true)
       this.events.enqueue('membershipChanged', { confState: membership.confState, index })
-      if (membership.removed.has(this.options.id)) this.markRemoved()
+      if (membership.removed.has(id)) this.markRemoved()
     }
-    this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: this.options.id, entries })
+    this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: id, entries })
     this.#proposals.applied(completions, term)
     this.#snapshotter.recordApplied(entries.length, bytes)
+    this.#monitor.applyLatency.record(clock.now() - batch.startedAt)
+    for (const report of batch.checksumReports) this.#compareChecksum(report)
+    if (batch.needsChecksum && this.#checksums.requested(index)) void this.#spawn(this.#reportChecksum(index))
     this.events.enqueue('applied', { index })
     this.#handleReadys()
   }
 
+  #setMembership(isChange: boolean): void {
+    this.peers.update(this.membership)
+    this.#monitor.setMembership(this.membership, isChange)
+  }
+
+  // Checksums.
+
+  async #reportChecksum(index: LogIndex): Promise<void> {
+    try {
+      this.#proposeInBackground(this.#checksums.computed(index, await this.#applier.checksum()))
+    } catch (error) {
+      this.log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
+    }
+    this.wake()
+  }
+
+  #compareChecksum(report: ChecksumReport): void {
+    const checksum = this.#checksums.compare(report)
+    if (checksum === null) return
+    const { node: peer, index, checksum: peerChecksum } = report
+    const name = nameOf(this.membership, peer)
+    this.log(
+      'error',
+      `the state at index ${index} (checksum ${checksum}) differs from that of node ${name} (${peerChecksum}); ` +
+        'find the cause, then delete the data of the node that differs from the majority and let it rejoin',
+      { peer: name, index, checksum, peerChecksum },
+    )
+    this.events.enqueue('stateMismatch', { peer, index, checksum, peerChecksum })
+  }
+
   // Proposals and reads.
+
+  /** Proposes an operation that is repeated later anyway, so that a failure needs no handling. */
+  #proposeInBackground(operation: Operation): void {
+    promiseTry(() => this.propose(operation, this.backgroundContext(this.options.timeoutMs))).catch(() => {})
+  }
 
   #submitProposals(): void {
     const { id, clock, tickMs, forward, transport, maxPendingEntries, maxMessageBytes } = this.options
@@ -545,17 +743,22 @@ export class Driver {
 
   /** Appends entries as the leader of `term`, and returns the index of the first. Throws RefusedError if it does not. */
   #append(entries: readonly Uint8Array[], term: Term): LogIndex {
-    const { id, maxPendingEntries } = this.options
+    const { id, clock, maxPendingEntries } = this.options
     const { role, leader, lastIndex, applied, term: currentTerm } = this.#raw.status()
     // Until it has applied an entry of its own term, a leader may not know that the proposer was removed.
     if (role !== 'leader' || currentTerm !== term || this.#applier.term < term)
       throw new RefusedError('not-leader', `Node ${id} is not the established leader of term ${term}`, leader)
+    const timestamp = clock.wallTime()
+    for (const data of entries) setTimestamp(data, timestamp)
     const pending = lastIndex - applied
     const isFull = pending > 0 && pending + entries.length > maxPendingEntries
     const { index, dropped } = isFull
       ? { index: undefined, dropped: 'overloaded' }
       : this.#raw.proposeBatch(entries)
-    if (index !== undefined) return index
+    if (index !== undefined) {
+      this.#monitor.commitLatency.appended(index + entries.length - 1)
+      return index
+    }
     if (dropped === 'overloaded' || dropped === 'index-overflow')
       throw new RefusedError('overloaded', `The leader has ${pending} entries that are not applied yet`, id)
     throw new RefusedError('transferring', `Node ${id} is giving up leadership`, id)
@@ -582,7 +785,7 @@ export class Driver {
     if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.#greet(from)
     if (isRelayed && !isMember(this.membership.confState, from)) return
     if (!this.#isAcceptable(message)) return
-    this.#peers.recordMessage(from)
+    this.peers.recordMessage(from)
     this.#step(message)
   }
 
@@ -595,9 +798,9 @@ export class Driver {
     const { mixedCluster, codecs, maxPendingEntries, maxPendingBytes } = this.options
     if (message.type === 'MsgApp') {
       // Backpressure: the leader resends the entries after a later heartbeat.
-      const entries = this.#applier.queuedEntries + this.#writes.backlog.entries
-      const bytes = this.#applier.queuedBytes + this.#writes.backlog.bytes
-      return entries < maxPendingEntries && bytes < maxPendingBytes
+      const { entries, bytes } = this.#writes.backlog
+      const unapplied = this.#applier.hasBacklog ? this.#commitIndex - this.#applier.index : 0
+      return unapplied + entries < maxPendingEntries && bytes < maxPendingBytes
     }
     // RaftNode uses requests instead of the following messages, so only another implementation sends them.
     if (message.type === 'MsgSnap' || message.type === 'MsgTransferLeader') return mixedCluster
@@ -618,7 +821,7 @@ export class Driver {
       this.#raw.step(message)
     } catch (error) {
       if (!(error instanceof MessageError)) throw error
-      if (error.code !== 'ERR_UNKNOWN_PEER') this.#log('warn', error.message, error)
+      if (error.code !== 'ERR_UNKNOWN_PEER') this.log('warn', error.message, { err: error })
     }
   }
 
@@ -647,9 +850,9 @@ export class Driver {
 
   /** Exchanges identities with a peer, unless that was done just now. */
   #greet(peer: NodeId): void {
-    if (!this.#isStarted() || !this.#peers.isHelloDue(peer)) return
+    if (!this.#isStarted() || !this.peers.isHelloDue(peer)) return
     const exchange = async (): Promise<void> => {
-      const hello = await this.#peers.exchangeHellos(peer, this.#identity.hello(peer, this.membership))
+      const hello = await this.peers.exchangeHellos(peer, this.#identity.hello(peer, this.membership))
       if (hello === null) this.#identity.unreachable(peer)
       else if (!this.#isStopped()) await this.#receiveHello(peer, hello)
     }
@@ -657,14 +860,14 @@ export class Driver {
   }
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
-    const { id, electionTimeoutMs } = this.options
+    const { id, name, electionTimeoutMs } = this.options
     const verdict = await this.#identity.receive(peer, hello, this.membership)
-    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer)
+    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name !== null)
     if (verdict.type === 'removed') this.markRemoved()
     else if (verdict.type === 'mismatch') {
       const { message } = verdict
       if (this.#leader === null) this.#conflict = message
-      if (this.#log('error', message)) this.events.enqueue('clusterMismatch', { peer, message })
+      if (this.log('error', message, { peer })) this.events.enqueue('clusterMismatch', { peer, message })
     } else if (verdict.type === 'peer-needs-admission' && this.#leader === id) {
       const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
       // After a failure the peer sends another hello.
@@ -684,31 +887,50 @@ export class Driver {
   async #activate(cluster: Cluster | null): Promise<void> {
     this.#participation = 'joining'
     if (cluster !== null) await this.#identity.join(cluster)
+    const { id, storage } = this.options
     const voters = this.#identity.initialVoters
     if (voters !== null) {
-      const membership = initialMembership(voters)
-      const snapshot = await this.#retry('store the initial snapshot', () =>
-        this.#snapshotter.saveInitial(membership),
-      )
-      const hardState = { term: 1, vote: null, commit: 1 }
-      await this.options.storage.write({ hardState, entries: [], snapshot, mustSync: true })
-      this.#raw = this.#createRawNode()
+      await this.#applier.initialize(initialMembership(voters))
+      const initial = await this.#retry('store the initial snapshot', () => this.#snapshotter.saveInitial())
+      await storage.write({
+        hardState: { term: 1, vote: null, commit: 1 },
+        entries: [],
+        snapshot: initial,
+        mustSync: true,
+      })
     }
     const snapshot = this.#snapshotter.latest
-    if (snapshot !== null) await this.#restore(snapshot)
+    if (snapshot !== null) {
+      // An in-memory founder restores its own snapshot, so that a faulty `restore` is noticed at once.
+      if (this.#applier.database !== null && this.#applier.index > 0) this.#snapshotter.adopt(snapshot)
+      else await this.#restore(snapshot)
+    }
     await this.#snapshotter.prune()
+    if (this.#isStopped()) return
+    this.#setMembership(false)
+    this.#raw = this.#createRawNode(this.#applier.index)
+    const { confState } = this.membership
+    // A sole voter has no other candidate to wait for.
+    if (!isJoint(confState) && confState.voters.every((voter) => voter === id) && confState.voters.length > 0)
+      this.#raw.campaign()
     this.#participation = 'active'
     this.#conflict = null
     this.wake()
   }
 
-  #createRawNode(): RawNode {
-    const { raft, storage } = this.options
+  #createRawNode(applied: LogIndex | undefined): RawNode {
+    const { id, raft, storage } = this.options
     return new RawNode({
       ...raft,
+      id,
       storage,
+      applied,
       trace: (event) => {
-        if (event.type === 'snapshotWithheld') this.#snapshotter.request()
+        if (event.type === 'committed') {
+          this.#commitIndex = event.to
+          this.#monitor.commitLatency.committed(event.to)
+        } else if (event.type === 'snapshotWithheld') this.#snapshotter.request()
+        else if (event.type === 'electionStarted' && !event.preVote) this.#monitor.electionStarted(event.term)
         this.events.enqueueTrace(event)
         raft.trace?.(event)
       },
@@ -718,75 +940,139 @@ export class Driver {
   // Snapshots.
 
   #canTakeSnapshot(): boolean {
-    const isBusy = this.#isTakingSnapshot || this.#applier.isPaused || this.#writes.snapshots.length > 0
+    const isBusy = this.#isTakingSnapshot || this.#applier.isBusy || this.#writes.snapshots.length > 0
     return !isBusy && this.#participation === 'active' && !this.#isStopped()
   }
 
-  #takeSnapshot(): Promise<SnapshotResult> {
+  /** Runs an operation that captures the state, which only one may do at a time. Call it only if a snapshot can be taken. */
+  #exclusively<T>(operation: () => Promise<T>): Promise<T> {
     this.#isTakingSnapshot = true
     this.wake()
-    const taken = this.#snapshotter.take().then(async (result) => {
-      if ('snapshot' in result && result.snapshot !== null && !this.#isStopped()) {
-        const { index, term } = result.snapshot
-        const followers = this.#raw
-          .status()
-          .progress.filter(({ id }) => this.#peers.isActive(id) || this.#outgoingSnapshots.has(id))
-        this.#snapshotter.compact(index, followers)
-        this.events.enqueue('snapshotTaken', { index, term })
-        await this.#snapshotter.deleteObsolete()
-      }
+    const result = operation().finally(() => {
       this.#isTakingSnapshot = false
-      this.#process()
+      this.wake()
+    })
+    void this.#spawn(Promise.allSettled([result]))
+    return result
+  }
+
+  #takeSnapshot(): Promise<SnapshotResult> {
+    const startedAt = this.options.clock.now()
+    const taken = this.#exclusively(async () => {
+      const result = await this.#snapshotter.take()
+      if (!('snapshot' in result) || result.snapshot === null || this.#isStopped()) return result
+      const { index, term } = result.snapshot
+      const followers = this.#raw
+        .status()
+        .progress.filter(({ id }) => this.peers.isActive(id) || this.#outgoingSnapshots.has(id))
+      this.#snapshotter.compact(index, followers)
+      const action = isMarker(result.snapshot) ? 'synced the state machine' : 'took a snapshot'
+      this.log('info', `${action} at index ${index}`, { index, term, durationMs: this.#since(startedAt) })
+      this.events.enqueue('snapshotTaken', { index, term })
+      await this.#snapshotter.deleteObsolete()
       return result
     })
-    void this.#spawn(taken)
+    void this.#spawn(taken.then(() => this.#process()))
     return taken
   }
 
   async #install(snapshot: Snapshot): Promise<void> {
+    const { index, term } = snapshot
+    const startedAt = this.options.clock.now()
     await this.#restore(snapshot)
     if (this.#isStopped()) return
+    this.#setMembership(false)
     this.#writes.restored()
     this.#proposals.restored(snapshot)
-    this.events.enqueue('snapshotInstalled', { index: snapshot.index, term: snapshot.term })
+    this.#monitor.snapshotsInstalled++
+    this.log('info', `restored the leader's snapshot at index ${index}`, {
+      index,
+      term,
+      durationMs: this.#since(startedAt),
+    })
+    this.events.enqueue('snapshotInstalled', { index, term })
     this.#process()
     await this.#snapshotter.deleteObsolete()
   }
 
   async #restore(snapshot: Snapshot): Promise<void> {
-    await this.#retry(`read the snapshot at index ${snapshot.index}`, () =>
-      this.#snapshotter.restore(snapshot),
+    const { index } = snapshot
+    if (isMarker(snapshot))
+      throw new StateMismatchError(
+        `The log was compacted after an on-disk state machine had applied index ${index}, but the state machine is empty or behind`,
+        'Start the node with its current database. If that is lost, delete the log and the database to rejoin the cluster, or restore a backup',
+      )
+    // After a crash during a restore, the database's own records cannot be trusted.
+    const setRestoring = async (isRestoring: boolean): Promise<void> => {
+      if (this.#applier.database !== null) await this.#identity.setRestoring(isRestoring)
+    }
+    await this.#retry(`read the snapshot at index ${index}`, () =>
+      this.#snapshotter.restore(snapshot, () => setRestoring(true)),
     )
-    if (!this.#isStopped()) this.#peers.update(this.membership)
+    await setRestoring(false)
   }
 
   async #sendSnapshot(message: MsgSnap): Promise<void> {
-    const { to, term, snapshot } = message
+    const { to, term } = message
+    const { clock, electionTimeoutMs } = this.options
     const isNeeded = (): boolean => {
       if (this.#isStopped() || this.#outgoingSnapshots.get(to) !== message) return false
       const { term: currentTerm, progress } = this.#raw.status()
       return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
     }
     this.#outgoingSnapshots.set(to, message)
-    const readable = { ...message, snapshot: this.#snapshotter.readable(snapshot) }
-    const result = await this.#snapshotSender.send(readable, (ms) =>
-      this.#conditions.sleep(ms).then(isNeeded),
-    )
-    if ('error' in result && isNeeded()) {
+    const startedAt = clock.now()
+    const peer = nameOf(this.membership, to)
+    let snapshot = message.snapshot
+    let result: SendResult = { type: 'cancelled' }
+    try {
+      const readable = await this.#readableSnapshot(snapshot, isNeeded)
+      if (readable !== null) {
+        snapshot = readable
+        result = await this.#snapshotSender.send({ ...message, snapshot }, (ms) =>
+          this.sleep(ms).then(isNeeded),
+        )
+      }
+    } catch (error) {
+      result = { type: 'failed', error }
+    }
+    const { index } = snapshot
+    if (result.type === 'sent')
+      this.log('info', `sent the snapshot at index ${index} to node ${peer}`, {
+        peer,
+        index,
+        durationMs: this.#since(startedAt),
+      })
+    else if ('error' in result && isNeeded()) {
       const { type, error } = result
-      const problem = `could not send the snapshot at index ${snapshot.index} to node ${to}: ${withoutFix(error)}`
+      const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
       // A snapshot may have become unreadable only because a newer one has replaced it.
-      if (type === 'unreadable' && snapshot.index === this.#snapshotter.latest?.index) {
-        this.#log('warn', `${problem}; replacing it with a new snapshot`, error)
-        this.#snapshotter.replaceLatest()
+      if (type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)) {
+        this.log('warn', `${problem}; replacing it with a new snapshot`, { peer, index, err: error })
         // The snapshot in the log can only be replaced at a later index.
-        if (this.#raw.status().lastIndex === snapshot.index) this.#raw.propose(new Uint8Array())
-      } else this.#log(error instanceof RefusedError ? 'info' : 'warn', problem, error)
+        if (this.#raw.status().lastIndex === index) this.#raw.propose(new Uint8Array())
+        await this.#snapshotter.markUnreadable(snapshot)
+      } else this.log(error instanceof RefusedError ? 'info' : 'warn', problem, { peer, index, err: error })
       // The core retries after the next heartbeat, but the cause is likely to last longer.
-      await this.#conditions.sleep(this.options.electionTimeoutMs)
+      await this.sleep(electionTimeoutMs)
     }
     if (isNeeded()) this.#raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure')
     if (this.#outgoingSnapshots.get(to) === message) this.#outgoingSnapshots.delete(to)
+    // After a failure, the copy is kept for the next attempt.
+    if (this.#outgoingSnapshots.size === 0 && !('error' in result)) await this.#snapshotter.setCopy(null)
+  }
+
+  /** Returns a snapshot with data at or after the index of `snapshot`, or `null` if it is no longer needed. */
+  async #readableSnapshot(snapshot: Snapshot, isNeeded: () => boolean): Promise<Snapshot | null> {
+    const snapshotter = this.#snapshotter
+    const canCopy = (): boolean => this.#canTakeSnapshot() && this.#applier.index >= snapshot.index
+    for (;;) {
+      const readable = snapshotter.readable(snapshot)
+      if (readable !== null) return readable
+      if (canCopy()) await this.#exclusively(async () => snapshotter.setCopy(await snapshotter.takeCopy()))
+      else await this.#conditions.when(() => canCopy() || !isNeeded())
+      if (!isNeeded()) return null
+    }
   }
 
   /** Repeats an operation on the snapshot store after transient errors, such as a full disk or a lack of descriptors. */
@@ -798,7 +1084,7 @@ export class Driver {
         const isPermanent =
           isRaftError(error) && error.code !== 'ERR_WAL_FULL' && error.code !== 'ERR_WAL_FAILED'
         if (isPermanent || !this.#isStarted()) throw error
-        this.#log('warn', `could not ${description}; retrying: ${describeCause(error)}`, error)
+        this.log('warn', `could not ${description}; retrying: ${describeCause(error)}`, { err: error })
         await this.#conditions.sleep(this.options.electionTimeoutMs)
         if (this.#isStopped()) throw error
       }
@@ -806,6 +1092,10 @@ export class Driver {
   }
 
   // Time.
+
+  #since(start: number): number {
+    return Math.round(this.options.clock.now() - start)
+  }
 
   #startTimer(): void {
     this.#cancelTimer = this.options.clock.setTimer(this.options.tickMs, () => {
@@ -838,13 +1128,15 @@ export class Driver {
     if (!this.#isExpiring) this.#expireRequests()
     this.rpc.expire(now)
     this.#snapshotReceiver.expire(now)
+    if (this.#participation === 'active' && !this.#isRemoved) this.#monitor.check(this.activeLeader)
     if (this.#leader === id) {
+      if (this.#checksums.takeDue()) this.#proposeInBackground({ type: 'requestChecksums' })
       if ((this.#writes.age ?? 0) >= diskStallTimeoutMs && !this.#isYieldingLeadership)
         void this.#spawn(this.#yieldLeadership())
     } else if (this.#isRemoved) {
       // No further entries will arrive.
-      if (this.#applier.queuedEntries === 0) this.#proposals.cancelAll(removal)
-    } else if (now >= this.#pollPeersAt && (this.#leader === null || !this.#peers.isActive(this.#leader))) {
+      if (!this.#applier.hasBacklog) this.#proposals.cancelAll(removal)
+    } else if (now >= this.#pollPeersAt && (this.#leader === null || !this.peers.isActive(this.#leader))) {
       // The leader may be silent because this node was removed, which only a peer can reveal.
       this.#pollPeersAt = now + 2 * electionTimeoutMs
       for (const peer of memberIds(this.membership.confState)) this.#greet(peer)
@@ -865,7 +1157,7 @@ export class Driver {
     this.#isYieldingLeadership = true
     const target = await this.findTransferee(null)
     if (target !== null && this.#leader === id) {
-      this.#log(
+      this.log(
         'warn',
         `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${target}`,
       )
@@ -907,11 +1199,26 @@ export class Driver {
   #fail(thrown: unknown): void {
     if (this.#isStopped()) return
     const error = isRaftError(thrown) ? thrown : new Error(describeCause(thrown), { cause: thrown })
-    this.#log('error', `the node has stopped: ${error.message}`, thrown)
+    this.log('error', `the node has stopped: ${error.message}`, { err: error })
     this.#shutDown({ reason: 'stopped', message: `the node stopped: ${error.message}`, cause: error })
     this.events.enqueue('fatal', { error })
     this.events.flush()
-    this.#stopped.reject(error)
+    const reject = (): void => this.#stopped.reject(error)
+    this.#release(defaultWriteTimeoutMs).then(reject, reject)
+  }
+
+  /** Waits for the transport and for background work, then calls `onStopped`. */
+  #release(timeoutMs: number): Promise<void> {
+    const { id, clock, onStopped } = this.options
+    const release = async (): Promise<void> => {
+      const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
+      const isIdle = await settlesWithin(clock, timeoutMs, idle)
+      await this.#disconnected
+      if (!isIdle) throw new ShutdownTimeoutError(id, timeoutMs)
+      await onStopped()
+    }
+    this.#released ??= release()
+    return this.#released
   }
 
   #shutDown(cancellation: Cancellation): void {
@@ -927,6 +1234,7 @@ export class Driver {
     this.#lifecycle = 'stopped'
     this.#leader = null
     this.#cancelTimer()
+    this.#leaderTasks.close()
     this.#snapshotter.stop()
     this.#waiters.close(cancellation)
     this.rpc.close(cancellation)

@@ -1,7 +1,7 @@
 /** The encoding of normal log entries (docs/reference/interop.md). */
 
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
-import type { NodeId } from '../core/types.ts'
+import type { LogIndex, NodeId } from '../core/types.ts'
 import type { Codec } from './state-machine.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
@@ -16,13 +16,31 @@ export interface RequestId {
   readonly acknowledged: number
 }
 
+/** A command for the state machine. At most one of `requestId` and `idempotencyKey` is set. */
+export interface CommandOperation {
+  readonly type: 'command'
+  readonly requestId: RequestId | null
+  readonly idempotencyKey: string | null
+  readonly command: Uint8Array
+}
+
+/** The checksum of a node's state at the `requestChecksums` entry at `index`. */
+export interface ChecksumReport {
+  readonly type: 'reportChecksum'
+  readonly node: NodeId
+  readonly index: LogIndex
+  readonly checksum: string
+}
+
 /** A change to the replicated state. */
 export type Operation =
-  | { readonly type: 'command'; readonly requestId: RequestId | null; readonly command: Uint8Array }
+  | CommandOperation
   | { readonly type: 'openSession' }
   | { readonly type: 'closeSession'; readonly session: SessionId }
   /** Binds a member to its storage, so that a wiped disk can be detected (thesis §3.8). */
   | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
+  | { readonly type: 'requestChecksums' }
+  | ChecksumReport
 
 /** An operation with a tag by which the proposer recognizes the entry when it applies it. */
 export interface Envelope {
@@ -33,14 +51,41 @@ export interface Envelope {
   readonly operation: Operation
 }
 
-const kinds = { command: 0, sessionCommand: 1, openSession: 2, closeSession: 3, admit: 4 } as const
+const kinds = {
+  command: 0,
+  sessionCommand: 1,
+  openSession: 2,
+  closeSession: 3,
+  admit: 4,
+  keyedCommand: 5,
+  requestChecksums: 6,
+  reportChecksum: 7,
+} as const
+
+/** An entry starts with a big-endian timestamp of fixed size, so that the leader can fill it in without a copy. */
+const noTimestamp = new Uint8Array(6)
+
+/** Sets the timestamp of an encoded envelope, in milliseconds since the epoch. */
+export function setTimestamp(data: Uint8Array, timestamp: number): void {
+  let rest = Math.max(0, Math.floor(timestamp))
+  for (let i = noTimestamp.length - 1; i >= 0; i--) {
+    data[i] = rest % 256
+    rest = Math.floor(rest / 256)
+  }
+}
+
+export function timestampOf(data: Uint8Array): number {
+  let timestamp = 0
+  for (let i = 0; i < noTimestamp.length; i++) timestamp = timestamp * 256 + (data[i] as number)
+  return timestamp
+}
 
 /** Reused for every header, which is copied out before `encodeEnvelope` returns. */
 const header = /* @__PURE__ */ new ByteWriter()
 
 export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
   header.clear()
-  header.uvarint(incarnation).uvarint(proposal)
+  header.raw(noTimestamp).uvarint(incarnation).uvarint(proposal)
   switch (operation.type) {
     case 'openSession':
       return header.byte(kinds.openSession).view().slice()
@@ -48,9 +93,16 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
       return header.byte(kinds.closeSession).uvarint(operation.session).view().slice()
     case 'admit':
       return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
+    case 'requestChecksums':
+      return header.byte(kinds.requestChecksums).view().slice()
+    case 'reportChecksum': {
+      const { node, index, checksum } = operation
+      return header.byte(kinds.reportChecksum).uvarint(node).uvarint(index).text(checksum).view().slice()
+    }
     case 'command': {
-      const { requestId: id, command } = operation
-      if (id === null) header.byte(kinds.command)
+      const { requestId: id, idempotencyKey, command } = operation
+      if (idempotencyKey !== null) header.byte(kinds.keyedCommand).text(idempotencyKey)
+      else if (id === null) header.byte(kinds.command)
       else header.byte(kinds.sessionCommand).uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
       const data = allocate(header.length + command.length)
       data.set(header.view())
@@ -63,6 +115,7 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
 /** @throws RangeError if `data` is malformed or from a later version */
 export function decodeEnvelope(data: Uint8Array): Envelope {
   const reader = new ByteReader(data, RangeError)
+  reader.raw(noTimestamp.length)
   return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
 }
 
@@ -70,14 +123,16 @@ function readOperation(reader: ByteReader): Operation {
   const kind = reader.byte()
   switch (kind) {
     case kinds.command:
-      return { type: 'command', requestId: null, command: reader.rest() }
+      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.rest() }
+    case kinds.keyedCommand:
+      return { type: 'command', requestId: null, idempotencyKey: reader.text(), command: reader.rest() }
     case kinds.sessionCommand: {
       const requestId = {
         session: reader.uvarint(),
         sequence: reader.uvarint(),
         acknowledged: reader.uvarint(),
       }
-      return { type: 'command', requestId, command: reader.rest() }
+      return { type: 'command', requestId, idempotencyKey: null, command: reader.rest() }
     }
     case kinds.openSession:
       return { type: 'openSession' }
@@ -85,6 +140,15 @@ function readOperation(reader: ByteReader): Operation {
       return { type: 'closeSession', session: reader.uvarint() }
     case kinds.admit:
       return { type: 'admit', node: reader.uvarint(), storageId: reader.uvarint() }
+    case kinds.requestChecksums:
+      return { type: 'requestChecksums' }
+    case kinds.reportChecksum:
+      return {
+        type: 'reportChecksum',
+        node: reader.uvarint(),
+        index: reader.uvarint(),
+        checksum: reader.text(),
+      }
     default:
       throw new RangeError(`unknown entry kind ${kind}`)
   }

@@ -5,7 +5,7 @@
 
 import { describeCause, isRaftError, RaftError } from '../core/errors.ts'
 import type { Status } from '../core/status.ts'
-import type { ConfState, LogIndex, NodeId } from '../core/types.ts'
+import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
 
 /** The reason for a {@link RefusedError}. */
 export type RefusalReason =
@@ -31,6 +31,10 @@ export type RefusalReason =
   | 'quorum-at-risk'
   /** The target of a leadership transfer cannot become leader. */
   | 'invalid-transferee'
+  /** A member with the same name is running. */
+  | 'name-in-use'
+  /** The idempotency key was used with a different command. */
+  | 'idempotency-key-reused'
   /** The request timed out before submission. */
   | 'timeout'
   /** The signal was aborted before submission. */
@@ -43,10 +47,12 @@ export type RefusalReason =
 const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'no-leader': 'Check that a quorum of voters is running, then retry',
   'not-leader': 'Send the request to the leader, or enable `forward`',
-  'membership-changed': 'Check status().confState',
-  'invalid-conf-change': 'Check status().confState',
+  'membership-changed': 'Check members()',
+  'invalid-conf-change': 'Check members()',
   'quorum-at-risk': 'Restore the unreachable voters first',
   'invalid-transferee': 'Choose an active voter',
+  'name-in-use': 'Choose another name, or stop that member first',
+  'idempotency-key-reused': 'Use a new key for each distinct command',
   overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
@@ -68,7 +74,8 @@ export function isRetryable({ reason }: { readonly reason: RefusalReason }): boo
 
 /** Returns the message of an error without its advice, for use in another message. */
 export function withoutFix(error: unknown): string {
-  return isRaftError(error) ? error.message.slice(0, -`. ${error.fix}`.length) : describeCause(error)
+  const hasFix = isRaftError(error) && error.fix !== ''
+  return hasFix ? error.message.slice(0, -`. ${error.fix}`.length) : describeCause(error)
 }
 
 /** The request had no effect and is safe to retry (`ERR_REFUSED`). */
@@ -89,7 +96,7 @@ export class RefusedError extends RaftError {
 
 /**
  * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
- * later. A retry can apply a command twice unless the command has a {@link RequestId}.
+ * later. A retry can apply a command twice unless the command has an idempotency key or a {@link RequestId}.
  */
 export class OutcomeUnknownError extends RaftError {
   static override readonly name = 'OutcomeUnknownError'
@@ -103,13 +110,45 @@ export class OutcomeUnknownError extends RaftError {
       'ERR_OUTCOME_UNKNOWN',
       what,
       reason === null
-        ? 'The request may still take effect; retry it only if it is idempotent or has a `requestId`'
+        ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey` or a `requestId`'
         : 'The command may have been applied; retrying will not help',
       undefined,
       cause,
     )
     this.reason = reason
   }
+}
+
+/**
+ * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any state; the node
+ * keeps running, and the proposer receives a copy. Like a result, it must be the same on every node.
+ *
+ * @example
+ * ```ts
+ * if (amount > this.balance) throw new CommandRejectedError('insufficient-funds', { details: { balance: this.balance } })
+ * ```
+ */
+export class CommandRejectedError<Reason extends string = string, Details = unknown> extends RaftError {
+  static override readonly name = 'CommandRejectedError'
+  /** The application's code for the rejection. */
+  readonly reason: Reason
+  readonly details: Details | undefined
+
+  /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
+  constructor(
+    reason: Reason,
+    options: { readonly message?: string | undefined; readonly details?: Details | undefined } = {},
+  ) {
+    super('ERR_COMMAND_REJECTED', '', '', reason)
+    this.message = options.message ?? reason
+    this.reason = reason
+    this.details = options.details
+  }
+}
+
+/** Compares the code, because the state machine may import another copy of the package. */
+export function isCommandRejection(error: unknown): error is CommandRejectedError {
+  return (error as Partial<RaftError> | null | undefined)?.code === 'ERR_COMMAND_REJECTED'
 }
 
 /** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
@@ -155,14 +194,14 @@ export class IncompleteChangeError extends RaftError {
   }
 }
 
-/** The node has stopped, but `stop()` timed out waiting for a storage write (`ERR_SHUTDOWN_TIMEOUT`). */
+/** The node has stopped, but `stop()` timed out waiting for the storage or the state machine (`ERR_SHUTDOWN_TIMEOUT`). */
 export class ShutdownTimeoutError extends RaftError {
   static override readonly name = 'ShutdownTimeoutError'
 
   constructor(id: NodeId, waited: number) {
     super(
       'ERR_SHUTDOWN_TIMEOUT',
-      `Node ${id} has stopped, but a storage write is still in flight after ${waited} ms`,
+      `Node ${id} has stopped, but a storage write or a call to the state machine is still in flight after ${waited} ms`,
       'Exit the process before reopening its storage',
       waited,
     )
@@ -176,30 +215,91 @@ export class ShutdownTimeoutError extends RaftError {
 export class WipedNodeError extends RaftError {
   static override readonly name = 'WipedNodeError'
 
-  constructor(id: NodeId, peer: NodeId) {
+  constructor(id: NodeId, peer: NodeId, isNamed: boolean) {
     super(
       'ERR_LOG_LOST',
       `The storage of node ${id} is empty, but node ${peer} knows it as an existing member`,
-      'Start it on its old storage, or remove it and add it under a new id',
+      isNamed
+        ? 'Start it again; it will rejoin under a new id'
+        : 'Start it on its old storage, or remove it and add it under a new id',
       id,
     )
   }
 }
 
+/** A named node could not join its cluster (`ERR_JOIN`). It may be started again on the same storage. */
+export class JoinError extends RaftError {
+  static override readonly name = 'JoinError'
+  /**
+   * - `unreachable`: no node responded within `joinTimeoutMs`.
+   * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
+   * - `name-in-use`: a member with the same name is running.
+   * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
+   */
+  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout'
+
+  constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
+    const advice = {
+      unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
+      rejected: 'Start the node again after correcting its configuration',
+      'name-in-use': 'Choose another name, or stop that member first',
+      timeout: 'Check that a quorum is running and that the members can reach this node',
+    }
+    super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)
+    this.reason = reason
+  }
+}
+
+/** A backup is truncated or corrupt (`ERR_BACKUP`). Nothing was restored. */
+export class BackupError extends RaftError {
+  static override readonly name = 'BackupError'
+
+  constructor(problem: string) {
+    super('ERR_BACKUP', `Cannot restore the backup: ${problem}`, 'Use an intact copy or an earlier backup')
+  }
+}
+
+/** The database of a {@link DurableStateMachine} does not match the log (`ERR_STATE_MISMATCH`). Neither was changed. */
+export class StateMismatchError extends RaftError {
+  static override readonly name = 'StateMismatchError'
+
+  constructor(problem: string, fix: string) {
+    super('ERR_STATE_MISMATCH', problem, fix)
+  }
+}
+
 /**
- * The state machine threw (`ERR_STATE_MACHINE`). After a failure in `apply` or `restore` the node stops, so that replicas
- * cannot diverge. A failed `snapshot` is retried.
+ * The state machine threw (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
+ * `snapshot`, which is retried, or `checksum`.
  */
 export class StateMachineError extends RaftError {
   static override readonly name = 'StateMachineError'
+  /** The index of the entry that could not be applied, or `null` if another method threw. */
+  readonly index: LogIndex | null
+  /** The term of that entry. */
+  readonly term: Term | null
 
-  constructor(call: string, cause: unknown) {
+  constructor(method: string, cause: unknown, entry?: EntryId) {
+    const position = entry === undefined ? '' : `, at index ${entry.index} (term ${entry.term})`
     super(
       'ERR_STATE_MACHINE',
-      `The state machine threw in ${call}: ${describeCause(cause)}`,
-      'Fix the state machine and restart the node',
+      `The state machine threw in ${method}${position}: ${describeCause(cause)}`,
+      entry === undefined
+        ? 'Fix the cause and restart the node'
+        : 'The entry is committed and is applied again at restart. If the cause is local, such as a full disk, fix it and restart; if it is the command, deploy to all nodes an `apply` that handles it or throws CommandRejectedError',
       undefined,
       cause,
     )
+    this.index = entry?.index ?? null
+    this.term = entry?.term ?? null
+  }
+}
+
+/** Calls a method of the state machine, and wraps its exception. */
+export async function callStateMachine<T>(method: string, call: () => T | PromiseLike<T>): Promise<T> {
+  try {
+    return await call()
+  } catch (cause) {
+    throw new StateMachineError(method, cause)
   }
 }

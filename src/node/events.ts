@@ -44,10 +44,17 @@ export interface NodeEvents {
   /** The node learned that it was removed from the cluster. It refuses all further requests. */
   removed: { readonly term: Term }
   /**
-   * `peer` belongs to another cluster or was configured with other founders, so the two nodes ignore each other. Emitted
+   * `peer` belongs to another cluster or was configured with other founders or another initial state, so the two nodes ignore each other. Emitted
    * about once a minute while the conflict lasts.
    */
   clusterMismatch: { readonly peer: NodeId; readonly message: string }
+  /** The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong. */
+  stateMismatch: {
+    readonly peer: NodeId
+    readonly index: LogIndex
+    readonly checksum: string
+    readonly peerChecksum: string
+  }
   /** The node stopped because of an unrecoverable error. */
   fatal: { readonly error: Error }
 }
@@ -227,5 +234,6 @@ export const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
   membershipChanged: true,
   removed: true,
   clusterMismatch: true,
+  stateMismatch: true,
   fatal: true,
 }

@@ -15,7 +15,7 @@ import { isNodeId, isObject, isUint } from '../core/validate.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import { idRange, randomId } from './clock.ts'
 import { WipedNodeError } from './errors.ts'
-import type { InitialVoter, Membership } from './membership.ts'
+import { type InitialVoter, isMemberName, type Membership } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 
 interface Founder extends InitialVoter {
@@ -27,13 +27,22 @@ export interface Cluster {
   readonly id: number
   /** Sorted by id. */
   readonly founders: readonly Founder[]
+  /** The checksum of the founders' initial state, or `null` if there is only one founder. */
+  readonly initialState: string | null
 }
 
 /** The contents of `Storage.metadata`. */
 interface Metadata {
   readonly node: NodeId
+  readonly name: string | null
   readonly storageId: number
+  /** Binds an on-disk state machine to this storage. Unlike `storageId`, it survives a recovery. */
+  readonly stateId: number
   readonly cluster: Cluster | null
+  /** Whether an on-disk state machine is being overwritten with a snapshot, so that its contents may be incomplete. */
+  readonly isRestoring?: boolean | undefined
+  /** Whether the log starts from a backup, so that an empty log means an interrupted restore. */
+  readonly isFromBackup?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
 }
@@ -43,8 +52,10 @@ export interface Hello {
   readonly storageId: number
   /** `null` if the sender has not founded or joined a cluster. */
   readonly cluster: Cluster | null
-  /** The founders in the sender's `bootstrap` option. */
+  /** The founders in the sender's options. */
   readonly bootstrap: readonly InitialVoter[] | null
+  /** The checksum of the sender's state, if it is waiting to found a cluster. */
+  readonly initialState: string | null
   /** The term of the sender's last entry. */
   readonly lastTerm: Term
   /** What the sender's cluster has recorded about the recipient. */
@@ -71,10 +82,10 @@ const compatible: Verdict = { type: 'compatible' }
 export class Identity {
   readonly #options: ResolvedNodeOptions
   readonly #storage: AsyncStorage
-  readonly #storageId: number
-  #cluster: Cluster | null = null
-  #fingerprint: number | null = null
-  #wipeReportedBy: NodeId | undefined
+  #metadata: Metadata
+  #fingerprint: number | null
+  /** The checksum of this founder's state. The driver sets it before the first hello. */
+  initialState: string | null = null
   /** Serializes writes of the metadata. */
   #updates: Promise<void> = Promise.resolve()
   /** Until this node has a cluster: the latest hello of each reachable peer. */
@@ -82,11 +93,11 @@ export class Identity {
   /** The time since which this node could have started without the remaining founders. */
   #readySince: number | null = null
 
-  private constructor(options: ResolvedNodeOptions, { storageId, cluster }: Metadata) {
+  private constructor(options: ResolvedNodeOptions, metadata: Metadata) {
     this.#options = options
     this.#storage = options.storage
-    this.#storageId = storageId
-    if (cluster !== null) this.#publish(cluster)
+    this.#metadata = metadata
+    this.#fingerprint = fingerprintOf(metadata.cluster)
   }
 
   /**
@@ -95,9 +106,12 @@ export class Identity {
    * @throws WipedNodeError if an earlier start found that this storage replaces a lost one
    */
   static async open(options: ResolvedNodeOptions): Promise<Identity> {
-    const { id, storage, random } = options
-    let metadata = readMetadata(storage, id)
-    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy)
+    const { id, name, storage, random } = options
+    let metadata = readMetadata(storage, name === null ? { id } : { name })
+    // A named node may take another id for as long as it is not part of a cluster.
+    if (metadata?.node !== id) metadata = null
+    if (metadata?.wipeReportedBy !== undefined)
+      throw new WipedNodeError(id, metadata.wipeReportedBy, name !== null)
     if (!options.mixedCluster && (metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
@@ -105,15 +119,30 @@ export class Identity {
         'a log without a cluster identity',
         'Pass an empty storage and the `bootstrap` option, or set `mixedCluster` if the log was written with it',
       )
+    if (metadata?.isFromBackup === true && isEmpty(storage))
+      throw new OptionsError('storage', 'complete', 'an interrupted restore', 'Restore the backup again')
     if (metadata === null) {
-      metadata = { node: id, storageId: randomId(random), cluster: null }
+      const storageId = randomId(random)
+      metadata = { node: id, name, storageId, stateId: storageId, cluster: null }
       await writeMetadata(storage, metadata)
     }
     return new Identity(options, metadata)
   }
 
   get cluster(): Cluster | null {
-    return this.#cluster
+    return this.#metadata.cluster
+  }
+
+  get stateId(): number {
+    return this.#metadata.stateId
+  }
+
+  get isRestoring(): boolean {
+    return this.#metadata.isRestoring === true
+  }
+
+  setRestoring(isRestoring: boolean): Promise<void> {
+    return this.#write(() => ({ isRestoring }))
   }
 
   /** A digest of `cluster` that accompanies every message. Nodes exchange Raft messages only while theirs are equal. */
@@ -124,15 +153,16 @@ export class Identity {
   /** The voters of the initial snapshot, if this node is a founder and has yet to write that snapshot. */
   get initialVoters(): readonly InitialVoter[] | null {
     const { id, founders, mixedCluster } = this.#options
-    const voters = mixedCluster ? founders : (this.#cluster?.founders ?? null)
+    const voters = mixedCluster ? founders : (this.cluster?.founders ?? null)
     return voters?.some((voter) => voter.id === id) === true && isEmpty(this.#storage) ? voters : null
   }
 
   hello(peer: NodeId, membership: Membership): Hello {
     return {
-      storageId: this.#storageId,
-      cluster: this.#cluster,
+      storageId: this.#metadata.storageId,
+      cluster: this.cluster,
       bootstrap: this.#options.founders,
+      initialState: this.initialState,
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
     }
@@ -140,10 +170,11 @@ export class Identity {
 
   /** Compares a peer's identity with this node's, and durably merges what the peer knows about late founders. */
   async receive(peer: NodeId, hello: Hello, membership: Membership): Promise<Verdict> {
-    const cluster = this.#cluster
+    const cluster = this.cluster
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
-      if (verdict.type === 'wiped') await this.#recordWipe(peer)
+      // Otherwise, wiped founders that a supervisor keeps restarting would found a cluster as soon as the peer is down.
+      if (verdict.type === 'wiped') await this.#write(() => ({ wipeReportedBy: peer }))
       return verdict
     }
     if (hello.cluster === null) {
@@ -151,8 +182,13 @@ export class Identity {
       const known = this.#storageIdOf(peer, membership)
       if (known === hello.storageId) return compatible
       if (known !== null)
-        return mismatch(`node ${peer} has lost its storage; remove it and add it under a new id`)
-      if (hello.bootstrap !== null) return compareFounders(peer, cluster.founders, hello.bootstrap)
+        return mismatch(
+          membership.names.has(peer)
+            ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin at its next start`
+            : `node ${peer} has lost its storage; remove it and add it under a new id`,
+        )
+      if (hello.bootstrap !== null)
+        return compareOrigins(peer, cluster, { ...hello, founders: hello.bootstrap })
       const needsAdmission = isMember(membership.confState, peer) && founderOf(cluster, peer) === undefined
       return needsAdmission ? { type: 'peer-needs-admission' } : compatible
     }
@@ -182,7 +218,7 @@ export class Identity {
   /** Returns the cluster that this new node may found or join now, or `null` if it must keep waiting. */
   decide(now: number): Cluster | null {
     for (const { cluster, recipient } of this.#hellos.values())
-      if (cluster !== null && recipient.storageId === this.#storageId) return cluster
+      if (cluster !== null && recipient.storageId === this.#metadata.storageId) return cluster
     const cluster = this.#clusterWithVacancy() ?? this.#newCluster()
     if (cluster === null) {
       this.#readySince = null
@@ -193,7 +229,7 @@ export class Identity {
     const hasWaited =
       now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minFoundingDelayMs)
     if (!hasWaited && !this.contacts().every((id) => this.#hellos.has(id))) return null
-    const storageId = this.#storageId
+    const storageId = this.#metadata.storageId
     const founders = cluster.founders.map((founder) =>
       founder.id === this.#options.id ? { ...founder, storageId } : founder,
     )
@@ -209,19 +245,29 @@ export class Identity {
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved } = hello.recipient
     if (isRemoved) return { type: 'removed' }
-    if (storageId !== null && storageId !== this.#storageId) return { type: 'wiped' }
+    if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
-    const { founders } = this.#options
-    const theirs = hello.cluster?.founders ?? hello.bootstrap
-    return founders === null || theirs === null ? compatible : compareFounders(peer, founders, theirs)
+    return this.#compareOrigin(peer, hello)
+  }
+
+  #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState }: Hello): Verdict {
+    const { id, founders } = this.#options
+    const theirs = cluster ?? (bootstrap && { founders: bootstrap, initialState })
+    if (theirs === null) return compatible
+    // A founder that was started without the list of founders learns it from its peers, but still has its own state.
+    const ours = founders ?? (cluster && founderOf(cluster, id) && cluster.founders)
+    return ours
+      ? compareOrigins(peer, { founders: ours, initialState: this.initialState }, theirs)
+      : compatible
   }
 
   /** Returns a running cluster of which this node is a founder that has never started. */
   #clusterWithVacancy(): Cluster | null {
-    const { id, founders } = this.#options
-    for (const { cluster } of this.#hellos.values()) {
+    const { id } = this.#options
+    for (const [peer, hello] of this.#hellos) {
+      const { cluster } = hello
       if (cluster === null || founderOf(cluster, id)?.storageId !== null) continue
-      if (founders === null || haveSameMembers(founders, cluster.founders)) return cluster
+      if (this.#compareOrigin(peer, hello).type === 'compatible') return cluster
     }
     return null
   }
@@ -232,17 +278,21 @@ export class Identity {
     if (configured === null) return null
     const founders: Founder[] = []
     for (const founder of configured) {
-      const { cluster = null, bootstrap = null, storageId = null } = this.#hellos.get(founder.id) ?? {}
-      if (cluster !== null || (bootstrap !== null && !haveSameMembers(configured, bootstrap))) return null
-      if (founder.id === self) founders.push({ ...founder, storageId: this.#storageId })
+      const hello = this.#hellos.get(founder.id)
+      const { cluster = null, bootstrap = null, storageId = null } = hello ?? {}
+      if (cluster !== null || (hello && this.#compareOrigin(founder.id, hello).type === 'mismatch'))
+        return null
+      if (founder.id === self) founders.push({ ...founder, storageId: this.#metadata.storageId })
       else founders.push({ ...founder, storageId: bootstrap === null ? null : storageId })
     }
     const started = founders.filter(({ storageId }) => storageId !== null)
-    return 2 * started.length > founders.length ? { id: digest(0, founders), founders } : null
+    return 2 * started.length > founders.length
+      ? { id: digest(0, founders), founders, initialState: this.initialState }
+      : null
   }
 
   #storageIdOf(peer: NodeId, membership: Membership): number | null {
-    const founder = this.#cluster === null ? undefined : founderOf(this.#cluster, peer)
+    const founder = this.cluster === null ? undefined : founderOf(this.cluster, peer)
     return founder?.storageId ?? membership.storageIds.get(peer) ?? null
   }
 
@@ -250,49 +300,45 @@ export class Identity {
     return this.#storage.term(this.#storage.lastIndex()) as Term
   }
 
-  /** Writes a changed cluster before using it, because a peer that sees the fingerprint relies on this node's record. */
   #update(change: (cluster: Cluster | null) => Cluster | null): Promise<void> {
-    const update = async (): Promise<void> => {
-      const cluster = change(this.#cluster)
-      if (cluster === null || digest(cluster.id, cluster.founders) === this.#fingerprint) return
-      await this.#write(cluster)
-      this.#publish(cluster)
-    }
-    this.#updates = this.#updates.then(update)
-    return this.#updates
-  }
-
-  /** Otherwise, wiped founders that a supervisor keeps restarting would found a cluster as soon as the peer is down. */
-  #recordWipe(peer: NodeId): Promise<void> {
-    this.#wipeReportedBy = peer
-    this.#updates = this.#updates.then(() => this.#write(this.#cluster))
-    return this.#updates
-  }
-
-  #write(cluster: Cluster | null): Promise<void> {
-    return writeMetadata(this.#storage, {
-      node: this.#options.id,
-      storageId: this.#storageId,
-      cluster,
-      wipeReportedBy: this.#wipeReportedBy,
+    return this.#write(() => {
+      const cluster = change(this.cluster)
+      return cluster === null || fingerprintOf(cluster) === this.#fingerprint ? null : { cluster }
     })
   }
 
-  #publish(cluster: Cluster): void {
-    this.#cluster = cluster
-    this.#fingerprint = digest(cluster.id, cluster.founders)
+  /** Writes a change before using it, because a peer that sees the fingerprint relies on this node's record. */
+  #write(change: () => Partial<Metadata> | null): Promise<void> {
+    const write = async (): Promise<void> => {
+      const changed = change()
+      if (changed === null) return
+      const metadata = { ...this.#metadata, ...changed }
+      await writeMetadata(this.#storage, metadata)
+      this.#metadata = metadata
+      this.#fingerprint = fingerprintOf(metadata.cluster)
+    }
+    this.#updates = this.#updates.then(write)
+    return this.#updates
   }
 }
 
 /** Gives a stopped node's storage the identity of a new cluster, of which the node is the only founder. */
-export async function renewIdentity(storage: AsyncStorage, node: NodeId, random: Random): Promise<void> {
+export async function renewIdentity(
+  storage: AsyncStorage,
+  owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
+  random: Random,
+): Promise<void> {
   const storageId = randomId(random)
-  const cluster = { id: randomId(random), founders: [{ id: node, address: null, storageId }] }
-  await writeMetadata(storage, { node, storageId, cluster })
+  const founders = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
+  const cluster = { id: randomId(random), founders, initialState: null }
+  await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
 }
 
 /** @throws OptionsError if the storage belongs to another node */
-export function readMetadata(storage: Pick<AsyncStorage, 'metadata'>, node: NodeId): Metadata | null {
+export function readMetadata(
+  storage: Pick<AsyncStorage, 'metadata'>,
+  owner: { readonly id?: NodeId | undefined; readonly name?: string },
+): Metadata | null {
   const bytes = storage.metadata()
   if (bytes === null) return null
   let metadata: Metadata
@@ -303,12 +349,15 @@ export function readMetadata(storage: Pick<AsyncStorage, 'metadata'>, node: Node
   } catch (cause) {
     throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
   }
-  if (metadata.node === node) return metadata
-  const expected = `${metadata.node}, the node that wrote this storage`
-  throw new OptionsError('id', expected, node, 'Use the storage that belongs to this node')
+  const { id = metadata.node, name = metadata.name } = owner
+  if (id === metadata.node && name === metadata.name) return metadata
+  const [option, stored, value] =
+    id === metadata.node ? ['name', metadata.name, name] : ['id', metadata.node, id]
+  const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
+  throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
 }
 
-function isEmpty(storage: AsyncStorage): boolean {
+export function isEmpty(storage: AsyncStorage): boolean {
   return storage.lastIndex() === 0 && storage.hardState() === null
 }
 
@@ -322,6 +371,10 @@ export function formatClusterId({ id }: Cluster): string {
 
 function founderOf({ founders }: Cluster, node: NodeId): Founder | undefined {
   return founders.find(({ id }) => id === node)
+}
+
+function fingerprintOf(cluster: Cluster | null): number | null {
+  return cluster && digest(cluster.id, cluster.founders)
 }
 
 /** The ids are random, so their sum is as good as a hash. */
@@ -339,7 +392,7 @@ function merge(ours: Cluster, theirs: Cluster, theirTermLead: number): Cluster {
     ...founder,
     storageId: founder.storageId ?? founderOf(theirs, founder.id)?.storageId ?? null,
   }))
-  return { id: takesTheirs ? theirs.id : ours.id, founders }
+  return { ...ours, id: takesTheirs ? theirs.id : ours.id, founders }
 }
 
 function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict {
@@ -357,15 +410,23 @@ function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict 
   )
 }
 
-function compareFounders(
-  peer: NodeId,
-  ours: readonly InitialVoter[],
-  theirs: readonly InitialVoter[],
-): Verdict {
-  if (haveSameMembers(ours, theirs)) return compatible
+type Origin = Pick<Cluster, 'initialState'> & { readonly founders: readonly InitialVoter[] }
+
+/** Each founder starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
+function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
+  const name = ours.founders.find(({ id }) => id === peer)?.name
+  if (!haveSameMembers(ours.founders, theirs.founders))
+    return mismatch(
+      `node ${name ?? peer} has the founders ${formatFounders(theirs.founders)}, but this node has ${formatFounders(ours.founders)}; ` +
+        (ours.founders[0]?.name === undefined
+          ? '`bootstrap` must be the same on all founders, and omitted on nodes that are added later'
+          : '`members` must be the same on all founders'),
+    )
+  if (ours.initialState === theirs.initialState) return compatible
   return mismatch(
-    `node ${peer} has the founders ${formatFounders(theirs)}, but this node has ${formatFounders(ours)}; ` +
-      '`bootstrap` must be the same on all founders, and omitted on nodes that are added later',
+    `the initial state of node ${name ?? peer} (checksum ${theirs.initialState}) differs from that of this node (${ours.initialState}); ` +
+      'to start from existing data, found the cluster on that node alone and let the others join, ' +
+      'or implement `checksum` if equal states have different snapshots',
   )
 }
 
@@ -378,27 +439,32 @@ function haveSameMembers(a: readonly InitialVoter[], b: readonly InitialVoter[])
 }
 
 function formatFounders(founders: readonly InitialVoter[]): string {
-  return `[${founders.map(({ id, address }) => (address === null ? id : `${id} at ${address}`)).join(', ')}]`
+  return `[${founders.map(({ id, name = id, address }) => (address === null ? name : `${name} at ${address}`)).join(', ')}]`
 }
 
 /** Validates a hello from the network. */
 export function isHello(value: unknown): value is Hello {
   if (!isObject(value)) return false
-  const { storageId, cluster, bootstrap, lastTerm, recipient } = value as Record<keyof Hello, unknown>
+  const { storageId, cluster, bootstrap, initialState, lastTerm, recipient } = value as Record<
+    keyof Hello,
+    unknown
+  >
   if (!isId(storageId) || !isUint(lastTerm) || !isObject(recipient)) return false
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
     (cluster === null || isCluster(cluster)) &&
     (bootstrap === null || isInitialVoters(bootstrap)) &&
+    (initialState === null || typeof initialState === 'string') &&
     (known.storageId === null || isId(known.storageId)) &&
     typeof known.isRemoved === 'boolean'
   )
 }
 
-function isCluster(value: unknown): boolean {
-  const { id, founders } = (value ?? {}) as Cluster
+export function isCluster(value: unknown): boolean {
+  const { id, founders, initialState } = (value ?? {}) as Cluster
   return (
     isId(id) &&
+    (initialState === null || typeof initialState === 'string') &&
     isInitialVoters(founders) &&
     founders.every(({ storageId }) => storageId === null || isId(storageId))
   )
@@ -408,9 +474,10 @@ function isInitialVoters(value: unknown): boolean {
   if (!Array.isArray(value) || value.length === 0) return false
   let previous = 0
   return value.every((founder: unknown) => {
-    const { id, address } = (founder ?? {}) as Record<keyof InitialVoter, unknown>
+    const { id, name, address } = (founder ?? {}) as Record<keyof InitialVoter, unknown>
     if (!isNodeId(id) || id <= previous) return false
     previous = id
+    if (name !== undefined && !isMemberName(name)) return false
     return address === null || typeof address === 'string'
   })
 }

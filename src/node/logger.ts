@@ -1,38 +1,45 @@
 /** Diagnostic output. */
 
-import type { NodeId } from '../core/types.ts'
+import { OptionsError } from '../core/errors.ts'
 import { promiseTry } from './async.ts'
 import type { Clock } from './clock.ts'
 
-/** A diagnostic message passed to {@link RaftNodeOptions.logger}. */
-export interface LogRecord {
-  readonly level: 'debug' | 'info' | 'warn' | 'error'
-  readonly message: string
-  readonly node: NodeId
-  readonly error?: unknown
+/** The structured data of a log message. `node` is the name of the node, and `err` is the error, if there is one. */
+export type LogFields = Readonly<Record<string, unknown>>
+
+/** A logger with the methods of pino. Fastify's `log` and bunyan have them too. */
+export interface Logger {
+  info(fields: LogFields, message: string): void
+  warn(fields: LogFields, message: string): void
+  error(fields: LogFields, message: string): void
 }
 
 /** Logs a message. Returns false if it was suppressed as a repetition. */
-export type Log = (level: LogRecord['level'], message: string, error?: unknown) => boolean
+export type Log = (level: keyof Logger, message: string, fields?: LogFields) => boolean
 
 const repeatIntervalMs = 60_000
 const maxRememberedMessages = 100
+const levels = ['info', 'warn', 'error'] as const
 
-/** The default logger. Writes warnings and errors to the console. */
-export function consoleLogger({ level, node, message }: LogRecord): void {
-  if (level === 'warn' || level === 'error') console[level](`quorate: node ${node}: ${message}`)
-}
-
-/** Returns a function that passes each distinct message to `logger` at most once a minute. */
-export function createLog(node: NodeId, clock: Clock, logger: (record: LogRecord) => void): Log {
+/** Returns a function that passes each distinct message to the `logger` option at most once a minute. */
+export function createLog(node: string, clock: Clock, logger: Logger | false | undefined): Log {
+  if (logger !== undefined && logger !== false && levels.some((level) => typeof logger[level] !== 'function'))
+    throw new OptionsError('logger', 'false, or an object with the methods info, warn and error', logger)
+  const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
+    const line = `quorate: node ${node}: ${message}`
+    if (logger === undefined) {
+      if (level !== 'info') console[level](line)
+    } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
+    else if (logger !== false) return logger[level]({ node, ...fields }, message)
+  }
   const loggedAt = new Map<string, number>()
-  return (level, message, error) => {
+  return (level, message, fields) => {
     const now = clock.now()
     if (now - (loggedAt.get(message) ?? -Infinity) < repeatIntervalMs) return false
     if (loggedAt.size >= maxRememberedMessages) loggedAt.clear()
     loggedAt.set(message, now)
     // A failing logger must not stop the node, and there is nowhere to report its failure.
-    promiseTry(() => logger({ level, message, node, ...(error !== undefined && { error }) })).catch(() => {})
+    promiseTry(() => write(level, message, fields)).catch(() => {})
     return true
   }
 }

@@ -14,19 +14,34 @@ import type {
 import { isNodeId, isObject, validateConfState } from '../core/validate.ts'
 import { RefusedError } from './errors.ts'
 
-/** The argument of {@link RaftNode.changeMembership}. */
-export type MembershipChange =
-  /** Adds a member, by default as a voter. A voter joins as a learner and is promoted once it has caught up (thesis §4.2.1). */
+/** A member of the cluster. */
+export interface Member {
+  readonly id: NodeId
+  /** The `name` option of the member, or its id as a string if it has none. */
+  readonly name: string
+  /** The address that the cluster has recorded, if any. */
+  readonly address: string | null
+  readonly role: 'voter' | 'learner'
+}
+
+/** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
+export type MembershipChange<Reference = NodeId | string> =
+  /**
+   * Adds a node that was started with an `id`, by default as a voter. A voter joins as a learner and is promoted once it has
+   * caught up (thesis §4.2.1). A node that was started with a `name` adds itself.
+   */
   | {
       readonly add: NodeId
       readonly as?: 'voter' | 'learner' | undefined
-      /** The member's transport address. For an existing member, this updates the address. */
+      /** The member's transport address. */
       readonly address?: string | undefined
     }
   /** Promotes a learner to a voter once it has caught up. */
-  | { readonly promote: NodeId }
+  | { readonly promote: Reference }
+  /** Changes the address of a member, and nothing else. */
+  | { readonly update: Reference; readonly address: string }
   /** Removes a member. Its id can never be added again. */
-  | { readonly remove: NodeId }
+  | { readonly remove: Reference }
   /** Replaces the configuration through joint consensus (thesis §4.3). */
   | {
       readonly replace: {
@@ -36,7 +51,17 @@ export type MembershipChange =
       readonly addresses?: Readonly<Record<number, string>> | undefined
     }
 
+/** A change that the leader can plan: members are given by id, and a joining node has a name. */
+export type ResolvedChange = MembershipChange<NodeId> | (Addition & { readonly name: string })
+
+type Addition = Extract<MembershipChange, { add: NodeId }>
 type Addresses = Readonly<Record<number, string>>
+
+/** The context of a configuration change, in JSON. */
+interface ChangeContext {
+  readonly addresses?: Addresses
+  readonly names?: Addresses
+}
 
 /** The membership as of an applied index. It is immutable. */
 export interface Membership {
@@ -44,6 +69,7 @@ export interface Membership {
   /** The index of the last requested change. Leaving a joint configuration automatically does not count. */
   readonly confIndex: LogIndex
   readonly addresses: ReadonlyMap<NodeId, string>
+  readonly names: ReadonlyMap<NodeId, string>
   /** The storage ids of the members that were admitted after the cluster was founded. */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** All former members. Absence from `confState` is not enough, since a node may have been added after this index. */
@@ -54,13 +80,15 @@ export const emptyMembership: Membership = {
   confState: emptyConfState,
   confIndex: 0,
   addresses: new Map(),
+  names: new Map(),
   storageIds: new Map(),
   removed: new Set(),
 }
 
-/** A founder, as configured by the `bootstrap` option. */
+/** A founder, as configured by the `members` or `bootstrap` option. */
 export interface InitialVoter {
   readonly id: NodeId
+  readonly name?: string | undefined
   readonly address: string | null
 }
 
@@ -71,6 +99,57 @@ export function initialMembership(voters: readonly InitialVoter[]): Membership {
     confState: { ...emptyConfState, voters: voters.map(({ id }) => id) },
     confIndex: 1,
     addresses: new Map(voters.flatMap(({ id, address }) => (address === null ? [] : [[id, address]]))),
+    names: new Map(voters.flatMap(({ id, name }) => (name === undefined ? [] : [[id, name]]))),
+  }
+}
+
+/** Returns the members in order of id. */
+export function membersOf(membership: Membership): readonly Member[] {
+  const { confState, addresses } = membership
+  return memberIds(confState).map((id) => ({
+    id,
+    name: nameOf(membership, id),
+    address: addresses.get(id) ?? null,
+    role: confState.learners.includes(id) ? 'learner' : 'voter',
+  }))
+}
+
+export function nameOf({ names }: Membership, id: NodeId): string {
+  return names.get(id) ?? String(id)
+}
+
+export function findMember(membership: Membership, name: string): Member | undefined {
+  return membersOf(membership).find((member) => member.name === name)
+}
+
+export function isMemberName(value: unknown): value is string {
+  return typeof value === 'string' && /^[\w.-]{1,128}$/.test(value)
+}
+
+/** Validates members from the network. */
+export function isMemberList(value: unknown): boolean {
+  const isValid = (member: unknown): boolean => {
+    const { id, name, address } = (member ?? {}) as Record<keyof Member, unknown>
+    return isNodeId(id) && isMemberName(name) && (address === null || typeof address === 'string')
+  }
+  return Array.isArray(value) && value.every(isValid)
+}
+
+export function encodeMembership(membership: Membership): string {
+  return JSON.stringify(membership, (_, value: unknown) =>
+    value instanceof Map || value instanceof Set ? [...value] : value,
+  )
+}
+
+export function decodeMembership(json: string): Membership {
+  const parsed = JSON.parse(json) as Membership
+  const { addresses, names, storageIds, removed } = parsed
+  return {
+    ...parsed,
+    addresses: new Map(addresses),
+    names: new Map(names),
+    storageIds: new Map(storageIds),
+    removed: new Set(removed),
   }
 }
 
@@ -81,11 +160,13 @@ export function initialMembership(voters: readonly InitialVoter[]): Membership {
 export function applyConfChange(before: Membership, { index, change }: ConfChangeEntry): Membership {
   const confState = changeConfig(before.confState, change).config
   const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
+  const { addresses = {}, names = {} } = decodeContext(change?.context ?? null)
   const former = [...before.removed, ...memberIds(before.confState)]
   return {
     confState,
     confIndex: change === null ? before.confIndex : index,
-    addresses: new Map([...before.addresses, ...decodeAddresses(change?.context ?? null)].filter(ofMember)),
+    addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(ofMember)),
+    names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
     storageIds: new Map([...before.storageIds].filter(ofMember)),
     removed: new Set(former.filter((id) => !isMember(confState, id))),
   }
@@ -97,14 +178,14 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
   return { ...before, storageIds: new Map(before.storageIds).set(node, storageId) }
 }
 
-/** Returns the addresses in the context of a change. Another implementation may use the context for something else. */
-function decodeAddresses(context: Uint8Array | null): readonly (readonly [NodeId, string])[] {
-  if (context === null) return []
+/** Another implementation may use the context for something else. */
+function decodeContext(context: Uint8Array | null): ChangeContext {
+  if (context === null) return {}
   try {
-    const addresses: unknown = JSON.parse(decodeText(context))
-    return isAddresses(addresses) ? addressEntries(addresses) : []
+    const { addresses = {}, names = {} } = JSON.parse(decodeText(context)) as ChangeContext
+    return isAddresses(addresses) && isAddresses(names) ? { addresses, names } : {}
   } catch {
-    return []
+    return {}
   }
 }
 
@@ -120,6 +201,7 @@ export function isAddresses(value: unknown): value is Addresses {
 const changeProperties = {
   add: ['add', 'as', 'address'],
   promote: ['promote'],
+  update: ['update', 'address'],
   remove: ['remove'],
   replace: ['replace', 'addresses'],
 }
@@ -128,14 +210,21 @@ const changeProperties = {
 export function validateChange(value: unknown): string | null {
   if (!isObject(value)) return 'it is not an object'
   const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
-  if (kind === undefined) return 'it has none of add, promote, remove and replace'
+  if (kind === undefined) return 'it has none of add, promote, update, remove and replace'
   const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
   if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
-  const { as = 'voter', address = '', addresses = {}, [kind]: target } = value as Record<string, unknown>
+  const {
+    as = 'voter',
+    address = kind === 'update' ? undefined : '',
+    addresses = {},
+    [kind]: target,
+  } = value as Record<string, unknown>
   if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
   if (typeof address !== 'string') return '`address` is not a string'
   if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
-  if (kind !== 'replace') return isNodeId(target) ? null : `\`${kind}\` is not a node id`
+  if (kind === 'add') return isNodeId(target) ? null : '`add` is not a node id'
+  if (kind !== 'replace')
+    return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
   if (!isObject(target)) return '`replace` is not an object'
   const { voters, learners = [], ...others } = target as Record<string, unknown>
   const [other] = Object.keys(others)
@@ -143,9 +232,36 @@ export function validateChange(value: unknown): string | null {
   return validateConfState({ ...emptyConfState, voters, learners })
 }
 
+/** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */
+export function resolveMember(
+  membership: Membership,
+  reference: NodeId | string,
+  reason: 'invalid-conf-change' | 'invalid-transferee',
+): NodeId {
+  const id = typeof reference === 'string' ? findMember(membership, reference)?.id : reference
+  if (id === undefined) throw new RefusedError(reason, `No member is named ${JSON.stringify(reference)}`)
+  return id
+}
+
+/** Returns whether a change gives a member by name. */
+export function hasName(change: MembershipChange): boolean {
+  const { promote, update, remove } = change as Readonly<Record<string, unknown>>
+  return typeof (promote ?? update ?? remove) === 'string'
+}
+
+/** Replaces the names in a change with ids. */
+export function resolveChange(change: MembershipChange, membership: Membership): MembershipChange<NodeId> {
+  const resolve = (reference: NodeId | string): NodeId =>
+    resolveMember(membership, reference, 'invalid-conf-change')
+  if ('promote' in change) return { promote: resolve(change.promote) }
+  if ('update' in change) return { ...change, update: resolve(change.update) }
+  return 'remove' in change ? { remove: resolve(change.remove) } : change
+}
+
 /** Returns the addresses that a change sets. */
-export function addressesOf(change: MembershipChange): readonly (readonly [NodeId, string])[] {
+export function addressesOf(change: ResolvedChange): readonly (readonly [NodeId, string])[] {
   if ('replace' in change) return addressEntries(change.addresses ?? {})
+  if ('update' in change) return [[change.update, change.address]]
   return 'add' in change && change.address !== undefined ? [[change.add, change.address]] : []
 }
 
@@ -164,7 +280,7 @@ export interface Step {
  * Returns the steps that carry out a change, or none if it is already in effect.
  * @throws RefusedError if the change is not valid for the membership
  */
-export function planChange(change: MembershipChange, membership: Membership): readonly Step[] {
+export function planChange(change: ResolvedChange, membership: Membership): readonly Step[] {
   const steps = stepsFor(change, membership)
   for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes))
     // The old node may still be running with its old log and votes.
@@ -173,32 +289,43 @@ export function planChange(change: MembershipChange, membership: Membership): re
   return steps
 }
 
-function stepsFor(change: MembershipChange, membership: Membership): readonly Step[] {
+function stepsFor(change: ResolvedChange, membership: Membership): readonly Step[] {
   const { confState } = membership
   if ('add' in change) return stepsToAdd(change, membership)
   if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
+  if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
   if ('replace' in change) return stepsToReplace(change, membership)
   return isMember(confState, change.remove) ? [step(changesOf('RemoveNode', [change.remove]))] : []
 }
 
-function stepsToAdd(
-  { add: id, as = 'voter', address }: Extract<MembershipChange, { add: NodeId }>,
-  { confState, addresses: known }: Membership,
-): readonly Step[] {
-  const addresses = address === undefined ? {} : { [id]: address }
-  const keepsAddress = address === undefined || known.get(id) === address
-  if (confState.voters.includes(id)) {
-    // A late retry of the request that added this node must not demote it.
-    if (as === 'learner')
-      throw new RefusedError(
-        'invalid-conf-change',
-        `Node ${id} is already a voter and cannot be added as a learner`,
-      )
-    return keepsAddress ? [] : [step(changesOf('UpdateNode', [id]), addresses)]
+function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {
+  const { add: id, as = 'voter', address, name } = change
+  const { confState } = membership
+  const refusal = (problem: string): RefusedError => new RefusedError('invalid-conf-change', problem)
+  const namesake = findMember(membership, name ?? String(id))
+  if (namesake !== undefined && namesake.id !== id)
+    throw new RefusedError('membership-changed', `Node ${namesake.id} already has the name ${namesake.name}`)
+  if (!isMember(confState, id)) {
+    const context = {
+      ...(address !== undefined && { addresses: { [id]: address } }),
+      ...(name !== undefined && { names: { [id]: name } }),
+    }
+    return [step(changesOf('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
   }
-  const isLearner = confState.learners.includes(id)
-  const steps = isLearner && keepsAddress ? [] : [step(changesOf('AddLearnerNode', [id]), addresses)]
-  return as === 'voter' ? [...steps, promotion(id)] : steps
+  if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
+  if (address !== undefined && address !== membership.addresses.get(id))
+    throw refusal(`Node ${id} is already a member with another address; use { update, address } to change it`)
+  if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
+  // A late retry of the request that added this node must not demote it.
+  if (as === 'learner') throw refusal(`Node ${id} is already a voter and cannot be added as a learner`)
+  return []
+}
+
+function stepsToUpdate(id: NodeId, address: string, { confState, addresses }: Membership): readonly Step[] {
+  if (!isMember(confState, id)) throw new RefusedError('invalid-conf-change', `Node ${id} is not a member`)
+  return addresses.get(id) === address
+    ? []
+    : [step(changesOf('UpdateNode', [id]), { addresses: { [id]: address } })]
 }
 
 function stepsToReplace(
@@ -216,8 +343,9 @@ function stepsToReplace(
     ...changesOf('RemoveNode', leaving),
     ...changesOf('UpdateNode', moved),
   ]
-  const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), addresses)]
-  return changes.length === 0 ? steps : [...steps, step(changes, addresses, promoted)]
+  const context = Object.keys(addresses).length === 0 ? {} : { addresses }
+  const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), context)]
+  return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
 }
 
 function promotion(id: NodeId): Step {
@@ -226,10 +354,10 @@ function promotion(id: NodeId): Step {
 
 function step(
   changes: readonly ConfChangeSingle[],
-  addresses: Addresses = {},
+  fields: ChangeContext = {},
   promoted: readonly NodeId[] = [],
 ): Step {
-  const context = Object.keys(addresses).length === 0 ? null : encodeText(JSON.stringify(addresses))
+  const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
   return { change: { version: 2, transition: 'auto', changes, context }, promoted }
 }
 

@@ -19,9 +19,26 @@ import type { Transport } from '../transport/transport.ts'
 import { promiseTry } from './async.ts'
 import { type Clock, systemClock, systemRandom } from './clock.ts'
 import { jsonCodec } from './codecs.ts'
-import { consoleLogger, type LogRecord } from './logger.ts'
-import { type InitialVoter, isAddresses } from './membership.ts'
-import type { Codec, StateMachine } from './state-machine.ts'
+import type { Logger } from './logger.ts'
+import { type InitialVoter, isAddresses, isMemberName } from './membership.ts'
+import {
+  type AnyStateMachine,
+  type Codec,
+  type DurableStateMachine,
+  isDurable,
+  type StateMachine,
+} from './state-machine.ts'
+
+/** Limits how long a request waits. */
+export interface CallOptions {
+  /** Stops waiting when aborted. A proposal that was already submitted may still be applied. */
+  readonly signal?: AbortSignal | undefined
+  /**
+   * Timeout in milliseconds. Must be greater than 0.
+   * @defaultValue {@link RaftNodeOptions.timeoutMs}
+   */
+  readonly timeoutMs?: number | undefined
+}
 
 /** The initial configuration of a new cluster. The founders verify that theirs are identical. */
 export interface BootstrapOptions {
@@ -71,15 +88,43 @@ export interface SnapshotPolicy {
 
 /** Options of {@link RaftNode.start}. */
 export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
-  /** The node id, a positive safe integer. Never reuse an id, even after its storage was wiped. */
-  readonly id: NodeId
-  readonly stateMachine: StateMachine<Command, Result, Query, QueryResult>
+  /**
+   * The name of this member, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. A named node chooses its own id,
+   * joins by itself, and may return under the same name after losing its storage. Pass either `name` or `id`.
+   */
+  readonly name?: string | undefined
+  /**
+   * With `name`: the founders' addresses by name, the same on all founders. They found the cluster once a majority of them
+   * is running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
+   * node founds a cluster alone.
+   */
+  readonly members?: Readonly<Record<string, string>> | undefined
+  /** With `name`: the addresses of one or more running members, through which a new node joins. */
+  readonly join?: readonly string[] | undefined
+  /**
+   * With `name`: whether the node promotes itself to a voter once it has caught up, if it is a learner at startup.
+   * @defaultValue 'voter'
+   */
+  readonly role?: 'voter' | 'learner' | undefined
+  /**
+   * How long a new node keeps trying to join, in milliseconds. May be `Infinity`.
+   * @defaultValue 30_000
+   */
+  readonly joinTimeoutMs?: number | undefined
+  /**
+   * For an application that manages ids itself: the node id, a positive safe integer. Never reuse an id, even after its
+   * storage was wiped.
+   */
+  readonly id?: NodeId | undefined
+  readonly stateMachine:
+    | StateMachine<Command, Result, Query, QueryResult>
+    | DurableStateMachine<Command, Result, Query, QueryResult>
   /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
   /** Connects the node to its peers. It must implement `request`, unless `mixedCluster` is set. */
   readonly transport: Transport
   /**
-   * Founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
+   * With `id`: founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
   readonly bootstrap?: BootstrapOptions | undefined
@@ -90,13 +135,13 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly codecs?: Partial<Codecs<Command, Result>> | undefined
   /**
    * Interval between heartbeats, in milliseconds. A positive integer.
-   * @defaultValue 50
+   * @defaultValue 100, or a third of `electionTimeoutMs` if that is less
    */
   readonly heartbeatIntervalMs?: number | undefined
   /**
    * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value (§5.2,
    * thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a round trip plus an fsync.
-   * @defaultValue 150
+   * @defaultValue 1_000
    */
   readonly electionTimeoutMs?: number | undefined
   /**
@@ -106,7 +151,8 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly leases?: boolean | undefined
   /**
-   * The snapshot policy. With `false`, the node takes a snapshot only on request or when a peer needs one.
+   * The snapshot policy. For a {@link DurableStateMachine}, it schedules `sync` and compaction instead.
+   * With `false`, the node takes a snapshot only on request or when a peer needs one.
    * @defaultValue see {@link SnapshotPolicy}
    */
   readonly snapshots?: SnapshotPolicy | false | undefined
@@ -122,7 +168,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   readonly forward?: boolean | undefined
   /**
    * Default request timeout, in milliseconds. Must be greater than 0.
-   * @defaultValue 5_000
+   * @defaultValue 10_000
    */
   readonly timeoutMs?: number | undefined
   /**
@@ -137,7 +183,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly maxPendingEntries?: number | undefined
   /**
-   * The same limit as `maxPendingEntries`, in bytes.
+   * Maximum size in bytes of the commands that are proposed but not yet applied.
    * @defaultValue 64 MiB
    */
   readonly maxPendingBytes?: number | undefined
@@ -153,10 +199,19 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly mixedCluster?: boolean | undefined
   /**
-   * Receives diagnostic messages. A repeated message is passed at most once a minute.
-   * @defaultValue writes warnings and errors to the console
+   * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds. `Infinity`
+   * disables the comparison.
+   * @defaultValue 5 minutes
    */
-  readonly logger?: ((record: LogRecord) => void) | undefined
+  readonly checksumIntervalMs?: number | undefined
+  /**
+   * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
+   * `info`. A repeated message is logged at most once a minute.
+   * @defaultValue writes warnings and errors to stderr
+   */
+  readonly logger?: Logger | false | undefined
+  /** Releases resources such as the storage. Called once after the node has stopped or failed, but not if `start` rejects. */
+  readonly onStopped?: (() => void | Promise<void>) | undefined
   /** Advanced options, passed to the underlying `RawNode`. */
   readonly raft?:
     | Pick<
@@ -173,7 +228,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
     | undefined
   /**
    * The source of time and timers, for tests and simulations.
-   * @defaultValue `performance.now`, `setTimeout` and `setImmediate`
+   * @defaultValue `performance.now`, `Date.now`, `setTimeout` and `setImmediate`
    */
   readonly clock?: Clock | undefined
   /**
@@ -189,14 +244,32 @@ type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
 
 /** Validated options with defaults applied. */
 export interface ResolvedNodeOptions extends Defined<
-  Omit<AnyOptions, 'storage' | 'bootstrap' | 'codecs' | 'snapshots' | 'raft'>
+  Omit<
+    AnyOptions,
+    | 'name'
+    | 'members'
+    | 'join'
+    | 'stateMachine'
+    | 'storage'
+    | 'bootstrap'
+    | 'codecs'
+    | 'snapshots'
+    | 'raft'
+    | 'logger'
+  >
 > {
+  /** `null` if the node was started with an `id`. Otherwise `id` is 0 until it has been assigned. */
+  readonly name: string | null
+  /** The addresses in `join` and `members`, except this node's. */
+  readonly seeds: readonly string[]
+  readonly logger: Logger | false | undefined
+  readonly stateMachine: AnyStateMachine
   readonly storage: AsyncStorage
-  /** The `bootstrap` option, sorted by id. */
+  /** The `bootstrap` or `members` option, sorted by id. */
   readonly founders: readonly InitialVoter[] | null
   readonly codecs: Codecs<unknown, unknown>
   readonly snapshots: Defined<SnapshotPolicy>
-  readonly raft: Omit<RaftOptions, 'storage'> & { readonly electionTick: number }
+  readonly raft: Omit<RaftOptions, 'id' | 'storage'> & { readonly electionTick: number }
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
@@ -204,30 +277,37 @@ export interface ResolvedNodeOptions extends Defined<
 
 const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
-const messageOverhead = 1024
+const messageOverhead = 2048
 /** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
 const ticksPerHeartbeat = 5
 
 const defaults = () => ({
-  id: undefined,
+  name: null,
+  members: null,
+  join: null,
+  role: 'voter' as const,
+  joinTimeoutMs: 30_000,
+  id: null,
   stateMachine: undefined,
   storage: undefined,
   transport: undefined,
   bootstrap: null,
   codecs: {},
-  heartbeatIntervalMs: 50,
-  electionTimeoutMs: 150,
+  heartbeatIntervalMs: null,
+  electionTimeoutMs: 1000,
   leases: false,
   snapshots: {},
   maxSnapshotRate: 32 * MIB,
   forward: true,
-  timeoutMs: 5000,
+  timeoutMs: 10_000,
   maxCommandBytes: MIB,
   maxPendingEntries: 65_536,
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
   mixedCluster: false,
-  logger: consoleLogger,
+  checksumIntervalMs: 300_000,
+  logger: null,
+  onStopped: () => {},
   raft: {},
   clock: systemClock,
   random: systemRandom,
@@ -235,13 +315,15 @@ const defaults = () => ({
 
 /** Applies defaults and validates the options. Throws {@link OptionsError}. */
 export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
-  const { bootstrap, ...options } = withDefaults(input, defaults)
-  const { id, transport, heartbeatIntervalMs, electionTimeoutMs, maxCommandBytes } = options
-  assertNodeId(id)
-  assertMethods('stateMachine', options.stateMachine, ['apply', 'snapshot', 'restore'])
+  const given = withDefaults(input, defaults)
+  const { name, transport, electionTimeoutMs, maxCommandBytes } = given
+  assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
+  const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
+  const options = { ...given, heartbeatIntervalMs }
+  assertStateMachine(options.stateMachine, options.mixedCluster)
   assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
   assertMethods('transport', transport, ['start', 'send', 'stop'])
-  assertMethods('clock', options.clock, ['now', 'setTimer', 'defer'])
+  assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
   if (transport.request === undefined && !options.mixedCluster)
     throw new OptionsError(
       'transport',
@@ -249,14 +331,13 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       transport,
       'Implement it; nodes use it to verify that they belong to the same cluster',
     )
-  for (const name of [
+  for (const option of [
     'heartbeatIntervalMs',
-    'electionTimeoutMs',
     'maxCommandBytes',
     'maxPendingEntries',
     'maxPendingBytes',
   ] as const)
-    assertInteger(name, options[name], 1)
+    assertInteger(option, options[option], 1)
   if (electionTimeoutMs < 3 * heartbeatIntervalMs)
     throw new OptionsError(
       'electionTimeoutMs',
@@ -265,8 +346,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     )
   const diskStallTimeoutMs = options.diskStallTimeoutMs ?? 10 * electionTimeoutMs
   assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
-  assertPositive('timeoutMs', options.timeoutMs)
-  assertPositive('maxSnapshotRate', options.maxSnapshotRate)
+  for (const option of ['timeoutMs', 'joinTimeoutMs', 'maxSnapshotRate', 'checksumIntervalMs'] as const)
+    assertPositive(option, options[option])
   const { maxMessageBytes = 2 ** 30 } = transport
   // An entry that the transport cannot carry would block all later entries.
   if (maxCommandBytes + messageOverhead > maxMessageBytes)
@@ -280,7 +361,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   return {
     ...options,
     storage: toAsyncStorage(options.storage),
-    founders: bootstrap === null ? null : resolveFounders(bootstrap, id, transport),
+    ...(name === null ? resolveId(input) : resolveName(name, input)),
+    logger: options.logger ?? undefined,
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     diskStallTimeoutMs,
@@ -288,13 +370,12 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     tickMs,
     raft: {
       ...raft,
-      id,
       electionTick: Math.round(electionTimeoutMs / tickMs),
       heartbeatTick: ticksPerHeartbeat,
       readOnly: options.leases ? 'lease-based' : 'safe',
       maxUncommittedSize: options.maxPendingBytes,
-      // The applier must be able to queue more than `maxPendingBytes`, or a follower would never see that it lags.
-      maxCommittedSizePerReady: Math.min(2 * options.maxPendingBytes, Number.MAX_SAFE_INTEGER),
+      // A backlog stays in the storage, from which the core reads this much at a time.
+      maxCommittedSizePerReady: 4 * MIB,
       asyncStorageWrites: true,
       // MsgProp has no response and no term, so a lost one could not be retried safely.
       disableProposalForwarding: true,
@@ -311,6 +392,64 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
     const option = path === 'options' ? name : `${path}.${name}`
     throw unknownOptionError(option, names, (value as Record<string, unknown>)[name])
   }
+}
+
+function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
+  assertMethods('stateMachine', machine, ['apply', 'snapshot'])
+  if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
+  if (!isDurable(machine)) return
+  assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
+  if (mixedCluster) throw new OptionsError('mixedCluster', 'false for a DurableStateMachine', mixedCluster)
+}
+
+type Placement = Pick<ResolvedNodeOptions, 'id' | 'founders' | 'seeds'>
+
+function resolveId(input: AnyOptions): Placement {
+  const { id, bootstrap, transport } = input
+  if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
+  assertNodeId(id)
+  for (const option of ['members', 'join', 'role'] as const)
+    if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
+  return {
+    id,
+    seeds: [],
+    founders: bootstrap === undefined ? null : resolveFounders(bootstrap, id, transport),
+  }
+}
+
+function resolveName(name: string, input: AnyOptions): Placement {
+  const { members = {}, join = [], role = 'voter', transport } = input
+  const validName = '1 to 128 letters, digits, ".", "_" or "-"'
+  if (!isMemberName(name)) throw new OptionsError('name', validName, name)
+  for (const option of ['id', 'bootstrap', 'mixedCluster'] as const)
+    if ((input[option] ?? false) !== false)
+      throw new OptionsError(option, 'omitted with `name`', input[option])
+  if (!['voter', 'learner'].includes(role)) throw new OptionsError('role', '"voter" or "learner"', role)
+  const isPlainObject = isObject(members) && !(Symbol.iterator in members)
+  if (!isPlainObject || !Object.values(members).every((address) => typeof address === 'string'))
+    throw new OptionsError('members', 'an object that maps names to addresses', members)
+  if (!Object.keys(members).every(isMemberName))
+    throw new OptionsError('members', `an object whose keys have ${validName}`, members)
+  if (new Set(Object.values(members)).size < Object.keys(members).length)
+    throw new OptionsError('members', 'an object with a different address for each name', members)
+  if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
+    throw new OptionsError('join', 'an array of addresses', join)
+  const founders: InitialVoter[] = Object.keys(members)
+    .sort()
+    .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
+  const addresses = new Set([...join, ...Object.values(members)])
+  for (const address of addresses) transport.validateAddress?.(1, address)
+  if (addresses.size === 0) founders.push({ id: 1, name, address: null })
+  if (Object.hasOwn(members, name)) addresses.delete(members[name] as string)
+  if (addresses.size > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
+  if (role === 'learner' && founders.some((founder) => founder.name === name))
+    throw new OptionsError(
+      'role',
+      '"voter" for a founder',
+      role,
+      'Omit the node from `members`, and pass `join`',
+    )
+  return { id: 0, founders, seeds: [...addresses] }
 }
 
 function resolveFounders(

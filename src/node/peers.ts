@@ -5,7 +5,7 @@ import { describeCause } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import type { Hello } from './identity.ts'
 import type { Log } from './logger.ts'
-import type { Membership } from './membership.ts'
+import { emptyMembership, type Member, type Membership, membersOf } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import type { RpcClient } from './rpc.ts'
 
@@ -13,8 +13,9 @@ export class Peers {
   readonly #options: ResolvedNodeOptions
   readonly #rpc: RpcClient
   readonly #log: Log
-  #members: readonly NodeId[] = []
+  #membership = emptyMembership
   readonly #seenAt = new Map<NodeId, number>()
+  readonly #addedAt = new Map<NodeId, number>()
   /** The earliest time for the next hello to each peer. */
   readonly #nextHelloAt = new Map<NodeId, number>()
 
@@ -24,17 +25,28 @@ export class Peers {
     this.#log = log
   }
 
-  /** Passes the members' addresses to the transport, and releases former members. */
-  update({ confState, addresses }: Membership): void {
+  /** Passes new and changed addresses to the transport, and releases former members. */
+  update(membership: Membership): void {
+    const before = this.#membership
+    this.#membership = membership
+    for (const id of memberIds(before.confState))
+      if (!isMember(membership.confState, id)) this.#options.transport.releasePeer?.(id)
+    for (const id of memberIds(membership.confState))
+      if (!isMember(before.confState, id)) this.#addedAt.set(id, this.#options.clock.now())
+    this.introduce(membersOf(membership).filter(({ id, address }) => address !== before.addresses.get(id)))
+  }
+
+  /** Passes addresses to the transport. Each is used until the membership records a new one. */
+  introduce(members: readonly Member[]): void {
     const { id: self, transport } = this.#options
-    for (const id of this.#members) if (!isMember(confState, id)) transport.releasePeer?.(id)
-    this.#members = memberIds(confState)
-    for (const [id, address] of addresses) {
+    for (const { id, name, address } of members) {
       try {
-        if (id !== self) transport.setPeer?.(id, address)
+        if (id !== self && address !== null) transport.setPeer?.(id, address, name)
       } catch (error) {
         // The address is in the log, so failing here would stop every node.
-        this.#log('warn', `node ${id} has an invalid address "${address}": ${describeCause(error)}`, error)
+        this.#log('warn', `node ${name} has an invalid address "${address}": ${describeCause(error)}`, {
+          err: error,
+        })
       }
     }
   }
@@ -43,10 +55,21 @@ export class Peers {
     this.#seenAt.set(peer, this.#options.clock.now())
   }
 
+  /** Returns the time of the last message from the peer, or `-Infinity`. */
+  lastSeen(peer: NodeId): number {
+    return this.#seenAt.get(peer) ?? -Infinity
+  }
+
   /** Returns whether a message from the peer arrived within two election timeouts. */
   isActive(peer: NodeId): boolean {
     const { clock, electionTimeoutMs } = this.#options
-    return clock.now() - (this.#seenAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
+    return clock.now() - this.lastSeen(peer) < 2 * electionTimeoutMs
+  }
+
+  /** Returns whether the peer became a member within two election timeouts. */
+  isNew(peer: NodeId): boolean {
+    const { clock, electionTimeoutMs } = this.#options
+    return clock.now() - (this.#addedAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
   }
 
   /** Returns whether a hello may be sent. At most one is in flight per peer, and a pause follows each. */

@@ -33,7 +33,7 @@ export interface Submission {
 
 interface Proposal extends Waiter {
   readonly id: number
-  readonly data: Uint8Array
+  data: Uint8Array
   /** Whether applying it twice is harmless, so that it may be resubmitted while an earlier submission is unresolved. */
   readonly isIdempotent: boolean
   /** `null` while it is queued. */
@@ -63,6 +63,11 @@ export class Proposals {
     this.#waiters = waiters
   }
 
+  /** The number of proposals that are not settled. */
+  get size(): number {
+    return this.#pending.size
+  }
+
   /** The number of proposals that are waiting to be submitted. */
   get queued(): number {
     return this.#queue.size
@@ -87,7 +92,8 @@ export class Proposals {
         id,
         data,
         // Opening a session twice only leaves an unused one, which is eventually evicted.
-        isIdempotent: operation.type !== 'command' || operation.requestId !== null,
+        isIdempotent:
+          operation.type !== 'command' || operation.requestId !== null || operation.idempotencyKey !== null,
         submission: null,
         isInDoubt: false,
         context,
@@ -201,6 +207,8 @@ export class Proposals {
   }
 
   #requeue(proposal: Proposal): void {
+    // The log and messages in flight may still refer to the bytes, and the next leader sets its own timestamp in them.
+    proposal.data = proposal.data.slice()
     proposal.submission = null
     this.#queue.add(proposal)
   }

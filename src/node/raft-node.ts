@@ -1,3 +1,5 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
 /** The public, promise-based API of a Raft node. */
 
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
@@ -5,24 +7,29 @@ import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, assertPositive, checkId, checkInteger, isBytes } from '../core/validate.ts'
 import { Admin } from './admin.ts'
 import type { Applied } from './applier.ts'
-import { Driver, type NodeStatus } from './driver.ts'
+import { encodeBackup } from './backup-format.ts'
+import { defaultWriteTimeoutMs, Driver, type NodeStatus } from './driver.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import type { EventStream, Listener, NodeEvents } from './events.ts'
-import { addressesOf, type MembershipChange, validateChange } from './membership.ts'
-import { assertKnownOptions, type RaftNodeOptions, resolveNodeOptions } from './options.ts'
+import { assignId, completeStartup, describeCluster, joinCluster } from './join.ts'
+import type { LeaderTask } from './leader-tasks.ts'
+import {
+  addressesOf,
+  hasName,
+  type Member,
+  type MembershipChange,
+  membersOf,
+  resolveChange,
+  resolveMember,
+  validateChange,
+} from './membership.ts'
+import type { Metrics } from './metrics.ts'
+import type { Health } from './monitor.ts'
+import { assertKnownOptions, type CallOptions, type RaftNodeOptions, resolveNodeOptions } from './options.ts'
+import type { ReadTarget } from './reads.ts'
 import { serveRequest } from './rpc-server.ts'
+import { type Session, SessionClient } from './session.ts'
 import { abortCancellation, refusalError, type RequestContext } from './waiters.ts'
-
-/** Limits how long a request waits. */
-export interface CallOptions {
-  /** Stops waiting when aborted. A proposal that was already submitted may still be applied. */
-  readonly signal?: AbortSignal | undefined
-  /**
-   * Timeout in milliseconds. Must be greater than 0.
-   * @defaultValue {@link RaftNodeOptions.timeoutMs}
-   */
-  readonly timeoutMs?: number | undefined
-}
 
 /** The consistency level of a read. */
 export type Consistency =
@@ -35,7 +42,12 @@ export type Consistency =
 
 /** Options of {@link RaftNode.propose}. */
 export interface ProposeOptions extends CallOptions {
-  /** Deduplicates retries: the command is applied at most once per request id. */
+  /**
+   * Deduplicates retries from any node or process: a repeated command returns the first result. 1 to 256 characters. The
+   * cluster remembers a key for 24 hours, but at most the latest 100,000 keys and 32 MiB of results.
+   */
+  readonly idempotencyKey?: string | undefined
+  /** Deduplicates the retries of a remote client that numbers its own commands. See {@link Session.id}. */
   readonly requestId?: RequestId | undefined
 }
 
@@ -59,12 +71,12 @@ export interface StopOptions {
    */
   readonly transfer?: boolean | undefined
   /**
-   * Timeout in milliseconds, applied first to the transfer and then to pending requests. 0 skips both.
+   * Timeout in milliseconds, applied in turn to `whileLeader` tasks, the transfer and pending requests. 0 skips them.
    * @defaultValue 1,000
    */
   readonly timeoutMs?: number | undefined
   /**
-   * Timeout in milliseconds for storage writes in flight. May be `Infinity`.
+   * Timeout in milliseconds for storage writes and state machine calls in flight. May be `Infinity`.
    * @defaultValue 10,000
    */
   readonly writeTimeoutMs?: number | undefined
@@ -82,19 +94,19 @@ export interface EventOptions {
 
 /**
  * A member of a Raft cluster. It drives a `RawNode` with timers, storage and a transport, and applies committed
- * commands to a {@link StateMachine}.
+ * commands to a {@link StateMachine}. In Node.js, `openNode` from `quorate/node` starts one on disk and TCP.
  *
  * Every method rejects unknown options and invalid values with an {@link OptionsError} or a {@link UsageError}.
  *
  * @example
  * ```ts
- * const node = await RaftNode.start({ id: 1, stateMachine, storage, transport, bootstrap: { voters: [1, 2, 3] } })
+ * const node = await RaftNode.start({ name: 'app-0', members, stateMachine, storage, transport })
  * const { result } = await node.propose({ key: 'greeting', value: 'hello' })
  * const value = await node.read('greeting')
  * await node.stop()
  * ```
  */
-export class RaftNode<Command, Result, Query = never, QueryResult = never> {
+export class RaftNode<Command, Result, Query = never, QueryResult = never> implements AsyncDisposable {
   readonly #driver: Driver
   readonly #admin: Admin
 
@@ -104,7 +116,10 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   }
 
   /**
-   * Starts a node, restoring any state in its storage. Does not wait for peers or for a leader.
+   * Starts a node, restoring any state in its storage. A new node that joins a cluster waits until it is a member. Any
+   * other node does not wait for a quorum or a leader.
+   * @throws JoinError if the node cannot join
+   * @throws StateMismatchError if the database of a {@link DurableStateMachine} does not match the storage
    * @throws OptionsError if an option is unknown, out of range or contradicts another, or the storage belongs to another node
    * @throws StorageError if the storage fails or its contents are inconsistent
    * @throws StateMachineError if the state machine cannot be restored
@@ -113,10 +128,32 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   static async start<Command, Result, Query = never, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-    const driver = await Driver.open(resolveNodeOptions(options))
+    const resolved = await assignId(resolveNodeOptions(options))
+    let hasStarted = false
+    const driver = await Driver.open({
+      ...resolved,
+      onStopped: () => (hasStarted ? resolved.onStopped() : undefined),
+    })
     const admin = new Admin(driver)
-    await driver.start((peer, request) => serveRequest(driver, admin, peer, request))
+    await driver.start({
+      handleRequest: (peer, request, peerName) => serveRequest(driver, admin, peer, request, peerName),
+      describe: () => describeCluster(driver),
+    })
+    if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
+      await joinCluster(driver).catch(async (error: unknown) => {
+        await driver.stop(0, defaultWriteTimeoutMs)
+        // A fatal error is the cause of any other.
+        await driver.stopped
+        throw error
+      })
+    hasStarted = true
+    void completeStartup(driver, admin)
     return new RaftNode(driver, admin)
+  }
+
+  /** The name of this node, or its id as a string if it has none. */
+  get name(): string {
+    return this.#driver.options.name ?? String(this.id)
   }
 
   /** The id of this node. */
@@ -124,7 +161,7 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
     return this.#driver.options.id
   }
 
-  /** The leader known to this node, or `null`. */
+  /** The id of the leader known to this node, or `null`. {@link RaftNode.members} has its name and address. */
   get leader(): NodeId | null {
     return this.#driver.leader
   }
@@ -137,6 +174,7 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   /**
    * Replicates a command, and resolves with its result once this node has applied it. A follower forwards the command. If
    * the leader changes and the command did not commit, it is submitted again.
+   * @throws CommandRejectedError if the state machine rejected the command
    * @throws RefusedError if the command was not applied and is safe to retry
    * @throws OutcomeUnknownError if the command may have been applied or may be applied later
    * @throws ResultCodecError if the command was applied, but the result codec cannot serialize its result
@@ -145,16 +183,31 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   async propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
     const context = this.#begin(options, proposeOptions)
     const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
-    const operation = { type: 'command', requestId, command: this.#encode(command) } as const
+    const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
+    const operation = { type: 'command', requestId, idempotencyKey, command: this.#encode(command) } as const
     return (await this.#driver.propose(operation, context)) as Applied<Result>
   }
 
-  /** Opens a client session and returns its id, for use in a {@link RequestId} (thesis §6.3). */
-  async openSession(options: CallOptions = noOptions): Promise<SessionId> {
-    return (await this.#driver.propose({ type: 'openSession' }, this.#begin(options))).index
+  /** Opens a client session, which applies each command exactly once (thesis §6.3). */
+  async openSession(options: CallOptions = noOptions): Promise<Session<Command, Result>> {
+    const { index: id } = await this.#driver.propose({ type: 'openSession' }, this.#begin(options))
+    const client = new SessionClient(this.#driver, id)
+    const close = async (closeOptions: CallOptions = noOptions): Promise<void> =>
+      client.close(this.#begin(closeOptions))
+    return {
+      id,
+      propose: async (command, callOptions = noOptions) =>
+        (await client.propose(
+          this.#encode(command),
+          this.#begin(callOptions, callOptionNames, Infinity),
+        )) as Applied<Result>,
+      close,
+      // An unclosed session is eventually evicted, so a failure need not mask the outcome of the block.
+      [Symbol.asyncDispose]: () => close().catch(() => {}),
+    }
   }
 
-  /** Closes a session and discards its cached results. Above 10,000 sessions, the least recently used one is evicted. */
+  /** Closes a session by id and discards its cached results. Above 10,000 sessions, the least recently used one is evicted. */
   async closeSession(session: SessionId, options: CallOptions = noOptions): Promise<void> {
     checkInteger('session', session, 1)
     await this.#driver.propose({ type: 'closeSession', session }, this.#begin(options))
@@ -167,14 +220,7 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
    */
   async read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
     const context = this.#begin(options, readOptions)
-    const { consistency = 'linearizable' } = options
-    if (!['linearizable', 'lease', 'local'].includes(consistency))
-      throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
-    return (await this.#driver.query(
-      consistency === 'local' ? 0 : consistency,
-      context,
-      query,
-    )) as QueryResult
+    return (await this.#driver.query(readTarget(options), context, query)) as QueryResult
   }
 
   /** Waits until this node has applied every write that completed before the call. Returns the read index. */
@@ -196,42 +242,91 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
   /**
    * Changes the membership and waits for all steps, such as a new voter catching up as a learner. Keep a removed node
    * running until it is absent from `status().confState` on all remaining members: until then they may need its vote.
-   * The timeout covers all steps. A change that is already in effect, such as removing a non-member, succeeds.
+   * The timeout covers all steps. A change that is already in effect, such as removing an id that is not a member,
+   * succeeds. A name that no member has is refused.
    * @returns the new configuration
    * @throws RefusedError if nothing changed
    * @throws IncompleteChangeError if only some steps completed
    * @throws OutcomeUnknownError if the change may or may not take effect
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = noOptions): Promise<ConfState> {
-    const context = this.#begin(options, [...callOptions, 'expectedConfIndex'])
+    const context = this.#begin(options, [...callOptionNames, 'expectedConfIndex'])
     const { expectedConfIndex = null } = options
     if (expectedConfIndex !== null) assertInteger('expectedConfIndex', expectedConfIndex, 0)
-    const advice = 'Pass { add }, { promote }, { remove } or { replace }'
+    const advice = 'Pass { add }, { promote }, { update, address }, { remove } or { replace }'
     assertValid(validateChange(change), 'a membership change', advice, change)
-    for (const [id, address] of addressesOf(change))
+    // A name may have passed to another id.
+    if (hasName(change)) await this.#driver.barrier('linearizable', context)
+    const resolved = resolveChange(change, this.#driver.membership)
+    for (const [id, address] of addressesOf(resolved))
       this.#driver.options.transport.validateAddress?.(id, address)
-    return this.#admin.changeMembership(change, expectedConfIndex, context)
+    return this.#admin.changeMembership(resolved, expectedConfIndex, context)
   }
 
   /**
-   * Transfers leadership to `target`, by default the first voter that confirms that it is ready (thesis §3.10).
+   * Transfers leadership to `target`, a name or an id, by default the first voter that confirms that it is ready (thesis §3.10).
    * @returns the new leader
    * @throws RefusedError if the transfer was not started, for example because the target is restoring a snapshot
    * @throws OutcomeUnknownError if the transfer was started but did not complete in time. It may still complete
    */
-  async transferLeadership(target?: NodeId, options: CallOptions = noOptions): Promise<NodeId> {
-    if (target !== undefined) checkId('target', target)
-    return this.#admin.transferLeadership(target ?? null, this.#begin(options))
+  async transferLeadership(target?: NodeId | string, options: CallOptions = noOptions): Promise<NodeId> {
+    if (target !== undefined && typeof target !== 'string') checkId('target', target)
+    const context = this.#begin(options)
+    if (typeof target === 'string') await this.#driver.barrier('linearizable', context)
+    const id =
+      target === undefined ? null : resolveMember(this.#driver.membership, target, 'invalid-transferee')
+    return this.#admin.transferLeadership(id, context)
   }
 
   /**
-   * Takes a snapshot, unless the latest one is current. By default there is no timeout. A timeout or abort does not cancel
+   * Runs `task` whenever this node is the leader, once it has applied all entries of earlier terms. A new run starts only
+   * after the previous one has settled. A task that throws is logged and restarted after an election timeout.
+   *
+   * A process that is paused, or has not yet noticed a partition, keeps running its task while another node leads. Pass
+   * `term` to every resource that the task writes to, and have the resource refuse a term lower than one it has seen.
+   * @returns a function that aborts the task and removes it
+   * @example
+   * ```ts
+   * node.whileLeader(async ({ signal, term }) => {
+   *   for await (const _ of setInterval(1000, null, { signal })) await sendReminders(term)
+   * })
+   * ```
+   */
+  whileLeader(task: LeaderTask): () => void {
+    if (typeof task !== 'function')
+      throw unexpectedArgumentError('task', 'a function', 'Pass a function', task)
+    return this.#driver.whileLeader(task)
+  }
+
+  /**
+   * Streams a backup of the state, which `restoreBackup` turns into a new cluster. It works on any member. The state is
+   * captured when the first chunk is read, and staged in the snapshot store, so a slow reader does not delay the node. By
+   * default there is no timeout for that; without a quorum, pass `consistency: 'local'`.
+   * @throws RefusedError, from the stream, if no leader confirms the read within the node's `timeoutMs`
+   * @example
+   * ```ts
+   * await pipeline(node.backup(), createWriteStream('app.backup', { flush: true }))
+   * ```
+   */
+  async *backup(options: ReadOptions = noOptions): AsyncIterableIterator<Uint8Array> {
+    const driver = this.#driver
+    const context = this.#begin(options, readOptions, Infinity)
+    await driver.barrier(readTarget(options), this.#begin(options, readOptions))
+    yield* driver.exportSnapshot(context, ({ index, term }, data) => {
+      const { clusterId } = driver.status()
+      return encodeBackup({ clusterId, index, term, createdAt: driver.options.clock.wallTime() }, data)
+    })
+  }
+
+  /**
+   * Takes a snapshot and compacts the log, unless the latest one is current. A {@link DurableStateMachine} is synced instead.
+   * By default there is no timeout. A timeout or abort does not cancel
    * the snapshot.
    * @returns the position of the latest snapshot, or `null` if nothing is applied
    * @throws the error of the state machine or the snapshot store. The node keeps running
    */
   async snapshot(options: CallOptions = noOptions): Promise<EntryId | null> {
-    const snapshot = await this.#driver.snapshot(this.#begin(options, callOptions, Infinity))
+    const snapshot = await this.#driver.snapshot(this.#begin(options, callOptionNames, Infinity))
     return snapshot && { index: snapshot.index, term: snapshot.term }
   }
 
@@ -240,9 +335,19 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
     return this.#driver.status()
   }
 
-  /** Returns the member addresses recorded by `bootstrap` and by membership changes. */
-  addresses(): ReadonlyMap<NodeId, string> {
-    return new Map(this.#driver.membership.addresses)
+  /** Returns the members as of the last applied entry, in order of id. */
+  members(): readonly Member[] {
+    return membersOf(this.#driver.membership)
+  }
+
+  /** Returns whether the node can serve requests, and if not, why. It is cheap enough for a readiness probe. */
+  health(): Health {
+    return this.#driver.health()
+  }
+
+  /** Returns the current counters, queue depths and latencies. */
+  metrics(): Metrics {
+    return this.#driver.metrics()
   }
 
   /** Adds a listener. Exceptions thrown by listeners are logged and do not affect the node. */
@@ -273,26 +378,32 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
 
   /**
    * Stops the node and its transport. Refuses new requests, gives pending requests `timeoutMs` to complete, and waits
-   * for storage writes in flight. The caller closes the storage afterwards.
+   * for storage writes in flight. A node from `openNode` also closes its storage; otherwise the caller does.
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
    */
   async stop(options: StopOptions = noOptions): Promise<void> {
     assertKnownOptions('options', options, ['transfer', 'timeoutMs', 'writeTimeoutMs'])
-    const { transfer = true, timeoutMs = 1000, writeTimeoutMs = 10_000 } = options
+    const { transfer = true, timeoutMs = 1000, writeTimeoutMs = defaultWriteTimeoutMs } = options
     if (typeof transfer !== 'boolean') throw new OptionsError('transfer', 'true or false', transfer)
     if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
     assertPositive('writeTimeoutMs', writeTimeoutMs)
     const driver = this.#driver
+    await driver.stopLeaderTasks(timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
     if (transfer && timeoutMs > 0 && driver.isServing && driver.leader === this.id)
       await this.#admin.transferAsLeader(null, driver.context(timeoutMs)).catch(() => {})
     await driver.stop(timeoutMs, writeTimeoutMs)
   }
 
+  /** Calls {@link RaftNode.stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
   /** Validates the options of a call, and throws RefusedError if the call cannot be served. */
   #begin(
     options: CallOptions,
-    names: readonly string[] = callOptions,
+    names: readonly string[] = callOptionNames,
     defaultTimeoutMs = this.#driver.options.timeoutMs,
   ): RequestContext {
     assertKnownOptions('options', options, names)
@@ -325,8 +436,8 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> {
 }
 
 const noOptions = {}
-const callOptions = ['signal', 'timeoutMs']
-const proposeOptions = ['signal', 'timeoutMs', 'requestId']
+const callOptionNames = ['signal', 'timeoutMs']
+const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId']
 const readOptions = ['signal', 'timeoutMs', 'consistency']
 
 function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
@@ -342,4 +453,17 @@ function checkRequestId(requestId: RequestId): RequestId {
   // An acknowledged request would never be applied.
   assertInteger('requestId.sequence', requestId.sequence, requestId.acknowledged + 1)
   return requestId
+}
+
+function checkIdempotencyKey({ idempotencyKey: key, requestId }: ProposeOptions): string {
+  if (typeof key !== 'string' || key.length === 0 || key.length > 256)
+    throw new OptionsError('idempotencyKey', 'a string of 1 to 256 characters', key)
+  if (requestId !== undefined) throw new OptionsError('requestId', 'omitted with `idempotencyKey`', requestId)
+  return key
+}
+
+function readTarget({ consistency = 'linearizable' }: ReadOptions): ReadTarget {
+  if (!['linearizable', 'lease', 'local'].includes(consistency))
+    throw new OptionsError('consistency', '"linearizable", "lease" or "local"', consistency)
+  return consistency === 'local' ? 0 : consistency
 }

@@ -48,6 +48,13 @@ export class Reads {
     this.#clock = clock
   }
 
+  /** The number of reads that have not been executed. */
+  get size(): number {
+    const rounds = Array.from(this.#rounds.values(), ({ reads }) => reads)
+    const groups = [...Object.values(this.#queued), ...rounds, ...this.#confirmed.values()]
+    return groups.reduce((sum, { size }) => sum + size, 0)
+  }
+
   /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
   add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
     return new Promise((resolve, reject) => {

@@ -20,9 +20,10 @@ export async function serveRequest(
   admin: Admin,
   peer: NodeId,
   bytes: Uint8Array,
+  peerName?: string,
 ): Promise<Uint8Array> {
   try {
-    return encodeResponse(await dispatch(driver, admin, peer, decodeRequest(bytes)))
+    return encodeResponse(await dispatch(driver, admin, peer, decodeRequest(bytes), peerName))
   } catch (error) {
     return encodeErrorResponse(error)
   }
@@ -33,8 +34,16 @@ async function dispatch(
   admin: Admin,
   peer: NodeId,
   { request, fingerprint, payloads }: DecodedRequest,
+  peerName: string | undefined,
 ): Promise<RpcResponses[RpcRequest['type']]> {
   if (request.type === 'hello') return driver.handleHello(peer, request.hello)
+  if (request.type === 'join') {
+    const { name, address, timeoutMs } = request
+    // Otherwise, any node with a certificate could take the place of another.
+    if (name !== (peerName ?? name))
+      throw new RefusedError('invalid-conf-change', `The credentials of node ${name} are for ${peerName}`)
+    return admin.joinAsLeader(peer, name, address, driver.context(timeoutMs)).then(() => null)
+  }
   driver.authorize(peer, fingerprint)
   // These requests come from a leader, which a lagging node may not know as a member yet.
   if (request.type === 'snapshot') return driver.handleSnapshot(peer, request, payloads).then(() => null)

@@ -18,7 +18,7 @@ import {
   withoutFix,
 } from './errors.ts'
 import { type Hello, isHello } from './identity.ts'
-import { type MembershipChange, validateChange } from './membership.ts'
+import { hasName, isMemberName, type MembershipChange, validateChange } from './membership.ts'
 import { type Cancellation, unknownOutcomeError, Waiters } from './waiters.ts'
 
 /** A part of a snapshot transfer. The payloads are the data at `offset`. */
@@ -40,6 +40,8 @@ export interface SnapshotRequest {
 
 export type RpcRequest =
   | { readonly type: 'hello'; readonly hello: Hello }
+  /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
+  | { readonly type: 'join'; readonly name: string; readonly address: string; readonly timeoutMs: number }
   /** Appends the payloads as entries, if the recipient is the leader of `term`. */
   | { readonly type: 'propose'; readonly term: Term }
   | SnapshotRequest
@@ -48,7 +50,7 @@ export type RpcRequest =
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
   | {
       readonly type: 'changeMembership'
-      readonly change: MembershipChange
+      readonly change: MembershipChange<NodeId>
       readonly expectedConfIndex: LogIndex | null
       readonly timeoutMs: number
     }
@@ -56,6 +58,7 @@ export type RpcRequest =
 /** The value of a successful response, by request type. */
 export interface RpcResponses {
   hello: Hello
+  join: null
   /** The index of the first entry. */
   propose: LogIndex
   snapshot: null
@@ -82,6 +85,11 @@ const validators: {
   }
 } = {
   hello: { request: ({ hello }) => isHello(hello), response: isHello },
+  join: {
+    request: ({ name, address, timeoutMs }) =>
+      isMemberName(name) && typeof address === 'string' && isTimeout(timeoutMs),
+    response: isNull,
+  },
   propose: { request: ({ term }) => isUint(term), response: isUint },
   snapshot: {
     // The core validates the MsgSnap that is built from `last`.
@@ -97,6 +105,7 @@ const validators: {
   changeMembership: {
     request: ({ change, expectedConfIndex, timeoutMs }) =>
       validateChange(change) === null &&
+      !hasName(change as MembershipChange) &&
       (expectedConfIndex === null || isUint(expectedConfIndex)) &&
       isTimeout(timeoutMs),
     response: isConfAtIndex,

@@ -1,4 +1,9 @@
-/** Decides when to take snapshots, stores them, compacts the log and deletes obsolete snapshot data (§7). */
+/**
+ * Decides when to take snapshots, stores them, compacts the log and deletes obsolete snapshot data (§7).
+ *
+ * An on-disk state machine is its own snapshot (thesis §5.2). Its snapshots in the log are markers without data, which
+ * record that it is durable up to their index. A peer or a backup gets a copy that is made on demand.
+ */
 
 import { describeCause, isRaftError } from '../core/errors.ts'
 import type { ProgressStatus } from '../core/status.ts'
@@ -6,11 +11,10 @@ import type { LogIndex, Snapshot } from '../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { Applier } from './applier.ts'
+import { concatChunks } from './chunks.ts'
 import { RefusedError } from './errors.ts'
 import type { Log } from './logger.ts'
-import type { Membership } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
-import { concatChunks } from './snapshot-format.ts'
 
 /** Used if the storage has no snapshot store. The reference is the data itself. */
 const inlineStore: SnapshotStore = {
@@ -20,6 +24,13 @@ const inlineStore: SnapshotStore = {
   },
   delete: () => Promise.resolve(),
   prune: () => Promise.resolve(),
+}
+
+const markerData = new Uint8Array()
+
+/** Returns whether a snapshot only marks the durable index of an on-disk state machine. */
+export function isMarker({ data }: Snapshot): boolean {
+  return data.length === 0
 }
 
 /** The approximate size of a log entry besides its payload. */
@@ -40,9 +51,8 @@ export class Snapshotter {
   readonly #log: Log
   /** The snapshots that the log has referred to, and whose data has not been deleted. */
   #stored: Snapshot[] = []
-  /** Stands in for an unreadable snapshot at the applied index, since the log accepts a new one only at a later index. */
+  /** Sent to followers in place of a marker or an unreadable snapshot. The log does not refer to it. */
   #copy: Snapshot | null = null
-  /** The index of an unreadable snapshot that has no copy yet. */
   #unreadableIndex: LogIndex | null = null
   #lastSize = 0
   /** Entries and bytes applied since the last snapshot. */
@@ -78,11 +88,12 @@ export class Snapshotter {
     const { everyEntries, everyBytes, minRatio } = this.#options.snapshots
     const size = this.#bytes + this.#entries * entryOverhead
     const isLarge =
-      (this.#entries >= everyEntries || this.#bytes >= everyBytes) && size >= minRatio * this.#lastSize
+      (this.#entries >= everyEntries || this.#bytes >= everyBytes) &&
+      (this.#applier.database !== null || size >= minRatio * this.#lastSize)
     return (
       (isLarge || this.#isRequested) &&
       this.#options.clock.now() >= this.#retryAt &&
-      (this.#applier.index > (this.latest?.index ?? 0) || this.#applier.index === this.#unreadableIndex)
+      this.#applier.index > (this.latest?.index ?? 0)
     )
   }
 
@@ -91,15 +102,30 @@ export class Snapshotter {
     this.#isRequested = true
   }
 
-  /** Makes a snapshot due at once, because the latest one is unreadable. */
-  replaceLatest(): void {
+  /** Records that the data of a snapshot cannot be read, and arranges to replace it. */
+  async markUnreadable(snapshot: Snapshot): Promise<void> {
+    if (snapshot === this.#copy) return this.setCopy(null)
     this.#isRequested = true
-    this.#unreadableIndex = this.latest?.index ?? null
+    this.#unreadableIndex = snapshot.index
   }
 
-  /** Returns the snapshot to send in place of one from the log. */
-  readable(snapshot: Snapshot): Snapshot {
-    return this.#copy?.index === snapshot.index ? this.#copy : snapshot
+  /** Returns the snapshot to send in place of one from the log, or `null` if a copy must be made first. */
+  readable(snapshot: Snapshot): Snapshot | null {
+    if (this.#copy !== null && this.#copy.index >= snapshot.index) return this.#copy
+    return isMarker(snapshot) || snapshot.index === this.#unreadableIndex ? null : snapshot
+  }
+
+  /** Stores a snapshot of the current state outside the log. The caller discards it, or passes it to `setCopy`. */
+  async takeCopy(): Promise<Snapshot> {
+    const { index, term, membership } = this.#applier
+    return { index, term, confState: membership.confState, data: await this.#save() }
+  }
+
+  /** Replaces the copy for followers, and deletes the data of the previous one. */
+  async setCopy(copy: Snapshot | null): Promise<void> {
+    const previous = this.#copy
+    this.#copy = copy
+    if (previous !== null) await this.discard(previous.data)
   }
 
   recordApplied(entries: number, bytes: number): void {
@@ -111,30 +137,27 @@ export class Snapshotter {
       this.#marks.push({ index: this.#applier.index, totalBytes: this.#totalBytes })
   }
 
-  /** Stores the state machine's initial state with the initial membership, as the snapshot at index 1. */
-  async saveInitial(membership: Membership): Promise<Snapshot> {
-    const data = await this.#save(membership)
-    return { index: 1, term: 1, confState: membership.confState, data }
+  /** Stores the state of a new cluster. The caller writes the returned snapshot to the log. */
+  async saveInitial(): Promise<Snapshot> {
+    const { index, term, membership } = this.#applier
+    const snapshot = { index, term, confState: membership.confState, data: await this.#saveForLog() }
+    return snapshot
   }
 
   /**
    * Takes a snapshot at the applied index. The result's `snapshot` is `null` if the log already has one at or after that index.
-   * @throws if the storage fails, which is fatal
+   * @throws if the storage or an on-disk state machine fails, which is fatal
    */
   async take(): Promise<SnapshotResult> {
     const { index, membership } = this.#applier
     const [entries, bytes] = [this.#entries, this.#bytes]
     let data: SnapshotRef
     try {
-      data = await this.#save(membership)
+      data = await this.#saveForLog()
     } catch (error) {
+      // After a failed fsync the state of the disk is unknown, and a retry could succeed without having written anything.
+      if (this.#applier.database !== null) throw error
       return this.#failed(error)
-    }
-    const { latest } = this
-    if (index === latest?.index) {
-      await this.#setCopy({ ...latest, data })
-      this.#unreadableIndex = null
-      return { snapshot: null }
     }
     let snapshot: Snapshot
     try {
@@ -184,9 +207,17 @@ export class Snapshotter {
     )
   }
 
-  /** Restores the applier from a snapshot in the log. */
-  async restore(snapshot: Snapshot): Promise<void> {
-    await this.#applier.restore(snapshot, this.#measured(this.store.read(snapshot.data)))
+  /**
+   * Restores the applier from a snapshot in the log.
+   * @param prepare - awaited after the applier has paused, and before the state machine is changed
+   */
+  async restore(snapshot: Snapshot, prepare: () => Promise<void>): Promise<void> {
+    await this.#applier.restore(snapshot, this.#measured(this.store.read(snapshot.data), prepare))
+    this.adopt(snapshot)
+  }
+
+  /** Takes over a snapshot in the log that the applier's state already includes. */
+  adopt(snapshot: Snapshot): void {
     this.#entries = 0
     this.#bytes = 0
     this.#marks = [{ index: snapshot.index, totalBytes: this.#totalBytes }]
@@ -199,17 +230,19 @@ export class Snapshotter {
     const obsolete = this.#stored.filter(({ index }) => index < latest)
     this.#stored = this.#stored.filter(({ index }) => index >= latest)
     for (const { data } of obsolete) await this.discard(data)
-    if (this.#copy !== null && this.#copy.index < latest) await this.#setCopy(null)
+    if (this.#copy !== null && this.#copy.index < latest) await this.setCopy(null)
   }
 
   /** Deletes the data that a crash left behind. No other snapshot may be in use. */
   async prune(): Promise<void> {
-    await this.store.prune(this.latest?.data ?? null).catch((error: unknown) => this.#deleteFailed(error))
+    const { latest } = this
+    const keep = latest === null || isMarker(latest) ? null : latest.data
+    await this.store.prune(keep).catch((error: unknown) => this.#deleteFailed(error))
   }
 
   /** Deletes snapshot data that the log does not refer to. */
   async discard(data: SnapshotRef): Promise<void> {
-    await this.store.delete(data).catch((error: unknown) => this.#deleteFailed(error))
+    if (data.length > 0) await this.store.delete(data).catch((error: unknown) => this.#deleteFailed(error))
   }
 
   /** Makes a save or restore in progress fail at its next chunk. */
@@ -217,18 +250,18 @@ export class Snapshotter {
     this.#isStopped = true
   }
 
-  async #setCopy(copy: Snapshot | null): Promise<void> {
-    const previous = this.#copy
-    this.#copy = copy
-    if (previous !== null) await this.discard(previous.data)
+  async #saveForLog(): Promise<SnapshotRef> {
+    if (this.#applier.database === null) return this.#save()
+    await this.#applier.sync()
+    return markerData
   }
 
-  async #save(membership: Membership): Promise<SnapshotRef> {
+  async #save(): Promise<SnapshotRef> {
     let saved: SnapshotRef | undefined
     const save = async (chunks: AsyncIterable<Uint8Array>): Promise<SnapshotRef> =>
       (saved = await this.store.save(this.#measured(chunks)))
     try {
-      return await this.#applier.snapshot(save, membership)
+      return await this.#applier.snapshot(save)
     } catch (error) {
       // Releasing a view can fail after its data has been stored.
       if (saved !== undefined) await this.discard(saved)
@@ -236,7 +269,11 @@ export class Snapshotter {
     }
   }
 
-  async *#measured(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *#measured(
+    chunks: AsyncIterable<Uint8Array>,
+    prepare?: () => Promise<void>,
+  ): AsyncGenerator<Uint8Array> {
+    await prepare?.()
     let size = 0
     for await (const chunk of chunks) {
       if (this.#isStopped) throw new RefusedError('stopped', `Node ${this.#options.id} has stopped`)
@@ -255,11 +292,12 @@ export class Snapshotter {
   #failed(error: unknown): SnapshotResult {
     const { clock, electionTimeoutMs } = this.#options
     this.#retryAt = clock.now() + Math.min(electionTimeoutMs * 2 ** this.#failures++, maxRetryDelayMs)
-    if (!this.#isStopped) this.#log('warn', `could not take a snapshot: ${describeCause(error)}`, error)
+    if (!this.#isStopped)
+      this.#log('warn', `could not take a snapshot: ${describeCause(error)}`, { err: error })
     return { error }
   }
 
   #deleteFailed(error: unknown): void {
-    this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, error)
+    this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, { err: error })
   }
 }

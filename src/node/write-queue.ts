@@ -3,6 +3,7 @@
 import { payloadsSize } from '../core/entry-size.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
 import type { Snapshot } from '../core/types.ts'
+import { LatencyRecorder } from './metrics.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 
 /** A durable write that has not been acknowledged to the core. */
@@ -13,6 +14,8 @@ interface DurableWrite {
 }
 
 export class WriteQueue {
+  /** The durations of the writes that required an fsync. */
+  readonly latency: LatencyRecorder = new LatencyRecorder()
   readonly #options: ResolvedNodeOptions
   /** The start times of the writes in flight. */
   readonly #startTimes: number[] = []
@@ -22,6 +25,10 @@ export class WriteQueue {
 
   constructor(options: ResolvedNodeOptions) {
     this.#options = options
+  }
+
+  get inFlight(): number {
+    return this.#startTimes.length
   }
 
   /** The age of the oldest write in flight in milliseconds, or `null` if there is none. */
@@ -56,7 +63,8 @@ export class WriteQueue {
     }
     this.#startTimes.push(clock.now())
     await storage.write(write)
-    this.#startTimes.shift()
+    const startTime = this.#startTimes.shift() as number
+    if (write.mustSync) this.latency.record(clock.now() - startTime)
     const local: Message[] = []
     const remote: PeerMessage[] = []
     for (const response of responses) {

@@ -25,8 +25,8 @@ export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
 
 /** Options of {@link recoverCluster}. */
 export interface RecoveryOptions {
-  /** The id of the node that owns the storage. */
-  readonly id: NodeId
+  /** The id of the node that owns the storage. Required only for the storage of a `RawNode`, which does not record it. */
+  readonly id?: NodeId | undefined
   /** Must be `true`. Entries that are stored only on the other nodes are lost, even if they were acknowledged. */
   readonly acceptDataLoss: boolean
   /**
@@ -38,7 +38,7 @@ export interface RecoveryOptions {
 
 /**
  * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot be restored,
- * and only on the node with the most up-to-date log. Then start the node, and add empty nodes under new ids.
+ * and only on the node with the most up-to-date log. Then start the node, and let empty nodes join or add them under new ids.
  *
  * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return. If
  * the call is interrupted, repeat it.
@@ -48,19 +48,18 @@ export interface RecoveryOptions {
  * @throws UsageError if the node is not a member of the configuration in its own log
  * @example
  * ```ts
- * await recoverCluster(storage, { id: 1, acceptDataLoss: true })
+ * await recoverCluster(storage, { acceptDataLoss: true })
  * ```
  */
 export async function recoverCluster(
   storage: AsyncStorage | Storage,
   options: RecoveryOptions,
 ): Promise<ConfState> {
-  const { id, acceptDataLoss, random } = withDefaults(options, () => ({
-    id: undefined,
+  const { acceptDataLoss, random } = withDefaults(options, () => ({
+    id: null,
     acceptDataLoss: false,
     random: systemRandom,
   }))
-  assertNodeId(id)
   if (!acceptDataLoss)
     throw new OptionsError(
       'acceptDataLoss',
@@ -68,7 +67,15 @@ export async function recoverCluster(
       options.acceptDataLoss,
       'Recovery may lose acknowledged writes; use it only if the quorum is permanently lost',
     )
-  const metadata = readMetadata(storage, id)
+  if (options.id !== undefined) assertNodeId(options.id)
+  const metadata = readMetadata(storage, { id: options.id })
+  const id = options.id ?? metadata?.node
+  if (id === undefined)
+    throw argumentError(
+      'Cannot recover: the storage was not written by a RaftNode',
+      'Check that it is the right storage; for a RawNode, pass `id`',
+      undefined,
+    )
   const before = membershipAtEnd(storage)
   // An outgoing voter would be recorded as removed when the joint configuration ends.
   if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
@@ -83,7 +90,7 @@ export async function recoverCluster(
   const writer = toAsyncStorage(storage)
   // The identity changes first, so that a crash cannot leave the rewritten log in the old cluster. The storage of a RawNode
   // or of a mixed cluster has no identity.
-  if ((metadata?.cluster ?? null) !== null) await renewIdentity(writer, id, random)
+  if (metadata !== null && metadata.cluster !== null) await renewIdentity(writer, metadata, random)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before
 }

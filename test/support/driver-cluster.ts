@@ -1,7 +1,8 @@
 /** Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork. */
 
 import {
-  type LogRecord,
+  type LogFields,
+  type Logger,
   type NodeEvent,
   type NodeId,
   RaftNode,
@@ -52,7 +53,7 @@ export class ListMachine implements Machine {
 export class Host {
   readonly id: NodeId
   readonly disk: SimulatedFileSystem
-  readonly logs: LogRecord[] = []
+  readonly logs: { level: keyof Logger; message: string; fields: LogFields }[] = []
   readonly events: NodeEvent[] = []
   /** The duration of each later file system call. */
   diskLatencyMs = 0.1
@@ -74,6 +75,13 @@ export class Host {
   constructor(id: NodeId, disk: SimulatedFileSystem) {
     this.id = id
     this.disk = disk
+  }
+
+  get logger(): Logger {
+    const method = (level: keyof Logger) => (fields: LogFields, message: string) => {
+      this.logs.push({ level, message, fields })
+    }
+    return { info: method('info'), warn: method('warn'), error: method('error') }
   }
 
   /** The messages of warnings and errors. */
@@ -173,7 +181,10 @@ export class TestCluster {
       bootstrap: this.founders.includes(id) ? { voters: this.founders } : undefined,
       clock: host.clock,
       random: this.#random,
-      logger: (record) => host.logs.push(record),
+      logger: host.logger,
+      electionTimeoutMs: 150,
+      heartbeatIntervalMs: 50,
+      timeoutMs: 5000,
       ...options,
       raft: { invariants, ...options.raft },
     })
@@ -352,5 +363,6 @@ const recordedEvents = [
   'membershipChanged',
   'removed',
   'clusterMismatch',
+  'stateMismatch',
   'fatal',
 ] as const

@@ -1,0 +1,15 @@
+/** CRC-32 (IEEE) for code that also runs in browsers, which lack `node:zlib`. */
+
+const table = /* @__PURE__ */ Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0xedb88320 : 0)
+  return crc
+})
+
+/** Returns the checksum of `bytes`, continuing from the checksum of the preceding bytes. */
+export function crc32(bytes: Uint8Array, previous = 0): number {
+  let crc = ~previous
+  for (let i = 0; i < bytes.length; i++)
+    crc = (crc >>> 8) ^ (table[(crc ^ (bytes[i] as number)) & 0xff] as number)
+  return ~crc >>> 0
+}

@@ -1,0 +1,224 @@
+/**
+ * How a named node gets its id and its place in the membership (docs/internals/adr/0017-named-members.md).
+ *
+ * A founder's id follows from the `members` option. Any other node, and a founder that has lost its storage, draws a random
+ * id and asks the leader to add it. A name may therefore be reused while an id never is (thesis §3.8).
+ */
+
+import { decodeText, encodeText } from '../codec/bytes.ts'
+import { describeCause, OptionsError } from '../core/errors.ts'
+import type { NodeId } from '../core/types.ts'
+import { isNodeId } from '../core/validate.ts'
+import type { Admin } from './admin.ts'
+import { promiseTry } from './async.ts'
+import type { Driver } from './driver.ts'
+import { JoinError, RefusedError, withoutFix } from './errors.ts'
+import { type Cluster, isCluster, readMetadata } from './identity.ts'
+import { isMemberList, type Member, membersOf } from './membership.ts'
+import type { ResolvedNodeOptions } from './options.ts'
+
+/** The response to `Transport.discover`, if the node is a running member. Otherwise the response is `null`. */
+interface Description {
+  readonly id: NodeId
+  readonly leader: NodeId | null
+  readonly cluster: Cluster
+  readonly members: readonly Member[]
+}
+
+interface Discovery {
+  /** The responses of running members, those that know a leader first. */
+  readonly responses: readonly (Description & { readonly address: string })[]
+  /** Describes the other addresses. */
+  readonly problems: string
+  /** Whether any node responded, even one that is not a member yet. */
+  readonly isReachable: boolean
+}
+
+// The ids of founders are lower. The range is small enough for ids to be readable; the leader refuses a duplicate.
+const minRandomId = 1e6
+const maxRandomId = 1e9
+
+export function describeCluster(driver: Driver): Uint8Array {
+  const { id, transport } = driver.options
+  const { cluster, membership } = driver
+  const members = membersOf(membership).map((member) =>
+    member.id === id ? { ...member, address: transport.advertisedAddress ?? member.address } : member,
+  )
+  const isMember = driver.status().state === 'running' && cluster !== null && members.length > 0
+  const description = isMember ? { id, leader: driver.activeLeader, cluster, members } : null
+  return encodeText(JSON.stringify(description satisfies Description | null))
+}
+
+/**
+ * Returns the options with the id of a named node, and without `founders` if the node must join.
+ * @throws JoinError if a peer rejects this node
+ */
+export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNodeOptions> {
+  const { name, storage, founders, seeds, random } = options
+  if (name === null) return options
+  const metadata = readMetadata(storage, { name })
+  if (metadata !== null && metadata.cluster !== null) return { ...options, id: metadata.node }
+  const founder = founders?.find((candidate) => candidate.name === name)
+  // Once a node has seen a running cluster, it must not found another while that one is unreachable.
+  const mustJoin =
+    seeds.length > 0 &&
+    metadata !== null &&
+    (metadata.wipeReportedBy !== undefined || metadata.node >= minRandomId)
+  if (founder !== undefined && !mustJoin) {
+    const isExpected = ({ cluster, members }: Description): boolean =>
+      members.some((member) => member.id === founder.id && member.name === name) &&
+      cluster.founders.some(
+        ({ id, storageId }) => id === founder.id && (storageId === null || storageId === metadata?.storageId),
+      )
+    if ((await discover(options)).responses.every(isExpected)) return { ...options, id: founder.id }
+  }
+  return { ...options, founders: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
+}
+
+/**
+ * Asks the leader to add this node as a learner, and waits until the node is admitted.
+ * @throws JoinError if that fails
+ */
+export async function joinCluster(driver: Driver): Promise<void> {
+  const { name, transport, clock, joinTimeoutMs, electionTimeoutMs } = driver.options
+  const address = transport.advertisedAddress ?? null
+  if (name === null || address === null)
+    throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
+  const context = driver.context(joinTimeoutMs)
+  for (;;) {
+    const { responses, problems, isReachable } = await discover(driver.options)
+    const [response] = responses
+    let problem = response === undefined ? problems : 'the cluster has no leader'
+    if (response !== undefined && response.leader !== null) {
+      driver.peers.introduce(response.members.filter((member) => member.name !== name))
+      const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
+      try {
+        const request = { type: 'join', name, address, timeoutMs } as const
+        await driver.rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
+        break
+      } catch (error) {
+        if (
+          error instanceof RefusedError &&
+          (error.reason === 'name-in-use' || error.reason === 'invalid-conf-change')
+        )
+          throw new JoinError(
+            error.reason === 'name-in-use' ? error.reason : 'rejected',
+            withoutFix(error),
+            error,
+          )
+        problem = withoutFix(error)
+      }
+    }
+    if (clock.now() >= context.deadline)
+      throw new JoinError(
+        isReachable ? 'timeout' : 'unreachable',
+        `${problem} (tried for ${joinTimeoutMs} ms)`,
+      )
+    driver.log('warn', `cannot join the cluster yet; retrying: ${problem}`)
+    await driver.sleep(electionTimeoutMs / 2)
+    driver.assertServing()
+  }
+  await driver.until(
+    () => driver.cluster !== null,
+    { ...context, deadline: Math.max(context.deadline, clock.now() + 5 * electionTimeoutMs) },
+    ({ message }) =>
+      new JoinError(
+        'timeout',
+        `the leader has added this node, but has not reached it at ${address}: ${message}`,
+      ),
+  )
+  driver.log('info', 'joined the cluster as a learner', { id: driver.options.id })
+}
+
+/**
+ * Waits until this node has caught up with the cluster, then updates a named node's address and promotes it if necessary.
+ * Retries until that is done or the node stops.
+ */
+export async function completeStartup(driver: Driver, admin: Admin): Promise<void> {
+  const { id, name, role, transport, electionTimeoutMs } = driver.options
+  const context = () => driver.backgroundContext(5 * electionTimeoutMs)
+  while (driver.isServing) {
+    try {
+      await driver.barrier('linearizable', context())
+      const self = membersOf(driver.membership).find((member) => member.id === id)
+      if (name === null || self === undefined) return driver.markCaughtUp()
+      const address = transport.advertisedAddress ?? self.address
+      if (address !== null && address !== self.address)
+        await admin.changeMembership({ update: id, address }, null, context(), true)
+      if (role === 'voter' && self.role === 'learner')
+        await admin.changeMembership({ promote: id }, null, context(), true)
+      return driver.markCaughtUp()
+    } catch (error) {
+      if (!(driver.isServing as boolean)) break
+      if (driver.activeLeader === null) await findMovedMembers(driver)
+      else driver.log('info', `startup is not complete; retrying: ${withoutFix(error)}`)
+      await driver.sleep(electionTimeoutMs / 2)
+    }
+  }
+}
+
+/** If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones. */
+async function findMovedMembers(driver: Driver): Promise<void> {
+  const { responses = [] } = await discover(driver.options).catch((): Partial<Discovery> => ({}))
+  const members = membersOf(driver.membership)
+  if (!driver.isServing) return
+  for (const { id, address, cluster } of responses) {
+    const member = members.find((candidate) => candidate.id === id)
+    if (member !== undefined && cluster.id === driver.cluster?.id)
+      driver.peers.introduce([{ ...member, address }])
+  }
+}
+
+/** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
+async function discover({
+  transport,
+  seeds,
+  clock,
+  electionTimeoutMs,
+  name,
+}: ResolvedNodeOptions): Promise<Discovery> {
+  const responses: (Description & { readonly address: string })[] = []
+  const problems: string[] = []
+  const rejections: { readonly problem: string; readonly error: unknown }[] = []
+  let isReachable = false as boolean
+  const ask = async (address: string): Promise<void> => {
+    const controller = new AbortController()
+    const cancel = clock.setTimer(Math.max(2000, 3 * electionTimeoutMs), () =>
+      controller.abort(new Error('timed out')),
+    )
+    try {
+      const bytes = await promiseTry(
+        () => transport.discover?.(address, controller.signal) as Promise<Uint8Array>,
+      )
+      const description = parseDescription(bytes)
+      const isSelf = description === null && address === transport.advertisedAddress
+      if (description !== null) responses.push({ ...description, address })
+      else if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
+      isReachable ||= !isSelf
+    } catch (error) {
+      problems.push(`${address}: ${withoutFix(error)}`)
+      if ((error as { readonly isPermanent?: unknown } | null)?.isPermanent === true)
+        rejections.push({
+          problem: `${address} does not accept node ${name}: ${describeCause(error)}`,
+          error,
+        })
+    } finally {
+      cancel()
+    }
+  }
+  await Promise.all(seeds.map(ask))
+  const [rejection] = rejections
+  if (rejection !== undefined && !isReachable)
+    throw new JoinError('rejected', rejection.problem, rejection.error)
+  responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null))
+  return { responses, problems: problems.sort().join('; '), isReachable }
+}
+
+function parseDescription(bytes: Uint8Array): Description | null {
+  const description = JSON.parse(decodeText(bytes)) as Description | null
+  if (description === null) return null
+  const { id, leader, cluster, members } = description
+  if (isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members))
+    return description
+  throw new RangeError('the description of the cluster is malformed')
+}

@@ -1,0 +1,132 @@
+/** The client side of a session (thesis §6.3). */
+
+import { UsageError } from '../core/errors.ts'
+import type { Applied } from './applier.ts'
+import type { Driver } from './driver.ts'
+import type { SessionId } from './envelope.ts'
+import { OutcomeUnknownError, RefusedError } from './errors.ts'
+import type { CallOptions } from './options.ts'
+import { maxResultsPerSession } from './session-table.ts'
+import { refusalError, type RequestContext } from './waiters.ts'
+
+/**
+ * Proposes commands exactly once. It numbers them, retries them until they are applied, and acknowledges their results.
+ * It belongs to one process; to deduplicate across restarts of the caller, use an idempotency key.
+ *
+ * @example
+ * ```ts
+ * await using session = await node.openSession()
+ * const { result } = await session.propose({ type: 'debit', amount: 5 })
+ * ```
+ */
+export interface Session<Command, Result> extends AsyncDisposable {
+  /** The id, for a remote client that builds each {@link RequestId} itself. Do not combine that with `propose`. */
+  readonly id: SessionId
+  /**
+   * Like {@link RaftNode.propose}, but waits out elections, partitions and overload. By default there is no timeout.
+   * Concurrent commands may be applied in any order.
+   * @throws OutcomeUnknownError only after a timeout, an abort or a stop, or if the session has expired
+   * @throws UsageError if the session is closed
+   */
+  propose(command: Command, options?: CallOptions): Promise<Applied<Result>>
+  /** Closes the session and discards its cached results. Call it after all proposals have completed. */
+  close(options?: CallOptions): Promise<void>
+}
+
+/** Numbers the commands of one session. */
+export class SessionClient {
+  readonly #driver: Driver
+  readonly #id: SessionId
+  /** The sequence numbers of the pending commands, in ascending order. */
+  readonly #pending = new Set<number>()
+  #nextSequence = 1
+  #isClosed = false
+  /** The commands that wait for a sequence number, in order of arrival. */
+  readonly #waiting = new Set<(sequence: number) => void>()
+
+  constructor(driver: Driver, id: SessionId) {
+    this.#driver = driver
+    this.#id = id
+  }
+
+  async propose(command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+    if (this.#isClosed)
+      throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
+    const driver = this.#driver
+    const { clock, tickMs } = driver.options
+    const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
+    try {
+      // The node retries the proposal itself, except when it is overloaded.
+      for (let isInDoubt = false; ;) {
+        const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
+        try {
+          return await driver.propose({ type: 'command', requestId, idempotencyKey: null, command }, context)
+        } catch (error) {
+          const cause = error instanceof OutcomeUnknownError ? error.cause : error
+          isInDoubt ||= error instanceof OutcomeUnknownError
+          const isOverloaded = cause instanceof RefusedError && cause.reason === 'overloaded'
+          const retryAt = clock.now() + tickMs
+          const failure = isOverloaded
+            ? await driver
+                .until(
+                  () => clock.now() >= retryAt,
+                  context,
+                  (c) => refusalError('The cluster is overloaded', c),
+                )
+                .then(
+                  () => null,
+                  (cancelled: unknown) => cancelled,
+                )
+            : error
+          if (failure === null) continue
+          if (!isInDoubt || !(failure instanceof RefusedError)) throw failure
+          throw new OutcomeUnknownError('The command was submitted, but its outcome is unknown', failure)
+        }
+      }
+    } finally {
+      this.#release(sequence)
+    }
+  }
+
+  async close(context: RequestContext): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    await this.#driver.propose({ type: 'closeSession', session: this.#id }, context)
+  }
+
+  #acknowledged(): number {
+    const [oldest = this.#nextSequence] = this.#pending
+    return oldest - 1
+  }
+
+  /** Returns `null` if the cluster could not cache another result without discarding one that may be needed. */
+  #takeSequence(): number | null {
+    if (this.#nextSequence - this.#acknowledged() > maxResultsPerSession) return null
+    this.#pending.add(this.#nextSequence)
+    return this.#nextSequence++
+  }
+
+  async #awaitSequence(context: RequestContext): Promise<number> {
+    let grant!: (sequence: number) => void
+    const granted = new Promise<number>((resolve) => (grant = resolve))
+    this.#waiting.add(grant)
+    try {
+      return await this.#driver.race(granted, context, (cancellation) =>
+        refusalError(`The session has ${maxResultsPerSession} commands in flight`, cancellation),
+      )
+    } catch (error) {
+      if (!this.#waiting.delete(grant)) this.#release(await granted)
+      throw error
+    }
+  }
+
+  #release(sequence: number): void {
+    this.#pending.delete(sequence)
+    for (const grant of this.#waiting) {
+      const next = this.#takeSequence()
+      if (next === null) return
+      this.#waiting.delete(grant)
+      grant(next)
+    }
+  }
+}

@@ -1,0 +1,92 @@
+import { argumentError, OptionsError } from '../core/errors.ts'
+import type { Random } from '../core/random.ts'
+import type { NodeId } from '../core/types.ts'
+import { assertNodeId, isBytes, isObject, withDefaults } from '../core/validate.ts'
+import { type BackupInfo, decodeBackup } from '../node/backup-format.ts'
+import { ChunkReader, concatChunks } from '../node/chunks.ts'
+import { systemRandom } from '../node/clock.ts'
+import { isEmpty, renewIdentity } from '../node/identity.ts'
+import { initialMembership, isMemberName } from '../node/membership.ts'
+import { toAsyncStorage } from '../node/options.ts'
+import { encodeHeader, readHeader } from '../node/snapshot-format.ts'
+import type { AsyncStorage, Storage } from '../storage/storage.ts'
+
+/** Options of {@link restoreBackup}. */
+export interface RestoreOptions {
+  /** The output of `RaftNode.backup`, for example from `createReadStream`. */
+  readonly backup: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array
+  /** The `name` with which the node will be started. It need not be a name from the old cluster. */
+  readonly name?: string | undefined
+  /**
+   * The `id` with which the node will be started, if it has no name.
+   * @defaultValue 1
+   */
+  readonly id?: NodeId | undefined
+  /**
+   * The source of the new identity, for tests and simulations.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
+}
+
+// The old cluster kept running after the backup. Skipping ahead keeps its session ids and fencing tokens from being reused.
+const indexGap = 1e12
+const termGap = 1e6
+
+/**
+ * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
+ * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
+ *
+ * Indexes continue 10^12 after the backup's and terms 10^6 after, so fencing tokens keep increasing. If the call fails or
+ * is interrupted, repeat it.
+ *
+ * @returns a description of the backup
+ * @throws BackupError if the backup is truncated or corrupt
+ * @throws UsageError if the storage already has a log
+ * @example
+ * ```ts
+ * await restoreBackup(storage, { name: 'app-0', backup: createReadStream('app.backup') })
+ * ```
+ */
+export async function restoreBackup(
+  storage: AsyncStorage | Storage,
+  options: RestoreOptions,
+): Promise<BackupInfo> {
+  const { backup, name, id, random } = withDefaults(options, () => ({
+    backup: undefined,
+    name: null,
+    id: 1,
+    random: systemRandom,
+  }))
+  assertNodeId(id)
+  if (name !== null && !isMemberName(name))
+    throw new OptionsError('name', '1 to 128 letters, digits, ".", "_" or "-"', name)
+  if (!isObject(backup) || !(Symbol.asyncIterator in backup || Symbol.iterator in backup))
+    throw new OptionsError('backup', 'a stream of bytes', backup, 'For a file, pass `createReadStream(path)`')
+  const writer = toAsyncStorage(storage)
+  if (!isEmpty(writer))
+    throw argumentError(
+      `Cannot restore the backup: the storage already has a log, which ends at index ${storage.lastIndex()}`,
+      'Restore into an empty directory',
+      storage.lastIndex(),
+    )
+  const { info, data } = await decodeBackup(isBytes(backup) ? [backup] : backup)
+  const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
+  const position = {
+    index: info.index + indexGap,
+    term: info.term + termGap,
+    confState: membership.confState,
+  }
+  const reader = new ChunkReader(data)
+  const state = await readHeader(position, reader, false)
+  state.membership = { ...membership, confIndex: position.index }
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield encodeHeader(state)
+    yield* reader.rest()
+  }
+  const ref = await (writer.snapshotStore?.save(chunks()) ?? concatChunks(chunks()))
+  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
+  const hardState = { term: position.term, vote: null, commit: position.index }
+  await writer.write({ hardState, entries: [], snapshot: { ...position, data: ref }, mustSync: true })
+  return info
+}
