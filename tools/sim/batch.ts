@@ -1,5 +1,6 @@
 /** Runs seeds and aggregates their results. */
 
+import type { MachineKind } from '../../src/sim/index.ts'
 import { type SimulatorName, simulators } from './simulators.ts'
 
 export interface FailedSeed {
@@ -25,6 +26,8 @@ export interface SeedOptions {
   readonly simulator: SimulatorName
   /** The length of the fault phase in simulated seconds. */
   readonly seconds: number
+  /** The state machine of the full-stack simulator. By default the seed chooses it. */
+  readonly machine?: MachineKind | undefined
   /** Whether to run each seed twice and compare the trace hashes. */
   readonly twice: boolean
 }
@@ -48,9 +51,9 @@ export function emptyTotals(simulator: SimulatorName): Totals {
 export async function runSeed(
   totals: Totals,
   seed: number,
-  { simulator, seconds, twice }: SeedOptions,
+  { simulator, seconds, machine, twice }: SeedOptions,
 ): Promise<void> {
-  const result = await simulators[simulator].run(seed, seconds)
+  const result = await simulators[simulator].run(seed, seconds, machine)
   totals.seeds++
   totals.simulatedMs += result.simulatedMs
   totals.steps += result.steps

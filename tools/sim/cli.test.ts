@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/inject.ts'
 import { mutants } from '../mutants/catalog.ts'
-import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage, type Totals } from './batch.ts'
 import { parseSimOptions } from './options.ts'
 
 const program = ['--import', 'tsx', 'tools/sim/main.ts']
@@ -23,6 +23,7 @@ test.each([
   { args: ['--seconds', '1e3'], message: "got '1e3'" },
   { args: ['--workers', ''], message: "got ''" },
   { args: ['--sed', '1'], message: "Unknown option '--sed'; the options are --seeds, --seed" },
+  { args: ['--machine', 'tape'], message: 'Expected --machine to be one of sync, async, disk' },
   { args: ['7'], message: "Unexpected argument '7'" },
   { args: ['--etcd-trace', 'x'], message: 'Expected --seed S with --etcd-trace' },
   { args: ['--seed', '1', '--seeds', '2', '--etcd-trace', 'x'], message: 'it traces a single run' },
@@ -55,6 +56,15 @@ test.each(['full-stack', 'raw-node'] as const)(
     expect(parallel).toMatchObject({ seeds: 4, failures: [] })
   },
 )
+
+test('runs the state machine that --machine selects', async () => {
+  const resumed = async (machine: string): Promise<number | undefined> => {
+    const text = await run('--seed', '1', '--seconds', '1', '--machine', machine, '--json')
+    return (JSON.parse(text.split('\n', 1)[0] ?? '') as Totals).coverage['database resumed']
+  }
+  expect(await resumed('disk')).toBeGreaterThan(0)
+  expect(await resumed('async')).toBe(0)
+})
 
 test('lists the fault kinds and coverage points that a batch missed', () => {
   const totals = emptyTotals('raw-node')

@@ -27,7 +27,8 @@ export async function failureLines(
 ): Promise<readonly string[]> {
   const { seed, invariant, message, atMs } = failed
   const isRawNode = options.simulator === 'raw-node'
-  const flags = `${isRawNode ? ' --raw-node' : ''}${invariant === 'Determinism' ? ' --twice' : ''}`
+  const machine = options.machine === undefined ? '' : ` --machine ${options.machine}`
+  const flags = `${machine}${isRawNode ? ' --raw-node' : ''}${invariant === 'Determinism' ? ' --twice' : ''}`
   const lines = [
     `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${message}`,
     `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}${flags}`,
@@ -45,7 +46,7 @@ async function fullStackLines(
   options: ReportOptions,
   folder: string,
 ): Promise<readonly string[]> {
-  const replay: RunOptions = { seed, durationMs: options.seconds * 1000 }
+  const replay: RunOptions = { seed, durationMs: options.seconds * 1000, machine: options.machine }
   const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
   if (!(error instanceof SimulationError)) return [notReproduced]
   const log: string[] = []

@@ -48,7 +48,8 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
       ? `✔ every invariant held`
       : `✗ ${totals.failures.length} of ${totals.seeds} seeds failed`,
   )
-  const missing = totals.seeds < minSeedsForCoverage ? [] : missingCoverage(totals)
+  const missing =
+    totals.seeds < minSeedsForCoverage || options.machine !== undefined ? [] : missingCoverage(totals)
   for (const point of missing) print(`✗ not covered by ${totals.seeds} seeds: ${point}`)
   return totals.failures.length + missing.length === 0 ? 0 : 1
 }

@@ -2,6 +2,7 @@
 
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
+import { type MachineKind, machineKinds } from '../../src/sim/full-stack/config.ts'
 import { joinNegativeValues } from '../../test/support/arguments.ts'
 import type { SeedOptions } from './batch.ts'
 
@@ -21,6 +22,7 @@ const flags = {
   seeds: { type: 'string' },
   seed: { type: 'string' },
   seconds: { type: 'string' },
+  machine: { type: 'string' },
   'raw-node': { type: 'boolean' },
   workers: { type: 'string' },
   json: { type: 'boolean' },
@@ -39,6 +41,8 @@ Runs simulated clusters of RaftNodes with random faults and checks every invaria
   --seed S        first seed (default: 1)
   --seconds T     length of the fault phase in simulated seconds (default: 10,
                   or 20 with --raw-node)
+  --machine M     state machine of the full stack: sync, async or disk
+                  (default: chosen by the seed)
   --workers W     number of worker processes (default: one per core)
   --twice         run each seed twice and compare the traces
   --no-shrink     do not shrink failing runs
@@ -47,7 +51,8 @@ Runs simulated clusters of RaftNodes with random faults and checks every invaria
   --json          print the summary as one line of JSON
   -h, --help      show this help
 
-A batch of 1,000 or more seeds must reach every fault kind and required coverage point.
+A batch of 1,000 or more seeds must reach every fault kind and required coverage point,
+unless --machine is given.
 
 Exit code: 0 on success, 1 on a violation or missing coverage, 2 on invalid arguments.`
 
@@ -65,8 +70,15 @@ export function parseSimOptions(
       }
     const count = parseInteger('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
     const isRawNode = values['raw-node'] === true || etcdTrace !== undefined
+    const machine = values.machine as MachineKind | undefined
+    if (machine !== undefined && (isRawNode || !machineKinds.includes(machine)))
+      return {
+        kind: 'error',
+        message: `Expected --machine to be one of ${machineKinds.join(', ')}, without --raw-node, got '${machine}'`,
+      }
     return {
       kind: 'run',
+      machine,
       simulator: isRawNode ? 'raw-node' : 'full-stack',
       first: parseInteger('--seed', values.seed, 1, 0, 2 ** 32 - 1),
       count,

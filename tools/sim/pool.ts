@@ -9,11 +9,11 @@ import type { SeedChunk } from './worker.ts'
 
 /** Runs the seeds on worker processes. The totals do not depend on the number of workers. */
 export async function runAll(options: SimOptions, onProgress: (totals: Totals) => void): Promise<Totals> {
-  const { first, count, workers, simulator, seconds, twice } = options
+  const { first, count, workers, simulator, seconds, machine, twice } = options
   const size = Math.max(1, Math.min(20, Math.ceil(count / workers / 4)))
   const chunks: SeedChunk[] = []
   for (let at = 0; at < count; at += size)
-    chunks.push({ first: first + at, count: Math.min(size, count - at), simulator, seconds, twice })
+    chunks.push({ first: first + at, count: Math.min(size, count - at), simulator, seconds, machine, twice })
   const done = new Map<number, Totals>()
   const progress = emptyTotals(simulator)
   // A bundle runs faster than the output of tsx, and does not change if the sources are edited during a long batch.

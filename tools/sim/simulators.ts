@@ -1,7 +1,7 @@
 /** A common interface to the two simulators. */
 
-import { builtInApplication } from '../../src/sim/full-stack/application.ts'
 import * as fullStackConfig from '../../src/sim/full-stack/config.ts'
+import { builtInApplication } from '../../src/sim/full-stack/counters.ts'
 import * as fullStack from '../../src/sim/full-stack/run.ts'
 import { randomConfig } from '../../src/sim/raw-node/config.ts'
 import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
@@ -28,21 +28,22 @@ interface SeedResult {
 interface Simulator {
   readonly faultKinds: readonly string[]
   readonly requiredCoverage: readonly string[]
-  run(seed: number, seconds: number): SeedResult | Promise<SeedResult>
+  run(seed: number, seconds: number, machine?: fullStackConfig.MachineKind): SeedResult | Promise<SeedResult>
 }
 
 export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
   'full-stack': {
     faultKinds: fullStackConfig.faultKinds,
     requiredCoverage: fullStack.requiredCoverage,
-    async run(seed, seconds) {
-      const config = { ...fullStackConfig.randomConfig(seed), faultPhaseMs: seconds * 1000 }
-      const app = builtInApplication(seed)
+    async run(seed, seconds, machine) {
+      const chosen = fullStackConfig.randomConfig(seed)
+      const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
+      const app = builtInApplication(config)
       const result = await fullStack.run(config, app)
-      const { succeeded, refused, unknown } = result.calls
+      const { succeeded, rejected, refused, unknown } = result.calls
       return {
         ...result,
-        operations: succeeded + refused + unknown,
+        operations: succeeded + rejected + refused + unknown,
         replays: async () => (await fullStack.run(config, app)).hash === result.hash,
         shrink: async () => (await fullStack.shrink(result, app)).steps,
       }

@@ -2,9 +2,12 @@
 
 import { describeCause } from '../../core/errors.ts'
 import type { RequestId } from '../../node/envelope.ts'
-import { OutcomeUnknownError, RefusedError } from '../../node/errors.ts'
-import type { CallOptions } from '../../node/raft-node.ts'
+import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../node/errors.ts'
+import type { CallOptions } from '../../node/options.ts'
+import type { ProposeOptions } from '../../node/raft-node.ts'
+import type { Session } from '../../node/session.ts'
 import type { Rng } from '../env/rng.ts'
+import { wallEpoch } from '../env/virtual-clock.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { History } from './history.ts'
 import type { Hosts, RunningProcess } from './host.ts'
@@ -14,12 +17,15 @@ import type { World } from './world.ts'
 /** The number of calls of the workload by outcome. */
 export interface CallCounts {
   succeeded: number
+  /** Commands for which `apply` threw a `CommandRejectedError`. */
+  rejected: number
   refused: number
   /** Proposals whose outcome is unknown. */
   unknown: number
 }
 
-interface Session {
+/** The session of a client that numbers its own requests, and may send them to any node. */
+interface RemoteSession {
   readonly id: number
   readonly history: History | null
   sequence: number
@@ -31,7 +37,8 @@ interface Session {
 
 interface Client {
   readonly rng: Rng
-  session: Session | null
+  remote?: RemoteSession
+  local?: { readonly process: RunningProcess; readonly session: Session<TaggedCommand, unknown> }
 }
 
 /** One call of the workload. It stays with one cluster, so that it reads its own writes. */
@@ -40,8 +47,16 @@ interface Turn {
   history: History | null
 }
 
+/** One call of `propose` by the workload, which may take several attempts. */
+interface Proposal {
+  readonly turn: Turn
+  readonly command: TaggedCommand
+  readonly floors: ReadonlyMap<CommandLog, number>
+  readonly startedAt: number
+}
+
 export class Clients {
-  readonly counts: CallCounts = { succeeded: 0, refused: 0, unknown: 0 }
+  readonly counts: CallCounts = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   readonly #hosts: Hosts
   readonly #world: World
   #nextCommandId = 1
@@ -61,14 +76,12 @@ export class Clients {
         await world.sleep(client.rng.exponential(world.config.thinkMs))
       }
     }
-    for (let i = 0; i < world.config.clients; i++)
-      world.spawn(loop({ rng: world.rng.fork('client', i), session: null }))
+    for (let i = 0; i < world.config.clients; i++) world.spawn(loop({ rng: world.rng.fork('client', i) }))
   }
 
   /** Calls the workload `count` times at once. */
   burst(count: number, rng: Rng): void {
-    for (let i = 0; i < count; i++)
-      this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i), session: null }))
+    for (let i = 0; i < count; i++) this.#world.spawn(this.#runWorkload({ rng: rng.fork('burst', i) }))
   }
 
   /** Stops the clients, and waits for the calls in progress. */
@@ -85,7 +98,8 @@ export class Clients {
       this.#turns++
       const count = (error?: unknown): void => {
         this.#turns--
-        if (error instanceof RefusedError) this.counts.refused++
+        if (error instanceof CommandRejectedError) this.counts.rejected++
+        else if (error instanceof RefusedError) this.counts.refused++
         else if (error instanceof OutcomeUnknownError) this.counts.unknown++
         else if (error === undefined) this.counts.succeeded++
       }
@@ -101,108 +115,170 @@ export class Clients {
         random: client.rng,
       })
     } catch (error) {
-      if (!isCallFailure(error))
+      if (!isCallFailure(error) && !(error instanceof CommandRejectedError))
         this.#world.violated('ApplicationCheck', `the workload threw: ${describeCause(error)}`, error)
     }
     this.#turns--
   }
 
   async #propose(turn: Turn, value: unknown): Promise<unknown> {
-    const { rng } = turn.client
     const command = { id: this.#nextCommandId++, bytes: this.#hosts.app.codecs.command.encode(value).slice() }
-    const floors = this.#floors()
+    const proposal = { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
     const process = this.#pickProcess(turn)
-    if (rng.below(2) === 0 && process.history !== null)
-      return this.#proposeInSession(turn, process, command, floors)
+    const choice = process.history === null ? -1 : turn.client.rng.below(8)
+    let outcome: unknown
     try {
-      return await this.#attempt(turn, process, command, floors, undefined)
+      if (choice === 0) outcome = await this.#proposeInSession(proposal, process)
+      else if (choice === 1 || choice === 2) outcome = await this.#proposeWithRequestId(proposal, process)
+      else if (choice === 3 || choice === 4) outcome = await this.#proposeWithKey(proposal, process)
+      else
+        outcome = await this.#attempt(proposal, process, (options) => process.node.propose(command, options))
     } catch (error) {
       if (error instanceof RefusedError) this.#refused(process, command, error)
       throw error
     }
+    if (outcome instanceof CommandRejectedError) throw outcome
+    return outcome
   }
 
-  /** Proposes a command several times with the same request id, sometimes even after it has succeeded. */
-  async #proposeInSession(
-    turn: Turn,
-    first: RunningProcess,
-    command: TaggedCommand,
-    floors: ReadonlyMap<CommandLog, number>,
-  ): Promise<unknown> {
-    const { client } = turn
-    let { session } = client
-    if (session?.history !== first.history) {
-      const id = await this.#call(turn, first, 'openSession()', (options) => first.node.openSession(options))
-      session = { id, history: first.history, sequence: 0, open: new Set() }
-      client.session = session
+  async #proposeInSession(proposal: Proposal, process: RunningProcess): Promise<unknown> {
+    const { turn, command } = proposal
+    let { local } = turn.client
+    if (local?.process !== process) {
+      const old = local
+      if (old !== undefined)
+        this.#callInBackground(old.process, 'close() of a session', (options) => old.session.close(options))
+      delete turn.client.local
+      local = { process, session: await this.#openSession(turn, process) }
+      turn.client.local = local
     }
+    const { session } = local
+    const { timeoutMs } = this.#world.config.node
+    return this.#attempt(proposal, process, (options) => session.propose(command, { ...options, timeoutMs }))
+  }
+
+  async #proposeWithRequestId(proposal: Proposal, first: RunningProcess): Promise<unknown> {
+    const { turn, command } = proposal
+    const { client } = turn
+    let session = client.remote
+    if (session?.history !== first.history) {
+      const { id } = await this.#openSession(turn, first)
+      session = { id, history: first.history, sequence: 0, open: new Set() }
+      client.remote = session
+    }
+    const { id, open, previous } = session
     const sequence = ++session.sequence
-    session.open.add(sequence)
-    let success: { readonly result: unknown } | null = null
+    const requestId = (): RequestId => ({ session: id, sequence, acknowledged: Math.min(...open) - 1 })
+    open.add(sequence)
+    try {
+      const outcome = await this.#retry(proposal, first, () => ({ requestId: requestId() }))
+      session.previous = { command, requestId: requestId() }
+      // A retry that was delayed in a proxy arrives after the session has acknowledged its result.
+      if (previous !== undefined && client.rng.below(8) === 0)
+        this.#callInBackground(first, 'propose()', () =>
+          first.node.propose(previous.command, { requestId: previous.requestId }),
+        )
+      return outcome
+    } finally {
+      open.delete(sequence)
+    }
+  }
+
+  async #proposeWithKey(proposal: Proposal, first: RunningProcess): Promise<unknown> {
+    const idempotencyKey = `key-${proposal.command.id}`
+    const outcome = await this.#retry(proposal, first, () => ({ idempotencyKey }))
+    if (proposal.turn.client.rng.below(8) > 0) return outcome
+    const other = { ...proposal.command, id: this.#nextCommandId++ }
+    first.history?.commands.refused(other.id, 'its idempotency key belongs to another command')
+    this.#callInBackground(first, 'propose()', async () => {
+      const error = await first.node.propose(other, { idempotencyKey }).catch((thrown: unknown) => thrown)
+      if (!isCallFailure(error))
+        this.#world.violated('AtMostOnce', `node ${first.id} accepted the idempotency key of another command`)
+      if ((error as RefusedError).reason === 'idempotency-key-reused')
+        this.#world.cover('idempotency key reused')
+    })
+    return outcome
+  }
+
+  /** Proposes a command to several nodes of a cluster, sometimes even after it has succeeded. */
+  async #retry(
+    proposal: Proposal,
+    { history }: RunningProcess,
+    identify: () => ProposeOptions,
+  ): Promise<unknown> {
+    const { turn, command } = proposal
+    const { rng } = turn.client
+    let success: { readonly outcome: unknown } | null = null
     let unknown: OutcomeUnknownError | null = null
     let refusal = new RefusedError('stopped', 'No node of the cluster is running')
-    const attempts = client.rng.pick([1, 4])
-    for (let attempt = 0; attempt < attempts && (success === null || client.rng.below(4) === 0); attempt++) {
-      if (attempt > 0) await this.#world.sleep(client.rng.exponential(50))
-      const process = this.#pick(client.rng, ({ history }) => history === session.history)
+    const attempts = rng.pick([1, 4])
+    for (let attempt = 0; attempt < attempts && (success === null || rng.below(4) === 0); attempt++) {
+      if (attempt > 0) await this.#world.sleep(rng.exponential(rng.pick([50, 50, 500])))
+      const process = this.#pick(rng, (candidate) => candidate.history === history)
       if (process === undefined) continue
-      const requestId = { session: session.id, sequence, acknowledged: Math.min(...session.open) - 1 }
       try {
-        success = { result: await this.#attempt(turn, process, command, floors, requestId) }
-        if (client.rng.below(8) === 0) this.#repeatPrevious(process, session)
-        session.previous = { command, requestId }
-        if (unknown !== null) this.#world.cover('session retry after an unknown outcome')
+        const outcome = await this.#attempt(proposal, process, (options) =>
+          process.node.propose(command, { ...options, ...identify() }),
+        )
+        if (unknown !== null) this.#world.cover('retry after an unknown outcome')
+        if (success?.outcome instanceof CommandRejectedError)
+          this.#world.cover('rejection repeated for a retry')
+        success = { outcome }
       } catch (error) {
         if (error instanceof RefusedError) refusal = error
         else if (error instanceof OutcomeUnknownError) unknown = error
         else throw error
-        if (unknown?.reason === 'session-expired')
-          this.#world.violated(
-            'AtMostOnce',
-            `node ${process.id} has lost an open session: ${unknown.message}`,
-          )
+        if (error.reason === 'idempotency-key-reused')
+          this.#world.violated('AtMostOnce', `node ${process.id} did not recognize a retry: ${error.message}`)
       }
     }
-    session.open.delete(sequence)
-    if (success !== null) return success.result
-    if (unknown === null) session.history?.commands.refused(command.id, refusal.message)
+    if (success !== null) return success.outcome
     throw unknown ?? refusal
   }
 
-  /** Repeats a request that the session has already acknowledged, like a retry that was delayed in a proxy. */
-  #repeatPrevious(process: RunningProcess, { previous }: Session): void {
-    if (previous === undefined) return
-    const { command, requestId } = previous
-    this.#callInBackground(process, 'propose()', () => process.node.propose(command, { requestId }))
+  #openSession(turn: Turn, process: RunningProcess): Promise<Session<TaggedCommand, unknown>> {
+    return this.#call(turn, process, 'openSession()', (options) => process.node.openSession(options))
   }
 
-  #callInBackground(process: RunningProcess, name: string, call: () => Promise<unknown>): void {
-    process
-      .call(name, this.#world.config.node.timeoutMs as number, call)
-      .catch((error: unknown) => isCallFailure(error) || this.#world.caught(error))
-  }
-
-  async #attempt(
-    turn: Turn,
+  #callInBackground(
     process: RunningProcess,
-    command: TaggedCommand,
-    floors: ReadonlyMap<CommandLog, number>,
-    requestId: RequestId | undefined,
+    name: string,
+    call: (options: CallOptions) => Promise<unknown>,
+  ): void {
+    const timeoutMs = this.#world.config.node.timeoutMs as number
+    process
+      .call(name, timeoutMs, () => call({ timeoutMs }))
+      .catch(
+        (error: unknown) =>
+          isCallFailure(error) || error instanceof CommandRejectedError || this.#world.caught(error),
+      )
+  }
+
+  /** Checks one attempt, and returns the result of the command or its `CommandRejectedError`. */
+  #attempt(
+    { turn, command, floors, startedAt }: Proposal,
+    process: RunningProcess,
+    propose: (options: CallOptions) => Promise<{ readonly result: unknown }>,
   ): Promise<unknown> {
-    const { id, node, host, replica } = process
-    const propose = async (options: CallOptions): Promise<unknown> => {
-      const { result } = await node.propose(command, { ...options, requestId })
+    const { id, host, replica, clock } = process
+    const world = this.#world
+    return this.#call(turn, process, `propose() of command #${command.id}`, async (options) => {
+      const { result } = await propose(options).catch((error: unknown) => {
+        if (error instanceof CommandRejectedError) return { result: error }
+        if (error instanceof OutcomeUnknownError && error.reason === 'session-expired')
+          world.violated('AtMostOnce', `node ${id} has lost an open session: ${error.message}`)
+        throw error
+      })
       const { commands } = host.history as History
-      if (replica.position < commands.proposed(id, command.id, result, floors.get(commands) ?? 0))
-        this.#world.violated(
-          'ReadYourWrites',
-          `node ${id} acknowledged command #${command.id} before applying it`,
-        )
-      if (this.#world.faults.shouldInject('readProbe', turn.client.rng, id))
-        this.probeAllNodes(turn.client.rng)
+      if (replica.committedPosition < commands.proposed(id, command.id, result, floors.get(commands) ?? 0))
+        world.violated('ReadYourWrites', `node ${id} acknowledged command #${command.id} before applying it`)
+      // A process that is blocked in `apply` is ahead of the simulated time.
+      const { skew, clockJump, slowApply } = world.config.faults
+      if (skew + clockJump + slowApply === 0)
+        commands.checkTimestamp(command.id, wallEpoch + Math.floor(startedAt), clock.wallTime())
+      if (world.faults.shouldInject('readProbe', turn.client.rng, id)) this.probeAllNodes(turn.client.rng)
       return result
-    }
-    return this.#call(turn, process, `propose() of command #${command.id}`, propose)
+    })
   }
 
   /** Reads from every node, at a time when a stale read is likely. */

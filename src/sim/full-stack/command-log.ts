@@ -6,10 +6,12 @@
  */
 
 import { describeCause } from '../../core/errors.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { EntryId, LogIndex, NodeId } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
-import type { ApplyContext } from '../../node/state-machine.ts'
+import { CommandRejectedError } from '../../node/errors.ts'
+import { type AnyDurableStateMachine, type ApplyContext, isDurable } from '../../node/state-machine.ts'
 import type { Application, Machine } from './application.ts'
+import { Database } from './database.ts'
 import { describe, excerpt, showDifference } from './describe.ts'
 import type { World } from './world.ts'
 
@@ -40,6 +42,8 @@ interface ServedQuery {
   readonly result: Observation
 }
 
+type Model = Pick<Machine, 'apply' | 'query'>
+
 /** Describing a state costs time, so a state of this many characters is compared only after every second command. */
 const charactersPerCommand = 4000
 /** The number of replays that must agree before `apply` counts as deterministic. */
@@ -64,22 +68,32 @@ export class CommandLog {
     this.#app = app
   }
 
-  /** Starts this log with the commands of `parent` up to `index`. */
-  inherit(parent: CommandLog, index: LogIndex): void {
-    this.#commands = parent.#commands.filter((command) => command.index <= index)
+  /** Starts this log with the commands of `parent` whose entries it contains. */
+  inherit(parent: CommandLog, contains: (entry: EntryId) => boolean): void {
+    this.#commands = parent.#commands.filter(contains)
     for (const [i, { id }] of this.#commands.entries()) this.#positions.set(id, i + 1)
     for (const [position, state] of parent.#states)
       if (position <= this.#commands.length) this.#states.set(position, state)
   }
 
   /** Checks that a replica at `position` may apply a command next. */
-  willApply(node: NodeId, position: number, { id }: TaggedCommand, { index }: ApplyContext): void {
+  willApply(node: NodeId, position: number, { id }: TaggedCommand, { index, timestamp }: ApplyContext): void {
     const known = this.#commands[position]
     if (known !== undefined) {
-      if (known.id === id && known.index === index) return
+      if (known.id === id && known.index === index) {
+        if (known.timestamp === timestamp) return
+        const problem = `the command at index ${index} has the timestamp ${timestamp} on node ${node}, but ${known.timestamp} on node ${known.result.node}`
+        this.#world.violated('Timestamps', problem)
+      }
       const problem = `node ${node} applied command #${id} at index ${index}, where node ${known.result.node} applied command #${known.id} at index ${known.index}`
       this.#world.violated('StateMachineSafety', problem)
     }
+    const previous = this.#commands[position - 1]
+    if (previous !== undefined && !(timestamp >= previous.timestamp))
+      this.#world.violated(
+        'Timestamps',
+        `the timestamp decreased from ${previous.timestamp} at index ${previous.index} to ${timestamp} at index ${index}`,
+      )
     const earlier = this.#commands[(this.#positions.get(id) ?? 0) - 1]
     if (earlier !== undefined)
       this.#world.violated(
@@ -105,7 +119,7 @@ export class CommandLog {
       this.#positions.set(command.id, position)
     } else if (known.result.text !== observation.text) {
       const problem = `two replicas returned different results for ${this.#describeCommand(position)}`
-      this.#diverged(problem, known.result, observation, () => this.#replay(position).result)
+      this.#diverged(problem, known.result, observation, () => this.#replay(position, (_, last) => last))
     }
     if (this.#states.has(position) || (known === undefined && position >= this.#nextComparedPosition))
       this.compareState(source, position, machine)
@@ -121,7 +135,9 @@ export class CommandLog {
       this.#nextComparedPosition = position + observation.text.length / charactersPerCommand
     } else if (known.text !== observation.text) {
       const problem = `two replicas have different states ${this.#describePosition(position)}`
-      this.#diverged(problem, known, observation, () => this.#describeState(this.#replay(position).machine))
+      this.#diverged(problem, known, observation, () =>
+        this.#replay(position, (replayed) => this.#describeState(replayed)),
+      )
     }
   }
 
@@ -137,6 +153,19 @@ export class CommandLog {
       `restoring the snapshot taken ${this.#describePosition(position)} did not reproduce the state` +
         showDifference(['at snapshot()', known.text], [`after restore() on node ${node}`, text]) +
         `\n${snapshotAdvice}`,
+    )
+  }
+
+  /** Compares the state that a restarted node found in its database with the state at the time of the commit. */
+  resumed(node: NodeId, position: number, machine: Machine): void {
+    const known = this.#states.get(position)
+    const text = this.#describeState(machine)
+    if (known === undefined || text === known.text) return
+    this.#world.violated(
+      'DurableState',
+      `node ${node} resumed from a database that lacks the state ${this.#describePosition(position)}` +
+        showDifference(['at commit()', known.text], ['after the restart', text]) +
+        '\ncommit() must store the records and all changes of the batch in one transaction.',
     )
   }
 
@@ -175,6 +204,16 @@ export class CommandLog {
     return position
   }
 
+  /** Checks that the timestamp of an applied command lies in a range of wall times. */
+  checkTimestamp(id: number, from: number, to: number): void {
+    const { index, timestamp } = this.#commands[(this.#positions.get(id) as number) - 1] as AppliedCommand
+    if (timestamp < from || timestamp > to)
+      this.#world.violated(
+        'Timestamps',
+        `the command at index ${index} has the timestamp ${timestamp}, but its call lasted from ${from} to ${to}`,
+      )
+  }
+
   /** Checks that a query ran on a state that is recent enough. */
   reading(node: NodeId, position: number, floor: number): void {
     if (position < floor)
@@ -193,18 +232,23 @@ export class CommandLog {
   }
 
   /** Runs all commands and queries on the model, or else on a new state machine, and compares the results. */
-  checkModel(): void {
-    const { model: createModel, stateMachine } = this.#app
-    const model = (createModel ?? stateMachine)()
+  async checkModel(): Promise<void> {
+    const { model } = this.#app
+    await (model === null
+      ? this.#withNewMachine((machine) => this.#compareWith(machine))
+      : this.#compareWith(model()))
+  }
+
+  async #compareWith(model: Model): Promise<void> {
     const compare = (
       what: () => string,
       actual: Observation,
       expected: unknown,
-      replay: () => string,
+      replay: () => Promise<string>,
     ): void => {
       const text = describe(expected)
       if (text === actual.text) return
-      if (createModel === null)
+      if (this.#app.model === null)
         this.#diverged(
           `running the same commands on a new state machine gave a different result for ${what()}`,
           { node: 0, isRestored: false, text },
@@ -220,14 +264,20 @@ export class CommandLog {
     for (let position = 0; position <= this.#commands.length; position++) {
       const command = this.#commands[position - 1]
       if (command !== undefined) {
-        const replay = (): string => this.#replay(position).result
-        compare(() => this.#describeCommand(position), command.result, this.#apply(model, command), replay)
+        const replay = (): Promise<string> => this.#replay(position, (_, last) => last)
+        compare(
+          () => this.#describeCommand(position),
+          command.result,
+          await this.#apply(model, command),
+          replay,
+        )
       }
       if (model.query === undefined) continue
       for (const { query, result } of this.#queries.get(position) ?? []) {
         const what = (): string => `the query ${excerpt(describe(query))} ${this.#describePosition(position)}`
-        const replay = (): string => describe(this.#replay(position).machine.query?.(query))
-        compare(what, result, model.query(query), replay)
+        const replay = (): Promise<string> =>
+          this.#replay(position, async (machine) => describe(await machine.query?.(query)))
+        compare(what, result, await model.query(query), replay)
       }
     }
   }
@@ -251,33 +301,66 @@ export class CommandLog {
   }
 
   /** Reports a difference. A snapshot is its cause only if replays without one always agree with one of the replicas. */
-  #diverged(problem: string, a: Observation, b: Observation, replay: () => string): never {
+  #diverged(problem: string, a: Observation, b: Observation, replay: () => Promise<string>): never {
     const label = ({ node, isRestored }: Source): string =>
       node === 0 ? 'new state machine' : `node ${node}${isRestored ? ', restored from a snapshot' : ''}`
     const message = problem + showDifference([label(a), a.text], [label(b), b.text])
-    if (a.isRestored || b.isRestored) {
-      const texts = new Set(Array.from({ length: replays }, replay))
+    this.#world.violated('DeterministicApply', `${message}\n${determinismAdvice}`, undefined, async () => {
+      if (!a.isRestored && !b.isRestored) return null
+      const texts = new Set<string>()
+      for (let i = 0; i < replays; i++) texts.add(await replay())
       const isExplained = (wrong: Observation, right: Observation): boolean =>
         wrong.isRestored && !texts.has(wrong.text) && (right.isRestored || texts.has(right.text))
-      if (texts.size === 1 && (isExplained(a, b) || isExplained(b, a)))
-        this.#world.violated('CompleteSnapshot', `${message}\n${snapshotAdvice}`)
+      return texts.size === 1 && (isExplained(a, b) || isExplained(b, a))
+        ? { invariant: 'CompleteSnapshot', message: `${message}\n${snapshotAdvice}` }
+        : null
+    })
+  }
+
+  /** Applies the commands up to `position` to a new state machine, and passes it to `observe` with the last result. */
+  #replay(
+    position: number,
+    observe: (machine: Machine, last: string) => string | Promise<string>,
+  ): Promise<string> {
+    return this.#withNewMachine(async (machine) => {
+      let result: unknown
+      for (const command of this.#commands.slice(0, position)) result = await this.#apply(machine, command)
+      return observe(machine, describe(result))
+    })
+  }
+
+  async #withNewMachine<T>(use: (machine: Machine) => Promise<T>): Promise<T> {
+    const lifetime = new AbortController()
+    try {
+      const machine = this.#app.stateMachine(new Database().open(lifetime.signal))
+      if (isDurable(machine)) await machine.load()
+      return await use(machine)
+    } finally {
+      lifetime.abort()
     }
-    this.#world.violated('DeterministicApply', `${message}\n${determinismAdvice}`)
   }
 
-  #replay(position: number): { readonly machine: Machine; readonly result: string } {
-    const machine = this.#app.stateMachine()
+  /** Returns the result of a command, or its rejection. */
+  async #apply(machine: Model, { bytes, index, term, timestamp }: AppliedCommand): Promise<unknown> {
+    const durable = isDurable(machine as Machine) ? (machine as AnyDurableStateMachine) : null
+    await durable?.begin()
     let result: unknown
-    for (const command of this.#commands.slice(0, position)) result = this.#apply(machine, command)
-    return { machine, result: describe(result) }
-  }
-
-  #apply(machine: Pick<Machine, 'apply'>, { bytes, index, term }: AppliedCommand): unknown {
-    return machine.apply(this.#app.codecs.command.decode(bytes), { index, term })
+    try {
+      result = await machine.apply(this.#app.codecs.command.decode(bytes), { index, term, timestamp })
+    } catch (error) {
+      if (!(error instanceof CommandRejectedError)) throw error
+      result = error
+    }
+    await durable?.commit(new Map(), index)
+    return result
   }
 
   #describeState(machine: Machine): string {
-    if (this.#app.state !== null) return describe(this.#app.state(machine))
+    if (this.#app.state !== null) {
+      const state = this.#app.state(machine)
+      if (!(state instanceof Promise)) return describe(state)
+      this.#world.violated('UnexpectedError', 'state() returned a promise, but must be synchronous')
+    }
     const text = describe(machine)
     if (text !== '{}' && !usesPrivateFields(machine)) return text
     // The state is in private fields or closures, so only a snapshot reveals it.
@@ -315,8 +398,8 @@ function usesPrivateFields(machine: object): boolean {
 }
 
 const determinismAdvice =
-  'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers, ' +
-  'times and other external input into the command, and do not modify the state in query().'
+  'The state machine is not deterministic. Its state and results must depend only on the commands: put random numbers ' +
+  'and other external input into the command, take the time from context.timestamp, and do not modify the state in query().'
 const snapshotAdvice =
   'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
   'field. If the difference is in data that is not replicated, exclude it with the `state` option.'

@@ -23,6 +23,7 @@ export type FaultKind =
   | 'pause'
   | 'pausedLeader'
   | 'skew'
+  | 'clockJump'
   | 'slowApply'
   | 'slowSnapshot'
   | 'slowDisk'
@@ -39,6 +40,7 @@ export type FaultKind =
   | 'membership'
   | 'transfer'
   | 'snapshot'
+  | 'backup'
   | 'lateFounder'
   | 'wrongBootstrap'
   | 'wipe'
@@ -68,6 +70,7 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   pausedLeader: occasional,
   /** Maximum deviation of clock speed, in percent. */
   skew: { unit: 'degree', rates: [5, 20, 50] },
+  clockJump: frequent,
   /** Milliseconds per command. */
   slowApply: { unit: 'degree', rates: [1, 10, 80] },
   /** Mean milliseconds per snapshot chunk and per restore. */
@@ -88,6 +91,7 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   membership: frequent,
   transfer: frequent,
   snapshot: frequent,
+  backup: frequent,
 
   /** Mean milliseconds by which some founders start late. */
   lateFounder: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -101,6 +105,11 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
 /** All fault kinds. */
 export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
 
+/** A variant of the built-in state machine: synchronous, asynchronous, or a `DurableStateMachine`. */
+export type MachineKind = 'sync' | 'async' | 'disk'
+
+export const machineKinds: readonly MachineKind[] = ['sync', 'async', 'disk']
+
 type NodeSettings = Omit<
   RaftNodeOptions<never, never, never, never>,
   'id' | 'stateMachine' | 'storage' | 'transport' | 'codecs'
@@ -110,12 +119,15 @@ type NodeSettings = Omit<
 export interface Config extends NetworkConfig {
   readonly voters: number
   readonly clients: number
+  readonly machine: MachineKind
   readonly faultPhaseMs: number
   readonly faults: Rates<FaultKind>
   /** A client's mean pause between two calls of the workload. */
   readonly thinkMs: number
   /** The mean duration of a write or a sync. */
   readonly syncMs: number
+  /** The mean duration of an asynchronous call of the state machine. */
+  readonly machineMs: number
   readonly segmentSize: number
   readonly node: NodeSettings
 }
@@ -138,10 +150,12 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     seed,
     voters: rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
     clients: rng.pick([2, 4, 8]),
+    machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
     faultPhaseMs: 10_000,
     faults,
     thinkMs: rng.pick([50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
+    machineMs: rng.pick([0.1, 1, 4]),
     segmentSize: rng.pick([4096, 4096, 8192, 32_768]),
     minDelayMs: rng.pick([0, 1, 5]),
     meanDelayMs: rng.pick([1, 2, 5, 10]),
@@ -155,6 +169,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       timeoutMs: rng.pick([300, 1_000, 3_000]),
       maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
+      checksumIntervalMs: rng.pick([300, 1_000, 300_000]),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {

@@ -2,6 +2,7 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
+import { CommandRejectedError } from '../../node/errors.ts'
 
 /**
  * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map
@@ -16,6 +17,8 @@ export function describe(value: unknown, ancestors: unknown[] = []): string {
   if (ArrayBuffer.isView(value))
     return `bytes ${JSON.stringify(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('latin1'))}`
   if (types.isDate(value)) return `Date(${value.getTime()})`
+  if (value instanceof CommandRejectedError)
+    return `rejection ${describe([value.reason, value.message, value.details], ancestors)}`
   if (types.isNativeError(value)) return `${value.name}(${JSON.stringify(value.message)})`
   ancestors.push(value)
   const inner = (item: unknown): string => describe(item, ancestors)

@@ -9,6 +9,7 @@ import type { LogImage } from '../checkers/context.ts'
 import { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
+import { Database } from './database.ts'
 import { toRandom, type World } from './world.ts'
 
 /** A fault that may legitimately stop a process, or keep it from starting. */
@@ -25,6 +26,7 @@ const sectorSize = 512
 
 export class Disk {
   readonly files: SimulatedFileSystem
+  database: Database = new Database()
   /** The faults that the current process has been exposed to. */
   readonly exposedTo: Set<DiskFault> = new Set()
   readonly #world: World
@@ -64,7 +66,7 @@ export class Disk {
   get cluster(): Cluster | null {
     const bytes = this.#storage?.metadata() ?? null
     if (bytes !== this.#identity.bytes)
-      this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, this.#id)?.cluster ?? null }
+      this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, {})?.cluster ?? null }
     return this.#identity.cluster
   }
 
@@ -94,10 +96,12 @@ export class Disk {
     this.#user = null
     this.#readers.clear()
     this.files[how]()
+    if (how === 'powerLoss') this.database.powerLoss(this.#rng)
   }
 
   wipe(): void {
     this.files.wipe()
+    this.database = new Database()
     this.#storage = null
     this.#corrupted.clear()
   }
@@ -168,8 +172,19 @@ export class Disk {
     this.#checkRecovered(storage, `a bit flip at byte ${offset} of ${path}`)
   }
 
+  /** Checks that the log retains every entry that the database may lose. An empty snapshot only marks a compaction. */
+  readonly checkCompaction = (): void => {
+    const snapshot = this.#storage?.snapshot()
+    const { syncedIndex } = this.database
+    if (typeof snapshot === 'object' && snapshot?.data.length === 0 && snapshot.index > syncedIndex)
+      this.#world.violated(
+        'DurableState',
+        `node ${this.#id} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
+      )
+  }
+
   #checkRecovered(storage: WalStorage, event: string): void {
-    const loss = this.#storage && findLoss(this.#storage, storage, this.#id)
+    const loss = this.#storage && findLoss(this.#storage, storage)
     if (loss !== null)
       this.#world.violated(
         'StorageDurability',
@@ -181,7 +196,7 @@ export class Disk {
     return {
       directory: '/data',
       cluster: 'simulated',
-      node: this.#id,
+      node: `host-${this.#id}`,
       segmentSize: this.#world.config.segmentSize,
       fileSystem,
       random: toRandom(this.#rng.fork('names', this.#rng.next())),
@@ -253,7 +268,7 @@ function imageOf(storage: WalStorage): LogImage {
 }
 
 /** Names an acknowledged write that a recovered storage lacks. It may also have writes that were in flight. */
-function findLoss(acknowledged: WalStorage, recovered: WalStorage, id: NodeId): string | null {
+function findLoss(acknowledged: WalStorage, recovered: WalStorage): string | null {
   const [before, after] = [imageOf(acknowledged), imageOf(recovered)]
   const { term = 0, vote = null } = before.hardState ?? {}
   if ((after.hardState?.term ?? 0) < term) return `term ${term}`
@@ -269,7 +284,7 @@ function findLoss(acknowledged: WalStorage, recovered: WalStorage, id: NodeId): 
     before.holds(last.index, last.term)
   )
     return `the entries from ${last.index + 1} to ${before.last.index}`
-  const [identityBefore, identityAfter] = [readMetadata(acknowledged, id), readMetadata(recovered, id)]
+  const [identityBefore, identityAfter] = [readMetadata(acknowledged, {}), readMetadata(recovered, {})]
   if (identityBefore === null) return null
   const isKept =
     identityAfter?.storageId === identityBefore.storageId &&

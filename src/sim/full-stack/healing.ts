@@ -39,6 +39,7 @@ export class Healing {
     await this.#checkOtherClusters(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
+    await this.#checkLeaderTask(history)
     await this.#checkRemovedNodes(history)
     if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
     await this.#checkSnapshotFiles(history)
@@ -227,6 +228,13 @@ export class Healing {
       if (!(await this.#retry(isDone, limitMs)))
         this.#failLiveness(`node ${id} does not serve writes and reads`)
     }
+  }
+
+  async #checkLeaderTask(history: History): Promise<void> {
+    const runsTask = (leader: RunningProcess): boolean =>
+      leader.history === history && leader.task?.isRunning === true
+    if (!(await this.#world.waitFor(() => this.#hosts.leaders.some(runsTask), limitMs)))
+      this.#failLiveness('the leader does not start its whileLeader task')
   }
 
   /** A removed node must learn of its removal, provided that it knows a current member. */

@@ -24,6 +24,8 @@ export class History {
   readonly removedAt: Map<NodeId, LogIndex> = new Map()
   /** The applied configurations by index, oldest first. */
   readonly configurations: Map<LogIndex, ConfState> = new Map()
+  /** The `whileLeader` task that has run in each term. */
+  readonly leaderTasks: Map<Term, object> = new Map()
   readonly #world: World
   readonly #ledger = new Ledger(1)
   #confState: ConfState | null = null
@@ -53,14 +55,21 @@ export class History {
     return this.#ledger.committed
   }
 
-  /** Starts this history with the whole log of a recovered node, whose compacted part comes from `parent`. */
-  inherit(parent: History, log: LogImage): void {
+  committedTerm(index: LogIndex): Term | null {
+    return this.#ledger.committedTerm(index)
+  }
+
+  /**
+   * Starts this history with the whole log of a recovered node, whose compacted part comes from `parent`.
+   * @param lastIndex - the end of the log before the recovery
+   */
+  inherit(parent: History, log: LogImage, lastIndex: LogIndex): void {
     this.#isRecovered = true
     for (let index = 2; index <= log.last.index; index++) {
       const term = (index < log.firstIndex ? parent.#ledger.committedTerm(index) : log.term(index)) as Term
       this.#ledger.commit(term, term)
     }
-    this.commands.inherit(parent.commands, log.snapshot?.index ?? 0)
+    this.commands.inherit(parent.commands, ({ index, term }) => index <= lastIndex && log.holds(index, term))
   }
 
   /** Records or compares the configuration that a node has applied at `index`. */

@@ -13,9 +13,10 @@ import type { LogImage } from '../checkers/context.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'
-import type { TaggedCommand } from './command-log.ts'
+import { CommandLog, type TaggedCommand } from './command-log.ts'
 import { Disk } from './disk.ts'
 import { haveSameOrigin, History } from './history.ts'
+import { LeaderTask } from './leader-task.ts'
 import { Replica, taggedCodec, type TaggedQuery } from './replica.ts'
 import { type Endpoint, SimulatedTransport, Wire } from './transport.ts'
 import { type Invariant, toRandom, type World } from './world.ts'
@@ -31,11 +32,14 @@ export class Hosts {
   readonly wire: Wire
   readonly all: Host[] = []
   readonly histories: History[] = []
+  /** Compares the initial states of nodes that have no cluster yet. */
+  readonly initialStates: CommandLog
 
   constructor(world: World, app: Application) {
     this.world = world
     this.app = app
     this.wire = new Wire(world)
+    this.initialStates = new CommandLog(world, app)
   }
 
   get running(): readonly RunningProcess[] {
@@ -89,6 +93,7 @@ export class Host {
     this.id = id
     this.bootstrap = bootstrap
     this.disk = new Disk(hosts.world, id)
+    hosts.world.observers.add(this.disk.checkCompaction)
     this.#hosts = hosts
     this.#rng = hosts.world.rng.fork('host', id)
   }
@@ -142,6 +147,7 @@ export class Process implements Endpoint {
   readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
   readonly #forbidden = new WeakMap<object, Invariant>()
   node: SimulatedNode | null = null
+  task: LeaderTask | null = null
   /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
   history: History | null = null
   #storage: WalStorage | null = null
@@ -157,8 +163,15 @@ export class Process implements Endpoint {
     this.#world = world
     this.clock = world.time.createClock()
     this.clock.setRate(1 + (world.faults.rate('skew') * rng.between(-100, 100)) / 10_000)
+    if (world.faults.rate('skew') > 0) this.clock.wallOffsetMs = rng.between(-2_000, 2_000)
     this.transport = new SimulatedTransport(world, wire, this)
-    this.replica = new Replica(world, app, this, () => (host.history as History).commands)
+    this.replica = new Replica(world, app, {
+      id: host.id,
+      clock: this.clock,
+      rng,
+      database: host.disk.database,
+      commands: () => host.history?.commands ?? hosts.initialStates,
+    })
   }
 
   async start(): Promise<void> {
@@ -170,6 +183,7 @@ export class Process implements Endpoint {
         world.note(`node ${id} loses power during I/O`)
         host.kill('powerLoss')
       })
+    const log = (_: object, message: string): void => world.log(() => `node ${id}: ${message}`)
     let node: SimulatedNode
     try {
       this.#storage = await host.disk.open({ clock, losePower })
@@ -178,14 +192,14 @@ export class Process implements Endpoint {
         ...world.config.node,
         id,
         clock,
-        stateMachine: this.replica,
+        stateMachine: this.replica.stateMachine,
         storage: this.#storage,
         transport: this.transport,
         bootstrap: host.bootstrap === null ? undefined : { voters: host.bootstrap },
         codecs: { command: taggedCodec, result: this.#hosts.app.codecs.result },
         random: toRandom(this.rng.fork('node')),
         raft: { ...world.config.node.raft, invariants, trace: (event) => this.#traced(event) },
-        logger: ({ message }) => world.log(() => `node ${id}: ${message}`),
+        logger: { info: log, warn: log, error: log },
       })
     } catch (error) {
       return this.#failed(error)
@@ -194,6 +208,8 @@ export class Process implements Endpoint {
     world.log(() => `node ${id} has started`)
     world.observers.add(this.#awaitCluster)
     this.#listen(node)
+    this.task = new LeaderTask(world, this as RunningProcess)
+    world.observers.add(this.task.check)
     await node.stopped.catch((error: unknown) => this.#failed(error))
   }
 
@@ -252,6 +268,8 @@ export class Process implements Endpoint {
     this.clock.crash()
     void this.transport.stop()
     this.#world.observers.delete(this.#awaitCluster)
+    if (this.task !== null) this.#world.observers.delete(this.task.check)
+    this.replica.discard()
     this.history?.logs.stopped(this.id)
     for (const { abandon } of this.#calls) abandon()
   }
@@ -311,6 +329,10 @@ export class Process implements Endpoint {
           'UnexpectedError',
           `node ${id} reported a mismatch without an operator mistake: ${message}`,
         )
+    })
+    node.on('stateMismatch', ({ index }) => {
+      const problem = `node ${id} found that the checksums of two replicas differ at index ${index}`
+      world.violated('DeterministicApply', problem)
     })
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
   }

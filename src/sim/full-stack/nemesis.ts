@@ -101,6 +101,12 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       world.after(ms - 1, () => clients.probeAllNodes(rng))
       world.after(ms, () => network.isolate(leader.id, false))
     },
+    clockJump(rng) {
+      const { id, process } = pickHost(rng)
+      if (process === null) return
+      process.clock.wallOffsetMs = rng.between(-100, 100) * rng.pick([1, 30, 3_000])
+      world.note(`the wall clock of node ${id} is now off by ${process.clock.wallOffsetMs} ms`)
+    },
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
       disk.fill(rng.pick([0, 100, 5_000]))

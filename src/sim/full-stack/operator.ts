@@ -12,6 +12,7 @@ import { encodeRequest, type RpcRequest } from '../../node/rpc.ts'
 import { recoverCluster } from '../../recovery/recover.ts'
 import type { LogImage } from '../checkers/context.ts'
 import type { Rng } from '../env/rng.ts'
+import { checkBackup } from './backups.ts'
 import { isCallFailure } from './clients.ts'
 import { describe } from './describe.ts'
 import type { History } from './history.ts'
@@ -46,6 +47,7 @@ export class Operator {
       membership: (rng) => this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng)),
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
       snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
+      backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#hosts, process, rng)),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#hosts.all))),
       forgery: (rng) => this.#forge(rng),
@@ -70,9 +72,10 @@ export class Operator {
     disk.heal()
     const storage = await disk.open(null)
     const image = disk.image as LogImage
+    const lastIndex = image.last.index
     const random = toRandom(this.#world.rng.fork('recovery', id, this.#hosts.histories.length))
     try {
-      await recoverCluster(storage, { id, acceptDataLoss: true, random })
+      await recoverCluster(storage, { acceptDataLoss: true, random })
     } catch (error) {
       // The node is not a member according to its own log.
       if (isRaftError(error) && error.code === 'ERR_INVALID_ARGUMENT') return false
@@ -85,7 +88,7 @@ export class Operator {
     host.leaveHistory()
     if (host.history === parent)
       this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${id}`)
-    host.history?.inherit(parent, image)
+    host.history?.inherit(parent, image, lastIndex)
     return true
   }
 

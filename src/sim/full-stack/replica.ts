@@ -2,21 +2,27 @@
 
 import { Buffer } from 'node:buffer'
 import { describeCause } from '../../core/errors.ts'
-import type { NodeId } from '../../core/types.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
+import { isThenable } from '../../node/async.ts'
 import { timeSliceMs } from '../../node/clock.ts'
-import { concatChunks } from '../../node/snapshot-format.ts'
-import type {
-  ApplyContext,
-  Codec,
-  SnapshotBytes,
-  SnapshotView,
-  StateMachine,
+import { CommandRejectedError } from '../../node/errors.ts'
+import { concatChunks } from '../../node/chunks.ts'
+import {
+  type AnyDurableStateMachine,
+  type ApplyContext,
+  type Awaitable,
+  type Codec,
+  isDurable,
+  type SnapshotBytes,
+  type SnapshotView,
+  type StateMachine,
 } from '../../node/state-machine.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application, Machine } from './application.ts'
 import type { CommandLog, Source, TaggedCommand } from './command-log.ts'
+import type { Database } from './database.ts'
 import { describe, excerpt } from './describe.ts'
 import type { World } from './world.ts'
 
@@ -34,112 +40,326 @@ export const taggedCodec: Codec<TaggedCommand> = {
   decode: (bytes) => ({ id: prefixOf(bytes), bytes: bytes.slice(prefixLength) }),
 }
 
-export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery, unknown> {
-  readonly restoreFrom?: (chunks: AsyncIterable<Uint8Array>) => Promise<void>
+type Wrapper = StateMachine<TaggedCommand, unknown, TaggedQuery, unknown>
+type Transactions = Omit<AnyDurableStateMachine, keyof StateMachine>
+
+/** The process in which a replica runs. */
+interface Owner {
+  readonly id: NodeId
+  readonly clock: VirtualClock
+  readonly rng: Rng
+  readonly database: Database
+  /** Returns the log of the node's cluster, which is unknown until the node has joined one. */
+  readonly commands: () => CommandLog
+}
+
+/** The record in which a database stores `position`, next to the records of the node. */
+const positionKey = 'simulator'
+
+export class Replica {
+  /** Has the same optional methods as the application's state machine. */
+  readonly stateMachine: Wrapper
   readonly #world: World
   readonly #app: Application
-  readonly #clock: VirtualClock
+  readonly #owner: Owner
   readonly #rng: Rng
-  readonly #commands: () => CommandLog
+  readonly #lifetime = new AbortController()
   readonly #machine: Machine
   readonly #isSlow: boolean
   #source: Source
-  #isRestoring = false
+  /** The method that is modifying the state. */
+  #writer: string | null = null
+  /** The number of calls that are reading the state. */
+  #readers = 0
+  /** The position at the start of the open transaction. */
+  #begunAt: number | null = null
+  /** The index of the last batch in the database. */
+  #committedIndex: LogIndex = 0
+  /** Whether `load` or `restore` has set the position. */
+  #isLoaded = false
+  /** Whether the state comes from an earlier process and has yet to be checked. */
+  #isResumed = false
   /** The time spent in `apply` during the latest event. */
   readonly #busy = { step: 0, ms: 0 }
-  /** The number of commands that the state includes. Snapshots carry it. */
-  position = 0
+  /** The number of commands that the state includes. Snapshots and databases store it. */
+  #position = 0
 
-  /** @param commands - returns the log of the node's cluster, which is unknown until the node has joined one */
-  constructor(
-    world: World,
-    app: Application,
-    { id, clock, rng }: { readonly id: NodeId; readonly clock: VirtualClock; readonly rng: Rng },
-    commands: () => CommandLog,
-  ) {
+  constructor(world: World, app: Application, owner: Owner) {
     this.#world = world
     this.#app = app
-    this.#clock = clock
-    this.#rng = rng.fork('replica')
-    this.#commands = commands
-    this.#machine = app.stateMachine()
-    this.#source = { node: id, isRestored: false }
+    this.#owner = owner
+    this.#rng = owner.rng.fork('replica')
+    const machine = app.stateMachine(owner.database.open(this.#lifetime.signal))
+    this.#machine = machine
+    this.#source = { node: owner.id, isRestored: false }
     this.#isSlow = this.#rng.below(3) === 0
-    if (this.#machine.restoreFrom !== undefined)
-      this.restoreFrom = async (chunks) => {
-        this.#isRestoring = true
-        await this.restore(await concatChunks(chunks))
-      }
+    this.stateMachine = {
+      apply: (command, context) => this.#apply(command, context),
+      query: (query) => this.#query(query),
+      snapshot: () => this.#snapshot(),
+      ...(machine.restoreFrom === undefined
+        ? { restore: (snapshot) => this.#restore(() => snapshot) }
+        : { restoreFrom: (chunks) => this.#restore(() => concatChunks(chunks)) }),
+      ...(machine.checksum !== undefined && { checksum: () => this.#checksum() }),
+      ...(isDurable(machine) && this.#transactions(machine)),
+    }
   }
 
-  apply(command: TaggedCommand, context: ApplyContext): unknown {
+  /** The number of applied commands, without those of an open transaction. */
+  get committedPosition(): number {
+    return this.#begunAt ?? this.#position
+  }
+
+  /** Tells the state machine that its process has ended. */
+  discard(): void {
+    this.#lifetime.abort()
+  }
+
+  #apply(command: TaggedCommand, context: ApplyContext): unknown {
     const { node } = this.#source
-    const commands = this.#commands()
-    this.#assertRestored('apply')
-    commands.willApply(node, this.position, command, context)
+    const commands = this.#owner.commands()
+    if (isDurable(this.#machine) && this.#begunAt === null) this.#overlapped('apply', 'outside a transaction')
+    this.#checkResumed()
+    this.#owner.database.mayBeIncomplete = false
+    commands.willApply(node, this.#position, command, context)
     const decode = (): unknown => this.#app.codecs.command.decode(command.bytes)
-    let result: unknown
-    try {
-      result = this.#machine.apply(decode(), context)
-    } catch (error) {
+    const applied = (result: unknown): unknown => {
+      commands.applied(this.#source, ++this.#position, { ...command, ...context }, result, this.#machine)
+      this.#world.trace(node, command.id)
+      if (this.#isSlow) this.#work(this.#world.faults.rate('slowApply'))
+      return result
+    }
+    const threw = (error: unknown): never => {
+      if (error instanceof CommandRejectedError) {
+        applied(error)
+        throw error
+      }
       const problem = `apply() threw for the command at index ${context.index}, ${excerpt(describe(decode()))}`
-      const advice = 'An exception in apply() stops every node. Return the error as a result instead.'
+      const advice =
+        'An exception in apply() stops every node. To reject a command, throw a CommandRejectedError.'
       this.#world.violated('UnexpectedError', `${problem}: ${describeCause(error)}\n${advice}`, error)
     }
-    commands.applied(this.#source, ++this.position, { ...command, ...context }, result, this.#machine)
-    this.#world.trace(node, command.id)
-    if (this.#isSlow) this.#work(this.#world.faults.rate('slowApply'))
-    return result
+    return this.#write('apply', () => this.#machine.apply(decode(), context), applied, threw)
   }
 
-  query({ query, floors }: TaggedQuery): unknown {
-    const commands = this.#commands()
-    this.#assertRestored('query')
-    commands.reading(this.#source.node, this.position, floors.get(commands) ?? 0)
-    if (query === probe) return undefined
-    if (this.#machine.query === undefined)
+  #query({ query, floors }: TaggedQuery): unknown {
+    const commands = this.#owner.commands()
+    const position = this.#position
+    if (query !== probe && this.#machine.query === undefined)
       this.#world.violated(
         'UnexpectedError',
         'the workload called read(), but the state machine has no query()',
       )
-    const result = this.#machine.query(query)
-    commands.queried(this.#source, this.position, query, result)
-    return result
+    return this.#read(
+      'query',
+      () => (query === probe ? undefined : this.#machine.query?.(query)),
+      (result) => {
+        commands.reading(this.#source.node, position, floors.get(commands) ?? 0)
+        if (query !== probe) commands.queried(this.#source, position, query, result)
+        return result
+      },
+    )
+  }
+
+  #checksum(): string | Promise<string> {
+    return this.#read(
+      'checksum',
+      () => this.#machine.checksum?.() as Awaitable<string>,
+      (checksum) => {
+        this.#compareState()
+        if (this.#position > 0) this.#world.cover('checksum computed')
+        return checksum
+      },
+    )
   }
 
   /** Returns the same kind of value as the application, because the driver treats each kind differently. */
-  async snapshot(): Promise<SnapshotBytes | SnapshotView> {
-    const { position } = this
-    this.#assertRestored('snapshot')
-    this.#commands().compareState(this.#source, position, this.#machine)
+  async #snapshot(): Promise<SnapshotBytes | SnapshotView> {
+    const header = this.#header(this.#committedIndex)
+    this.#assertReadable('snapshot')
+    this.#compareState()
     const source = await this.#guard('snapshot', () => this.#machine.snapshot())
-    if (isBytes(source)) return prefixed(position, source)
-    if (!('serialize' in source)) return this.#chunks(position, () => source)
+    if (isBytes(source)) return Buffer.concat([header, source])
+    if (!('serialize' in source)) return this.#chunks(header, () => source)
     return {
-      serialize: () => this.#chunks(position, () => source.serialize()),
+      serialize: () => this.#chunks(header, () => source.serialize()),
       release: () => source.release?.(),
     }
   }
 
-  async restore(snapshot: Uint8Array): Promise<void> {
+  async #restore(read: () => Uint8Array | Promise<Uint8Array>): Promise<void> {
     const machine = this.#machine
     const { node } = this.#source
-    const data = snapshot.slice(prefixLength)
-    this.#isRestoring = true
+    // A restore that failed to read its snapshot is repeated.
+    if (this.#writer !== 'restore') this.#assertWritable('restore')
+    this.#writer = 'restore'
+    const snapshot = await read()
+    const { position, index, data } = parseHeader(snapshot)
+    const { database } = this.#owner
+    if (index > 0 && index <= this.#committedIndex && !database.mayBeIncomplete)
+      this.#world.violated(
+        'DurableState',
+        `node ${node} restored the snapshot at index ${index}, although its database is at index ${this.#committedIndex}`,
+      )
+    database.mayBeIncomplete = true
     await this.#delay()
-    await this.#guard('restore', () => machine.restoreFrom?.(halves(data)) ?? machine.restore(data))
-    this.position = prefixOf(snapshot)
-    this.#source = { node, isRestored: this.position > 0 }
-    this.#commands().restored(node, this.position, machine)
-    this.#isRestoring = false
-    if (this.position > 0) this.#world.cover('snapshot restored')
+    await this.#guard('restore', () => machine.restoreFrom?.(this.#halves(data)) ?? machine.restore?.(data))
+    this.#position = position
+    this.#isLoaded = true
+    this.#isResumed = false
+    this.#source = { node, isRestored: position > 0 }
+    this.#owner.commands().restored(node, position, machine)
+    this.#writer = null
+    if (position > 0) this.#world.cover('snapshot restored')
   }
 
-  async *#chunks(
-    position: number,
-    serialize: () => SnapshotBytes | Promise<SnapshotBytes>,
-  ): AsyncGenerator<Uint8Array> {
-    yield prefixed(position, new Uint8Array())
+  #transactions(machine: AnyDurableStateMachine): Transactions {
+    const ended = (): void => void (this.#begunAt = null)
+    return {
+      load: () =>
+        this.#write(
+          'load',
+          () => machine.load(),
+          (loaded) => {
+            const records = new Map(loaded)
+            const own = records.get(positionKey)
+            records.delete(positionKey)
+            const isFirst = !this.#isLoaded
+            this.#isLoaded = true
+            // The node also loads the records in order to replace them after a restore.
+            if (own === undefined || !isFirst) return records
+            const { position, index } = parseHeader(own)
+            this.#position = position
+            this.#committedIndex = index
+            this.#isResumed = true
+            return records
+          },
+        ),
+      begin: () => {
+        if (this.#begunAt !== null) this.#overlapped('begin', 'during a transaction')
+        this.#begunAt = this.#position
+        return this.#write(
+          'begin',
+          () => machine.begin(),
+          () => {},
+        )
+      },
+      commit: (records, index) => {
+        if (this.#begunAt === null) this.#overlapped('commit', 'outside a transaction')
+        const own = this.#header(index)
+        const committed = (): void => {
+          this.#committedIndex = index
+          ended()
+        }
+        return this.#write(
+          'commit',
+          () => machine.commit(new Map(records).set(positionKey, own), index),
+          committed,
+        )
+      },
+      rollback: () => {
+        this.#position = this.committedPosition
+        return this.#write('rollback', () => machine.rollback(), ended)
+      },
+      sync: async () => {
+        const index = this.#committedIndex
+        await this.#sleep(this.#world.config.syncMs)
+        await this.#guard('sync', () => machine.sync())
+        this.#owner.database.syncedIndex = Math.max(this.#owner.database.syncedIndex, index)
+      },
+    }
+  }
+
+  /** An interrupted restore may leave any state behind, so a database is checked only when the node first relies on it. */
+  #checkResumed(): void {
+    if (!this.#isResumed) return
+    this.#isResumed = false
+    this.#owner.commands().resumed(this.#source.node, this.#position, this.#machine)
+    if (this.#position > 0) this.#world.cover('database resumed')
+  }
+
+  /** Encodes the position and a log index, for a snapshot or the database. */
+  #header(index: LogIndex): Uint8Array {
+    return prefixed(this.#position, prefixed(index, new Uint8Array()))
+  }
+
+  #compareState(): void {
+    this.#owner.commands().compareState(this.#source, this.#position, this.#machine)
+  }
+
+  #read<T, R>(method: string, call: () => Awaitable<T>, done: (value: T) => R): R | Promise<R> {
+    this.#assertReadable(method)
+    this.#readers++
+    return this.#invoke(
+      call,
+      done,
+      (error) => this.#threw(method, error),
+      () => this.#readers--,
+    )
+  }
+
+  #write<T, R>(
+    method: string,
+    call: () => Awaitable<T>,
+    done: (value: T) => R,
+    threw = (error: unknown): never => this.#threw(method, error),
+  ): R | Promise<R> {
+    this.#assertWritable(method)
+    this.#writer = method
+    return this.#invoke(call, done, threw, () => (this.#writer = null))
+  }
+
+  /** Calls the application. A synchronous call stays synchronous, and an asynchronous one takes simulated time. */
+  #invoke<T, R>(
+    call: () => Awaitable<T>,
+    done: (value: T) => R,
+    threw: (error: unknown) => never,
+    release: () => void,
+  ): R | Promise<R> {
+    let value: Awaitable<T>
+    try {
+      value = call()
+    } catch (error) {
+      release()
+      threw(error)
+    }
+    if (!isThenable(value)) {
+      release()
+      return done(value)
+    }
+    return Promise.resolve(value)
+      .then(done, threw)
+      .finally(async () => {
+        if (this.#rng.below(4) > 0) await this.#sleep(this.#world.config.machineMs)
+        release()
+      })
+  }
+
+  #assertReadable(method: string): void {
+    if (this.#writer !== null) this.#overlapped(method, `during ${this.#writer}()`)
+    if (this.#begunAt !== null) this.#overlapped(method, 'during a transaction')
+    this.#checkResumed()
+  }
+
+  #assertWritable(method: string): void {
+    if (this.#writer !== null) this.#overlapped(method, `during ${this.#writer}()`)
+    if (this.#readers > 0) this.#overlapped(method, 'during query() or checksum()')
+  }
+
+  #overlapped(method: string, when: string): never {
+    this.#world.violated('ExclusiveAccess', `node ${this.#source.node} called ${method}() ${when}`)
+  }
+
+  /** Splits a snapshot at an arbitrary byte, as a store may. */
+  async *#halves(data: Uint8Array): AsyncGenerator<Uint8Array> {
+    yield data.subarray(0, data.length >> 1)
+    await this.#sleep(this.#world.config.syncMs)
+    await this.#delay()
+    yield data.subarray(data.length >> 1)
+  }
+
+  async *#chunks(header: Uint8Array, serialize: () => Awaitable<SnapshotBytes>): AsyncGenerator<Uint8Array> {
+    yield header
     await this.#delay()
     try {
       const bytes = await serialize()
@@ -149,7 +369,7 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
     }
   }
 
-  async #guard<T>(method: string, call: () => T | Promise<T>): Promise<T> {
+  async #guard<T>(method: string, call: () => Awaitable<T>): Promise<T> {
     try {
       return await call()
     } catch (error) {
@@ -164,8 +384,11 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
 
   async #delay(): Promise<void> {
     const meanMs = this.#world.faults.rate('slowSnapshot') * (this.#isSlow ? 10 : 1)
-    if (meanMs === 0) return
-    await new Promise<void>((resolve) => this.#clock.setTimer(this.#rng.exponential(meanMs), resolve))
+    if (meanMs > 0) await this.#sleep(meanMs)
+  }
+
+  #sleep(meanMs: number): Promise<void> {
+    return new Promise((resolve) => this.#owner.clock.schedule(this.#rng.exponential(meanMs * 1000), resolve))
   }
 
   /** Blocks the process, and checks that the driver yields to the event loop between slices. */
@@ -174,38 +397,32 @@ export class Replica implements StateMachine<TaggedCommand, unknown, TaggedQuery
     const step = this.#world.time.scheduler.steps
     if (busy.step !== step) Object.assign(busy, { step, ms: 0 })
     busy.ms += ms
-    this.#clock.advance(ms)
+    this.#owner.clock.advance(ms)
     if (ms > 0 && busy.ms > 4 * (timeSliceMs + ms))
       this.#world.violated(
         'BoundedResources',
         `node ${this.#source.node} blocked its event loop for ${busy.ms} ms`,
       )
   }
-
-  #assertRestored(method: string): void {
-    if (this.#isRestoring)
-      this.#world.violated(
-        'StateMachineSafety',
-        `node ${this.#source.node} called ${method}() during a restore`,
-      )
-  }
 }
 
-const prefixLength = 4
+const prefixLength = 6
 
 function prefixed(prefix: number, bytes: Uint8Array): Uint8Array {
   const result = Buffer.allocUnsafe(prefixLength + bytes.length)
-  result.writeUInt32BE(prefix)
+  result.writeUIntBE(prefix, 0, prefixLength)
   result.set(bytes, prefixLength)
   return result
 }
 
 function prefixOf(bytes: Uint8Array): number {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(0)
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).readUIntBE(0, prefixLength)
 }
 
-/** Splits a snapshot at an arbitrary byte, as a store may. */
-async function* halves(data: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield await Promise.resolve(data.subarray(0, data.length >> 1))
-  yield data.subarray(data.length >> 1)
+function parseHeader(bytes: Uint8Array): { position: number; index: LogIndex; data: Uint8Array } {
+  return {
+    position: prefixOf(bytes),
+    index: prefixOf(bytes.subarray(prefixLength)),
+    data: bytes.slice(2 * prefixLength),
+  }
 }

@@ -12,13 +12,18 @@ import { type Failure, World } from './world.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  'backup verified',
+  'checksum computed',
   'cluster mismatch reported',
   'conflict truncated',
+  'database resumed',
   'fatal: WalError ERR_WAL_CORRUPT',
   'fatal: WalError ERR_WAL_FAILED',
   'fatal: WalError ERR_WAL_FULL',
   'fatal: WipedNodeError ERR_LOG_LOST',
   'forged input from a removed node',
+  'idempotency key reused',
+  'leader task started',
   'leadership transferred',
   'lost member replaced',
   'membership changed: add',
@@ -26,8 +31,9 @@ export const requiredCoverage: readonly string[] = [
   'membership changed: remove',
   'membership changed: replace',
   'node learned of its removal',
+  'rejection repeated for a retry',
+  'retry after an unknown outcome',
   'separate cluster founded',
-  'session retry after an unknown outcome',
   'snapshot installed',
   'torn write dropped',
 ]
@@ -66,8 +72,9 @@ export async function run(
     await world.sleep(config.faultPhaseMs)
     await new Healing(hosts, operator, clients).run()
     operator.checkRefusals()
-    for (const { commands } of hosts.histories) commands.checkModel()
+    for (const { commands } of hosts.histories) await commands.checkModel()
   })
+  for (const { process } of hosts.all) process?.replica.discard()
   const { failure, hash, time, faults, coverage, timeline } = world
   return {
     config,

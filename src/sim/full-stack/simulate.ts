@@ -5,14 +5,18 @@ import { assertInteger, withDefaults } from '../../core/validate.ts'
 import { type Codecs, resolveCodecs } from '../../node/options.ts'
 import type { StateMachine } from '../../node/state-machine.ts'
 import { mix } from '../env/rng.ts'
-import {
-  type Application,
-  builtInApplication,
-  type SequentialModel,
-  type SimulatedClient,
-} from './application.ts'
+import type { Application, SequentialModel, SimulatedClient } from './application.ts'
 import type { CallCounts } from './clients.ts'
-import { type Config, type FaultKind, faultKinds, randomConfig } from './config.ts'
+import {
+  type Config,
+  type FaultKind,
+  faultKinds,
+  type MachineKind,
+  machineKinds,
+  randomConfig,
+} from './config.ts'
+import { builtInApplication } from './counters.ts'
+import type { SimulatedDisk } from './database.ts'
 import { run, type RunResult, shrink } from './run.ts'
 import type { Failure, Invariant } from './world.ts'
 
@@ -48,6 +52,11 @@ export interface RunOptions {
    * @defaultValue about half of {@link faultKinds}, chosen by the seed
    */
   readonly faults?: readonly FaultKind[] | undefined
+  /**
+   * The variant of the built-in state machine. It has no effect with `stateMachine`.
+   * @defaultValue chosen by the seed
+   */
+  readonly machine?: MachineKind | undefined
   /** Individual faults to omit, as listed in {@link SimulationError.replay}. */
   readonly excludedFaults?: readonly string[] | undefined
 }
@@ -55,14 +64,16 @@ export interface RunOptions {
 /** Options of {@link simulate}. */
 export interface SimulateOptions<Machine, Command, Result, Query, QueryResult> extends RunOptions {
   /**
-   * Returns a new, empty state machine. It is called at each start of a node. Its snapshot and restore methods may be
-   * async, but must not wait for real timers or I/O.
+   * Returns a new state machine. It is called at each start of a node. A `DurableStateMachine` opens the database of
+   * `disk`; any other starts empty. Methods may be async, but must not wait for real timers or I/O.
    * @defaultValue a set of counters
    */
-  readonly stateMachine?: (() => Machine & StateMachine<Command, Result, Query, QueryResult>) | undefined
+  readonly stateMachine?:
+    | ((disk: SimulatedDisk) => Machine & StateMachine<Command, Result, Query, QueryResult>)
+    | undefined
   /**
    * Makes one or a few calls. Each client calls it repeatedly. Required with `stateMachine`. Any exception other than
-   * `RefusedError` and `OutcomeUnknownError` fails the run.
+   * `CommandRejectedError`, `RefusedError` and `OutcomeUnknownError` fails the run.
    */
   readonly workload?: ((client: SimulatedClient<Command, Result, Query, QueryResult>) => unknown) | undefined
   /** Checks an invariant of the state after each command. To fail the run, throw or return `false`. */
@@ -111,10 +122,10 @@ export class SimulationError extends RaftError {
   /** @internal */
   constructor({ config, failure, timeline, excludedFaults }: RunResult) {
     const { invariant, message, atMs, cause } = failure as Failure
-    const { seed, faultPhaseMs: durationMs, voters, clients } = config
+    const { seed, faultPhaseMs: durationMs, voters, clients, machine } = config
     const faults = faultKinds.filter((kind) => config.faults[kind] > 0)
     const excluded = excludedFaults.size > 0 && { excludedFaults: [...excludedFaults] }
-    const replay = { seed, runs: 1, durationMs, voters, clients, faults, ...excluded }
+    const replay = { seed, runs: 1, durationMs, voters, clients, machine, faults, ...excluded }
     const omitted = timeline.length - maxTimelineLines
     const events = [
       ...(omitted > 0 ? [`(${omitted} earlier events)`] : []),
@@ -157,22 +168,23 @@ export async function simulate<Machine, Command, Result, Query = never, QueryRes
   options: SimulateOptions<Machine, Command, Result, Query, QueryResult> = {},
 ): Promise<SimulationSummary> {
   const resolved = resolveOptions(options as AnyOptions)
-  const calls = { succeeded: 0, refused: 0, unknown: 0 }
+  const calls = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   const faults: Partial<Record<FaultKind, number>> = {}
   let hash = 0
   let simulatedMs = 0
   for (let seed = resolved.seed; seed < resolved.seed + resolved.runs; seed++) {
-    const app = applicationFor(seed, resolved)
-    const result = await run(configFor(seed, resolved), app, new Set(resolved.excludedFaults), resolved.log)
+    const config = configFor(seed, resolved)
+    const app = applicationFor(config, resolved)
+    const result = await run(config, app, new Set(resolved.excludedFaults), resolved.log)
     if (result.failure !== null)
       throw new SimulationError(resolved.shrink ? await shrink(result, app) : result)
     hash = mix(hash, result.hash)
     simulatedMs += result.simulatedMs
-    for (const outcome of ['succeeded', 'refused', 'unknown'] as const)
+    for (const outcome of ['succeeded', 'rejected', 'refused', 'unknown'] as const)
       calls[outcome] += result.calls[outcome]
     for (const [kind, count] of result.faults) faults[kind] = (faults[kind] ?? 0) + count
   }
-  if (calls.succeeded + calls.refused + calls.unknown === 0)
+  if (Object.values(calls).every((count) => count === 0))
     throw new OptionsError(
       'workload',
       'a function that calls `propose` or `read`',
@@ -192,6 +204,7 @@ function resolveOptions(input: AnyOptions) {
     durationMs: 10_000,
     voters: null,
     clients: null,
+    machine: null,
     faults: null,
     excludedFaults: [] as readonly string[],
     stateMachine: null,
@@ -211,6 +224,8 @@ function resolveOptions(input: AnyOptions) {
   assertInteger('clients', options.clients ?? 1, 1)
   if (seed >= 2 ** 32) throw new OptionsError('seed', 'less than 2^32', seed)
   if ((voters ?? 1) > 7) throw new OptionsError('voters', 'at most 7', voters)
+  if (options.machine !== null && !machineKinds.includes(options.machine))
+    throw new OptionsError('machine', `one of ${machineKinds.join(', ')}`, options.machine)
   for (const kind of Array.isArray(faults) ? faults : faults === null ? [] : [undefined])
     if (!faultKinds.includes(kind as FaultKind))
       throw new OptionsError('faults', `an array of ${faultKinds.join(', ')}`, kind ?? faults)
@@ -226,20 +241,21 @@ function resolveOptions(input: AnyOptions) {
   return { ...options, codecs: resolveCodecs(options.codecs) }
 }
 
-function configFor(seed: number, { faults, voters, clients, durationMs }: Resolved): Config {
+function configFor(seed: number, { faults, voters, clients, machine, durationMs }: Resolved): Config {
   const config = randomConfig(seed, faults)
   return {
     ...config,
     faultPhaseMs: durationMs,
     voters: voters ?? config.voters,
     clients: clients ?? config.clients,
+    machine: machine ?? config.machine,
   }
 }
 
 function applicationFor(
-  seed: number,
+  config: Config,
   { stateMachine, workload, check, model, state, codecs }: Resolved,
 ): Application {
-  if (stateMachine === null || workload === null) return builtInApplication(seed)
+  if (stateMachine === null || workload === null) return builtInApplication(config)
   return { stateMachine, workload, check, model, state, codecs }
 }

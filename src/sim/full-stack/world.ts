@@ -17,6 +17,11 @@ export type Invariant =
   | 'AtMostOnce'
   | 'RefusedNeverApplied'
   | 'ReadYourWrites'
+  | 'Timestamps'
+  | 'LeaderTask'
+  | 'ExclusiveAccess'
+  | 'DurableState'
+  | 'Backup'
   | 'ConfigAgreement'
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
@@ -32,6 +37,9 @@ export interface Failure {
   readonly atMs: number
   readonly cause: unknown
 }
+
+/** Determines the cause of a failure after the run, and returns a more specific verdict if there is one. */
+type Diagnosis = () => Promise<Pick<Failure, 'invariant' | 'message'> | null>
 
 /** Unwinds the stack after a failure has been recorded. */
 class RunFailed extends Error {}
@@ -49,6 +57,7 @@ export class World {
   readonly observers: Set<() => void> = new Set()
   readonly #log: ((line: string) => void) | null
   #failure: Failure | null = null
+  #diagnose: Diagnosis | undefined
   #hash = 0
 
   constructor(config: Config, excludedFaults: ReadonlySet<string>, log: ((line: string) => void) | null) {
@@ -88,7 +97,8 @@ export class World {
   }
 
   /** Fails the run. The failure is recorded first, because the code under test may catch the exception. */
-  violated(invariant: Invariant, message: string, cause?: unknown): never {
+  violated(invariant: Invariant, message: string, cause?: unknown, diagnose?: Diagnosis): never {
+    if (this.#failure === null) this.#diagnose = diagnose
     this.#failure ??= { invariant, message, atMs: Math.floor(this.time.now), cause }
     throw new RunFailed()
   }
@@ -137,6 +147,8 @@ export class World {
     } catch (error) {
       this.caught(error)
     }
+    if (this.#failure !== null)
+      this.#failure = { ...this.#failure, ...(await this.#diagnose?.().catch(() => null)) }
   }
 
   #stamp(message: string): string {

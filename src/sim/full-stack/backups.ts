@@ -1,0 +1,76 @@
+/** Takes online backups, and verifies each one by starting a node from it. */
+
+import { describeCause } from '../../core/errors.ts'
+import { RaftNode } from '../../node/raft-node.ts'
+import { restoreBackup } from '../../recovery/restore.ts'
+import { MemNetwork, MemTransport } from '../../transport/mem-transport.ts'
+import type { Rng } from '../env/rng.ts'
+import { Disk } from './disk.ts'
+import type { History } from './history.ts'
+import type { Hosts, RunningProcess } from './host.ts'
+import { Replica, taggedCodec } from './replica.ts'
+import { toRandom } from './world.ts'
+
+const timeoutMs = 3_000
+/** The number of the temporary host in messages. */
+const scratchHost = 0
+
+/** Reads a backup slowly, and sometimes abandons it. A complete one must include every call that preceded it. */
+export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rng): Promise<void> {
+  const { world } = hosts
+  const { commands } = process.history as History
+  const floor = commands.observed
+  const chunks: Uint8Array[] = []
+  world.note(`the operator takes a backup of node ${process.id}`)
+  const backup = process.node.backup({ timeoutMs })
+  try {
+    for (;;) {
+      const isAbandoned = rng.below(30) === 0
+      const next = await process.call('backup()', 2 * timeoutMs, async () =>
+        isAbandoned ? backup.return?.() : backup.next(),
+      )
+      if (isAbandoned) return
+      if (next?.done !== false) break
+      chunks.push(next.value.slice())
+      await world.sleep(rng.exponential(10))
+    }
+  } catch (error) {
+    // The node stores a backup in a snapshot file first.
+    if (process.host.disk.exposedTo.size === 0 && world.config.faults.corruptSnapshot === 0) throw error
+    return
+  }
+
+  const clock = world.time.createClock()
+  const random = toRandom(rng.fork('restore'))
+  const disk = new Disk(world, scratchHost)
+  const owner = { id: scratchHost, clock, rng, database: disk.database, commands: () => commands }
+  const replica = new Replica(world, hosts.app, owner)
+  try {
+    const storage = await disk.open(null)
+    await restoreBackup(storage, { id: 1, backup: chunks, random })
+    const node = await RaftNode.start({
+      id: 1,
+      clock,
+      random,
+      storage,
+      stateMachine: replica.stateMachine,
+      transport: new MemTransport(new MemNetwork()),
+      codecs: { command: taggedCodec, result: hosts.app.codecs.result },
+      logger: false,
+    })
+    // The replica has compared the restored state with the state of the cluster at the same position.
+    await node.barrier()
+    await node.stop()
+  } catch (error) {
+    const problem = `the backup of node ${process.id} cannot be restored: ${describeCause(error)}`
+    world.violated('Backup', problem, error)
+  } finally {
+    replica.discard()
+  }
+  if (replica.committedPosition < floor)
+    world.violated(
+      'Backup',
+      `the backup of node ${process.id} lacks a command that completed before it began`,
+    )
+  world.cover('backup verified')
+}
