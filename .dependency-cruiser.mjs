@@ -27,7 +27,8 @@ const rules = [
   layer('node/', core, 'core/confchange/', interfaces, 'codec/'),
   layer('events/', core, interfaces, 'node/'),
   layer('recovery/', core, interfaces, 'node/'),
-  layer('testing/', core, interfaces, 'transport/mem-transport'),
+  layer('server/', 'node/', 'recovery/', 'storage/', 'transport/tcp/'),
+  layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),
   layer('sim/', 'core/', 'codec/', 'node/', 'recovery/', 'storage/', interfaces, 'testing/linearizability/'),
   layer('sim/raw-node/', 'core/', 'sim/(env/|checkers/|shrinker)', interfaces, 'testing/linearizability/'),
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
@@ -40,7 +41,7 @@ const rules = [
     name: 'node-builtins-only-for-io',
     from: {
       path: '^src/',
-      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|sim/full-stack/)',
+      pathNot: '^src/(storage/(fs/|wal/|file-snapshot-store)|transport/tcp/|server/|sim/full-stack/)',
     },
     to: { dependencyTypes: ['core'] },
   },

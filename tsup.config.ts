@@ -8,6 +8,7 @@ export default defineConfig({
     'raft-node': 'src/node/raft-node.ts',
     codec: 'src/codec/index.ts',
     events: 'src/events/index.ts',
+    node: 'src/server/index.ts',
     recovery: 'src/recovery/index.ts',
     sim: 'src/sim/index.ts',
     'sim-raw-node': 'src/sim/raw-node/index.ts',

@@ -1,6 +1,7 @@
 /**
  * Test tools for Node.js and browsers:
  *
+ * - {@link startTestCluster} starts a cluster in memory.
  * - {@link MemNetwork} connects nodes in one process.
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
  * - {@link checkLinearizability} checks a history of client operations.
@@ -8,6 +9,7 @@
  * @module quorate/testing
  */
 
+export { startTestCluster, type TestCluster, type TestClusterOptions } from './test-cluster.ts'
 export { storageSuite, type StorageSuiteOptions } from './storage-suite/storage-suite.ts'
 export type { StorageHooks } from './storage-suite/fixture.ts'
 export { transportSuite, type TransportSuiteOptions } from './transport-suite/transport-suite.ts'

@@ -210,6 +210,9 @@ export class MemTransport implements Transport {
     }
   }
 
+  /** Does nothing, because the network routes messages by id. */
+  setPeer(): void {}
+
   stop(): Promise<void> {
     this.#network.unregister(this.#self, this)
     this.#handler = null

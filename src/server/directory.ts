@@ -1,0 +1,73 @@
+/** The data directory of a member. */
+
+import { join, resolve } from 'node:path'
+import { OptionsError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import { withoutFix } from '../node/errors.ts'
+import { WalError } from '../storage/fs/wal-error.ts'
+import { type WalOptions, WalStorage } from '../storage/wal/wal-storage.ts'
+import { checkCluster, checkName } from '../transport/tcp/options.ts'
+
+/** Identifies a member and its data. */
+export interface DirectoryOptions {
+  /** The member's name, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. Unique in the cluster. */
+  readonly name: string
+  /**
+   * The member's data directory. The log and the snapshots are stored in its subdirectory `raft`, so the application
+   * can keep its own files here too.
+   */
+  readonly directory: string
+  /**
+   * The cluster's name: 1 to 64 letters, digits, `.`, `_` or `-`. Connections and directories of other clusters are
+   * rejected.
+   * @defaultValue `'quorate'`
+   */
+  readonly cluster?: string | undefined
+  /** Advanced options of the write-ahead log. */
+  readonly wal?: Omit<WalOptions, 'directory' | 'cluster' | 'node' | 'onWarning'> | undefined
+}
+
+export const directoryOptionNames: readonly string[] = ['name', 'directory', 'cluster', 'wal']
+
+/** Validates the options without accessing the disk. */
+export function toWalOptions({
+  name,
+  directory,
+  cluster = 'quorate',
+  wal = {},
+}: DirectoryOptions): WalOptions {
+  checkName(name)
+  checkCluster(cluster)
+  if (typeof directory !== 'string' || directory === '')
+    throw new OptionsError('directory', 'a path', directory)
+  return withAdvanced('wal', wal, { directory: join(resolve(directory), 'raft'), cluster, node: name })
+}
+
+/** Adds advanced options to the derived ones, which they must not replace. */
+export function withAdvanced<Advanced extends object, Derived extends object>(
+  option: string,
+  advanced: Advanced,
+  derived: Derived,
+): Advanced & Derived {
+  if (!isObject(advanced)) throw new OptionsError(option, 'an object', advanced)
+  for (const name in derived)
+    if (name in advanced)
+      throw new OptionsError(
+        `${option}.${name}`,
+        'omitted',
+        '<redacted>',
+        'It is derived from the other options',
+      )
+  return { ...advanced, ...derived }
+}
+
+export async function openStorage(options: WalOptions): Promise<WalStorage> {
+  try {
+    return await WalStorage.open(options)
+  } catch (error) {
+    if (!(error instanceof WalError) || error.code !== 'ERR_WAL_ID_MISMATCH') throw error
+    const fix = 'Check the `name`, `directory` and `cluster` options'
+    const problem = withoutFix(error).replace(` (${error.file})`, '')
+    throw new WalError(error.code, problem, { file: options.directory }, undefined, fix)
+  }
+}

@@ -1,0 +1,12 @@
+/**
+ * Runs a durable cluster member in a Node.js process: {@link openNode} combines a `RaftNode`, a write-ahead log and a TCP
+ * transport. The other functions work on the directory of a stopped member.
+ *
+ * @module quorate/node
+ */
+
+export { openNode, type OpenNodeOptions } from './open-node.ts'
+export type { DirectoryOptions } from './directory.ts'
+export type { NetworkOptions } from './network.ts'
+export type { TlsFiles } from './tls-files.ts'
+export { inspectLog, recoverCluster, restoreBackup } from './offline.ts'

@@ -1,0 +1,145 @@
+/** Derives the options of the TCP transport from the addresses of a member and its peers. */
+
+import { OptionsError } from '../core/errors.ts'
+import { isObject } from '../core/validate.ts'
+import {
+  insecureError,
+  isAddress,
+  isLoopback,
+  isWildcard,
+  parseAddress,
+  type PeerAddress,
+} from '../transport/tcp/address.ts'
+import type { TcpOptions } from '../transport/tcp/options.ts'
+import type { TlsFiles } from './tls-files.ts'
+
+/** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7000` or `[::1]:7000`. */
+export interface NetworkOptions {
+  /**
+   * The address to listen on. Use `0.0.0.0:7000` for all interfaces.
+   * @defaultValue the advertised address, or a free port on 127.0.0.1 for a node without `members` and `join`
+   */
+  readonly listen?: string | undefined
+  /**
+   * The address at which the other members reach this one. If it differs from the previous start, the member updates it
+   * in the cluster.
+   * @defaultValue `members[name]`, or else `listen`
+   */
+  readonly advertise?: string | undefined
+  /**
+   * The founders of a new cluster, as addresses by name. Pass the same value to all of them, at every start. A node that
+   * is not listed, or has lost its directory, joins through these addresses.
+   */
+  readonly members?: Readonly<Record<string, string>> | undefined
+  /**
+   * Addresses of running members, of which one must be reachable at the first start. Without this option and `members`,
+   * a new node founds a cluster of its own.
+   */
+  readonly join?: readonly string[] | undefined
+  /**
+   * A random string of at least 16 characters that all members share. It authenticates and encrypts their connections.
+   * Non-loopback addresses require this option, `tls` or `insecure`.
+   */
+  readonly secret?: string | undefined
+  /** The files for mutual TLS, as an alternative to `secret`. They are reloaded when they change. */
+  readonly tls?: TlsFiles | undefined
+  /**
+   * Allows plaintext on non-loopback addresses. Any host that can reach the port can then read and write the log.
+   * @defaultValue false
+   */
+  readonly insecure?: boolean | undefined
+  /** Advanced options of the TCP transport. */
+  readonly tcp?:
+    | Omit<
+        TcpOptions,
+        'cluster' | 'name' | 'listen' | 'advertise' | 'peers' | 'secret' | 'tls' | 'insecure' | 'onError'
+      >
+    | undefined
+}
+
+/** Without `members` and `join`, which are options of RaftNode too. */
+export const networkOptionNames: readonly string[] = [
+  'listen',
+  'advertise',
+  'secret',
+  'tls',
+  'insecure',
+  'tcp',
+]
+
+/** An address, with the option that it came from. */
+interface Setting extends PeerAddress {
+  readonly option: string
+  readonly text: unknown
+}
+
+/**
+ * @throws OptionsError if an address is invalid, or peers could not reach this node
+ * @throws TransportError (`ERR_TRANSPORT_INSECURE`) if a non-loopback address is used without authentication
+ */
+export function resolveAddresses(
+  name: string,
+  options: NetworkOptions,
+): Pick<TcpOptions, 'listen' | 'advertise'> {
+  const { members = {}, join = [] } = options
+  if (!isObject(members) || Array.isArray(members))
+    throw new OptionsError('members', 'an object of addresses by name', members)
+  if (!Array.isArray(join)) throw new OptionsError('join', 'an array of addresses', join)
+  const peers = [
+    ...Object.entries(members).map(([member, address]) => parseReachable(`members.${member}`, address)),
+    ...join.map((address, index) => parseReachable(`join[${index}]`, address)),
+  ]
+  const advertise =
+    options.advertise === undefined
+      ? peers.find(({ option }) => option === `members.${name}`)
+      : parseReachable('advertise', options.advertise)
+  const listen = options.listen === undefined ? advertise : parse('listen', options.listen, true)
+  if (listen === undefined) {
+    if (peers.length === 0) return { listen: { host: '127.0.0.1', port: 0 }, advertise: undefined }
+    const fix = `Pass the address at which the members can reach node ${name}`
+    throw new OptionsError('listen', 'set on a node that joins a cluster', undefined, fix)
+  }
+  if (advertise === undefined && isWildcard(listen.host))
+    throw new OptionsError(
+      'advertise',
+      `set, because \`listen\` is ${options.listen} and peers cannot connect to that address`,
+      undefined,
+      `Pass this machine's host name or IP address and the port, such as "${name}.internal:${listen.port}"`,
+    )
+  const remote = [listen, advertise, ...peers].find(
+    (setting) => setting !== undefined && !isLoopback(setting.host),
+  )
+  if (remote !== undefined) {
+    if (options.secret === undefined && options.tls === undefined && options.insecure !== true)
+      throw insecureError(`use \`${remote.option}\``, remote.host)
+    if (advertise === undefined && isLoopback(listen.host))
+      throw new OptionsError(
+        'listen',
+        `an address that ${remote.host} can reach`,
+        listen.text,
+        'Listen on an address of this machine, or pass `advertise` if a proxy forwards the connections',
+      )
+  }
+  return { listen: bare(listen), advertise: advertise && bare(advertise) }
+}
+
+function parse(option: string, text: unknown, allowAnyPort: boolean): Setting {
+  const address = parseAddress(typeof text === 'string' ? text : '')
+  if (isAddress(address, allowAnyPort)) return { ...address, option, text }
+  throw new OptionsError(option, '"host:port"', text, 'Use a form like "10.0.0.1:7000" or "[::1]:7000"')
+}
+
+function parseReachable(option: string, text: unknown): Setting {
+  const setting = parse(option, text, false)
+  if (!isWildcard(setting.host)) return setting
+  throw new OptionsError(
+    option,
+    'an address that peers can connect to',
+    text,
+    'Use a host name or a specific IP address',
+  )
+}
+
+function bare({ host, port }: PeerAddress): PeerAddress {
+  return { host, port }
+}

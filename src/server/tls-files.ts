@@ -1,0 +1,116 @@
+/** Reads TLS credentials from files, and reloads them when they change. */
+
+import { X509Certificate } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { resolve } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { describeCause, OptionsError } from '../core/errors.ts'
+import { assertInteger } from '../core/validate.ts'
+import type { Log } from '../node/logger.ts'
+import { assertKnownOptions } from '../node/options.ts'
+import { checkTls, type TcpTlsOptions, validateCertificateName } from '../transport/tcp/tls.ts'
+
+/** Paths of the PEM files for mutual TLS. See docs/reference/transport.md for how to create them. */
+export interface TlsFiles {
+  /** The trusted CA certificates. Use a CA dedicated to this cluster. */
+  readonly ca: string
+  /** The member's certificate, for `URI:quorate://<cluster>/<name>` or `URI:quorate://<cluster>/*`. */
+  readonly cert: string
+  /** The private key of `cert`. */
+  readonly key: string
+  /**
+   * How often to check the files for changes, in milliseconds. New credentials apply to new connections. Invalid ones
+   * are logged as a warning, and the previous ones stay in use.
+   * @defaultValue 5000
+   */
+  readonly reloadIntervalMs?: number | undefined
+}
+
+type Contents = Readonly<Record<'ca' | 'cert' | 'key', string>>
+
+const fileOptions = ['ca', 'cert', 'key'] as const
+
+export class TlsLoader {
+  readonly #paths: Contents
+  readonly #intervalMs: number
+  readonly #cluster: string
+  readonly #name: string
+  #current: Contents | null = null
+
+  /** @throws OptionsError if an option is invalid */
+  constructor(files: TlsFiles, cluster: string, name: string) {
+    assertKnownOptions('tls', files, [...fileOptions, 'reloadIntervalMs'])
+    for (const option of fileOptions) {
+      const path: unknown = files[option]
+      // The value is omitted because it may be the private key itself.
+      if (typeof path !== 'string' || path === '' || path.includes('-----BEGIN'))
+        throw new OptionsError(
+          `tls.${option}`,
+          'the path of a PEM file',
+          path === undefined ? path : '<redacted>',
+        )
+    }
+    const { ca, cert, key, reloadIntervalMs = 5000 } = files
+    assertInteger('tls.reloadIntervalMs', reloadIntervalMs, 1)
+    this.#paths = { ca: resolve(ca), cert: resolve(cert), key: resolve(key) }
+    this.#intervalMs = Math.min(reloadIntervalMs, 2 ** 31 - 1)
+    this.#cluster = cluster
+    this.#name = name
+  }
+
+  /**
+   * Returns the credentials. The result is the same object as before if the files have not changed.
+   * @throws OptionsError if a file is unreadable or invalid
+   */
+  async load(): Promise<TcpTlsOptions> {
+    const next = { ca: await this.#read('ca'), cert: await this.#read('cert'), key: await this.#read('key') }
+    const current = this.#current
+    if (current !== null && fileOptions.every((option) => next[option] === current[option])) return current
+    checkTls(next)
+    const { subjectAltName = '' } = new X509Certificate(next.cert)
+    const error = validateCertificateName(subjectAltName, this.#cluster, this.#name)
+    if (error !== null)
+      throw new OptionsError(
+        'tls.cert',
+        `a certificate for node ${this.#name}`,
+        this.#paths.cert,
+        error.message,
+      )
+    this.#current = next
+    return next
+  }
+
+  /**
+   * Passes changed credentials to `install` until `signal` aborts. It compares contents, because file system events and
+   * modification times miss a swapped symbolic link, which is how Kubernetes updates a mounted secret.
+   */
+  async watch(install: (tls: TcpTlsOptions) => void, log: Log, signal: AbortSignal): Promise<void> {
+    let failures = 0
+    while (await setTimeout(this.#intervalMs, true, { signal, ref: false }).catch(() => false)) {
+      const previous = this.#current
+      try {
+        const tls = await this.load()
+        failures = 0
+        if (tls === previous || signal.aborted) continue
+        install(tls)
+        const { validTo } = new X509Certificate(tls.cert)
+        log('info', `reloaded the TLS files; the certificate expires on ${validTo}`)
+      } catch (error) {
+        // A single failure is expected while the key and the certificate are replaced one after the other.
+        if (++failures > 1 && !signal.aborted)
+          log('warn', `cannot reload the TLS files; the previous ones stay in use: ${describeCause(error)}`, {
+            err: error,
+          })
+      }
+    }
+  }
+
+  async #read(option: keyof Contents): Promise<string> {
+    const path = this.#paths[option]
+    try {
+      return await readFile(path, 'utf8')
+    } catch (error) {
+      throw new OptionsError(`tls.${option}`, 'a readable file', path, describeCause(error))
+    }
+  }
+}

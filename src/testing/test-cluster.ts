@@ -1,0 +1,175 @@
+import { argumentError, OptionsError } from '../core/errors.ts'
+import { assertInteger } from '../core/validate.ts'
+import { systemClock } from '../node/clock.ts'
+import { RefusedError } from '../node/errors.ts'
+import type { RaftNodeOptions } from '../node/options.ts'
+import { RaftNode } from '../node/raft-node.ts'
+import { MemStorage } from '../storage/mem-storage.ts'
+import { MemNetwork, MemTransport } from '../transport/mem-transport.ts'
+
+/**
+ * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. By default the
+ * heartbeat interval is 10 ms, the election timeout is 100 ms, and nothing is logged.
+ */
+export interface TestClusterOptions<Command, Result, Query = never, QueryResult = never> extends Omit<
+  RaftNodeOptions<Command, Result, Query, QueryResult>,
+  'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role' | 'storage' | 'transport' | 'stateMachine'
+> {
+  /** Creates the state machine of a node, at each of its starts. */
+  readonly stateMachine: (
+    name: string,
+  ) => RaftNodeOptions<Command, Result, Query, QueryResult>['stateMachine']
+  /**
+   * The number of nodes. They are named `node-1`, `node-2` and so on.
+   * @defaultValue 3
+   */
+  readonly size?: number | undefined
+}
+
+/** A cluster in one process, created by {@link startTestCluster}. */
+export interface TestCluster<Command, Result, Query = never, QueryResult = never> {
+  /** The running nodes, in the order in which they were added. */
+  readonly nodes: readonly RaftNode<Command, Result, Query, QueryResult>[]
+  /** Simulates partitions. A node's address is its name, as in `network.isolate('node-1')`. */
+  readonly network: MemNetwork
+  /**
+   * Waits for a leader that a quorum confirms, so an isolated one is never returned.
+   * @throws RefusedError (`no-leader`) if there is none within the `timeoutMs` option
+   */
+  leader(): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  /** Stops a node without transferring its leadership, as if it had crashed. Its storage is kept. */
+  stopNode(name: string): Promise<void>
+  /** Stops a node if it is running, then starts it on its storage with a new state machine. */
+  restartNode(name: string): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  /**
+   * Starts a node with an empty storage, and waits until it has joined as a learner. Unless `role` is `'learner'`, it
+   * then promotes itself.
+   */
+  addNode(options?: {
+    readonly role?: 'voter' | 'learner' | undefined
+  }): Promise<RaftNode<Command, Result, Query, QueryResult>>
+  /** Stops all nodes. */
+  stop(): Promise<void>
+  /** Calls {@link TestCluster.stop}. */
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+/**
+ * Starts a cluster in memory with short timeouts, and waits until it has a leader.
+ *
+ * @example
+ * ```ts
+ * await using cluster = await startTestCluster({ stateMachine: () => new Counter() })
+ * const leader = await cluster.leader()
+ * await leader.propose(5)
+ * cluster.network.isolate(leader.name)
+ * const successor = await cluster.leader()
+ * assert.equal(await successor.read(null), 5)
+ * ```
+ *
+ * @throws OptionsError if an option is invalid
+ */
+export async function startTestCluster<Command, Result, Query = never, QueryResult = never>(
+  options: TestClusterOptions<Command, Result, Query, QueryResult>,
+): Promise<TestCluster<Command, Result, Query, QueryResult>> {
+  type Node = RaftNode<Command, Result, Query, QueryResult>
+  type Seeds = Pick<RaftNodeOptions<Command, Result, Query, QueryResult>, 'members' | 'join' | 'role'>
+  const {
+    size = 3,
+    stateMachine,
+    heartbeatIntervalMs = 10,
+    electionTimeoutMs = 100,
+    logger = false,
+    ...rest
+  } = options
+  const { clock = systemClock, timeoutMs = 10_000 } = rest
+  assertInteger('size', size, 1)
+  if (typeof stateMachine !== 'function')
+    throw new OptionsError('stateMachine', 'a function that creates a state machine', stateMachine)
+  const network = new MemNetwork()
+  const slots = new Map<string, { readonly storage: MemStorage; readonly seeds: Seeds; node?: Node }>()
+
+  function slotOf(name: string) {
+    const slot = slots.get(name)
+    if (slot !== undefined) return slot
+    throw argumentError(
+      `The cluster has no node ${name}`,
+      `Pass one of ${[...slots.keys()].join(', ')}`,
+      name,
+    )
+  }
+
+  async function start(name: string): Promise<Node> {
+    const slot = slotOf(name)
+    slot.node = await RaftNode.start({
+      ...rest,
+      ...slot.seeds,
+      name,
+      heartbeatIntervalMs,
+      electionTimeoutMs,
+      logger,
+      stateMachine: stateMachine(name),
+      storage: slot.storage,
+      transport: new MemTransport(network, { address: name }),
+    })
+    return slot.node
+  }
+
+  function add(seeds: Seeds): Promise<Node> {
+    const name = nameAt(slots.size)
+    slots.set(name, { storage: new MemStorage(), seeds })
+    return start(name)
+  }
+
+  const cluster: TestCluster<Command, Result, Query, QueryResult> = {
+    network,
+    get nodes() {
+      return [...slots.values()].flatMap(({ node }) =>
+        node === undefined || node.health() === 'stopped' ? [] : [node],
+      )
+    },
+    async leader() {
+      const deadline = clock.now() + timeoutMs
+      do {
+        for (const node of cluster.nodes) {
+          if (node.leader !== node.id) continue
+          const isConfirmed = await node.barrier({ timeoutMs: electionTimeoutMs }).then(
+            () => true,
+            () => false,
+          )
+          if (isConfirmed && node.leader === node.id) return node
+        }
+        await new Promise<void>((resolve) => clock.setTimer(heartbeatIntervalMs, resolve))
+      } while (clock.now() < deadline)
+      throw new RefusedError('no-leader', `The cluster has had no leader for ${timeoutMs} ms`)
+    },
+    async stopNode(name) {
+      await slotOf(name).node?.stop({ transfer: false })
+    },
+    async restartNode(name) {
+      await cluster.stopNode(name)
+      return start(name)
+    },
+    addNode: ({ role } = {}) => add({ join: [...slots.keys()], role }),
+    async stop() {
+      await Promise.all([...slots.keys()].map((name) => cluster.stopNode(name)))
+    },
+    [Symbol.asyncDispose]: () => cluster.stop(),
+  }
+
+  const members = Object.fromEntries(
+    Array.from({ length: size }, (_, index) => [nameAt(index), nameAt(index)]),
+  )
+  try {
+    while (slots.size < size) await add({ members })
+    await cluster.leader()
+    return cluster
+  } catch (error) {
+    await cluster.stop()
+    throw error
+  }
+}
+
+function nameAt(index: number): string {
+  return `node-${index + 1}`
+}
