@@ -313,6 +313,10 @@ const defaults = () => ({
   random: systemRandom,
 })
 
+export function nodeOptionNames(): readonly string[] {
+  return Object.keys(defaults())
+}
+
 /** Applies defaults and validates the options. Throws {@link OptionsError}. */
 export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const given = withDefaults(input, defaults)
