@@ -90,7 +90,10 @@ export async function joinCluster(driver: Driver): Promise<void> {
     const [response] = responses
     let problem = response === undefined ? problems : 'the cluster has no leader'
     if (response !== undefined && response.leader !== null) {
-      driver.peers.introduce(response.members.filter((member) => member.name !== name))
+      // The leader must be reachable even if it has this node's name, so that it can refuse the request.
+      driver.peers.introduce(
+        response.members.filter((member) => member.name !== name || member.id === response.leader),
+      )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {
         const request = { type: 'join', name, address, timeoutMs } as const
