@@ -1,0 +1,98 @@
+/** Members on real sockets and directories, which are stopped when the current test finishes. */
+
+import type { RaftNode, StateMachine } from 'quorate'
+import { openNode, type OpenNodeOptions } from 'quorate/node'
+import { onTestFinished } from 'vitest'
+import { until } from '../support/recorder.ts'
+import { freePorts } from '../support/tcp-network.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+
+export type Node = RaftNode<number, number, null, number>
+export type Options = OpenNodeOptions<number, number, null, number>
+
+export const secret = 'correct horse battery staple'
+
+export function counter(): StateMachine<number, number, null, number> {
+  let total = 0
+  return {
+    apply: (amount) => (total += amount),
+    query: () => total,
+    snapshot: () => Buffer.from(String(total)),
+    restore: (bytes) => void (total = Number(Buffer.from(bytes).toString())),
+  }
+}
+
+export async function freeAddress(): Promise<string> {
+  return `127.0.0.1:${(await freePorts(1))[0]}`
+}
+
+/** A member's configuration, which outlives its restarts. */
+export class Member {
+  readonly name: string
+  readonly directory = temporaryDirectory()
+  readonly address: string
+  /** The messages logged at each level. */
+  readonly logs = { info: [] as string[], warn: [] as string[], error: [] as string[] }
+  readonly #options: Partial<Options>
+
+  private constructor(name: string, address: string, options: Partial<Options>) {
+    this.name = name
+    this.address = address
+    this.#options = options
+  }
+
+  static async create(name: string, options: Partial<Options> = {}): Promise<Member> {
+    return new Member(name, options.members?.[name] ?? options.listen ?? (await freeAddress()), options)
+  }
+
+  /** The warnings that came from the transport's handshake. */
+  get handshakeWarnings(): string[] {
+    return this.logs.warn.filter((message) => /handshake|dialed|itself|claims/.test(message))
+  }
+
+  async open(options: Partial<Options> = {}): Promise<Node> {
+    const log = (level: keyof Member['logs']) => (_: unknown, message: string) =>
+      this.logs[level].push(message)
+    const node = await openNode({
+      name: this.name,
+      directory: this.directory,
+      listen: this.address,
+      stateMachine: counter(),
+      heartbeatIntervalMs: 20,
+      electionTimeoutMs: 200,
+      timeoutMs: 30_000,
+      logger: { info: log('info'), warn: log('warn'), error: log('error') },
+      wal: { segmentSize: 65_536 },
+      tcp: { backoff: { min: 10, max: 50 } },
+      ...this.#options,
+      ...options,
+    })
+    onTestFinished(() => node.stop({ transfer: false }))
+    return node
+  }
+}
+
+/** Creates the founders `a`, `b` and `c`, and opens them one after another. */
+export async function foundCluster(options: Partial<Options> = {}) {
+  const addresses = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
+  const members: Member[] = []
+  const nodes: Node[] = []
+  for (const name of Object.keys(addresses)) {
+    const member = await Member.create(name, { ...options, members: addresses, listen: undefined })
+    members.push(member)
+    nodes.push(await member.open())
+  }
+  await Promise.all(nodes.map((node) => node.barrier()))
+  return { members: members as [Member, Member, Member], nodes: nodes as [Node, Node, Node] }
+}
+
+/** Waits until the node's membership is `expected`, in a form like `a:voter b:learner`. */
+export async function untilMembers(node: Node, expected: string): Promise<void> {
+  const actual = (): string =>
+    node
+      .members()
+      .map(({ name, role }) => `${name}:${role}`)
+      .sort()
+      .join(' ')
+  await until(() => actual() === expected, `the members ${expected}`, 30_000)
+}

@@ -1,0 +1,79 @@
+/** Backup, restore and recovery on real directories. */
+
+import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { pipeline } from 'node:stream/promises'
+import { inspectLog, recoverCluster, restoreBackup } from 'quorate/node'
+import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../support/temporary.ts'
+import { foundCluster, Member, untilMembers } from './nodes.ts'
+
+function locate({ name, directory }: Member): { readonly name: string; readonly directory: string } {
+  return { name, directory }
+}
+
+test('a backup of a follower becomes a new cluster with other members', async () => {
+  const { nodes } = await foundCluster()
+  await nodes[0].propose(5)
+  const file = join(temporaryDirectory(), 'backup')
+  await pipeline(nodes.find(({ id, leader }) => id !== leader)!.backup(), createWriteStream(file))
+  await nodes[0].propose(100)
+
+  const x = await Member.create('x', { cluster: 'copy' })
+  await restoreBackup({ ...locate(x), cluster: 'copy', backup: createReadStream(file) })
+  const restored = await x.open()
+  const joiner = await (await Member.create('y', { cluster: 'copy', join: [x.address] })).open()
+  await untilMembers(joiner, 'x:voter y:voter')
+  expect((await joiner.propose(1)).result).toBe(6)
+  expect(restored.status().clusterId).not.toBe(nodes[0].status().clusterId)
+})
+
+test('a restore rejects a damaged backup, a running node and existing data, and loses nothing', async () => {
+  const a = await Member.create('a')
+  const node = await a.open()
+  await node.propose(5)
+  const backup = await buffer(node.backup())
+  await node.propose(1)
+  await expect(restoreBackup({ ...locate(a), backup })).rejects.toMatchObject({ code: 'ERR_WAL_LOCKED' })
+  await node.stop()
+  await expect(restoreBackup({ ...locate(a), backup })).rejects.toThrow('already has a log')
+  expect(await (await a.open()).read(null)).toBe(6)
+
+  const x = await Member.create('x')
+  const corrupt = Buffer.from(backup)
+  corrupt[corrupt.length >> 1]! ^= 1
+  for (const damaged of [backup.subarray(0, -1), corrupt])
+    await expect(restoreBackup({ ...locate(x), backup: damaged })).rejects.toMatchObject({
+      code: 'ERR_BACKUP',
+    })
+  await restoreBackup({ ...locate(x), backup })
+  expect(await (await x.open()).read(null)).toBe(5)
+})
+
+test('a restore from a missing file rejects instead of crashing the process', async () => {
+  const x = await Member.create('x')
+  const backup = createReadStream(join(x.directory, 'missing'))
+  await expect(restoreBackup({ ...locate(x), backup })).rejects.toThrow('ENOENT')
+})
+
+test('a survivor recovers the cluster, and the others rejoin with empty directories', async () => {
+  const { members, nodes } = await foundCluster()
+  const { index } = await nodes[0].propose(5)
+  await Promise.all(nodes.map((node) => node.stop({ transfer: false })))
+  const survivor = locate(members[0])
+  expect((await inspectLog(survivor)).lastIndex).toBeGreaterThanOrEqual(index)
+  await expect(recoverCluster({ ...survivor, acceptDataLoss: false })).rejects.toThrow('`acceptDataLoss`')
+  expect((await recoverCluster({ ...survivor, acceptDataLoss: true })).voters).toEqual([1, 2, 3])
+  expect(await (await members[0].open()).read(null)).toBe(5)
+  const returned = await members[1].open({ directory: temporaryDirectory() })
+  await untilMembers(returned, 'a:voter b:voter')
+  expect(await returned.read(null)).toBe(5)
+})
+
+test('inspection and recovery do not create a log', async () => {
+  const options = { name: 'a', directory: temporaryDirectory() }
+  await expect(inspectLog(options)).rejects.toThrow('raft does not exist')
+  await expect(recoverCluster({ ...options, acceptDataLoss: true })).rejects.toThrow('raft does not exist')
+  expect(readdirSync(options.directory)).toEqual([])
+})

@@ -1,0 +1,180 @@
+/** Invalid input to `openNode`, and the release of its resources. */
+
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { inspect } from 'node:util'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { until } from '../support/recorder.ts'
+import { counter, foundCluster, freeAddress, Member, secret, untilMembers } from './nodes.ts'
+
+/** Starts an HTTP server at the address, and returns a function that stops it. */
+async function occupy(address: string): Promise<() => Promise<unknown>> {
+  const server = createServer().listen(Number(address.split(':')[1]), '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  return () => once(server.close(), 'close')
+}
+
+test.each<[string, object, RegExp]>([
+  ['an invalid name', { name: 'a/b' }, /`name` to be 1 to 128/],
+  ['an invalid cluster name', { cluster: 'a b' }, /`cluster` to be 1 to 64/],
+  ['a missing directory', { directory: undefined }, /`directory` to be a path/],
+  ['a missing state machine', { stateMachine: undefined }, /`stateMachine`/],
+  ['a misspelled option', { secrets: secret }, /Unknown option `secrets`.*secret, tls/],
+  ['an option of RaftNode.start', { id: 1 }, /Unknown option `id`/],
+  ['an invalid timeout', { electionTimeoutMs: -1 }, /`electionTimeoutMs`/],
+  ['an invalid logger', { logger: () => {} }, /`logger`/],
+  ['a port as the address', { listen: 7000 }, /`listen` to be "host:port"/],
+  ['a join address without a port', { join: ['localhost'] }, /`join\[0\]` to be "host:port"/],
+  ['a string as `join`', { join: '127.0.0.1:7000' }, /`join` to be an array/],
+  ['a list as `members`', { members: ['127.0.0.1:7000'] }, /`members` to be an object/],
+  ['`join` without `listen`', { join: ['127.0.0.1:7000'], listen: undefined }, /`listen` to be set/],
+  [
+    'a wildcard without `advertise`',
+    { listen: '0.0.0.0:7000', secret },
+    /`advertise` to be set.*0\.0\.0\.0:7000/,
+  ],
+  [
+    'a wildcard in `members`',
+    { members: { a: '[::]:7000' }, secret },
+    /`members.a` to be an address that peers/,
+  ],
+  [
+    'a public `listen` in plaintext',
+    { listen: '192.0.2.1:7000' },
+    /Cannot use `listen` without TLS.*`secret`/,
+  ],
+  [
+    'a host name in `join` in plaintext',
+    { join: ['b.internal:7000'] },
+    /`join\[0\]` without TLS: b\.internal/,
+  ],
+  [
+    'a host name in `members` in plaintext',
+    { members: { a: 'localhost:7000', b: 'b.internal:7000' } },
+    /`members.b` without TLS: b\.internal/,
+  ],
+  [
+    'a loopback `listen` with remote peers',
+    { join: ['b.internal:7000'], secret },
+    /that b\.internal can reach/,
+  ],
+  ['a short secret', { secret: 'horse' }, /at least 16 characters/],
+  ['a derived option in `tcp`', { tcp: { secret } }, /`tcp.secret` to be omitted/],
+  ['an invalid option in `tcp`', { tcp: { maxMessageBytes: 1 } }, /`maxMessageBytes`/],
+  ['an invalid option in `wal`', { wal: { segmentSize: 1 } }, /`segmentSize`/],
+])('rejects %s before it writes to the disk', async (_, options, reason) => {
+  const a = await Member.create('a')
+  const error: unknown = await a.open(options).catch((caught: unknown) => caught)
+  expect(String(error)).toMatch(reason)
+  expect(inspect(error, { depth: 9 })).not.toContain('horse')
+  expect(readdirSync(a.directory)).toEqual([])
+})
+
+test('listens on all interfaces and advertises another address', async () => {
+  const a = await Member.create('a', { secret })
+  const node = await a.open({ listen: a.address.replace('127.0.0.1', '0.0.0.0'), advertise: a.address })
+  await (await Member.create('b', { secret, join: [a.address] })).open()
+  await untilMembers(node, 'a:voter b:voter')
+  expect(node.members()[0]?.address).toBe(a.address)
+})
+
+test('rejects a port that is in use, and opens once it is free', async () => {
+  const a = await Member.create('a')
+  const onStopped = vi.fn<() => void>()
+  const release = await occupy(a.address)
+  await expect(a.open({ onStopped })).rejects.toMatchObject({ code: 'ERR_TRANSPORT_LISTEN' })
+  await release()
+  expect((await (await a.open()).propose(5)).result).toBe(5)
+  expect(onStopped).not.toHaveBeenCalled()
+})
+
+test('rejects a second open without disturbing the first', async () => {
+  const a = await Member.create('a')
+  const [first, second] = await Promise.allSettled([a.open(), a.open()])
+  const [opened, rejected] = first.status === 'fulfilled' ? [first, second] : [second, first]
+  expect(rejected).toMatchObject({ reason: { code: 'ERR_WAL_LOCKED' } })
+  await expect(a.open()).rejects.toThrow('locked by this process')
+  if (opened.status === 'rejected') throw opened.reason
+  await opened.value.propose(5)
+  await opened.value.stop()
+  expect(await (await a.open()).read(null)).toBe(5)
+})
+
+test.each([{ name: 'b' }, { cluster: 'other' }])(
+  'rejects the directory of another node: %o',
+  async (options) => {
+    const a = await Member.create('a')
+    const node = await a.open()
+    await node.propose(5)
+    await node.stop()
+    await expect(a.open(options)).rejects.toThrow(
+      /found node "a" in cluster "quorate" \([^()]*raft\)\. Check the `name`, `directory` and `cluster` options/,
+    )
+    expect(await (await a.open()).read(null)).toBe(5)
+  },
+)
+
+test('releases the port and the directory when the node fails, then calls `onStopped`', async () => {
+  const a = await Member.create('a')
+  const onStopped = vi.fn<() => void>()
+  const stateMachine = {
+    ...counter(),
+    apply: (): number => {
+      throw new Error('apply failed')
+    },
+  }
+  const node = await a.open({ stateMachine, onStopped })
+  node.propose(5).catch(() => {})
+  await expect(node.stopped).rejects.toMatchObject({ code: 'ERR_STATE_MACHINE' })
+  await until(() => onStopped.mock.calls.length === 1, '`onStopped`')
+  expect(await (await a.open()).read(null)).toBe(5)
+})
+
+describe('a failed join', () => {
+  test('reports an unreachable address, and does not found a cluster', async () => {
+    const a = await Member.create('a')
+    const b = await Member.create('b', { join: [a.address] })
+    const error: unknown = await b.open({ joinTimeoutMs: 100 }).catch((caught: unknown) => caught)
+    expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'unreachable' })
+    expect(String(error)).toMatch(/ECONNREFUSED/)
+    const [joiner] = await Promise.all([b.open(), a.open()])
+    await untilMembers(joiner, 'a:voter b:voter')
+  })
+
+  test('reports an HTTP server', async () => {
+    const address = await freeAddress()
+    await occupy(address)
+    const error: unknown = await (
+      await Member.create('b', { join: [address] })
+    )
+      .open()
+      .catch((caught: unknown) => caught)
+    expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'rejected' })
+    expect(String(error)).toContain('did not send a quorate handshake')
+  })
+
+  test('reports another cluster, and leaves the directory usable with the right one', async () => {
+    const a = await Member.create('a', { cluster: 'orders' })
+    const node = await a.open()
+    const b = await Member.create('b', { join: [a.address] })
+    await expect(b.open()).rejects.toThrow('Node b is in cluster "quorate", but node a is in "orders"')
+    await b.open({ cluster: 'orders' })
+    await untilMembers(node, 'a:voter b:voter')
+  })
+
+  test('reports the name of a live member, and leaves the directory usable under another', async () => {
+    const { members, nodes } = await foundCluster()
+    const before = nodes[0].members()
+    const duplicate = await Member.create('a', { join: [members[1].address] })
+    for (const { name } of members)
+      await expect(duplicate.open({ name })).rejects.toMatchObject({
+        code: 'ERR_JOIN',
+        reason: 'name-in-use',
+      })
+    await nodes[0].barrier()
+    expect(nodes[0].members()).toEqual(before)
+    await untilMembers(await duplicate.open({ name: 'd' }), 'a:voter b:voter c:voter d:voter')
+  })
+})

@@ -1,0 +1,87 @@
+import type { StateMachine } from 'quorate'
+import { startTestCluster } from 'quorate/testing'
+import { expect, onTestFinished, test } from 'vitest'
+import { until } from '../support/recorder.ts'
+
+function counter(): StateMachine<number, number, null, number> {
+  let total = 0
+  return {
+    apply: (amount) => (total += amount),
+    query: () => total,
+    snapshot: () => Buffer.from(String(total)),
+    restore: (bytes) => void (total = Number(Buffer.from(bytes).toString())),
+  }
+}
+
+test('starts named nodes with a leader, and stops them when disposed', async () => {
+  const cluster = await startTestCluster({ stateMachine: counter })
+  const { nodes } = cluster
+  expect(nodes.map(({ name }) => name)).toEqual(['node-1', 'node-2', 'node-3'])
+  expect(nodes.some(({ id, leader }) => id === leader)).toBe(true)
+  await nodes[0]!.propose(5)
+  expect(await nodes[2]!.read(null)).toBe(5)
+  await cluster[Symbol.asyncDispose]()
+  expect(nodes.map((node) => node.health())).toEqual(['stopped', 'stopped', 'stopped'])
+  expect(cluster.nodes).toEqual([])
+})
+
+test('does not return an isolated leader', async () => {
+  const cluster = await startTestCluster({ stateMachine: counter })
+  onTestFinished(() => cluster.stop())
+  const leader = await cluster.leader()
+  await leader.propose(5)
+  cluster.network.isolate(leader.name)
+  const successor = await cluster.leader()
+  expect(successor.name).not.toBe(leader.name)
+  expect(await successor.read(null)).toBe(5)
+})
+
+test('restarts a node on its storage with a new state machine', async () => {
+  const starts: string[] = []
+  const cluster = await startTestCluster({
+    size: 1,
+    stateMachine: (name) => {
+      starts.push(name)
+      return counter()
+    },
+  })
+  onTestFinished(() => cluster.stop())
+  await cluster.nodes[0]!.propose(5)
+  await cluster.nodes[0]!.snapshot()
+  await cluster.nodes[0]!.propose(2)
+  const node = await cluster.restartNode('node-1')
+  expect(await node.read(null)).toBe(7)
+  expect(starts).toEqual(['node-1', 'node-1'])
+  expect(cluster.nodes).toEqual([node])
+})
+
+test('adds voters and learners while a node is stopped', async () => {
+  const cluster = await startTestCluster({ stateMachine: counter })
+  onTestFinished(() => cluster.stop())
+  await cluster.nodes[0]!.propose(5)
+  await cluster.stopNode('node-1')
+  const learner = await cluster.addNode({ role: 'learner' })
+  const voter = await cluster.addNode()
+  expect([await learner.read(null), await voter.read(null)]).toEqual([5, 5])
+  const roleOf = (name: string) => voter.members().find((member) => member.name === name)?.role
+  await until(() => roleOf('node-5') === 'voter', 'the promotion')
+  expect(roleOf('node-4')).toBe('learner')
+  expect(cluster.nodes.map(({ name }) => name)).toEqual(['node-2', 'node-3', 'node-4', 'node-5'])
+})
+
+test('rejects `leader` without a quorum, and an unknown name', async () => {
+  const cluster = await startTestCluster({ stateMachine: counter, size: 1, timeoutMs: 300 })
+  onTestFinished(() => cluster.stop())
+  await cluster.stopNode('node-1')
+  await expect(cluster.leader()).rejects.toMatchObject({ reason: 'no-leader' })
+  await expect(cluster.restartNode('node-2')).rejects.toThrow('The cluster has no node node-2')
+})
+
+test.each([
+  ['size', { size: 0 }],
+  ['stateMachine', { stateMachine: counter() }],
+])('rejects an invalid `%s`', async (option, options) => {
+  await expect(startTestCluster({ stateMachine: counter, ...options } as never)).rejects.toMatchObject({
+    option,
+  })
+})
