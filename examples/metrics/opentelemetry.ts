@@ -1,0 +1,67 @@
+import type { BatchObservableCallback, Meter, Observable } from '@opentelemetry/api'
+import type { Metrics } from 'quorate'
+
+/**
+ * Reports the metrics of a node through an OpenTelemetry meter. Each collection reads the current values.
+ *
+ * @returns a function that stops the reports
+ * @example
+ * ```ts
+ * observeRaftMetrics(node, metrics.getMeter('quorate'))
+ * ```
+ */
+export function observeRaftMetrics(node: { metrics(): Metrics }, meter: Meter): () => void {
+  const gauge = (name: string, unit: string, description: string): Observable =>
+    meter.createObservableGauge(`quorate.${name}`, { unit, description })
+  const counter = (name: string, unit: string, description: string): Observable =>
+    meter.createObservableCounter(`quorate.${name}`, { unit, description })
+
+  const scalars = {
+    isLeader: gauge('is_leader', '', '1 if this node is the leader'),
+    hasLeader: gauge('has_leader', '', '1 if this node is in contact with a leader'),
+    term: gauge('term', '{term}', 'Current term'),
+    commitIndex: gauge('commit.index', '{entry}', 'Index of the last committed entry'),
+    appliedIndex: gauge('applied.index', '{entry}', 'Index of the last applied entry'),
+    pendingProposals: gauge('pending.proposals', '{proposal}', 'Proposals that are not applied yet'),
+    pendingReads: gauge('pending.reads', '{read}', 'Reads that wait for the leader or the state machine'),
+    pendingWrites: gauge('pending.writes', '{write}', 'Log writes in flight'),
+    applyBacklog: gauge('apply.backlog', '{entry}', 'Entries that are committed but not applied'),
+    leaderChanges: counter('leader.changes', '{change}', 'Leaders that this node has learned of'),
+    snapshotsInstalled: counter('snapshots.installed', '{snapshot}', 'Snapshots received from a leader'),
+    stateMismatches: counter('state.mismatches', '{mismatch}', 'Checksums of other replicas that differed'),
+  }
+  const lag = gauge('follower.lag', '{entry}', 'Entries that the follower has not acknowledged')
+  const active = gauge('follower.active', '', '1 if the leader is in contact with the follower')
+  // OpenTelemetry has no asynchronous histogram, so each latency becomes three instruments.
+  const latencies = (['fsync', 'commit', 'apply'] as const).map((name) => ({
+    name,
+    count: counter(`${name}.count`, '{operation}', `Number of ${name} operations`),
+    time: counter(`${name}.time`, 's', `Total duration of ${name} operations`),
+    duration: gauge(`${name}.duration`, 's', `Quantiles of the duration of recent ${name} operations`),
+  }))
+
+  const callback: BatchObservableCallback = (result) => {
+    const metrics = node.metrics()
+    for (const [name, instrument] of Object.entries(scalars))
+      result.observe(instrument, Number(metrics[name as keyof typeof scalars]))
+    for (const { name, lagEntries, isActive } of metrics.followers) {
+      result.observe(lag, lagEntries, { follower: name })
+      result.observe(active, Number(isActive), { follower: name })
+    }
+    for (const { name, count, time, duration } of latencies) {
+      const latency = metrics[name]
+      result.observe(count, latency.count)
+      result.observe(time, latency.sumMs / 1000)
+      result.observe(duration, latency.p50Ms / 1000, { quantile: 0.5 })
+      result.observe(duration, latency.p99Ms / 1000, { quantile: 0.99 })
+    }
+  }
+  const instruments = [
+    ...Object.values(scalars),
+    lag,
+    active,
+    ...latencies.flatMap(({ count, time, duration }) => [count, time, duration]),
+  ]
+  meter.addBatchObservableCallback(callback, instruments)
+  return () => meter.removeBatchObservableCallback(callback, instruments)
+}

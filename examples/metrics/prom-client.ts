@@ -1,0 +1,82 @@
+import { Counter, Gauge, register, type Registry, Summary } from 'prom-client'
+import type { FollowerMetrics, Latency, Metrics } from 'quorate'
+
+/**
+ * Adds the metrics of a node to a prom-client registry. Each scrape reads the current values.
+ *
+ * @example
+ * ```ts
+ * registerRaftMetrics(node)
+ * app.get('/metrics', (_, reply) => reply.type(register.contentType).send(register.metrics()))
+ * ```
+ */
+export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Registry = register): void {
+  // A scrape collects all metrics synchronously, so they can share one sample.
+  let sample: Metrics | undefined
+  const read = (): Metrics => {
+    if (sample === undefined) queueMicrotask(() => (sample = undefined))
+    return (sample ??= node.metrics())
+  }
+  const config = (name: string, help: string) => ({ name: `quorate_${name}`, help, registers: [registry] })
+
+  const gauge = (name: string, help: string, value: (metrics: Metrics) => number | boolean): Gauge =>
+    new Gauge({
+      ...config(name, help),
+      collect() {
+        this.set(Number(value(read())))
+      },
+    })
+  gauge('is_leader', '1 if this node is the leader', (m) => m.isLeader)
+  gauge('has_leader', '1 if this node is in contact with a leader', (m) => m.hasLeader)
+  gauge('term', 'Current term', (m) => m.term)
+  gauge('commit_index', 'Index of the last committed entry', (m) => m.commitIndex)
+  gauge('applied_index', 'Index of the last applied entry', (m) => m.appliedIndex)
+  gauge('pending_proposals', 'Proposals of this node that are not applied yet', (m) => m.pendingProposals)
+  gauge('pending_reads', 'Reads that wait for the leader or the state machine', (m) => m.pendingReads)
+  gauge('pending_writes', 'Log writes in flight', (m) => m.pendingWrites)
+  gauge('apply_backlog_entries', 'Entries that are committed but not applied', (m) => m.applyBacklog)
+
+  const counter = (name: string, help: string, value: (metrics: Metrics) => number): Counter =>
+    new Counter({
+      ...config(name, help),
+      collect() {
+        this.reset()
+        this.inc(value(read()))
+      },
+    })
+  counter('leader_changes_total', 'Leaders that this node has learned of', (m) => m.leaderChanges)
+  counter('snapshots_installed_total', 'Snapshots received from a leader', (m) => m.snapshotsInstalled)
+  counter('state_mismatches_total', 'Checksums of other replicas that differed', (m) => m.stateMismatches)
+
+  const perFollower = (name: string, help: string, value: (f: FollowerMetrics) => number | boolean): Gauge =>
+    new Gauge<string>({
+      ...config(name, help),
+      labelNames: ['follower'],
+      collect() {
+        this.reset() // Drops removed members, and all members after a loss of leadership.
+        for (const follower of read().followers)
+          this.set({ follower: follower.name }, Number(value(follower)))
+      },
+    })
+  perFollower('follower_lag_entries', 'Entries that the follower has not acknowledged', (f) => f.lagEntries)
+  perFollower('follower_active', '1 if the leader is in contact with the follower', (f) => f.isActive)
+
+  // The node has already aggregated the durations, so `get` is replaced and `observe` is never called.
+  const summary = (name: string, help: string, latency: (metrics: Metrics) => Latency): void => {
+    const metric = new Summary(config(name, help))
+    const describe = metric.get.bind(metric)
+    metric.get = async () => {
+      const { count, sumMs, p50Ms, p99Ms } = latency(read())
+      const values = [
+        { labels: { quantile: 0.5 }, value: p50Ms / 1000 },
+        { labels: { quantile: 0.99 }, value: p99Ms / 1000 },
+        { metricName: `quorate_${name}_sum`, labels: {}, value: sumMs / 1000 },
+        { metricName: `quorate_${name}_count`, labels: {}, value: count },
+      ]
+      return { ...(await describe()), values }
+    }
+  }
+  summary('fsync_duration_seconds', 'Time until a log write is durable', (m) => m.fsync)
+  summary('commit_duration_seconds', 'Time until the leader has committed a batch', (m) => m.commit)
+  summary('apply_duration_seconds', 'Time to apply a batch', (m) => m.apply)
+}
