@@ -44,8 +44,9 @@ export class Cluster {
     if (payloadBytes === null) return leader.request(`read ${ms} ${inFlight}`, parseTurn)
 
     const turn = await leader.request(`propose ${ms} ${inFlight} ${payloadBytes}`, parseTurn)
-    const commands = (this.#acknowledged.commands += turn.operations)
-    const bytes = (this.#acknowledged.bytes += turn.operations * payloadBytes)
+    this.#acknowledged.commands += turn.operations
+    this.#acknowledged.bytes += turn.operations * payloadBytes
+    const { commands, bytes } = this.#acknowledged
     await this.#waitFor(`identical states with ${commands} commands and ${bytes} bytes`, (statuses) =>
       statuses.every(
         (node) => node.commands === commands && node.bytes === bytes && node.hash === statuses[0]?.hash,

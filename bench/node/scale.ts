@@ -104,7 +104,6 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
     await createDatabase(openSender(), megabytes)
     const sender = openSender()
     await sender.receive(parseObject)
-    await sender.request('compact', parseObject)
 
     const startedAt = performance.now()
     const receiver = start(command, { name: 'receiver', listen: receiverAddress, join: [senderAddress] })
