@@ -21,7 +21,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
   const { commands } = process.history as History
   const floor = commands.observed
   const chunks: Uint8Array[] = []
-  world.note(`the operator takes a backup of node ${process.id}`)
+  world.note(`the operator takes a backup of node ${process.number}`)
   const backup = process.node.backup({ timeoutMs })
   try {
     for (;;) {
@@ -43,7 +43,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
   const clock = world.time.createClock()
   const random = toRandom(rng.fork('restore'))
   const disk = new Disk(world, scratchHost)
-  const owner = { id: scratchHost, clock, rng, database: disk.database, commands: () => commands }
+  const owner = { number: scratchHost, clock, rng, database: disk.database, commands: () => commands }
   const replica = new Replica(world, hosts.app, owner)
   try {
     const storage = await disk.open(null)
@@ -62,7 +62,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
     await node.barrier()
     await node.stop()
   } catch (error) {
-    const problem = `the backup of node ${process.id} cannot be restored: ${describeCause(error)}`
+    const problem = `the backup of node ${process.number} cannot be restored: ${describeCause(error)}`
     world.violated('Backup', problem, error)
   } finally {
     replica.discard()
@@ -70,7 +70,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
   if (replica.committedPosition < floor)
     world.violated(
       'Backup',
-      `the backup of node ${process.id} lacks a command that completed before it began`,
+      `the backup of node ${process.number} lacks a command that completed before it began`,
     )
   world.cover('backup verified')
 }

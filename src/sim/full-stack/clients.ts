@@ -193,7 +193,10 @@ export class Clients {
     this.#callInBackground(first, 'propose()', async () => {
       const error = await first.node.propose(other, { idempotencyKey }).catch((thrown: unknown) => thrown)
       if (!isCallFailure(error))
-        this.#world.violated('AtMostOnce', `node ${first.id} accepted the idempotency key of another command`)
+        this.#world.violated(
+          'AtMostOnce',
+          `node ${first.number} accepted the idempotency key of another command`,
+        )
       if ((error as RefusedError).reason === 'idempotency-key-reused')
         this.#world.cover('idempotency key reused')
     })
@@ -229,7 +232,10 @@ export class Clients {
         else if (error instanceof OutcomeUnknownError) unknown = error
         else throw error
         if (error.reason === 'idempotency-key-reused')
-          this.#world.violated('AtMostOnce', `node ${process.id} did not recognize a retry: ${error.message}`)
+          this.#world.violated(
+            'AtMostOnce',
+            `node ${process.number} did not recognize a retry: ${error.message}`,
+          )
       }
     }
     if (success !== null) return success.outcome
@@ -260,23 +266,28 @@ export class Clients {
     process: RunningProcess,
     propose: (options: CallOptions) => Promise<{ readonly result: unknown }>,
   ): Promise<unknown> {
-    const { id, host, replica, clock } = process
+    const { number, host, replica, clock } = process
     const world = this.#world
     return this.#call(turn, process, `propose() of command #${command.id}`, async (options) => {
       const { result } = await propose(options).catch((error: unknown) => {
         if (error instanceof CommandRejectedError) return { result: error }
         if (error instanceof OutcomeUnknownError && error.reason === 'session-expired')
-          world.violated('AtMostOnce', `node ${id} has lost an open session: ${error.message}`)
+          world.violated('AtMostOnce', `node ${number} has lost an open session: ${error.message}`)
         throw error
       })
       const { commands } = host.history as History
-      if (replica.committedPosition < commands.proposed(id, command.id, result, floors.get(commands) ?? 0))
-        world.violated('ReadYourWrites', `node ${id} acknowledged command #${command.id} before applying it`)
+      if (
+        replica.committedPosition < commands.proposed(number, command.id, result, floors.get(commands) ?? 0)
+      )
+        world.violated(
+          'ReadYourWrites',
+          `node ${number} acknowledged command #${command.id} before applying it`,
+        )
       // A process that is blocked in `apply` is ahead of the simulated time.
       const { skew, clockJump, slowApply } = world.config.faults
       if (skew + clockJump + slowApply === 0)
         commands.checkTimestamp(command.id, wallEpoch + Math.floor(startedAt), clock.wallTime())
-      if (world.faults.shouldInject('readProbe', turn.client.rng, id)) this.probeAllNodes(turn.client.rng)
+      if (world.faults.shouldInject('readProbe', turn.client.rng, number)) this.probeAllNodes(turn.client.rng)
       return result
     })
   }
@@ -326,7 +337,7 @@ export class Clients {
       turn.history ??= process.history
       return value
     } catch (error) {
-      this.#world.log(() => `${name} on node ${process.id} failed: ${describeCause(error)}`)
+      this.#world.log(() => `${name} on node ${process.number} failed: ${describeCause(error)}`)
       throw error
     }
   }

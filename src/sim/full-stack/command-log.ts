@@ -6,7 +6,7 @@
  */
 
 import { describeCause } from '../../core/errors.ts'
-import type { EntryId, LogIndex, NodeId } from '../../core/types.ts'
+import type { EntryId, LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import { CommandRejectedError } from '../../node/errors.ts'
 import { type AnyDurableStateMachine, type ApplyContext, isDurable } from '../../node/state-machine.ts'
@@ -24,7 +24,7 @@ export interface TaggedCommand {
 
 /** A state machine instance on a node. */
 export interface Source {
-  readonly node: NodeId
+  readonly node: number
   /** Whether it has restored a snapshot that includes commands. */
   readonly isRestored: boolean
 }
@@ -77,7 +77,7 @@ export class CommandLog {
   }
 
   /** Checks that a replica at `position` may apply a command next. */
-  willApply(node: NodeId, position: number, { id }: TaggedCommand, { index, timestamp }: ApplyContext): void {
+  willApply(node: number, position: number, { id }: TaggedCommand, { index, timestamp }: ApplyContext): void {
     const known = this.#commands[position]
     if (known !== undefined) {
       if (known.id === id && known.index === index) {
@@ -142,7 +142,7 @@ export class CommandLog {
   }
 
   /** Compares a restored state with the state at the time of the snapshot. */
-  restored(node: NodeId, position: number, machine: Machine): void {
+  restored(node: number, position: number, machine: Machine): void {
     const known = this.#states.get(position)
     if (known === undefined)
       this.#world.violated('ClusterIsolation', `node ${node} restored a snapshot that its cluster never took`)
@@ -157,7 +157,7 @@ export class CommandLog {
   }
 
   /** Compares the state that a restarted node found in its database with the state at the time of the commit. */
-  resumed(node: NodeId, position: number, machine: Machine): void {
+  resumed(node: number, position: number, machine: Machine): void {
     const known = this.#states.get(position)
     const text = this.#describeState(machine)
     if (known === undefined || text === known.text) return
@@ -180,7 +180,7 @@ export class CommandLog {
    * Checks a successful proposal, and returns the position after its command.
    * @param floor - the value of `observed` when the command was first proposed
    */
-  proposed(node: NodeId, id: number, result: unknown, floor: number): number {
+  proposed(node: number, id: number, result: unknown, floor: number): number {
     const position = this.#positions.get(id) ?? 0
     const command = this.#commands[position - 1]
     if (command === undefined)
@@ -215,7 +215,7 @@ export class CommandLog {
   }
 
   /** Checks that a query ran on a state that is recent enough. */
-  reading(node: NodeId, position: number, floor: number): void {
+  reading(node: number, position: number, floor: number): void {
     if (position < floor)
       this.#world.violated(
         'Linearizability',

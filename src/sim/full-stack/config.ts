@@ -41,6 +41,7 @@ export type FaultKind =
   | 'transfer'
   | 'snapshot'
   | 'backup'
+  | 'move'
   | 'lateFounder'
   | 'wrongBootstrap'
   | 'wipe'
@@ -92,6 +93,7 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   transfer: frequent,
   snapshot: frequent,
   backup: frequent,
+  move: frequent,
 
   /** Mean milliseconds by which some founders start late. */
   lateFounder: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -120,6 +122,8 @@ export interface Config extends NetworkConfig {
   readonly voters: number
   readonly clients: number
   readonly machine: MachineKind
+  /** Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns. */
+  readonly isNamed: boolean
   readonly faultPhaseMs: number
   readonly faults: Rates<FaultKind>
   /** A client's mean pause between two calls of the workload. */
@@ -145,12 +149,14 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const leases = rng.below(2) === 0 && faults.skew === 0
   const heartbeatIntervalMs = rng.pick([50, 100, 100])
   const electionTimeoutMs = heartbeatIntervalMs * rng.pick([3, 3, 5])
+  const maxRetainedBytes = rng.pick([0, 2_000, 2 ** 28])
   const fifo = rng.below(3) > 0
   return {
     seed,
     voters: rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
     clients: rng.pick([2, 4, 8]),
     machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
+    isNamed: rng.below(2) === 0,
     faultPhaseMs: 10_000,
     faults,
     thinkMs: rng.pick([50, 150, 300, 500]),
@@ -167,16 +173,18 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       leases,
       forward: rng.below(8) > 0,
       timeoutMs: rng.pick([300, 1_000, 3_000]),
+      joinTimeoutMs: rng.pick([3_000, 30_000]),
       maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
-      checksumIntervalMs: rng.pick([300, 1_000, 300_000]),
+      // Checksums add entries, and a follower cannot catch up while they outpace its snapshot and are not retained.
+      checksumIntervalMs: rng.pick(maxRetainedBytes > 2_000 ? [300, 1_000] : [3_000, 300_000]),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
         everyEntries: rng.pick([5, 15, 40, 150]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
-        maxRetainedBytes: rng.pick([0, 2_000, 2 ** 28]),
+        maxRetainedBytes,
       },
       raft: {
         preVote: rng.below(5) > 0,

@@ -1,7 +1,7 @@
 /** A node's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
 
 import { isRaftError } from '../../core/errors.ts'
-import type { NodeId, Term } from '../../core/types.ts'
+import type { Term } from '../../core/types.ts'
 import { type Cluster, readMetadata } from '../../node/identity.ts'
 import type { FileCall } from '../../storage/fs/file-system.ts'
 import { type WalOptions, WalStorage } from '../../storage/wal/wal-storage.ts'
@@ -30,7 +30,7 @@ export class Disk {
   /** The faults that the current process has been exposed to. */
   readonly exposedTo: Set<DiskFault> = new Set()
   readonly #world: World
-  readonly #id: NodeId
+  readonly #host: number
   readonly #rng: Rng
   /** `null` while no process is running. Calls then complete at once and do not fail. */
   #user: DiskUser | null = null
@@ -48,10 +48,10 @@ export class Disk {
   /** The flipped bit of each corrupted snapshot file. */
   readonly #corrupted = new Map<string, number>()
 
-  constructor(world: World, id: NodeId) {
+  constructor(world: World, host: number) {
     this.#world = world
-    this.#id = id
-    this.#rng = world.rng.fork('disk', id)
+    this.#host = host
+    this.#rng = world.rng.fork('disk', host)
     this.files = new SimulatedFileSystem({
       random: toRandom(this.#rng.fork('survival')),
       schedule: (call, run) => this.#schedule(call, run),
@@ -179,7 +179,7 @@ export class Disk {
     if (typeof snapshot === 'object' && snapshot?.data.length === 0 && snapshot.index > syncedIndex)
       this.#world.violated(
         'DurableState',
-        `node ${this.#id} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
+        `node ${this.#host} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
       )
   }
 
@@ -188,7 +188,7 @@ export class Disk {
     if (loss !== null)
       this.#world.violated(
         'StorageDurability',
-        `after ${event}, the storage of node ${this.#id} has lost ${loss}`,
+        `after ${event}, the storage of node ${this.#host} has lost ${loss}`,
       )
   }
 
@@ -196,11 +196,11 @@ export class Disk {
     return {
       directory: '/data',
       cluster: 'simulated',
-      node: `host-${this.#id}`,
+      node: `host-${this.#host}`,
       segmentSize: this.#world.config.segmentSize,
       fileSystem,
       random: toRandom(this.#rng.fork('names', this.#rng.next())),
-      onWarning: ({ message }) => this.#world.log(() => `node ${this.#id}: ${message}`),
+      onWarning: ({ message }) => this.#world.log(() => `node ${this.#host}: ${message}`),
     }
   }
 
@@ -211,8 +211,8 @@ export class Disk {
     const rng = this.#rng
     const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'
     let delay = rng.exponential(isSync ? config.syncMs * 1000 : 50)
-    if (isSync && faults.shouldInject('slowDisk', rng, this.#id)) delay *= 50
-    if (faults.shouldInject('powerLossInIo', rng, this.#id)) user.losePower()
+    if (isSync && faults.shouldInject('slowDisk', rng, this.#host)) delay *= 50
+    if (faults.shouldInject('powerLossInIo', rng, this.#host)) user.losePower()
     user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
   }
 
@@ -220,7 +220,7 @@ export class Disk {
     if (call.op === 'read') this.#readers.set(call.file, path)
     else if (call.op === 'close') this.#readers.delete(call.file)
     else if (call.op === 'remove' && [...this.#readers.values()].includes(path))
-      this.#world.violated('StorageDurability', `node ${this.#id} deleted ${path} while it was being read`)
+      this.#world.violated('StorageDurability', `node ${this.#host} deleted ${path} while it was being read`)
   }
 
   #fault(call: FileCall): string | number | undefined {
@@ -229,13 +229,13 @@ export class Disk {
     const { op } = call
     let code: DiskFault | undefined
     if (op === 'open' || op === 'readFile' || op === 'list') {
-      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.#id))
+      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.#host))
         code = 'EMFILE'
     } else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
-      if (faults.shouldInject('failedSync', this.#rng, this.#id)) {
-        this.#world.note(`node ${this.#id}: ${op} fails with EIO`)
+      if (faults.shouldInject('failedSync', this.#rng, this.#host)) {
+        this.#world.note(`node ${this.#host}: ${op} fails with EIO`)
         code = 'EIO'
-      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#id)) {
+      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#host)) {
         // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as corruption.
         const toBoundary = sectorSize - (call.position % sectorSize)
         return Math.min(call.bytes.length, toBoundary + sectorSize * this.#rng.below(2))

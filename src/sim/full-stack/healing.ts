@@ -37,22 +37,25 @@ export class Healing {
     await this.#clients.stop()
     if (history === null) return world.cover('no cluster is left')
     await this.#checkOtherClusters(history)
+    if (world.config.isNamed) await this.#awaitJoins(history)
     await this.#replaceLostMembers(history)
     await this.#converge(history)
     await this.#checkLeaderTask(history)
     await this.#checkRemovedNodes(history)
     if (world.config.faults.corruptSnapshot > 0) await this.#addNodeDespiteCorruption(history)
+    if (world.config.isNamed) await this.#checkNameInUse(history)
     await this.#checkSnapshotFiles(history)
     world.note('all nodes lose power')
     for (const host of this.#hosts.all) host.kill('powerLoss')
     await this.#converge(history)
+    if (world.config.isNamed) await this.#checkRolesAndAddresses(history)
     // These calls reveal state that the snapshots have lost, even if it is in private fields.
     this.#clients.burst(4, world.rng.fork('after the power loss'))
     await this.#clients.stop()
     await this.#checkSnapshotFiles(history)
     await this.#converge(history)
     await this.#stopAll()
-    await this.#compactAlone(this.#hosts.get(world.rng.fork('alone').pick(history.members)))
+    await this.#compactAlone(world.rng.fork('alone').pick(this.#membersOf(history)))
   }
 
   async #stopAll(): Promise<void> {
@@ -64,11 +67,11 @@ export class Healing {
 
   /** Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide their loss. */
   async #compactAlone(host: Host): Promise<void> {
-    this.#world.note(`node ${host.id} starts alone, takes a snapshot and stops`)
+    this.#world.note(`node ${host.number} starts alone, takes a snapshot and stops`)
     host.isOff = false
     host.start()
     if (!(await this.#world.waitFor(() => host.running !== null, limitMs)))
-      this.#failLiveness(`node ${host.id} does not start`)
+      this.#failLiveness(`node ${host.number} does not start`)
     await this.#world.sleep(20)
     await this.#checkSnapshotFilesOf(host)
     await this.#stopAll()
@@ -90,9 +93,9 @@ export class Healing {
     for (const host of this.#hosts.all) {
       host.disk.heal()
       host.process?.clock.setRate(1)
-      if (host.history === null && host.bootstrap !== null && host.bootstrap !== this.#operator.founders) {
-        this.#world.note(`the operator corrects the founders of node ${host.id}`)
-        host.bootstrap = this.#operator.founders
+      if (host.history === null && host.founders !== null && host.founders !== this.#operator.founders) {
+        this.#world.note(`the operator corrects the founders of node ${host.number}`)
+        host.founders = this.#operator.founders
         host.kill('crash')
       }
       host.start()
@@ -109,7 +112,7 @@ export class Healing {
       return working !== null
     }
     const expectsQuorum = (): boolean =>
-      !this.#operator.hasMadeMistake || histories.some((one) => this.#hasQuorum(one))
+      !this.#hosts.hasOperatorMistake || histories.some((one) => this.#hasQuorum(one))
     if (await this.#retry(commits, 3_000)) return working
     if (await this.#retry(async () => !expectsQuorum() || commits(), limitMs)) {
       if (await commits()) return working
@@ -137,7 +140,8 @@ export class Healing {
 
   /** Returns whether a mistake may keep a node from taking part in a cluster. */
   #isLost(id: NodeId, history: History): boolean {
-    const host = this.#hosts.get(id)
+    const host = this.#hosts.find(id, history)
+    if (host === undefined) return true
     const { cluster } = host.disk
     if (host.isOff || (host.wasWiped && cluster === null)) return true
     if (cluster === null)
@@ -154,7 +158,7 @@ export class Healing {
 
   /** A node of another cluster must have another id, and must report the conflict if it contacts this one. */
   async #checkOtherClusters(history: History): Promise<void> {
-    const isOurs = (id: NodeId): boolean => this.#hosts.get(id).running?.history === history
+    const isOurs = (id: NodeId): boolean => this.#hosts.find(id, history)?.running?.history === history
     const isSilent = ({ id, node, history: own, hasReportedMismatch }: RunningProcess): boolean => {
       if (own === null || own === history || hasReportedMismatch) return false
       const { state, confState, leader } = node.status()
@@ -192,12 +196,67 @@ export class Healing {
 
   async #addNode(history: History): Promise<void> {
     const host = this.#hosts.add(null)
+    host.contacts = this.#membersOf(history)
     host.start()
-    await this.#change(history, { add: host.id })
+    if (host.name === undefined) await this.#change(history, { add: host.number })
+    else await this.#awaitJoins(history)
+  }
+
+  /** Every named node without a cluster must join on its own, in place of a member with its name if it was wiped. */
+  async #awaitJoins(history: History): Promise<void> {
+    const { all, histories } = this.#hosts
+    const hasJoined = ({ disk, running }: Host): boolean =>
+      disk.cluster !== null || running?.node.health() === 'removed'
+    const joining = all.filter((host) => !host.isOff && !hasJoined(host))
+    for (const host of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
+      this.#world.note(`the operator points node ${host.number} at the working cluster`)
+      Object.assign(host, { founders: null, contacts: this.#membersOf(history) })
+      host.kill('crash')
+    }
+    if (!(await this.#world.waitFor(() => joining.every(hasJoined), limitMs)))
+      this.#failLiveness(`node ${joining.find((host) => !hasJoined(host))?.number} does not join`)
+  }
+
+  /** A named node must record its address, and promote itself unless it is meant to stay a learner. */
+  async #checkRolesAndAddresses(history: History): Promise<void> {
+    const isPending = ({ id, running, address, role }: Host): boolean => {
+      const member = running?.node.members().find((candidate) => candidate.id === id)
+      return member?.address !== address || (role === 'voter' && member.role !== role)
+    }
+    const members = this.#membersOf(history)
+    if (!(await this.#world.waitFor(() => !members.some(isPending), limitMs)))
+      this.#failLiveness(`node ${members.find(isPending)?.number} does not record its address and role`)
+    if (members.some(({ wasWiped }) => wasWiped)) this.#world.cover('wiped node is a member under its name')
+  }
+
+  /** A node with the name of a running member must be refused, and must not displace that member. */
+  async #checkNameInUse(history: History): Promise<void> {
+    const rng = this.#world.rng.fork('namesake')
+    if (rng.below(3) > 0) return
+    const contacts = this.#membersOf(history)
+    const { name, id } = rng.pick(contacts)
+    const host = Object.assign(this.#hosts.add(null), { name, contacts })
+    this.#world.note(`node ${host.number} starts with the name ${name}`)
+    host.start()
+    const isRefused = (): boolean => host.joinError?.reason === 'name-in-use'
+    const hasJoined = (): boolean => history.removedAt.has(id as NodeId) || host.disk.cluster !== null
+    if (!(await this.#world.waitFor(() => isRefused() || hasJoined(), limitMs)))
+      this.#failLiveness('a node with the name of a running member is not refused')
+    if (hasJoined())
+      this.#world.violated('ConfigAgreement', `node ${host.number} has displaced the running member ${name}`)
+    this.#world.cover('name in use')
+    host.isOff = true
+    host.kill('crash')
+  }
+
+  #membersOf(history: History): readonly Host[] {
+    return this.#hosts.all.filter(
+      (host) => host.history === history && history.members.includes(host.id ?? 0),
+    )
   }
 
   #isFollowing(id: NodeId, history: History): boolean {
-    const { running } = this.#hosts.get(id)
+    const running = this.#hosts.find(id, history)?.running
     return running?.history === history && running.node.leader !== null
   }
 
@@ -217,7 +276,7 @@ export class Healing {
   /** Waits until every member serves a write and a read. */
   async #converge(history: History): Promise<void> {
     const serves = async (id: NodeId): Promise<boolean> => {
-      const { running } = this.#hosts.get(id)
+      const running = this.#hosts.find(id, history)?.running
       if (running?.history !== history) return false
       const canWrite = this.#world.config.node.forward === true || running.node.leader === id
       if (canWrite && !(await this.#probe(running, 'openSession'))) return false
@@ -249,15 +308,18 @@ export class Healing {
   }
 
   async #checkSnapshotFiles(history: History): Promise<void> {
-    await Promise.all(history.members.map((id) => this.#checkSnapshotFilesOf(this.#hosts.get(id))))
+    await Promise.all(this.#membersOf(history).map((host) => this.#checkSnapshotFilesOf(host)))
   }
 
   /** After a new snapshot, no other snapshot file may remain. */
-  async #checkSnapshotFilesOf({ id, running, disk }: Host): Promise<void> {
+  async #checkSnapshotFilesOf({ number, running, disk }: Host): Promise<void> {
     if (running === null) return
     await running.call('snapshot()', limitMs, () => running.node.snapshot())
     if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
-    this.#world.violated('BoundedResources', `node ${id} keeps ${disk.snapshotFiles.length} snapshot files`)
+    this.#world.violated(
+      'BoundedResources',
+      `node ${number} keeps ${disk.snapshotFiles.length} snapshot files`,
+    )
   }
 
   #probe(process: RunningProcess, method: 'openSession' | 'barrier'): Promise<boolean> {
@@ -275,13 +337,13 @@ export class Healing {
 
   #failLiveness(problem: string): never {
     const { all, histories } = this.#hosts
-    const lines = all.map(({ id, running, history }) => {
-      if (running === null) return `node ${id}: down`
-      const { state, role, term, leader, lastIndex, commit, applied, confState } = running.node.status()
+    const lines = all.map(({ number, running, history }) => {
+      if (running === null) return `node ${number}: down`
+      const { id, state, role, term, leader, lastIndex, commit, applied, confState } = running.node.status()
       const { voters, votersOutgoing, learners } = confState
       const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
       return (
-        `node ${id}: ${state}, ${cluster}, ${role} in term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
+        `node ${number}: id ${id}, ${state}, ${cluster}, ${role} in term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
         `applied ${applied}, voters [${voters.join()}], outgoing [${votersOutgoing.join()}], learners [${learners.join()}]`
       )
     })

@@ -4,8 +4,9 @@ import { describeCause, isRaftError } from '../../core/errors.ts'
 import { invariants } from '../../core/invariants.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { NodeId } from '../../core/types.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError, WipedNodeError } from '../../node/errors.ts'
+import { JoinError, OutcomeUnknownError, ShutdownTimeoutError, WipedNodeError } from '../../node/errors.ts'
 import type { Cluster } from '../../node/identity.ts'
+import type { RaftNodeOptions } from '../../node/options.ts'
 import { RaftNode } from '../../node/raft-node.ts'
 import type { WalStorage } from '../../storage/wal/wal-storage.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
@@ -18,7 +19,7 @@ import { Disk } from './disk.ts'
 import { haveSameOrigin, History } from './history.ts'
 import { LeaderTask } from './leader-task.ts'
 import { Replica, taggedCodec, type TaggedQuery } from './replica.ts'
-import { type Endpoint, SimulatedTransport, Wire } from './transport.ts'
+import { type Endpoint, firstPort, formatAddress, SimulatedTransport, Wire } from './transport.ts'
 import { type Invariant, toRandom, type World } from './world.ts'
 
 export type SimulatedNode = RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>
@@ -32,6 +33,7 @@ export class Hosts {
   readonly wire: Wire
   readonly all: Host[] = []
   readonly histories: History[] = []
+  hasOperatorMistake = false
   /** Compares the initial states of nodes that have no cluster yet. */
   readonly initialStates: CommandLog
 
@@ -51,13 +53,15 @@ export class Hosts {
     return this.running.filter(({ id, node }) => node.leader === id)
   }
 
-  get(id: NodeId): Host {
-    return this.all[id - 1] as Host
+  /** Returns the host whose node has or last had this id, preferably in `history`. */
+  find(id: NodeId, history: History): Host | undefined {
+    const hosts = this.all.filter((host) => host.id === id)
+    return hosts.find((host) => host.history === history) ?? hosts[0]
   }
 
-  /** Adds a host with an empty disk and the next unused id. */
-  add(bootstrap: readonly NodeId[] | null): Host {
-    const host = new Host(this, this.all.length + 1, bootstrap)
+  /** Adds a host with an empty disk. */
+  add(founders: readonly number[] | null): Host {
+    const host = new Host(this, this.all.length + 1, founders)
     this.all.push(host)
     return host
   }
@@ -74,12 +78,22 @@ export class Hosts {
 }
 
 export class Host {
-  readonly id: NodeId
+  /** Identifies the host on the network and in messages. An unnamed node has it as its id. */
+  readonly number: number
   readonly disk: Disk
   readonly #hosts: Hosts
   readonly #rng: Rng
-  /** The `bootstrap.voters` option. */
-  bootstrap: readonly NodeId[] | null
+  /** The id that the node had at its latest start. A named node has none before its first one. */
+  id: NodeId | null
+  name: string | undefined
+  port = firstPort
+  role: 'voter' | 'learner' = 'voter'
+  /** The hosts in the `bootstrap` or `members` option. */
+  founders: readonly number[] | null
+  /** The hosts in the `join` option, or `null` for all. */
+  contacts: readonly Host[] | null = null
+  /** The latest failure to join. */
+  joinError: JoinError | null = null
   process: Process | null = null
   /** Whether the supervisor has given up on this host, or the operator has turned it off. */
   isOff = false
@@ -89,13 +103,38 @@ export class Host {
   #history: History | null = null
   #starts = 0
 
-  constructor(hosts: Hosts, id: NodeId, bootstrap: readonly NodeId[] | null) {
-    this.id = id
-    this.bootstrap = bootstrap
-    this.disk = new Disk(hosts.world, id)
+  constructor(hosts: Hosts, number: number, founders: readonly number[] | null) {
+    const { isNamed } = hosts.world.config
+    this.number = number
+    this.id = isNamed ? null : number
+    this.name = isNamed ? `node-${number}` : undefined
+    this.founders = founders
+    this.disk = new Disk(hosts.world, number)
     hosts.world.observers.add(this.disk.checkCompaction)
     this.#hosts = hosts
-    this.#rng = hosts.world.rng.fork('host', id)
+    this.#rng = hosts.world.rng.fork('host', number)
+  }
+
+  get address(): string {
+    return formatAddress(this.number, this.port)
+  }
+
+  /** The options that place the node in a cluster, with the current addresses of the other hosts. */
+  get placement(): Pick<
+    RaftNodeOptions<never, never, never, never>,
+    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
+  > {
+    const { name, role, founders, contacts } = this
+    const { all } = this.#hosts
+    if (name === undefined)
+      return { id: this.number, bootstrap: founders === null ? undefined : { voters: founders } }
+    const members = all.filter(({ number }) => founders?.includes(number))
+    return {
+      name,
+      role,
+      members: Object.fromEntries(members.map((host) => [host.name as string, host.address])),
+      join: (contacts ?? all).filter((host) => host !== this).map(({ address }) => address),
+    }
   }
 
   get running(): RunningProcess | null {
@@ -135,7 +174,9 @@ export class Host {
 
 /** One execution of a node, from opening the storage until it exits. */
 export class Process implements Endpoint {
-  readonly id: NodeId
+  readonly number: number
+  readonly name: string | undefined
+  readonly address: string
   readonly host: Host
   readonly clock: VirtualClock
   readonly rng: Rng
@@ -146,6 +187,8 @@ export class Process implements Endpoint {
   /** The calls that have not settled, each with a function that fails it when the process exits. */
   readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
   readonly #forbidden = new WeakMap<object, Invariant>()
+  /** 0 until the transport has started. */
+  id: NodeId = 0
   node: SimulatedNode | null = null
   task: LeaderTask | null = null
   /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
@@ -156,7 +199,9 @@ export class Process implements Endpoint {
 
   constructor(hosts: Hosts, host: Host, rng: Rng) {
     const { world, app, wire } = hosts
-    this.id = host.id
+    this.number = host.number
+    this.name = host.name
+    this.address = host.address
     this.host = host
     this.rng = rng
     this.#hosts = hosts
@@ -166,7 +211,7 @@ export class Process implements Endpoint {
     if (world.faults.rate('skew') > 0) this.clock.wallOffsetMs = rng.between(-2_000, 2_000)
     this.transport = new SimulatedTransport(world, wire, this)
     this.replica = new Replica(world, app, {
-      id: host.id,
+      number: host.number,
       clock: this.clock,
       rng,
       database: host.disk.database,
@@ -175,27 +220,26 @@ export class Process implements Endpoint {
   }
 
   async start(): Promise<void> {
-    const { id, host, clock } = this
+    const { number, host, clock } = this
     const world = this.#world
     const losePower = (): void =>
       world.after(0, () => {
         if (host.process !== this) return
-        world.note(`node ${id} loses power during I/O`)
+        world.note(`node ${this.number} loses power during I/O`)
         host.kill('powerLoss')
       })
-    const log = (_: object, message: string): void => world.log(() => `node ${id}: ${message}`)
+    const log = (_: object, message: string): void => world.log(() => `node ${this.number}: ${message}`)
     let node: SimulatedNode
     try {
       this.#storage = await host.disk.open({ clock, losePower })
-      host.history?.storages.set(id, host.disk.image as LogImage)
+      host.history?.storages.set(host.id ?? 0, host.disk.image as LogImage)
       node = await RaftNode.start({
         ...world.config.node,
-        id,
+        ...host.placement,
         clock,
         stateMachine: this.replica.stateMachine,
         storage: this.#storage,
         transport: this.transport,
-        bootstrap: host.bootstrap === null ? undefined : { voters: host.bootstrap },
         codecs: { command: taggedCodec, result: this.#hosts.app.codecs.result },
         random: toRandom(this.rng.fork('node')),
         raft: { ...world.config.node.raft, invariants, trace: (event) => this.#traced(event) },
@@ -205,7 +249,7 @@ export class Process implements Endpoint {
       return this.#failed(error)
     }
     this.node = node
-    world.log(() => `node ${id} has started`)
+    world.log(() => `node ${number} has started${this.name === undefined ? '' : ` with the id ${node.id}`}`)
     world.observers.add(this.#awaitCluster)
     this.#listen(node)
     this.task = new LeaderTask(world, this as RunningProcess)
@@ -222,7 +266,7 @@ export class Process implements Endpoint {
       const call = {
         name,
         isStarted: false,
-        abandon: () => reject(new OutcomeUnknownError(`Node ${this.id} crashed`)),
+        abandon: () => reject(new OutcomeUnknownError(`Node ${this.number} crashed`)),
       }
       if (this.host.process !== this) return call.abandon()
       this.#calls.add(call)
@@ -254,7 +298,7 @@ export class Process implements Endpoint {
       await this.call('close() of the storage', 60_000, () => (this.#storage as WalStorage).close())
       const { openFiles } = host.disk.files
       if (openFiles > 0)
-        this.#world.violated('BoundedResources', `node ${this.id} left ${openFiles} files open`)
+        this.#world.violated('BoundedResources', `node ${this.number} left ${openFiles} files open`)
       this.#exit()
     } catch (error) {
       if (host.process !== this) return
@@ -274,13 +318,21 @@ export class Process implements Endpoint {
     for (const { abandon } of this.#calls) abandon()
   }
 
+  identified(id: NodeId): void {
+    this.id = id
+    this.host.id = id
+  }
+
   sent(message: TransportMessage): void {
     this.history?.durability.sent(this.id, message)
     if (message.type !== 'MsgReadIndex' || message.from !== this.id) return
     // A response may be delayed across a restart, and would then confirm a later read with the same context.
     const context = message.context.join()
     if ((this.host.readContexts.get(context) ?? this) !== this)
-      this.#world.violated('Linearizability', `node ${this.id} reused a read context from before its restart`)
+      this.#world.violated(
+        'Linearizability',
+        `node ${this.number} reused a read context from before its restart`,
+      )
     this.host.readContexts.set(context, this)
   }
 
@@ -309,10 +361,15 @@ export class Process implements Endpoint {
       const invariant = this.#forbidden.get(message)
       if (invariant === undefined) return
       const sender = invariant === 'ClusterIsolation' ? 'of another cluster' : 'which it knows as removed'
-      world.violated(invariant, `node ${id} accepted a ${message.type} from node ${message.from}, ${sender}`)
+      world.violated(
+        invariant,
+        `node ${this.number} accepted a ${message.type} from node ${message.from}, ${sender}`,
+      )
     })
     node.on('membershipChanged', ({ index, confState }) => {
-      world.log(() => `node ${id} applied the configuration ${JSON.stringify(confState)} at index ${index}`)
+      world.log(
+        () => `node ${this.number} applied the configuration ${JSON.stringify(confState)} at index ${index}`,
+      )
       this.host.history?.configured(id, index, confState)
     })
     node.on('removed', () => {
@@ -323,15 +380,14 @@ export class Process implements Endpoint {
     node.on('clusterMismatch', ({ message }) => {
       world.cover('cluster mismatch reported')
       this.hasReportedMismatch = true
-      const { wipe, recovery, wrongBootstrap } = world.config.faults
-      if (wipe + recovery + wrongBootstrap === 0)
+      if (!this.#hosts.hasOperatorMistake)
         world.violated(
           'UnexpectedError',
-          `node ${id} reported a mismatch without an operator mistake: ${message}`,
+          `node ${this.number} reported a mismatch without an operator mistake: ${message}`,
         )
     })
     node.on('stateMismatch', ({ index }) => {
-      const problem = `node ${id} found that the checksums of two replicas differ at index ${index}`
+      const problem = `node ${this.number} found that the checksums of two replicas differ at index ${index}`
       world.violated('DeterministicApply', problem)
     })
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
@@ -339,13 +395,13 @@ export class Process implements Endpoint {
 
   #checkRemoval(): void {
     if (this.#hosts.histories.length === 1 && this.#hosts.histories[0]?.removedAt.has(this.id) !== true)
-      this.#world.violated('ConfigAgreement', `node ${this.id} reported its removal, but was not removed`)
+      this.#world.violated('ConfigAgreement', `node ${this.number} reported its removal, but was not removed`)
   }
 
   #traced(event: TraceEvent): void {
     const { history, id } = this
     if (history === null) return
-    if (event.type === 'leaderElected') this.#world.log(() => `node ${id} leads term ${event.term}`)
+    if (event.type === 'leaderElected') this.#world.log(() => `node ${this.number} leads term ${event.term}`)
     history.logs.traced(event)
     if (event.type === 'committed' && history.logs.node(id)?.role === 'leader')
       history.durability.committed(id, event.to)
@@ -353,24 +409,27 @@ export class Process implements Endpoint {
 
   /** Handles an error that stopped the node or kept it from starting. Only an injected fault may cause one. */
   #failed(error: unknown): void {
-    const { id, host } = this
+    const { host } = this
     const { exposedTo } = host.disk
     const code = isRaftError(error) ? error.code : null
     const message = describeCause(error)
     const isExpected =
       error instanceof WipedNodeError
         ? host.wasWiped || this.#hosts.histories.length > 1
-        : (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(message) && host.disk.repairSnapshots()) ||
+        : error instanceof JoinError ||
+          (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(message) && host.disk.repairSnapshots()) ||
           (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
           (code === 'ERR_WAL_FAILED' &&
             (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && this.node === null)))
     if (!isExpected) {
       const what = this.node === null ? 'cannot start' : 'stopped'
-      this.#world.violated('UnexpectedError', `node ${id} ${what}: ${message}`, error)
+      this.#world.violated('UnexpectedError', `node ${this.number} ${what}: ${message}`, error)
     }
     this.#world.cover(`fatal: ${(error as Error).name} ${code}`)
-    this.#world.log(() => `node ${id} exits: ${message}`)
-    if (error instanceof WipedNodeError) host.isOff = true
+    this.#world.log(() => `node ${this.number} exits: ${message}`)
+    if (error instanceof JoinError) host.joinError = error
+    // A named node rejoins at its next start.
+    if (error instanceof WipedNodeError && this.name === undefined) host.isOff = true
     if (code === 'ERR_WAL_FAILED' && this.node !== null && !this.#isStopping) this.#checkFailStop()
     this.#exit()
   }
@@ -380,26 +439,26 @@ export class Process implements Endpoint {
     const accepted = (): never =>
       this.#world.violated(
         'StorageDurability',
-        `the WAL of node ${this.id} accepted a write after an I/O error`,
+        `the WAL of node ${this.number} accepted a write after an I/O error`,
       )
     this.#world.spawn(Promise.resolve(write).then(accepted, () => {}))
   }
 
   /** Exits after the node has stopped. */
   #exit(): void {
-    const { id, host, node } = this
+    const { host, node } = this
     this.clock.setTimer(1, () => {
       const pending = [...this.#calls].find(
         ({ name, isStarted }) => isStarted && !/^(stop|close)\(/.test(name),
       )
       if (pending !== undefined) this.#neverSettled(pending.name, 'after the node has stopped')
       if (node !== null && (node.leader !== null || node.status().role === 'leader'))
-        this.#world.violated('ElectionSafety', `node ${id} has stopped, but still reports a leader`)
+        this.#world.violated('ElectionSafety', `node ${this.number} has stopped, but still reports a leader`)
       host.kill('crash')
     })
   }
 
   #neverSettled(name: string, when: string): never {
-    this.#world.violated('RequestCompletion', `${name} on node ${this.id} is still pending ${when}`)
+    this.#world.violated('RequestCompletion', `${name} on node ${this.number} is still pending ${when}`)
   }
 }

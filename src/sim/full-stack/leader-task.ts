@@ -47,6 +47,6 @@ export class LeaderTask {
   }
 
   #violated(problem: string): never {
-    this.#world.violated('LeaderTask', `the whileLeader task of node ${this.#process.id} ${problem}`)
+    this.#world.violated('LeaderTask', `the whileLeader task of node ${this.#process.number} ${problem}`)
   }
 }

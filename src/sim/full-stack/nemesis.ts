@@ -40,14 +40,14 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
     (what: string, meanMs: number, inject: (host: Host, ms: number, rng: Rng) => void) =>
     (rng: Rng): void => {
       const [host, ms] = [pickHost(rng), rng.exponential(meanMs)]
-      world.note(`node ${host.id} ${what} for ${ms} ms`)
+      world.note(`node ${host.number} ${what} for ${ms} ms`)
       inject(host, ms, rng)
     }
   const kill = (how: 'crash' | 'powerLoss', what: string) => (rng: Rng) => {
     const choice = rng.below(8)
     for (const host of choice === 0 ? hosts.all : choice === 1 ? rng.subset(hosts.all) : [pickHost(rng)]) {
       if (host.isOff) continue
-      world.note(`node ${host.id} ${what}`)
+      world.note(`node ${host.number} ${what}`)
       host.kill(how)
     }
   }
@@ -56,36 +56,36 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
   injectRepeatedly(hosts, {
     partition(rng) {
       const style = rng.pick(partitionStyles)
-      const ids = hosts.all.map(({ id }) => id)
-      const cut = partition(style, ids, hosts.leaders[0]?.id ?? 1, rng)
+      const numbers = hosts.all.map(({ number }) => number)
+      const cut = partition(style, numbers, hosts.leaders[0]?.number ?? 1, rng)
       const ms = rng.exponential(5 * electionTimeoutMs)
-      const number = ++partitions
+      const current = ++partitions
       world.note(`partition (${style}) for ${ms} ms: ${cut.map((link) => link.join('→')).join(' ')}`)
       network.cut(cut)
       world.after(ms, () => {
-        if (number === partitions) network.cut([])
+        if (current === partitions) network.cut([])
       })
     },
     filter(rng) {
-      const [{ id }, type, ms] = [
+      const [{ number }, type, ms] = [
         pickHost(rng),
         rng.pick(filteredTypes),
         rng.exponential(5 * electionTimeoutMs),
       ]
-      world.note(`node ${id} neither sends nor receives any ${type} for ${ms} ms`)
-      filters.set(id, type)
-      world.after(ms, () => filters.delete(id))
+      world.note(`node ${number} neither sends nor receives any ${type} for ${ms} ms`)
+      filters.set(number, type)
+      world.after(ms, () => filters.delete(number))
     },
-    clog: lasting('receives messages late', 3 * electionTimeoutMs, ({ id }, ms, rng) => {
+    clog: lasting('receives messages late', 3 * electionTimeoutMs, ({ number }, ms, rng) => {
       for (const from of rng.below(2) === 0 ? hosts.all : [pickHost(rng)])
-        network.clog(from.id, id, ms * 1000)
+        network.clog(from.number, number, ms * 1000)
     }),
     powerLoss: kill('powerLoss', 'loses power'),
     crash: kill('crash', 'crashes'),
     restart(rng) {
       const { running } = pickHost(rng)
       if (running === null) return
-      world.note(`node ${running.id} stops and restarts`)
+      world.note(`node ${running.number} stops and restarts`)
       world.spawn(running.stop(rng.below(3) > 0))
     },
     pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
@@ -94,18 +94,18 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       const [leader] = hosts.leaders
       if (leader === undefined) return
       const ms = rng.between(3, 5) * electionTimeoutMs
-      world.note(`leader ${leader.id} is paused and disconnected for ${ms} ms`)
+      world.note(`leader ${leader.number} is paused and disconnected for ${ms} ms`)
       leader.clock.pause(ms)
-      network.isolate(leader.id, true)
+      network.isolate(leader.number, true)
       world.after(0.8 * ms, () => clients.burst(6, rng))
       world.after(ms - 1, () => clients.probeAllNodes(rng))
-      world.after(ms, () => network.isolate(leader.id, false))
+      world.after(ms, () => network.isolate(leader.number, false))
     },
     clockJump(rng) {
-      const { id, process } = pickHost(rng)
+      const { number, process } = pickHost(rng)
       if (process === null) return
       process.clock.wallOffsetMs = rng.between(-100, 100) * rng.pick([1, 30, 3_000])
-      world.note(`the wall clock of node ${id} is now off by ${process.clock.wallOffsetMs} ms`)
+      world.note(`the wall clock of node ${number} is now off by ${process.clock.wallOffsetMs} ms`)
     },
     stalledDisk: lasting('has a stalled disk', 5 * electionTimeoutMs, ({ disk }, ms) => disk.stall(ms)),
     fullDisk: lasting('has a full disk', 1_500, ({ disk }, ms, rng) => {
@@ -116,7 +116,7 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
     corruptSnapshot(rng) {
       const { running } = pickHost(rng)
       if (running === null) return
-      world.note(`a bit flips in the snapshot of node ${running.id}`)
+      world.note(`a bit flips in the snapshot of node ${running.number}`)
       running.host.disk.corruptSnapshots(rng)
     },
     corruptLog: (rng) => pickHost(rng).disk.checkCorruptedLog(rng),

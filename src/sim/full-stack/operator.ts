@@ -29,11 +29,10 @@ export class Operator {
   readonly #world: World
   /** The ids whose addition was refused, which must therefore never become members. */
   readonly #refusedIds = new Map<NodeId, History>()
-  /** The founders with the intended `bootstrap` option. */
-  readonly founders: readonly NodeId[]
+  /** The founders as the operator intends them. */
+  readonly founders: readonly number[]
   /** The number of calls that have not settled. */
   pendingCalls = 0
-  hasMadeMistake = false
 
   constructor(hosts: Hosts) {
     this.#hosts = hosts
@@ -48,6 +47,7 @@ export class Operator {
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
       snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
       backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#hosts, process, rng)),
+      move: (rng) => this.#move(rng),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#hosts.all))),
       forgery: (rng) => this.#forge(rng),
@@ -66,14 +66,14 @@ export class Operator {
 
   /** Makes a host the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
   async recover(host: Host): Promise<boolean> {
-    const { id, disk, history: parent } = host
+    const { number, disk, history: parent } = host
     if (parent === null || host.isOff) return false
     host.kill('crash')
     disk.heal()
     const storage = await disk.open(null)
     const image = disk.image as LogImage
     const lastIndex = image.last.index
-    const random = toRandom(this.#world.rng.fork('recovery', id, this.#hosts.histories.length))
+    const random = toRandom(this.#world.rng.fork('recovery', number, this.#hosts.histories.length))
     try {
       await recoverCluster(storage, { acceptDataLoss: true, random })
     } catch (error) {
@@ -83,11 +83,11 @@ export class Operator {
     } finally {
       await storage.close()
     }
-    this.#world.note(`the operator recovers a cluster from node ${id}`)
-    this.hasMadeMistake = true
+    this.#world.note(`the operator recovers a cluster from node ${number}`)
+    this.#hosts.hasOperatorMistake = true
     host.leaveHistory()
     if (host.history === parent)
-      this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${id}`)
+      this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${number}`)
     host.history?.inherit(parent, image, lastIndex)
     return true
   }
@@ -95,20 +95,41 @@ export class Operator {
   #startFounders(): void {
     const world = this.#world
     const { founders } = this
-    for (const id of founders) {
-      const rng = world.rng.fork('founder', id)
-      let bootstrap = founders
-      if (founders.length > 1 && world.faults.shouldInject('wrongBootstrap', rng, id)) {
-        const omitted = rng.pick(founders.filter((other) => other !== id))
-        bootstrap = founders.filter((other) => other !== omitted)
-        world.note(`node ${id} is configured with the founders ${bootstrap.join(', ')}`)
-        this.hasMadeMistake = true
+    for (const number of founders) {
+      const rng = world.rng.fork('founder', number)
+      const host = this.#hosts.add(founders)
+      // Named founders that disagree would derive the same id for different hosts.
+      if (
+        founders.length > 1 &&
+        !world.config.isNamed &&
+        world.faults.shouldInject('wrongBootstrap', rng, number)
+      ) {
+        const omitted = rng.pick(founders.filter((other) => other !== number))
+        host.founders = founders.filter((other) => other !== omitted)
+        world.note(`node ${number} is configured with the founders ${host.founders.join(', ')}`)
+        this.#hosts.hasOperatorMistake = true
       }
-      const host = this.#hosts.add(bootstrap)
       const meanMs = world.faults.rate('lateFounder')
       const delay = meanMs > 0 && rng.below(3) === 0 ? rng.exponential(meanMs) : 0
-      if (delay > 0) world.note(`node ${id} starts ${delay} ms late`)
+      if (delay > 0) world.note(`node ${number} starts ${delay} ms late`)
       world.after(delay, () => host.start())
+    }
+  }
+
+  /** Restarts one named node or all of them at new addresses. */
+  #move(rng: Rng): void {
+    const { all } = this.#hosts
+    // The addresses of the founders are part of the `members` option, on which they must agree.
+    if (
+      !this.#world.config.isNamed ||
+      all.some(({ founders, history }) => founders !== null && history === null)
+    )
+      return
+    for (const host of rng.below(8) === 0 ? all : [rng.pick(all)]) {
+      host.port++
+      this.#world.note(`node ${host.number} restarts at ${host.address}`)
+      this.#world.cover('node moved')
+      host.kill('crash')
     }
   }
 
@@ -122,7 +143,7 @@ export class Operator {
         await action(process)
       } catch (error) {
         if (!isCallFailure(error) && !(error instanceof IncompleteChangeError)) throw error
-        this.#world.log(() => `the operator's call on node ${process.id} failed: ${describeCause(error)}`)
+        this.#world.log(() => `the operator's call on node ${process.number} failed: ${describeCause(error)}`)
       } finally {
         this.pendingCalls--
       }
@@ -131,7 +152,7 @@ export class Operator {
   }
 
   async #changeMembership(process: RunningProcess, rng: Rng): Promise<void> {
-    const { id, node } = process
+    const { number, node } = process
     const history = process.history as History
     const { confState } = node.status()
     const members = memberIds(confState)
@@ -139,10 +160,18 @@ export class Operator {
     const choice = rng.below(8)
     const isAddition = (choice < 3 || members.length < 3) && this.#hosts.all.length < maxHosts
     const added = isAddition ? this.#hosts.add(null) : null
+    if (added?.name !== undefined) {
+      added.role = choice === 1 ? 'learner' : 'voter'
+      this.#world.note(`node ${added.number} starts and joins as a ${added.role}`)
+      return added.start()
+    }
     added?.start()
-    let change: MembershipChange = { remove: rng.pick(members) }
-    if (added !== null && choice === 0) change = { replace: { voters: [...rng.subset(members), added.id] } }
-    else if (added !== null) change = { add: added.id, as: choice === 1 ? 'learner' : 'voter' }
+    let change: MembershipChange = {
+      remove: rng.pick(node.members())[process.name === undefined ? 'id' : 'name'],
+    }
+    if (added !== null && choice === 0)
+      change = { replace: { voters: [...rng.subset(members), added.number] } }
+    else if (added !== null) change = { add: added.number, as: choice === 1 ? 'learner' : 'voter' }
     else if (choice === 3 && confState.learners.length > 0) change = { promote: rng.pick(confState.learners) }
     else if (choice === 4 && history.removedAt.size > 0)
       change = { add: rng.pick([...history.removedAt.keys()]) }
@@ -151,19 +180,22 @@ export class Operator {
       if (voters.length > 0)
         change = { replace: { voters, learners: members.filter((m) => !voters.includes(m)) } }
     }
-    this.#world.note(`the operator asks node ${id} for the change ${describe(change)}`)
+    this.#world.note(`the operator asks node ${number} for the change ${describe(change)}`)
     try {
       await process.call('changeMembership()', timeoutMs, () => node.changeMembership(change, { timeoutMs }))
       this.#world.cover(`membership changed: ${Object.keys(change)[0]}`)
     } catch (error) {
-      if (added !== null && error instanceof RefusedError) this.#refusedIds.set(added.id, history)
+      if (added !== null && error instanceof RefusedError) this.#refusedIds.set(added.number, history)
       throw error
     }
   }
 
   async #transfer(process: RunningProcess, rng: Rng): Promise<void> {
-    const target = rng.below(3) === 0 ? undefined : rng.pick(this.#hosts.all).id
-    this.#world.note(`the operator asks node ${process.id} to transfer leadership to ${target ?? 'any node'}`)
+    const { name, number } = rng.pick(this.#hosts.all)
+    const target = rng.below(3) === 0 ? undefined : (name ?? number)
+    this.#world.note(
+      `the operator asks node ${process.number} to transfer leadership to ${target ?? 'any node'}`,
+    )
     await process.call('transferLeadership()', timeoutMs, () =>
       process.node.transferLeadership(target, { timeoutMs }),
     )
@@ -171,7 +203,7 @@ export class Operator {
   }
 
   async #snapshot(process: RunningProcess): Promise<void> {
-    this.#world.note(`the operator asks node ${process.id} for a snapshot`)
+    this.#world.note(`the operator asks node ${process.number} for a snapshot`)
     try {
       await process.call('snapshot()', timeoutMs, () => process.node.snapshot({ timeoutMs }))
     } catch (error) {
@@ -189,10 +221,10 @@ export class Operator {
       return
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
-    this.hasMadeMistake = true
+    this.#hosts.hasOperatorMistake = true
     for (let i = 0; i < count; i++) {
       const host = peers[(first + i) % peers.length] as Host
-      this.#world.note(`the operator wipes the disk of node ${host.id}`)
+      this.#world.note(`the operator wipes the disk of node ${host.number}`)
       host.kill('crash')
       host.leaveHistory()
       host.disk.wipe()
@@ -201,11 +233,11 @@ export class Operator {
     if (rng.below(3) === 0) return
     // Without the survivors, a wiped majority founds a new cluster.
     const { network } = this.#hosts.wire
-    const survivors = peers.filter((host) => host.history !== null).map(({ id }) => id)
+    const survivors = peers.filter((host) => host.history !== null).map(({ number }) => number)
     const ms = rng.between(1_000, 4_000)
     this.#world.note(`nodes [${survivors.join()}] are unreachable for ${ms} ms`)
-    for (const id of survivors) network.isolate(id, true)
-    this.#world.after(ms, () => survivors.forEach((id) => network.isolate(id, false)))
+    for (const number of survivors) network.isolate(number, true)
+    this.#world.after(ms, () => survivors.forEach((number) => network.isolate(number, false)))
   }
 
   /** Sends forged input in the name of a removed node, to a node that has applied the removal. */

@@ -2,7 +2,7 @@
 
 import { Buffer } from 'node:buffer'
 import { describeCause } from '../../core/errors.ts'
-import type { LogIndex, NodeId } from '../../core/types.ts'
+import type { LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import { isThenable } from '../../node/async.ts'
 import { timeSliceMs } from '../../node/clock.ts'
@@ -45,7 +45,7 @@ type Transactions = Omit<AnyDurableStateMachine, keyof StateMachine>
 
 /** The process in which a replica runs. */
 interface Owner {
-  readonly id: NodeId
+  readonly number: number
   readonly clock: VirtualClock
   readonly rng: Rng
   readonly database: Database
@@ -91,7 +91,7 @@ export class Replica {
     this.#rng = owner.rng.fork('replica')
     const machine = app.stateMachine(owner.database.open(this.#lifetime.signal))
     this.#machine = machine
-    this.#source = { node: owner.id, isRestored: false }
+    this.#source = { node: owner.number, isRestored: false }
     this.#isSlow = this.#rng.below(3) === 0
     this.stateMachine = {
       apply: (command, context) => this.#apply(command, context),

@@ -30,12 +30,15 @@ export const requiredCoverage: readonly string[] = [
   'membership changed: promote',
   'membership changed: remove',
   'membership changed: replace',
+  'name in use',
   'node learned of its removal',
+  'node moved',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
   'separate cluster founded',
   'snapshot installed',
   'torn write dropped',
+  'wiped node is a member under its name',
 ]
 
 export interface RunResult {

@@ -13,19 +13,31 @@ export type PacketType = TransportMessage['type'] | 'request' | 'response'
 
 interface Packet {
   readonly type: PacketType
-  readonly to: NodeId
+  /** The number of the receiving host. */
+  readonly to: number
   /** Called for each copy that arrives. */
   readonly arrive: () => void
   /** Called for each copy that is lost. */
   readonly lost: () => void
 }
 
+export const firstPort = 7000
+
+export function formatAddress(host: number, port: number = firstPort): string {
+  return `host-${host}:${port}`
+}
+
+function hostOf(address: string): number {
+  return Number.parseInt(address.slice('host-'.length), 10)
+}
+
 /** The network, and the transports that are listening on it. */
 export class Wire {
   readonly network: Network<Packet>
-  readonly listeners: Map<NodeId, SimulatedTransport> = new Map()
-  /** The type of packet that each node currently neither sends nor receives. */
-  readonly filters: Map<NodeId, PacketType> = new Map()
+  /** The running transports by address. */
+  readonly listeners: Map<string, SimulatedTransport> = new Map()
+  /** The type of packet that each host currently neither sends nor receives. */
+  readonly filters: Map<number, PacketType> = new Map()
 
   constructor({ time, config, faults }: World) {
     this.network = new Network<Packet>(
@@ -40,11 +52,17 @@ export class Wire {
 
 /** The process that owns a transport. */
 export interface Endpoint {
-  readonly id: NodeId
+  /** The number of the host. */
+  readonly number: number
+  readonly address: string
+  /** The name that peers authenticate, if the node has one. */
+  readonly name: string | undefined
   readonly clock: VirtualClock
   readonly rng: Rng
   /** Returns a value that identifies the node's cluster, or `null` if it has none. */
   readonly history: object | null
+  /** Reports the id with which the transport starts. */
+  identified(id: NodeId): void
   /** Observes a message before it is sent. */
   sent(message: TransportMessage): void
   /** Reports a message from another cluster, just before it is delivered. */
@@ -52,16 +70,23 @@ export interface Endpoint {
 }
 
 export class SimulatedTransport implements Transport {
+  readonly advertisedAddress: string | null
   readonly #world: World
   readonly #wire: Wire
   readonly #endpoint: Endpoint
   readonly #rng: Rng
+  /** The addresses from `setPeer`. */
+  readonly #configured = new Map<NodeId, string>()
+  /** The addresses of the peers that have contacted this node, which TCP learns in its handshake. */
+  readonly #advertised = new Map<NodeId, string>()
+  #id: NodeId = 0
   /** `null` unless the transport is running. */
   handler: TransportHandler | null = null
   /** The fingerprint of the latest message. */
   fingerprint: number | undefined
 
   constructor(world: World, wire: Wire, endpoint: Endpoint) {
+    this.advertisedAddress = endpoint.name === undefined ? null : endpoint.address
     this.#world = world
     this.#wire = wire
     this.#endpoint = endpoint
@@ -69,40 +94,83 @@ export class SimulatedTransport implements Transport {
   }
 
   start(self: NodeId, handler: TransportHandler): Promise<void> {
+    this.#id = self
     this.handler = handler
-    this.#wire.listeners.set(self, this)
+    this.#wire.listeners.set(this.#endpoint.address, this)
+    this.#endpoint.identified(self)
     return Promise.resolve()
   }
 
+  setPeer(id: NodeId, address: string): void {
+    this.#configured.set(id, address)
+  }
+
   send(messages: readonly TransportMessage[]): void {
-    const { id, history } = this.#endpoint
+    const { number, history } = this.#endpoint
     for (const message of messages) {
-      const { to } = message
+      const { type, to } = message
       this.#endpoint.sent(message)
       this.fingerprint = message.fingerprint
       const bytes = encodeMessage(message)
+      const address = this.#addressOf(to)
       const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
       const deliver = (peer: SimulatedTransport): void => {
         const copy = decodeMessage(bytes)
         if (peer.#endpoint.history !== history) peer.#endpoint.mustIgnore(copy, 'ClusterIsolation')
         peer.handler?.receive(copy)
       }
-      this.#transmit(id, bytes, {
-        type: message.type,
-        to,
-        lost,
-        arrive: () => this.#atPeer(to, deliver, lost),
-      })
+      const arrive = (): void => this.#atPeer(address, to, deliver, lost)
+      this.#transmit(number, bytes, { type, to: hostOf(address), lost, arrive })
     }
   }
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    const { id, clock } = this.#endpoint
     const bytes = request.slice()
+    return this.#exchange(this.#addressOf(to), to, bytes, signal, (handler) =>
+      handler.handleRequest?.(this.#id, bytes, this.#endpoint.name),
+    )
+  }
+
+  discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
+    return this.#exchange(address, null, new Uint8Array(), signal, (handler) =>
+      Promise.resolve(handler.describe?.() as Uint8Array),
+    )
+  }
+
+  stop(): Promise<void> {
+    if (this.handler !== null) this.#wire.listeners.delete(this.#endpoint.address)
+    this.handler = null
+    return Promise.resolve()
+  }
+
+  /** Like TCP, falls back to the address that a peer has advertised. Nothing listens on host 0. */
+  #addressOf(id: NodeId): string {
+    if (this.#endpoint.name === undefined) return formatAddress(id)
+    const candidates = [this.#configured.get(id), this.#advertised.get(id)].filter((one) => one !== undefined)
+    return (
+      candidates.find((one) => this.#listener(one, id) !== undefined) ?? candidates[0] ?? formatAddress(0)
+    )
+  }
+
+  /** Returns the transport at an address, provided that it runs as node `id` or `id` is `null`. */
+  #listener(address: string, id: NodeId | null): SimulatedTransport | undefined {
+    const peer = this.#wire.listeners.get(address)
+    return peer !== undefined && peer.#id === (id ?? peer.#id) ? peer : undefined
+  }
+
+  #exchange(
+    address: string,
+    to: NodeId | null,
+    request: Uint8Array,
+    signal: AbortSignal | undefined,
+    handle: (handler: TransportHandler) => Promise<Uint8Array> | undefined,
+  ): Promise<Uint8Array> {
+    const { number, clock } = this.#endpoint
+    const host = hostOf(address)
     return new Promise((resolve, reject) => {
       const fail = (message: string, mayHaveArrived = true): void =>
         reject(Object.assign(new Error(message), { mayHaveArrived }))
-      const canConnect = this.#wire.listeners.has(to) && this.#wire.network.isOpen(id, to)
+      const canConnect = this.#listener(address, to) !== undefined && this.#wire.network.isOpen(number, host)
       if (!canConnect && this.#rng.below(2) === 0)
         return clock.schedule(this.#rng.exponential(5_000), () => fail('the connection was refused', false))
       // RaftNode uses a new signal for each request, so the listener need not be removed.
@@ -110,36 +178,29 @@ export class SimulatedTransport implements Transport {
       const lost = (): void => this.#maybeReport(() => fail('the connection was reset'))
       const respond = (response: Uint8Array): void => {
         const arrive = (): void => clock.dispatch(() => resolve(response))
-        this.#transmit(to, response, { type: 'response', to: id, lost, arrive })
+        this.#transmit(host, response, { type: 'response', to: number, lost, arrive })
       }
       let isDelivered = false
       const deliver = (peer: SimulatedTransport): void => {
-        if (isDelivered) return
+        if (isDelivered || peer.handler === null) return
         isDelivered = true
-        if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, id)) this.#disconnect()
-        peer.handler
-          ?.handleRequest?.(id, bytes)
-          .then((response) => (peer.handler === null ? lost() : respond(response)), lost)
+        if (this.#world.faults.shouldInject('cutAfterRequest', this.#rng, number)) this.#disconnect()
+        handle(peer.handler)?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
       }
-      this.#transmit(id, bytes, { type: 'request', to, lost, arrive: () => this.#atPeer(to, deliver, lost) })
+      const arrive = (): void => this.#atPeer(address, to, deliver, lost)
+      this.#transmit(number, request, { type: 'request', to: host, lost, arrive })
     })
   }
 
-  stop(): Promise<void> {
-    if (this.handler !== null) this.#wire.listeners.delete(this.#endpoint.id)
-    this.handler = null
-    return Promise.resolve()
-  }
-
   #disconnect(): void {
-    const { id } = this.#endpoint
+    const { number } = this.#endpoint
     const ms = this.#rng.exponential(1_500)
-    this.#world.note(`node ${id} is disconnected for ${ms} ms, just after its request has arrived`)
-    this.#wire.network.isolate(id, true)
-    this.#world.after(ms, () => this.#wire.network.isolate(id, false))
+    this.#world.note(`node ${number} is disconnected for ${ms} ms, just after its request has arrived`)
+    this.#wire.network.isolate(number, true)
+    this.#world.after(ms, () => this.#wire.network.isolate(number, false))
   }
 
-  #transmit(from: NodeId, bytes: Uint8Array, packet: Packet): void {
+  #transmit(from: number, bytes: Uint8Array, packet: Packet): void {
     this.#world.trace(from, crc32(bytes))
     const { network, filters } = this.#wire
     if (filters.get(from) === packet.type || filters.get(packet.to) === packet.type) packet.lost()
@@ -148,11 +209,17 @@ export class SimulatedTransport implements Transport {
     else network.send(packet, from)
   }
 
-  /** Calls `deliver` in the process that is listening as node `to`. */
-  #atPeer(to: NodeId, deliver: (peer: SimulatedTransport) => void, lost: () => void): void {
-    const peer = this.#wire.listeners.get(to)
-    if (peer === undefined) lost()
-    else peer.#endpoint.clock.dispatch(() => deliver(peer))
+  /** Calls `deliver` in the process that is listening at `address`. */
+  #atPeer(
+    address: string,
+    to: NodeId | null,
+    deliver: (peer: SimulatedTransport) => void,
+    lost: () => void,
+  ): void {
+    const peer = this.#listener(address, to)
+    if (peer === undefined) return lost()
+    if (to !== null && this.handler !== null) peer.#advertised.set(this.#id, this.#endpoint.address)
+    peer.#endpoint.clock.dispatch(() => deliver(peer))
   }
 
   /** A transport detects only half of the losses, and with a delay. */
