@@ -55,6 +55,8 @@ export class QuorateMember implements Member {
     const { directory, addresses, dialect, voters, tap, log } = this.#options
     const path = join(directory, `node-${this.id}`)
     const machine = new InteropMachine()
+    const logAt = (level: string) => (_: unknown, message: string) =>
+      log(`node ${this.id}: ${level}: ${message}`)
     this.#storage = await WalStorage.open({
       directory: path,
       cluster: 'interop',
@@ -73,7 +75,7 @@ export class QuorateMember implements Member {
       // The scenario takes snapshots explicitly.
       snapshots: false,
       timeoutMs: timing.requestTimeoutMs,
-      logger: ({ level, message }) => log(`node ${this.id}: ${level}: ${message}`),
+      logger: { info: logAt('info'), warn: logAt('warn'), error: logAt('error') },
       mixedCluster: true,
       // The bias must not apply during `start`, which draws ids that have to be unique.
       random: () => (this.isRunning ? this.#timeoutFraction : null) ?? this.#random(),

@@ -12,15 +12,19 @@ import (
 
 const (
 	commandKind = 0
-	// admitKind marks an internal RaftNode entry that other implementations skip.
-	admitKind = 4
+	// These kinds mark internal RaftNode entries, which other implementations skip.
+	admitKind            = 4
+	requestChecksumsKind = 6
+	reportChecksumKind   = 7
 )
 
-var snapshotMagic = []byte{'q', 's', 2}
+const timestampSize = 6
 
-// encodeCommand encodes a command without a proposer tag or a client session.
+var snapshotMagic = []byte{'q', 's', 3}
+
+// encodeCommand encodes a command without a timestamp, a proposer tag or a client session.
 func encodeCommand(command []byte) []byte {
-	return append([]byte{0, 0, commandKind}, command...)
+	return bytes.Join([][]byte{make([]byte, timestampSize), {0, 0, commandKind}, command}, nil)
 }
 
 // decodeEntry returns the command in an entry, or nil if the entry must be skipped.
@@ -29,6 +33,10 @@ func decodeEntry(data []byte) ([]byte, error) {
 	if len(data) == 0 {
 		return nil, nil
 	}
+	if len(data) < timestampSize {
+		return nil, errors.New("truncated entry")
+	}
+	data = data[timestampSize:]
 	// Skip the proposer's tag: its incarnation and proposal number.
 	for range 2 {
 		_, count := binary.Uvarint(data)
@@ -40,10 +48,10 @@ func decodeEntry(data []byte) ([]byte, error) {
 	switch data[0] {
 	case commandKind:
 		return data[1:], nil
-	case admitKind:
+	case admitKind, requestChecksumsKind, reportChecksumKind:
 		return nil, nil
 	}
-	return nil, fmt.Errorf("unsupported entry kind %d: client sessions are not implemented", data[0])
+	return nil, fmt.Errorf("unsupported entry kind %d: client sessions and idempotency keys are not implemented", data[0])
 }
 
 // encodeSnapshot writes an empty header, because this node does not track RaftNode's own state.
@@ -54,7 +62,7 @@ func encodeSnapshot(body []byte) []byte {
 // decodeSnapshot returns the state machine data.
 func decodeSnapshot(data []byte) ([]byte, error) {
 	if len(data) < 7 || !bytes.HasPrefix(data, snapshotMagic) {
-		return nil, errors.New("not a version 2 RaftNode snapshot")
+		return nil, errors.New("not a version 3 RaftNode snapshot")
 	}
 	length := int(binary.BigEndian.Uint32(data[3:]))
 	if length > len(data)-7 {

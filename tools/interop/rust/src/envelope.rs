@@ -5,14 +5,18 @@ use serde_json::json;
 
 const COMMAND_KIND: u8 = 0;
 
-/// Marks an internal RaftNode entry that other implementations skip.
+// These kinds mark internal RaftNode entries, which other implementations skip.
 const ADMIT_KIND: u8 = 4;
+const REQUEST_CHECKSUMS_KIND: u8 = 6;
+const REPORT_CHECKSUM_KIND: u8 = 7;
 
-const SNAPSHOT_MAGIC: [u8; 3] = *b"qs\x02";
+const TIMESTAMP_SIZE: usize = 6;
 
-/// Encodes a command without a proposer tag or a client session.
+const SNAPSHOT_MAGIC: [u8; 3] = *b"qs\x03";
+
+/// Encodes a command without a timestamp, a proposer tag or a client session.
 pub fn encode_command(command: &[u8]) -> Vec<u8> {
-    [&[0, 0, COMMAND_KIND], command].concat()
+    [[0; TIMESTAMP_SIZE].as_slice(), &[0, 0, COMMAND_KIND], command].concat()
 }
 
 /// Returns the command in an entry, or `None` if the entry must be skipped.
@@ -21,13 +25,14 @@ pub fn decode_entry(mut data: &[u8]) -> Result<Option<&[u8]>, String> {
     if data.is_empty() {
         return Ok(None);
     }
+    data = data.get(TIMESTAMP_SIZE..).ok_or("truncated entry")?;
     // Skip the proposer's tag: its incarnation and proposal number.
     read_uvarint(&mut data)?;
     read_uvarint(&mut data)?;
     match data {
         [COMMAND_KIND, command @ ..] => Ok(Some(command)),
-        [ADMIT_KIND, ..] => Ok(None),
-        _ => Err("unsupported entry kind: client sessions are not implemented".into()),
+        [ADMIT_KIND | REQUEST_CHECKSUMS_KIND | REPORT_CHECKSUM_KIND, ..] => Ok(None),
+        _ => Err("unsupported entry kind: client sessions and idempotency keys are not implemented".into()),
     }
 }
 
@@ -38,7 +43,7 @@ pub fn encode_snapshot(body: &[u8]) -> Vec<u8> {
 
 /// Returns the state machine data.
 pub fn decode_snapshot(data: &[u8]) -> Result<&[u8], String> {
-    let rest = data.strip_prefix(&SNAPSHOT_MAGIC).ok_or("not a version 2 RaftNode snapshot")?;
+    let rest = data.strip_prefix(&SNAPSHOT_MAGIC).ok_or("not a version 3 RaftNode snapshot")?;
     let (length, rest) = rest.split_first_chunk::<4>().ok_or("truncated snapshot header")?;
     Ok(rest.get(u32::from_be_bytes(*length) as usize..).ok_or("truncated snapshot header")?)
 }
