@@ -469,7 +469,7 @@ export class Driver {
   /** @throws RefusedError unless the peer is part of this node's cluster */
   authorize(peer: NodeId, fingerprint: unknown): void {
     if (this.#isStarted() && this.#isSameCluster(peer, fingerprint)) return
-    this.#greet(peer)
+    this.greet(peer)
     if (this.membership.removed.has(peer))
       throw new RefusedError('removed', `Node ${peer} has been removed from the cluster`)
     throw new RefusedError('no-leader', `Node ${peer} is not known to be in the same cluster`)
@@ -782,7 +782,7 @@ export class Driver {
     const { type, from, fingerprint } = message
     // In these types `from` is the originator, which the transport has not authenticated.
     const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
-    if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.#greet(from)
+    if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.greet(from)
     if (isRelayed && !isMember(this.membership.confState, from)) return
     if (!this.#isAcceptable(message)) return
     this.peers.recordMessage(from)
@@ -849,7 +849,7 @@ export class Driver {
   // Identity.
 
   /** Exchanges identities with a peer, unless that was done just now. */
-  #greet(peer: NodeId): void {
+  greet(peer: NodeId): void {
     if (!this.#isStarted() || !this.peers.isHelloDue(peer)) return
     const exchange = async (): Promise<void> => {
       const hello = await this.peers.exchangeHellos(peer, this.#identity.hello(peer, this.membership))
@@ -880,7 +880,7 @@ export class Driver {
     if (this.#participation !== 'waiting' || this.#isRemoved) return
     const cluster = this.#identity.decide(this.options.clock.now())
     if (cluster !== null) void this.#spawn(this.#activate(cluster))
-    else for (const peer of this.#identity.contacts()) this.#greet(peer)
+    else for (const peer of this.#identity.contacts()) this.greet(peer)
   }
 
   /** Joins `cluster` unless it is `null`, then loads the state. A crash between any two steps is resumed at the next start. */
@@ -1139,7 +1139,7 @@ export class Driver {
     } else if (now >= this.#pollPeersAt && (this.#leader === null || !this.peers.isActive(this.#leader))) {
       // The leader may be silent because this node was removed, which only a peer can reveal.
       this.#pollPeersAt = now + 2 * electionTimeoutMs
-      for (const peer of memberIds(this.membership.confState)) this.#greet(peer)
+      for (const peer of memberIds(this.membership.confState)) this.greet(peer)
     }
   }
 
@@ -1207,18 +1207,16 @@ export class Driver {
     this.#release(defaultWriteTimeoutMs).then(reject, reject)
   }
 
-  /** Waits for the transport and for background work, then calls `onStopped`. */
-  #release(timeoutMs: number): Promise<void> {
+  /** Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout. */
+  async #release(timeoutMs: number): Promise<void> {
     const { id, clock, onStopped } = this.options
-    const release = async (): Promise<void> => {
-      const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
-      const isIdle = await settlesWithin(clock, timeoutMs, idle)
-      await this.#disconnected
-      if (!isIdle) throw new ShutdownTimeoutError(id, timeoutMs)
-      await onStopped()
-    }
-    this.#released ??= release()
-    return this.#released
+    const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
+    this.#released ??= idle.then(() => this.#disconnected).finally(async () => onStopped())
+    this.#released.catch(() => {})
+    const isIdle = await settlesWithin(clock, timeoutMs, idle)
+    await this.#disconnected
+    if (!isIdle) throw new ShutdownTimeoutError(id, timeoutMs)
+    await this.#released
   }
 
   #shutDown(cancellation: Cancellation): void {

@@ -160,16 +160,22 @@ export async function completeStartup(driver: Driver, admin: Admin): Promise<voi
   }
 }
 
-/** If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones. */
+/**
+ * Finds the current addresses of the members. If a quorum has moved at once, the replicated addresses are obsolete and
+ * cannot be updated without the new ones. If this node has moved, the leader cannot reach it until it makes contact, and
+ * the leader may be a member that this node has not heard of.
+ */
 async function findMovedMembers(driver: Driver): Promise<void> {
   const { responses = [] } = await discover(driver.options).catch((): Partial<Discovery> => ({}))
-  const members = membersOf(driver.membership)
   if (!driver.isServing) return
-  for (const { id, address, cluster } of responses) {
-    const member = members.find((candidate) => candidate.id === id)
-    if (member !== undefined && cluster.id === driver.cluster?.id)
-      driver.peers.introduce([{ ...member, address }])
-  }
+  const ours = responses.filter(({ cluster }) => cluster.id === driver.cluster?.id)
+  const leaders = ours.flatMap(({ leader, members }) => members.filter(({ id }) => id === leader))
+  const responders = ours.flatMap(({ id, address, members }) =>
+    members.filter((member) => member.id === id).map((member) => ({ ...member, address })),
+  )
+  // An address that has just responded replaces one from a membership.
+  driver.peers.introduce([...leaders, ...responders])
+  for (const { id } of leaders) driver.greet(id)
 }
 
 /** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
