@@ -413,6 +413,10 @@ export class Process implements Endpoint {
     const { exposedTo } = host.disk
     const code = isRaftError(error) ? error.code : null
     const message = describeCause(error)
+    if (code === 'ERR_STATE_MISMATCH') {
+      const problem = `the database of node ${this.number} does not match its log; check that sync() makes all commits durable`
+      this.#world.violated('DurableState', `${problem}: ${message}`, error)
+    }
     const isExpected =
       error instanceof WipedNodeError
         ? host.wasWiped || this.#hosts.histories.length > 1

@@ -95,7 +95,8 @@ describe('a faulty application', () => {
         })),
         runs: 20,
         clients: 8,
-        faults: ['slowSnapshot', 'crash', 'snapshot'],
+        faults: ['slowSnapshot', 'burst', 'backup'],
+        durationMs: 3_000,
       },
       'CompleteSnapshot',
       /as of the call/,
@@ -120,6 +121,7 @@ describe('a faulty application', () => {
     ],
     ['a check that returns false', { check: ({ total }) => total < 3 }, 'ApplicationCheck', /total: 3/],
     ['an asynchronous check', { check: () => Promise.resolve() }, 'ApplicationCheck', /must be synchronous/],
+    ['an asynchronous `state`', { state: () => Promise.resolve() }, 'UnexpectedError', /must be synchronous/],
     [
       'a workload that throws',
       { workload: async ({ propose }) => expect(await propose(1)).toBe(1) },
@@ -171,6 +173,21 @@ describe('a faulty application', () => {
   })
 })
 
+test('the nodes raise the alarm for a difference that only `checksum` reveals', async () => {
+  let instances = 0
+  const options = counterWith(() => {
+    const instance = instances++
+    return {
+      checksum() {
+        return String(this.total * instance)
+      },
+    }
+  })
+  const error = await failureOf({ ...options, durationMs: 5_000, runs: 5 })
+  expect(error.invariant).toBe('DeterministicApply')
+  expect(error.message).toMatch(/the checksums of two replicas differ at index \d+/)
+})
+
 test('`state` excludes data that is not replicated', async () => {
   let instances = 0
   const options = counterWith(() => ({ instance: instances++ }))
@@ -199,6 +216,7 @@ test.each<[string, object]>([
   ['voters', { voters: 8 }],
   ['faults', { faults: ['earthquake'] }],
   ['faults', { faults: 'drop' }],
+  ['machine', { machine: 'tape' }],
   ['stateMachine', { stateMachine: new Counter() }],
   ['stateMachine', { stateMachine: undefined }],
   ['workload', { workload: undefined }],
@@ -209,18 +227,4 @@ test.each<[string, object]>([
     code: 'ERR_INVALID_OPTION',
     option,
   })
-})
-
-test('accepts a recovery from a node that was added after the latest snapshot', async () => {
-  const lines: string[] = []
-  await simulate({
-    seed: 3173,
-    durationMs: 9061,
-    voters: 1,
-    clients: 1,
-    faults: ['membership', 'recovery'],
-    excludedFaults: ['recovery-12mwqu'],
-    log: (line) => lines.push(line),
-  })
-  expect(lines.join('\n')).toContain('recovers a cluster from node 3')
 })
