@@ -1,8 +1,9 @@
 /** Measures how restart time and memory depend on the amount of data. Sizes are decimal: 1 MB is 10^6 bytes. */
 
+import { UnavailableError } from '../../test/support/compile.ts'
 import { parseHello } from '../compare/protocol.ts'
 import { median, medianRatio, roundTo } from '../statistics.ts'
-import { parseObject, positiveNumber, turnOrder, type Worker, WorkerError } from '../worker.ts'
+import { type Command, parseObject, positiveNumber, turnOrder, type Worker, WorkerError } from '../worker.ts'
 import { Cluster } from './cluster.ts'
 import { bundledScript } from './libraries.ts'
 import { parseStatus } from './protocol.ts'
@@ -38,9 +39,10 @@ const rowsPerMegabyte = 1000
 /** Restarts two single-node SQLite clusters in alternating turns, each time after a write and SIGKILL. */
 export function measureRestart(smallMb: number, largeMb: number, turns: number): Promise<RestartResult> {
   return withWorkspace(async (start) => {
+    const command = await sqliteCommand()
     const databases = [smallMb, largeMb].map((megabytes) => ({
       megabytes,
-      open: () => start(bundledScript('sqlite-process'), { name: `sqlite-${megabytes}` }),
+      open: () => start(command, { name: `sqlite-${megabytes}` }),
       openMs: [] as number[],
       processMs: [] as number[],
     }))
@@ -98,7 +100,7 @@ export function measureLog(megabytes: number): Promise<MemoryResult[]> {
 /** Adds a node to a SQLite cluster. The leader is a new process, so that its peak excludes writing the database. */
 export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   return withWorkspace(async (start) => {
-    const command = bundledScript('sqlite-process')
+    const command = await sqliteCommand()
     const [senderAddress = '', receiverAddress = ''] = await freeAddresses(2)
     const openSender = (): Worker => start(command, { name: 'sender', listen: senderAddress })
     await createDatabase(openSender(), megabytes)
@@ -117,10 +119,25 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   })
 }
 
+/** @throws UnavailableError if the native module of better-sqlite3 is not built */
+async function sqliteCommand(): Promise<Command> {
+  try {
+    const { default: Database } = await import('better-sqlite3')
+    new Database(':memory:').close()
+  } catch (error) {
+    const [reason] = (error as Error).message.split('\n')
+    throw new UnavailableError(`Cannot load better-sqlite3: ${reason}`, { cause: error })
+  }
+  return bundledScript('sqlite-process')
+}
+
 async function createDatabase(node: Worker, megabytes: number): Promise<void> {
-  const rows = megabytes * rowsPerMegabyte
   await node.receive(parseObject)
-  await node.request(`insert ${rows}`, lastRowIs(rows))
+  // Several requests, so that a slow disk does not exceed the response timeout.
+  for (let written = 0; written < megabytes; written += 10) {
+    const rows = Math.min(10, megabytes - written) * rowsPerMegabyte
+    await node.request(`insert ${rows}`, lastRowIs(written * rowsPerMegabyte + rows))
+  }
   await node.kill()
 }
 
