@@ -201,7 +201,7 @@ test('WalStorage keeps acknowledged data under reordered calls, random errors, c
       ).toBe(true)
 
       disk.fault = (call) =>
-        random() < 0.02 && !call.op.startsWith('read') ? (call.op === 'open' ? 'EMFILE' : 'EIO') : undefined
+        random() < 0.02 && !/^(read|size)/.test(call.op) ? (call.op === 'open' ? 'EMFILE' : 'EIO') : undefined
       const outcome = errorCodeOf(
         WalStorage.open(options).then((storage) => runWorkload(storage, random, (index) => (acked = index))),
       )

@@ -36,6 +36,8 @@ class Content {
   #buffer: Uint8Array = new Uint8Array()
   #isShared = false
   size = 0
+  /** The end of the written part. Any bytes after it are a hole, which occupies no space. */
+  allocated = 0
 
   view(start = 0, end = this.size): Uint8Array {
     return this.#buffer.subarray(start, Math.min(end, this.size))
@@ -45,6 +47,7 @@ class Content {
     if (bytes.length === 0) return
     this.resize(Math.max(this.size, position + bytes.length))
     this.#buffer.set(bytes, position)
+    this.allocated = Math.max(this.allocated, position + bytes.length)
   }
 
   resize(size: number): void {
@@ -55,12 +58,14 @@ class Content {
       this.#isShared = false
     } else if (size < this.size) this.#buffer.fill(0, size, this.size)
     this.size = size
+    this.allocated = Math.min(this.allocated, size)
   }
 
   copy(): Content {
     const copy = new Content()
     copy.#buffer = this.#buffer
     copy.size = this.size
+    copy.allocated = this.allocated
     copy.#isShared = true
     this.#isShared = true
     return copy
@@ -118,7 +123,7 @@ type Survives = (change: number, sector: number) => boolean
  * ```
  */
 export class SimulatedFileSystem implements FileSystem {
-  /** The total size of all files, in bytes, beyond which writes fail with ENOSPC. Overwriting always succeeds. */
+  /** The value of {@link usedBytes} beyond which writes fail with ENOSPC. Overwriting always succeeds. */
   capacity: ByteCount = Infinity
   /**
    * Runs before each call executes, with the path of the file that it concerns. Return an error code such as `'EIO'` or
@@ -145,12 +150,12 @@ export class SimulatedFileSystem implements FileSystem {
     this.#options = withDefaults(options, () => ({ random: seededRandom(1), schedule: inMicrotask }))
   }
 
-  /** The total size of all files in bytes, including removed files that are still open. */
+  /** The space used by all files in bytes, including removed files that are still open. Extending a file with `truncate` uses none. */
   get usedBytes(): ByteCount {
     const targets = new Set(this.#names.values())
     for (const { target } of this.#descriptors.values()) targets.add(target)
     let bytes = 0
-    for (const target of targets) if (target !== 'directory') bytes += target.cached.size
+    for (const target of targets) if (target !== 'directory') bytes += target.cached.allocated
     return bytes
   }
 
@@ -379,9 +384,11 @@ export class SimulatedFileSystem implements FileSystem {
 
   /** Returns the part of a write for which there is space. */
   #fitting({ file, bytes, position }: FileCall & { op: 'write' }): Uint8Array {
-    const { size } = this.#writable(file).cached
-    if (this.capacity === Infinity || position + bytes.length <= size) return bytes
-    const room = size + Math.max(0, this.capacity - this.usedBytes) - position
+    const { size, allocated } = this.#writable(file).cached
+    if (this.capacity === Infinity || position + bytes.length <= allocated) return bytes
+    const end = allocated + Math.max(0, this.capacity - this.usedBytes)
+    // A hole is filled in whole sectors.
+    const room = (end < size ? Math.ceil(end / sectorSize) * sectorSize : end) - position
     if (room < 1) throw systemError('ENOSPC', this.#descriptor(file).path)
     return bytes.subarray(0, room)
   }

@@ -8,7 +8,7 @@ export type FileHandle = number
  *
  * - `create`: for writing. Creates or truncates the file.
  * - `read`: an existing file or directory, for reading.
- * - `write`: an existing file, for writing.
+ * - `write`: an existing file, for reading and writing.
  * - `dsync`: like `write`, but each write is durable when it completes (O_DSYNC).
  */
 export type OpenMode = 'create' | 'read' | 'write' | 'dsync'
@@ -31,6 +31,7 @@ export type FileCall =
   | { readonly op: 'read'; readonly file: FileHandle; readonly buffer: Uint8Array; readonly position: number }
   /** Returns the number of bytes written. A write may be short without failing. */
   | { readonly op: 'write'; readonly file: FileHandle; readonly bytes: Uint8Array; readonly position: number }
+  /** Sets the size. Added bytes read as zeros, and need not occupy space. */
   | { readonly op: 'truncate'; readonly file: FileHandle; readonly size: number }
   /** Makes the contents and metadata durable (fsync). */
   | { readonly op: 'sync'; readonly file: FileHandle }

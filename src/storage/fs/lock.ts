@@ -12,7 +12,7 @@ import { createServer } from 'node:net'
 import { hostname } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { describeCause } from '../../core/errors.ts'
-import { errorCode, mapNoSpace, WalError } from './wal-error.ts'
+import { errorCode, isOutOfDescriptors, mapNoSpace, WalError } from './wal-error.ts'
 import type { DirectoryLock } from './file-system.ts'
 
 /** Where a process runs. The ids are `null` if the system does not provide them. */
@@ -268,7 +268,7 @@ function readIfPresent(read: () => string): string | null {
     return read().trim() || null
   } catch (error) {
     // A lock file written without these values could not be taken over later.
-    if (errorCode(error) === 'EMFILE' || errorCode(error) === 'ENFILE') throw error
+    if (isOutOfDescriptors(error)) throw error
     return null
   }
 }

@@ -79,37 +79,46 @@ export function* ignoreFailure(call: FileCall): Steps {
   }
 }
 
-export function* syncDirectory(path: string): Steps {
+/** Opens a file for reading, runs `use` and closes the file. */
+export function* withFile<Result>(path: string, use: (file: FileHandle) => Steps<Result>): Steps<Result> {
   const file = yield* openFile(path, 'read')
   try {
-    yield { op: 'syncDirectory', file }
+    return yield* use(file)
   } finally {
     yield* ignoreFailure({ op: 'close', file })
   }
 }
 
-/** Writes all of `bytes`, continuing after short writes. */
-export function* writeAll(file: FileHandle, bytes: Uint8Array, position: number): Steps {
+/** Returns the number of bytes read, which is less than the size of `buffer` only at the end of the file. */
+export function* readInto(file: FileHandle, buffer: Uint8Array, position: number): Steps<number> {
+  return (yield { op: 'read', file, buffer, position }) as number
+}
+
+export function* syncDirectory(path: string): Steps {
+  yield* withFile(path, function* (file) {
+    yield { op: 'syncDirectory', file }
+  })
+}
+
+/** Writes `bytes`, continuing after short writes until at least `required` bytes are written. Returns the number written. */
+export function* writeAll(
+  file: FileHandle,
+  bytes: Uint8Array,
+  position: number,
+  required: number = bytes.length,
+): Steps<number> {
   let written = 0
-  while (written < bytes.length) {
+  while (written < required) {
     const rest = written === 0 ? bytes : bytes.subarray(written)
     const count = (yield { op: 'write', file, bytes: rest, position: position + written }) as number
     if (!(count > 0)) throw new Error(`write made no progress: ${count} of ${rest.length} bytes written`)
     written += count
   }
+  return written
 }
 
 /** Background writes sync after this many bytes, so that WAL writes never wait behind a large flush. */
 export const bytesPerSync: number = 256 * 1024
-const zeros = new Uint8Array(bytesPerSync)
-
-/** Durably allocates the bytes in `[start, end)` by writing zeros. A sparse file would not reserve the space. */
-export function* fillWithZeros(file: FileHandle, start: number, end: number): Steps {
-  for (let offset = start; offset < end; offset += bytesPerSync) {
-    yield* writeAll(file, zeros.subarray(0, Math.min(bytesPerSync, end - offset)), offset)
-    yield { op: 'sync', file }
-  }
-}
 
 const bytesPerTruncate = 2 ** 20
 

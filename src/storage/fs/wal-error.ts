@@ -87,6 +87,10 @@ export function isTransient(error: unknown): boolean {
   return typeof errorCode(error) === 'string' && !(error instanceof RaftError)
 }
 
+export function isOutOfDescriptors(error: unknown): boolean {
+  return errorCode(error) === 'EMFILE' || errorCode(error) === 'ENFILE'
+}
+
 /** Maps ENOSPC and EDQUOT to the recoverable `ERR_WAL_FULL`. Use it only for space that the log does not refer to yet. */
 export function mapNoSpace(error: unknown, file: string): unknown {
   const code = errorCode(error)
@@ -98,10 +102,8 @@ export function mapNoSpace(error: unknown, file: string): unknown {
 export function toWalError(operation: string, error: unknown, file: string): WalError {
   const mapped = mapNoSpace(error, file)
   if (mapped instanceof WalError) return mapped
-  const code = errorCode(error)
-  const fix =
-    code === 'EMFILE' || code === 'ENFILE'
-      ? 'Close some files or raise the limit on open files'
-      : 'Check the disk and the directory permissions'
+  const fix = isOutOfDescriptors(error)
+    ? 'Close some files or raise the limit on open files'
+    : 'Check the disk and the directory permissions'
   return new WalError('ERR_WAL_FAILED', `${operation}: ${describeCause(error)}`, { file }, error, fix)
 }

@@ -12,7 +12,7 @@
  *     28  u32  checksum: CRC-32 of bytes 0 to 27, seeded with the segment header's checksum
  *     32       payload, then 1 to 8 padding bytes (0xA5)
  *
- * The mask ensures that a record has a nonzero byte in every sector it touches. Segments start out zero-filled, so a
+ * The mask ensures that a record has a nonzero byte in every sector it touches. Unwritten parts of a segment are zeros, so a
  * zero sector within a record indicates a torn write rather than corruption.
  */
 
@@ -106,12 +106,21 @@ function zeroingMask(payload: Uint8Array, start: number, end: number): number | 
   return mask >>> 0
 }
 
+/** Restores the payload of a finished record, so that it can be finished again. */
+export function unmaskRecord(bytes: Uint8Array): void {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
+  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + view.getUint32(0, true))
+  applyMask(payload, view.getUint32(4, true))
+}
+
 /** Masks or unmasks a payload in place. */
 function applyMask(payload: Uint8Array, mask: number): void {
   if (mask === 0) return
-  for (let i = 0; i < payload.length; i++) {
-    payload[i] = (payload[i] as number) ^ ((mask >>> (8 * (i & 3))) & 0xff)
-  }
+  const { length } = payload
+  const view = new DataView(payload.buffer, payload.byteOffset, length)
+  let i = 0
+  for (; i + 4 <= length; i += 4) view.setInt32(i, view.getInt32(i, true) ^ mask, true)
+  for (; i < length; i++) view.setUint8(i, view.getUint8(i) ^ (mask >>> (8 * (i & 3))))
 }
 
 /** Returns whether the part of `[from, to)` in some sector is all zero. `offset` is the file offset of `bytes[0]`. */
@@ -130,24 +139,43 @@ function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   return true
 }
 
-/** Returns the header at `offset`, or `null` if it is damaged or was written for another offset or segment. */
-export function readRecordHeader(view: DataView, offset: number, seed: number): RecordHeader | null {
-  if (offset + recordHeaderSize > view.byteLength) return null
-  if (view.getUint32(offset + 16, true) !== offset) return null
-  const checksum = view.getUint32(offset + 28, true)
-  if (crc32(new Uint8Array(view.buffer, view.byteOffset + offset, 28), seed) !== checksum) return null
-  const number = view.getUint32(offset + 8, true) + view.getUint32(offset + 12, true) * 2 ** 32
+const zeroBlock = new Uint8Array(16 * 1024)
+
+/** Returns the position after the last nonzero byte. */
+export function endOfContent(bytes: Uint8Array): number {
+  let end = bytes.length
+  while (end > 0) {
+    const start = Math.max(0, end - zeroBlock.length)
+    if (Buffer.compare(bytes.subarray(start, end), zeroBlock.subarray(0, end - start)) !== 0) break
+    end = start
+  }
+  while (end > 0 && bytes[end - 1] === 0) end--
+  return end
+}
+
+/** Returns the header at `start`, or `null` if it is damaged or was written for another file offset or segment. */
+export function readRecordHeader(
+  view: DataView,
+  start: number,
+  offset: number,
+  seed: number,
+): RecordHeader | null {
+  if (start + recordHeaderSize > view.byteLength) return null
+  if (view.getUint32(start + 16, true) !== offset) return null
+  const checksum = view.getUint32(start + 28, true)
+  if (crc32(new Uint8Array(view.buffer, view.byteOffset + start, 28), seed) !== checksum) return null
+  const number = view.getUint32(start + 8, true) + view.getUint32(start + 12, true) * 2 ** 32
   return {
-    length: view.getUint32(offset, true),
-    mask: view.getUint32(offset + 4, true),
+    length: view.getUint32(start, true),
+    mask: view.getUint32(start + 4, true),
     number,
-    prevChecksum: view.getUint32(offset + 20, true),
-    payloadChecksum: view.getUint32(offset + 24, true),
+    prevChecksum: view.getUint32(start + 20, true),
+    payloadChecksum: view.getUint32(start + 24, true),
     checksum,
   }
 }
 
-/** Returns the unmasked payload, or `null` if it is damaged. Copies it, so that the segment can be garbage collected. */
+/** Unmasks the payload of the record at `offset` in place and returns it, or returns `null` if it is damaged. */
 export function readPayload(bytes: Uint8Array, offset: number, header: RecordHeader): Uint8Array | null {
   const start = offset + recordHeaderSize
   if (offset + recordSize(header.length) > bytes.length) return null
@@ -155,9 +183,8 @@ export function readPayload(bytes: Uint8Array, offset: number, header: RecordHea
     if (bytes[i] !== padding) return null
   const payload = bytes.subarray(start, start + header.length)
   if (crc32(payload) !== header.payloadChecksum) return null
-  const copy = new Uint8Array(payload)
-  applyMask(copy, header.mask)
-  return copy
+  applyMask(payload, header.mask)
+  return payload
 }
 
 const formatVersion = 1

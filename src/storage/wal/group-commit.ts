@@ -11,67 +11,59 @@ import type { ByteWriter } from '../../codec/bytes.ts'
 import { type SegmentWriter, newRecordBuffer } from './segment-writer.ts'
 import { type LogState, type Operation, stateAfter, writeOperation } from './operations.ts'
 import { recordHeaderSize } from './format.ts'
+import type { RecordSpan } from './segment-scanner.ts'
+import type { StoredLog } from './stored-log.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
 
 /** Changes that need no fsync stay buffered until the next record, up to this many bytes. */
 const maxUnsyncedBytes = 2 ** 20
-/** A group stops accepting changes at this size. A single larger change gets its own record. */
-const maxGroupBytes = 16 * 2 ** 20
+/** A group stops accepting changes at this size, because a cache miss reads a whole record. A larger change gets its own. */
+const maxGroupBytes = 4 * 2 ** 20
 /** A new buffer is sized like the previous record plus this margin. */
 const bufferMargin = 512
-const maxReusedCapacity = 2 ** 17
+const maxReusedCapacity = maxGroupBytes
 
 /** The effect of one write call on `WalStorage`. */
-export interface Change<Result> {
+export interface Change {
   readonly operations: readonly Operation[]
   /** Used to validate later changes while this one is pending. */
   readonly batch: Pick<WriteBatch, 'entries' | 'snapshot'> | null
   /** Estimated size of the encoded operations in bytes. */
   readonly size: number
   readonly mustSync: boolean
-  /** Makes the change visible to reads. */
-  apply(): Result
 }
 
 /** A pending asynchronous change. */
 interface Waiter {
-  readonly change: Change<unknown>
-  /** Applies the change and resolves its promise. */
-  readonly complete: () => void
+  readonly change: Change
+  readonly resolve: () => void
   readonly reject: (error: unknown) => void
 }
 
 export interface CommitContext {
   readonly fileSystem: FileSystem
   readonly segments: SegmentWriter
+  readonly log: StoredLog
   readonly directory: string
 }
 
-/** Orders the writes of one log, and preallocates and deletes files in the background. */
+/** Orders the writes of one log, and deletes files in the background. */
 export class GroupCommitter {
   readonly #context: CommitContext
   readonly #queue: WriteQueue
   #flushing: Promise<void> | null = null
-  #preallocating: Promise<void> | null = null
   /** Unreferenced files awaiting deletion. */
   readonly #pendingDelete: string[] = []
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** The latest compaction, which may not be durable yet. */
-  #compacted: EntryId
   /** The bounds of the log including pending changes, for validating new ones. */
   readonly bounds: LogBounds
 
-  constructor(
-    context: CommitContext,
-    state: LogState,
-    storedTerm: (index: LogIndex) => Term | Compacted | Unavailable,
-  ) {
+  constructor(context: CommitContext) {
     this.#context = context
-    const queue = new WriteQueue(state)
+    const queue = new WriteQueue(context.log.state)
     this.#queue = queue
-    this.#compacted = state.compacted
     this.bounds = {
       get snapshot() {
         return queue.current.state.snapshot
@@ -82,7 +74,7 @@ export class GroupCommitter {
       get lastIndex() {
         return queue.current.state.lastIndex
       },
-      term: (index) => queue.term(index) ?? storedTerm(index),
+      term: (index) => queue.term(index) ?? context.log.term(index),
     }
   }
 
@@ -105,51 +97,40 @@ export class GroupCommitter {
   }
 
   /** Writes and applies a change. One that needs no fsync may only be buffered. */
-  writeSync<Result>(change: Change<Result>): Result {
+  writeSync(change: Change): void {
     const group = this.#queue.groupFor(change.size)
     while (this.#queue.hasQueued) this.#commitSync()
     group.add(change.operations)
-    const shouldFlush = change.mustSync || group.bytes.length > maxUnsyncedBytes
-    if (shouldFlush) this.#commitSync()
-    const result = change.apply()
-    group.markApplied()
-    if (shouldFlush) this.#queue.reuse(group)
-    if (shouldFlush) this.#removeCompactedSync(group.state)
-    return result
+    if (change.mustSync || group.bytes.length > maxUnsyncedBytes) this.#commitSync(change)
+    else this.#applyUnsynced(change)
   }
 
   /** Queues a change and resolves when it has been applied. */
-  enqueue<Result>(change: Change<Result>): Promise<Result> {
+  enqueue(change: Change): Promise<void> {
     const group = this.#queue.groupFor(change.size)
     group.add(change.operations)
     const mustSync = change.mustSync || group.bytes.length > maxUnsyncedBytes
     if (!mustSync && this.#queue.isIdle) {
-      const result = change.apply()
-      group.markApplied()
-      return Promise.resolve(result)
+      this.#applyUnsynced(change)
+      return Promise.resolve()
     }
     if (mustSync) group.mustSync = true
     return new Promise((resolve, reject) => {
-      group.waiters.push({
-        change,
-        complete: () => {
-          resolve(change.apply())
-        },
-        reject,
-      })
+      group.waiters.push({ change, resolve, reject })
       // Flush without delay. Writes that arrive meanwhile form the next group.
       this.#flushing ??= this.#flush()
     })
   }
 
-  /** Adds a compaction that is already applied in memory to the next record. */
-  addCompaction(upTo: EntryId): void {
-    this.#compacted = upTo
-    this.#queue.current.add([{ type: 'compact', upTo }])
+  /** Applies a compaction at once, and adds it to the next record. */
+  compact(upTo: EntryId): void {
+    const operations = [{ type: 'compact', upTo }] as const
+    this.#context.log.apply(operations)
+    this.#queue.current.add(operations)
     if (this.#queue.isIdle) this.#queue.current.markApplied()
   }
 
-  /** Flushes pending changes and closes the files. */
+  /** Flushes pending changes and waits for deletions. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -157,48 +138,30 @@ export class GroupCommitter {
 
   async #close(): Promise<void> {
     if (this.#flushing !== null) await this.#flushing
-    if (this.#preallocating !== null) await this.#preallocating
     await this.#removing
-    const { fileSystem, segments } = this.#context
-    try {
-      if (this.#failure === null && !this.#queue.current.isEmpty) {
-        const { state } = this.#queue.current
-        this.#commitSync()
-        this.#removeCompactedSync(state)
-      }
-      if (this.#failure === null) this.#runOrFail(segments.close())
-    } finally {
-      try {
-        runSync(fileSystem, segments.close())
-      } catch {
-        // Files are still open only after a failure, which has already been reported.
-      }
-    }
+    if (this.#failure === null && !this.#queue.current.isEmpty) this.#commitSync()
   }
 
-  #commitSync(): void {
+  #applyUnsynced({ operations }: Change): void {
+    this.#context.log.apply(operations)
+    this.#queue.current.markApplied()
+  }
+
+  /** Writes the oldest group. `change` is the part of it that is not applied yet. */
+  #commitSync(change?: Change): void {
+    const { fileSystem, segments, log } = this.#context
     const group = this.#queue.take()
     try {
-      runSync(this.#context.fileSystem, this.#commit(group))
+      const record = runSync(fileSystem, this.#commit(group))
+      if (change !== undefined) log.apply(change.operations)
+      this.#finish(group, record)
+      const names = segments.dropCompacted(group.state)
+      if (names.length > 0) runSync(fileSystem, segments.remove(names))
     } catch (error) {
       if (!isDiskFull(error)) throw this.#fail(error)
       group.rollBack()
       this.#queue.reset(group)
       throw error
-    }
-  }
-
-  #removeCompactedSync(state: LogState): void {
-    const { segments } = this.#context
-    const names = segments.dropCompacted(state)
-    if (names.length > 0) this.#runOrFail(segments.remove(names))
-  }
-
-  #runOrFail(steps: Steps): void {
-    try {
-      runSync(this.#context.fileSystem, steps)
-    } catch (error) {
-      throw this.#fail(error)
     }
   }
 
@@ -213,60 +176,60 @@ export class GroupCommitter {
         break
       }
       if (!this.#queue.mustSync()) this.#completeUnsynced()
-      this.#startBackgroundWork(group.state)
+      this.#startRemoving(group.state)
     }
     if (this.#failure === null && !this.#queue.mustSync()) this.#completeUnsynced()
     this.#flushing = null
   }
 
   async #write(group: WriteGroup): Promise<void> {
-    const { fileSystem, segments } = this.#context
-    if (this.#preallocating !== null && segments.needsSegment(group)) await this.#preallocating
-    const background = [this.#removing, this.#preallocating].filter((work) => work !== null)
+    const { fileSystem } = this.#context
+    const removing = this.#removing
+    let record: RecordSpan | null
     try {
-      await runAsync(fileSystem, this.#commit(group))
+      record = await runAsync(fileSystem, this.#commit(group))
     } catch (error) {
-      if (!isDiskFull(error) || background.length === 0) throw error
-      // Nothing was written. Deletions or an aborted preallocation may free space, so retry once they finish.
-      await Promise.all(background)
-      await runAsync(fileSystem, this.#commit(group))
+      if (!isDiskFull(error) || removing === null) throw error
+      // Nothing was written. Deletions may free space, so retry once they finish.
+      await removing
+      record = await runAsync(fileSystem, this.#commit(group))
     }
-    // Update the queue first, because a resolved caller may write again.
     this.#queue.inFlight = null
-    this.#queue.reuse(group)
-    for (const { complete } of group.waiters) complete()
+    this.#finish(group, record)
   }
 
-  /** Starts deleting obsolete files and preallocating the next segment, as needed. */
-  #startBackgroundWork(state: LogState): void {
-    const { fileSystem, segments } = this.#context
-    this.#pendingDelete.push(...segments.dropCompacted(state))
-    if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
-    if (this.#preallocating !== null || !segments.shouldPreallocate) return
-    this.#preallocating = runAsync(fileSystem, segments.preallocate())
-      .catch((error: unknown) => {
-        this.#fail(error)
-      })
-      .finally(() => {
-        this.#preallocating = null
-      })
+  #finish(group: WriteGroup, record: RecordSpan | null): void {
+    this.#complete(group)
+    if (record !== null) this.#context.log.markWritten(record)
+    this.#queue.reuse(group)
+  }
+
+  #complete(group: WriteGroup): void {
+    for (const { change, resolve } of group.waiters) {
+      this.#context.log.apply(change.operations)
+      resolve()
+    }
+    group.waiters = []
   }
 
   #completeUnsynced(): void {
-    const group = this.#queue.current
-    const waiters = group.waiters
-    group.waiters = []
-    for (const { complete } of waiters) complete()
-    group.markApplied()
+    this.#complete(this.#queue.current)
+    this.#queue.current.markApplied()
   }
 
-  /** Writes a group atomically. */
-  *#commit(group: WriteGroup): Steps {
-    // A background task may have failed while this group waited for it.
+  /** Starts deleting the segments that are obsolete in `state`. */
+  #startRemoving(state: LogState): void {
+    this.#pendingDelete.push(...this.#context.segments.dropCompacted(state))
+    if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
+  }
+
+  /** Writes a group atomically, and returns its record. */
+  *#commit(group: WriteGroup): Steps<RecordSpan | null> {
+    // A deletion may have failed while this group waited for it.
     if (this.#failure !== null) throw this.#failure
     // Skip empty records. A follower submits an empty batch with every heartbeat response.
-    if (group.bytes.length === recordHeaderSize) return
-    yield* this.#context.segments.write(group)
+    if (group.bytes.length === recordHeaderSize) return null
+    return yield* this.#context.segments.write(group)
   }
 
   async #removePending(): Promise<void> {
@@ -287,7 +250,8 @@ export class GroupCommitter {
     group.rollBack()
     this.#queue.reset(group)
     // Keep the compaction: it depends only on a durable snapshot, and it frees space.
-    if (this.#compacted.index > group.state.compacted.index) this.addCompaction(this.#compacted)
+    const { compacted } = this.#context.log
+    if (compacted.index > group.state.compacted.index) this.compact(compacted)
     for (const { reject } of waiters) reject(reason)
   }
 
@@ -330,7 +294,7 @@ export class WriteQueue {
       this.#current = new WriteGroup(this.#current.state)
     }
     // Grow once instead of doubling repeatedly.
-    if (size > maxReusedCapacity) this.#current.bytes.grow(size)
+    this.#current.bytes.grow(size)
     return this.#current
   }
 

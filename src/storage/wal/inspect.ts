@@ -1,19 +1,11 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
 import { describeCause } from '../../core/errors.ts'
-import { listDirectory, readFile, type Steps } from '../fs/steps.ts'
-import {
-  decodeManifest,
-  decodeSegmentHeader,
-  segmentFileName,
-  type Manifest,
-  manifestFile,
-  checksumSeed,
-  segmentHeaderSize,
-  parseSequence,
-} from './format.ts'
+import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
+import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
 import { type Operation, readOperations } from './operations.ts'
-import { type ValidRecord, recover, type Recovered, SegmentScanner } from './recovery.ts'
+import { recover } from './recovery.ts'
+import { readOutline, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
 import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
@@ -79,36 +71,38 @@ function* inspectManifest(
   }
 }
 
+const tailDescriptions = {
+  clean: 'zeros follow',
+  torn: 'a torn write follows',
+  ambiguous: 'DAMAGE follows',
+  corrupt: 'DAMAGE follows',
+  growing: 'more are being written',
+}
+
 function* inspectSegment(directory: string, file: string, showRecords: boolean, lines: string[]): Steps {
   try {
-    const bytes = yield* readFile(`${directory}/${file}`)
-    const { firstNumber, prevChecksum } = decodeSegmentHeader(bytes, file)
-    const scan = new SegmentScanner(bytes, checksumSeed(bytes), segmentHeaderSize, {
-      number: firstNumber,
-      prevChecksum,
-    })
+    const { span } = yield* readOutline(`${directory}/${file}`)
     const records: string[] = []
-    for (let record = scan.read(); record !== null; record = scan.read())
-      records.push(`  ${describeRecord(record)}`)
-    const tailDescriptions = {
-      clean: 'zeros follow',
-      torn: 'a torn write follows',
-      ambiguous: 'DAMAGE follows',
-      corrupt: 'DAMAGE follows',
-    }
-    lines.push(
-      `${file}: ${records.length} records starting at ${firstNumber}, ${scan.offset} of ${bytes.length} bytes used; ${tailDescriptions[scan.classifyTail()]}`,
-    )
-    if (showRecords) for (const record of records) lines.push(record)
+    yield* withFile(span.segment.path, function* (handle) {
+      const scanner = new SegmentScanner(handle, span)
+      for (let record = yield* scanner.read(); record !== null; record = yield* scanner.read())
+        if (showRecords) records.push(`  ${describeRecord(record)}`)
+      const { offset, next } = scanner
+      const tail = tailDescriptions[yield* scanner.classifyTail()]
+      lines.push(
+        `${file}: ${next.number - span.number} records starting at ${span.number}, ${offset} of ${span.end} bytes used; ${tail}`,
+      )
+    })
+    for (const record of records) lines.push(record)
   } catch (error) {
     const isMissing = (error as { code?: unknown }).code === 'ENOENT'
     lines.push(`${file}: ${isMissing ? 'missing (possibly compacted)' : `DAMAGED: ${describeCause(error)}`}`)
   }
 }
 
-function describeRecord({ number, offset, payload }: ValidRecord): string {
+function describeRecord({ span, payload }: ValidRecord): string {
   const operations = readOperations(payload).map(describeOperation)
-  return `${number} at ${offset}, ${payload.length} bytes: ${operations.join(', ')}`
+  return `${span.number} at ${span.offset}, ${payload.length} bytes: ${operations.join(', ')}`
 }
 
 function describeOperation(operation: Operation): string {
@@ -145,8 +139,14 @@ function describeMetadata(data: Uint8Array): string {
 /** Runs recovery as `open` would, and returns whether it succeeds. */
 function* tryRecovery(directory: string, { identity }: Manifest, lines: string[]): Steps<boolean> {
   try {
-    const result: Recovered = yield* recover({ directory, identity, tornTail: 'strict', maxMergeBytes: 0 })
-    const { state, torn } = result
+    const limits = { maxMergeBytes: 0, maxExtentSize: Infinity }
+    const { state, torn } = yield* recover({
+      directory,
+      identity,
+      tornTail: 'strict',
+      isLocked: false,
+      ...limits,
+    })
     lines.push(
       `entries ${state.compacted.index + 1} to ${state.lastIndex}; ${state.hardState === null ? 'no hard state' : describeOperation({ type: 'hardState', hardState: state.hardState })}; ${state.snapshot === null ? 'no snapshot' : `snapshot at ${state.snapshot.index}`}`,
     )

@@ -82,7 +82,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   }
 }
 
-/** Decodes a payload. Entry data is returned as views of it. */
+/** Decodes a payload. Entry data is returned as views of it, and other data as copies. */
 export function readOperations(payload: Uint8Array): Operation[] {
   const reader = new ByteReader(payload, MalformedError)
   const operations: Operation[] = []
@@ -110,7 +110,7 @@ function readOperation(reader: ByteReader): Operation {
     case opcodes.compact:
       return { type: 'compact', upTo: readEntryId(reader) }
     case opcodes.metadata:
-      return { type: 'metadata', data: reader.raw(reader.uvarint()) }
+      return { type: 'metadata', data: reader.bytes().slice() }
     default:
       throw new MalformedError(`unknown operation ${code}`)
   }
@@ -138,7 +138,7 @@ function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): void {
 }
 
 function readSnapshot(reader: ByteReader): Snapshot {
-  return { ...readEntryId(reader), confState: readConfState(reader), data: reader.raw(reader.uvarint()) }
+  return { ...readEntryId(reader), confState: readConfState(reader), data: reader.bytes().slice() }
 }
 
 function writeConfState(writer: ByteWriter, confState: ConfState): void {
@@ -285,6 +285,12 @@ export const emptyState: LogState = {
   lastIndex: 0,
   snapshot: null,
   metadata: null,
+}
+
+/** Returns the entries from `firstIndex` on. A delayed write may include entries that were compacted since. */
+export function liveEntries(entries: readonly Entry[], firstIndex: LogIndex): readonly Entry[] {
+  const skipped = firstIndex - (entries[0]?.index ?? 0)
+  return skipped > 0 ? entries.slice(skipped) : entries
 }
 
 export function stateAfter(state: LogState, operation: Operation): LogState {

@@ -1,39 +1,41 @@
 /**
  * Rebuilds a log from its files, without modifying them. Recovery fails if durable data is damaged or missing.
- * The only data it drops is a torn final record.
+ * The only data it drops is a torn final record. It builds an index of the entries and does not keep their data.
  */
 
-import { describeCause } from '../../core/errors.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
-import { listDirectory, readFile, type Steps } from '../fs/steps.ts'
+import type { FileHandle } from '../fs/file-system.ts'
+import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
+import { WalError } from '../fs/wal-error.ts'
+import { EntryIndex } from './entry-index.ts'
 import {
   decodeManifest,
-  decodeSegmentHeader,
   segmentFileName,
-  hasZeroSector,
   type LogIdentity,
   isSameLog,
   type Manifest,
   manifestFile,
-  readPayload,
-  readRecordHeader,
-  recordHeaderSize,
-  recordSize,
-  checksumSeed,
-  type SegmentHeader,
-  segmentHeaderSize,
   type SegmentName,
   parseSequence,
 } from './format.ts'
 import {
   emptyState,
+  liveEntries,
   type LogState,
   MalformedError,
   type Operation,
   readOperations,
   stateAfter,
 } from './operations.ts'
-import { errorCode, WalError } from '../fs/wal-error.ts'
+import { wrapReadError } from './segment-reader.ts'
+import {
+  type ChainPosition,
+  readOutline,
+  type RecordSpan,
+  type SegmentOutline,
+  SegmentScanner,
+  type ValidRecord,
+} from './segment-scanner.ts'
 
 export interface RecoveryOptions {
   readonly directory: string
@@ -43,6 +45,10 @@ export interface RecoveryOptions {
   readonly tornTail: 'strict' | 'lenient'
   /** Trailing segments with at most this many payload bytes in total are merged into one record. */
   readonly maxMergeBytes: ByteCount
+  /** See {@link EntryIndex}. */
+  readonly maxExtentSize: ByteCount
+  /** Whether the caller holds the directory lock. Otherwise a running node may append records during recovery. */
+  readonly isLocked: boolean
 }
 
 export interface SegmentInfo extends SegmentName {
@@ -63,7 +69,8 @@ export interface Recovered {
   readonly identity: LogIdentity
   readonly segments: readonly SegmentInfo[]
   readonly state: LogState
-  readonly entries: readonly Entry[]
+  /** The entries of the rewritten record are unplaced. */
+  readonly index: EntryIndex
   /** The number of the record that holds the snapshot, or 0. */
   readonly snapshotRecord: number
   readonly rewritten: RewrittenRecord | null
@@ -82,29 +89,28 @@ export function* recover(options: RecoveryOptions): Steps<Recovered> {
   const manifest = yield* readManifest(options, names)
   yield* checkOrphanSegments(directory, manifest, names)
   const recovery = new Recovery(options)
-  let [current, ...others] = presentSegments(directory, manifest, names)
-  let segment = current === undefined ? null : yield* readSegment(directory, manifest, current)
-  while (segment !== null) {
-    ;[current, ...others] = others
-    const following: LoadedSegment | null =
-      current === undefined ? null : yield* readSegment(directory, manifest, current)
-    recovery.replaySegment(segment, following)
-    segment = following
+  const segments: ListedSegment[] = []
+  for (const name of presentSegments(directory, manifest, names))
+    segments.push(yield* checkSegment(directory, manifest, name))
+  for (const [i, segment] of segments.entries()) {
+    const { path } = segment.span.segment
+    const following = segments[i + 1] ?? null
+    yield* wrapReadError(
+      path,
+      withFile(path, (file) => recovery.replaySegment(file, segment, following)),
+    )
   }
   return recovery.result(names, manifest)
 }
 
-interface LoadedSegment {
+interface ListedSegment extends SegmentOutline {
   readonly name: SegmentName
-  readonly file: string
-  readonly bytes: Uint8Array
-  readonly header: SegmentHeader
 }
 
 /** Verifies and replays the segments of a log in order. */
 class Recovery {
   readonly #options: RecoveryOptions
-  readonly #replay = new Replay()
+  readonly #replay: Replay
   readonly #segments: SegmentInfo[] = []
   #next: ChainPosition | null = null
   readonly #rewriter: TailRewriter
@@ -113,28 +119,34 @@ class Recovery {
 
   constructor(options: RecoveryOptions) {
     this.#options = options
+    this.#replay = new Replay(new EntryIndex(options.maxExtentSize))
     this.#rewriter = new TailRewriter(options.maxMergeBytes)
   }
 
   /** Replays a segment up to the first record of `following`, or to its end if it is the last. */
-  replaySegment({ name, file, bytes, header }: LoadedSegment, following: LoadedSegment | null): void {
+  *replaySegment(
+    handle: FileHandle,
+    { name, header, span }: ListedSegment,
+    following: ListedSegment | null,
+  ): Steps {
+    const file = span.segment.path
     const { firstNumber, prevChecksum } = header
     if (
       this.#next !== null &&
       (this.#next.number !== firstNumber || this.#next.prevChecksum !== prevChecksum)
     )
       throw this.#corrupt('The segment does not continue the previous one', file, 0)
-    const start = { number: firstNumber, prevChecksum }
-    const scanner = new SegmentScanner(bytes, checksumSeed(bytes), segmentHeaderSize, start)
+    const scanner = new SegmentScanner(handle, span)
     const end = following?.header.firstNumber ?? Infinity
-    for (let record = scanner.next.number < end ? scanner.read() : null; record !== null;) {
-      this.#apply(record, file, record.number === firstNumber)
-      record = scanner.next.number < end ? scanner.read() : null
+    while (scanner.next.number < end) {
+      const record = yield* scanner.read()
+      if (record === null) break
+      this.#apply(record, file, record.span.number === firstNumber)
     }
     // The first record was durable before the manifest listed the segment, so it cannot be torn.
     if (scanner.next.number === firstNumber)
       throw this.#corrupt('The first record of a segment is damaged', file, scanner.offset)
-    if (following === null) this.#checkTail(scanner, file)
+    if (following === null) yield* this.#checkTail(scanner, file)
     else if (scanner.next.number < end)
       throw this.#corrupt('A record is damaged or missing', file, scanner.offset, following)
     this.#next = scanner.next
@@ -143,7 +155,7 @@ class Recovery {
 
   result(names: readonly string[], manifest: Manifest): Recovered {
     const { directory } = this.#options
-    const { state } = this.#replay
+    const { state, index } = this.#replay
     const gap = this.#replay.gap()
     if (gap !== null)
       throw new WalError('ERR_WAL_CORRUPT', 'The beginning of the log is missing', {
@@ -155,35 +167,39 @@ class Recovery {
         file: directory,
         indexes: { from: 1, to: state.compacted.index },
       })
+    const rewritten = this.#rewriter.record(this.#torn !== null)
+    index.unplace(Math.max(state.compacted.index + 1, rewritten?.firstEntry ?? Infinity))
     return {
       identity: manifest.identity,
       segments: this.#segments,
       state,
-      entries: this.#replay.entries(),
+      index,
       snapshotRecord: this.#snapshotRecord,
-      rewritten: this.#rewriter.record(this.#torn !== null),
+      rewritten,
       leftovers: findLeftovers(names, this.#segments),
       torn: this.#torn,
     }
   }
 
   #apply(record: ValidRecord, file: string, isFirst: boolean): void {
+    const { number, prevChecksum, offset } = record.span
     try {
-      this.#replay.apply(record.payload)
+      this.#replay.apply(record)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      const message = `Record ${record.number} is malformed: ${error.message}`
-      throw this.#corrupt(message, file, record.offset, null, error)
+      throw this.#corrupt(`Record ${number} is malformed: ${error.message}`, file, offset, null, error)
     }
-    const { state, stateBefore } = this.#replay
-    if (state.snapshot !== stateBefore.snapshot) this.#snapshotRecord = record.number
-    this.#rewriter.add(record, stateBefore, isFirst)
+    const { state, stateBefore, index } = this.#replay
+    if (state.snapshot !== stateBefore.snapshot) this.#snapshotRecord = number
+    const firstEntry = index.firstUnplaced
+    this.#rewriter.add({ number, prevChecksum, payload: record.payload, stateBefore, firstEntry }, isFirst)
   }
 
-  #checkTail(scanner: SegmentScanner, file: string): void {
-    const kind = scanner.classifyTail()
-    if (kind === 'clean') return
+  *#checkTail(scanner: SegmentScanner, file: string): Steps {
     const { offset } = scanner
+    const kind = yield* scanner.classifyTail()
+    if (kind === 'clean' || (kind === 'growing' && !this.#options.isLocked)) return
+    if (kind === 'growing') throw this.#corrupt('A record changed while it was being read', file, offset)
     if (kind === 'corrupt') throw this.#corrupt('A durable record is damaged', file, offset)
     if (kind === 'ambiguous' && this.#options.tornTail === 'strict')
       throw this.#corrupt('The last record is damaged and does not look like a torn write', file, offset)
@@ -194,7 +210,7 @@ class Recovery {
     message: string,
     file: string,
     offset: number,
-    following: LoadedSegment | null = null,
+    following: ListedSegment | null = null,
     cause?: unknown,
   ): WalError {
     // The next segment's first index bounds the loss, unless the log was truncated in between.
@@ -214,9 +230,7 @@ function* readManifest({ directory, identity }: RecoveryOptions, names: readonly
       file,
     })
   }
-  const manifest = yield* wrapReadError(file, function* () {
-    return decodeManifest(yield* readFile(file), file)
-  })
+  const manifest = decodeManifest(yield* wrapReadError(file, readFile(file)), file)
   const { cluster, node } = manifest.identity
   if (cluster === identity.cluster && node === identity.node) return manifest
   throw new WalError(
@@ -241,38 +255,25 @@ function presentSegments(
   })
 }
 
-function* readSegment(directory: string, manifest: Manifest, name: SegmentName): Steps<LoadedSegment> {
+function* checkSegment(directory: string, manifest: Manifest, name: SegmentName): Steps<ListedSegment> {
   const file = `${directory}/${segmentFileName(name)}`
-  const bytes = yield* wrapReadError(file, () => readFile(file))
-  const header = decodeSegmentHeader(bytes, file)
+  const { header, span } = yield* wrapReadError(file, readOutline(file))
   if (!isSameLog(header.identity, manifest.identity) || header.sequence !== name.sequence)
     throw new WalError('ERR_WAL_CORRUPT', 'The segment was renamed or belongs to another log', {
       file,
       offset: 0,
     })
-  if (bytes.length < header.size)
-    throw new WalError('ERR_WAL_CORRUPT', `Expected a segment of ${header.size} bytes, got ${bytes.length}`, {
+  if (span.end < header.size)
+    throw new WalError('ERR_WAL_CORRUPT', `Expected a segment of ${header.size} bytes, got ${span.end}`, {
       file,
     })
-  return { name, file, bytes, header }
-}
-
-/** Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not indicate damage. */
-function* wrapReadError<Result>(file: string, read: () => Steps<Result>): Steps<Result> {
-  try {
-    return yield* read()
-  } catch (error) {
-    const isMissing = errorCode(error) === 'ENOENT'
-    if (!isMissing && errorCode(error) !== 'EIO') throw error
-    const message = isMissing ? 'A log file is missing' : `Cannot read a log file: ${describeCause(error)}`
-    throw new WalError('ERR_WAL_CORRUPT', message, { file }, error)
-  }
+  return { name, header, span }
 }
 
 /** Returns the unreferenced files, ignoring names that the WAL never creates. */
 function findLeftovers(names: readonly string[], segments: readonly SegmentName[]): readonly string[] {
   const known = new Set(segments.map(segmentFileName))
-  const walFilePattern = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$|^(MANIFEST|next|segment)\.tmp$/
+  const walFilePattern = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$|^(MANIFEST|segment)\.tmp$/
   return names.filter((name) => walFilePattern.test(name) && !known.has(name))
 }
 
@@ -295,130 +296,33 @@ function* checkOrphanSegments(directory: string, manifest: Manifest, names: read
 
 /** Checks for a second record, which is written only after the manifest lists the segment. */
 function* isInUse(file: string, { identity }: Manifest): Steps<boolean> {
-  const bytes = yield* readFile(file)
   try {
-    const header = decodeSegmentHeader(bytes, file)
+    const { header, span } = yield* readOutline(file)
     if (!isSameLog(header.identity, identity)) return false
-    const start = { number: header.firstNumber, prevChecksum: header.prevChecksum }
-    const scanner = new SegmentScanner(bytes, checksumSeed(bytes), segmentHeaderSize, start)
-    return scanner.read() !== null && scanner.read() !== null
+    return yield* withFile(file, function* (handle) {
+      const scanner = new SegmentScanner(handle, span)
+      return (yield* scanner.read()) !== null && (yield* scanner.read()) !== null
+    })
   } catch (error) {
     if (error instanceof WalError && error.code === 'ERR_WAL_CORRUPT') return false
     throw error
   }
 }
 
-/** A record that passed verification. */
-export interface ValidRecord {
-  readonly number: number
-  readonly offset: number
-  readonly prevChecksum: number
-  readonly payload: Uint8Array
-}
-
-/** A position in the record chain. */
-export interface ChainPosition {
-  readonly number: number
-  readonly prevChecksum: number
-}
-
-/**
- * Classifies the bytes after the last valid record:
- *
- * - `clean`: only zeros.
- * - `torn`: a final record with an unwritten sector.
- * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or durable data
- *   was corrupted.
- * - `corrupt`: a truncated file, a misplaced record, or a damaged one that later data proves was durable.
- */
-export type TailState = 'clean' | 'torn' | 'ambiguous' | 'corrupt'
-
-/** Iterates over the records of one segment. */
-export class SegmentScanner {
-  readonly #bytes: Uint8Array
-  readonly #view: DataView
-  readonly #seed: number
-  /** The offset of the next record. */
-  offset: number
-  /** The chain position that the next record must have. */
-  next: ChainPosition
-
-  constructor(bytes: Uint8Array, seed: number, offset: number, next: ChainPosition) {
-    this.#bytes = bytes
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-    this.#seed = seed
-    this.offset = offset
-    this.next = next
-  }
-
-  /** Returns the next record, or `null` if it is absent or invalid. */
-  read(): ValidRecord | null {
-    const { offset, next } = this
-    const header = readRecordHeader(this.#view, offset, this.#seed)
-    if (header === null || header.number !== next.number || header.prevChecksum !== next.prevChecksum)
-      return null
-    const payload = readPayload(this.#bytes, offset, header)
-    if (payload === null) return null
-    this.offset += recordSize(header.length)
-    this.next = { number: next.number + 1, prevChecksum: header.checksum }
-    return { number: next.number, offset, prevChecksum: next.prevChecksum, payload }
-  }
-
-  /** Classifies the rest of the segment after `read` has returned `null`. */
-  classifyTail(): TailState {
-    // The writer always leaves room for another header, so the file was truncated.
-    if (this.offset + recordHeaderSize > this.#bytes.length) return 'corrupt'
-    const end = this.#endOfContent()
-    if (end <= this.offset) return 'clean'
-    if (this.#hasLaterRecord(end)) return 'corrupt'
-    const header = readRecordHeader(this.#view, this.offset, this.#seed)
-    if (header === null) {
-      const recordEnd = Math.max(end, this.offset + recordHeaderSize)
-      return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'
-    }
-    // A valid header that breaks the chain cannot result from a torn write.
-    if (header.number !== this.next.number || header.prevChecksum !== this.next.prevChecksum) return 'corrupt'
-    const recordEnd = this.offset + recordSize(header.length)
-    if (recordEnd > this.#bytes.length || end > recordEnd) return 'corrupt'
-    return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'
-  }
-
-  #hasUnwrittenSector(recordEnd: number): boolean {
-    return hasZeroSector(this.#bytes, this.offset, recordEnd, 0)
-  }
-
-  /** Searches for a later header. It proves that this record was durable, because records are written one at a time. */
-  #hasLaterRecord(end: number): boolean {
-    for (let offset = this.offset + 8; offset + recordHeaderSize <= end; offset += 8) {
-      if (readRecordHeader(this.#view, offset, this.#seed) !== null) return true
-    }
-    return false
-  }
-
-  /** Returns the offset after the last nonzero byte. */
-  #endOfContent(): number {
-    let end = this.#bytes.length
-    while (end > this.offset) {
-      const start = Math.max(this.offset, end - zeroBlock.length)
-      if (Buffer.compare(this.#bytes.subarray(start, end), zeroBlock.subarray(0, end - start)) !== 0) break
-      end = start
-    }
-    while (end > this.offset && this.#bytes[end - 1] === 0) end--
-    return end
-  }
-}
-
-const zeroBlock = new Uint8Array(4096)
-
-/** Rebuilds the log state and entries from record payloads. */
+/** Rebuilds the log state and the entry index from records. */
 class Replay {
+  readonly index: EntryIndex
   #state: LogState = emptyState
   /** The state before the latest record. */
   #stateBefore: LogState = emptyState
-  /** The index of `#entries[0]`, or `null` before the first record. */
+  /** The first entry that the segments contain, or `null` before the first record. */
   #firstIndex: LogIndex | null = null
-  #entries: Entry[] = []
   #baseIndex: LogIndex = 0
+  #lastRecord: RecordSpan | null = null
+
+  constructor(index: EntryIndex) {
+    this.index = index
+  }
 
   /** The last log index when the current segment was created. */
   get baseIndex(): LogIndex {
@@ -434,18 +338,15 @@ class Replay {
   }
 
   /** @throws MalformedError if the payload is invalid or inconsistent with earlier records */
-  apply(payload: Uint8Array): void {
+  apply({ span, payload }: ValidRecord): void {
+    // Placing lags by one record. The last one may not be durable, so no extent may include it.
+    if (this.#lastRecord !== null) this.index.place(this.#lastRecord)
+    this.#lastRecord = span
     this.#stateBefore = this.#state
     const operations = readOperations(payload)
     // Later base operations in the record come from merged segments.
     if (operations[0]?.type === 'base') this.#baseIndex = operations[0].lastIndex
     for (const operation of operations) this.#applyOperation(operation)
-  }
-
-  /** Returns the entries that are not compacted. */
-  entries(): Entry[] {
-    const skipped = this.#state.compacted.index + 1 - (this.#firstIndex ?? 1)
-    return skipped > 0 ? this.#entries.slice(skipped) : this.#entries
   }
 
   /** Returns the range of entries that are neither compacted nor in any segment, if there is one. */
@@ -458,10 +359,12 @@ class Replay {
   #applyOperation(operation: Operation): void {
     if (operation.type === 'base') this.#checkBase(operation)
     else if (this.#firstIndex === null) throw new MalformedError('the first record has no base operation')
+    if (operation.type === 'entries')
+      this.#append(liveEntries(operation.entries, this.#state.compacted.index + 1))
     this.#state = stateAfter(this.#state, operation)
-    if (operation.type === 'entries') this.#replaceTail(operation.entries)
+    if (operation.type === 'compact') this.index.dropBefore(this.#state.compacted.index + 1)
     if (operation.type !== 'install') return
-    this.#entries = []
+    this.index.clear()
     this.#firstIndex = operation.snapshot.index + 1
   }
 
@@ -475,19 +378,13 @@ class Replay {
     )
   }
 
-  #replaceTail(entries: readonly Entry[]): void {
-    const { compacted } = this.#state
-    const skipped = Math.max(0, compacted.index + 1 - (entries[0]?.index ?? 0))
-    if (skipped >= entries.length) return
-    const from = (entries[skipped] as Entry).index
-    const first = this.#firstIndex as LogIndex
-    if (from > first + this.#entries.length)
-      throw new MalformedError(`gap between entries ${first + this.#entries.length - 1} and ${from}`)
-    if (from <= first) {
-      this.#entries = []
-      this.#firstIndex = from
-    } else this.#entries.length = from - first
-    for (let i = skipped; i < entries.length; i++) this.#entries.push(entries[i] as Entry)
+  #append(entries: readonly Entry[]): void {
+    const from = entries[0]?.index
+    if (from === undefined) return
+    const { lastIndex } = this.#state
+    if (from > lastIndex + 1) throw new MalformedError(`gap between entries ${lastIndex} and ${from}`)
+    this.#firstIndex = Math.min(this.#firstIndex as LogIndex, from)
+    this.index.append(entries)
   }
 }
 
@@ -495,6 +392,8 @@ class Replay {
 interface RewrittenRecord extends ChainPosition {
   readonly payload: Uint8Array
   readonly stateBefore: LogState
+  /** The lowest index of an entry in the record, or `Infinity`. */
+  readonly firstEntry: LogIndex
 }
 
 /** Selects the data to rewrite at open. Merges small trailing segments, so that a crash loop does not add a file per restart. */
@@ -509,20 +408,16 @@ class TailRewriter {
     this.#maxBytes = maxBytes
   }
 
-  add(
-    { number, prevChecksum, payload }: ValidRecord,
-    stateBefore: LogState,
-    isFirstOfSegment: boolean,
-  ): void {
-    this.#last = { number, prevChecksum, payload, stateBefore }
+  add(record: RewrittenRecord, isFirstOfSegment: boolean): void {
+    this.#last = record
     if (isFirstOfSegment) this.#segments.push([])
     const segment = this.#segments.at(-1)
     // The current segment alone has exceeded the limit.
     if (segment === undefined) return
-    segment.push(this.#last)
-    this.#bytes += payload.length
+    segment.push(record)
+    this.#bytes += record.payload.length
     while (this.#bytes > this.#maxBytes)
-      for (const record of this.#segments.shift() ?? []) this.#bytes -= record.payload.length
+      for (const { payload } of this.#segments.shift() ?? []) this.#bytes -= payload.length
   }
 
   /** Returns the record to rewrite, or `null` for a new log. A segment with a torn tail is not merged, so it can be inspected. */
@@ -530,6 +425,7 @@ class TailRewriter {
     const records = isTorn ? [] : this.#segments.flat()
     const [first] = records
     if (first === undefined) return this.#last
-    return { ...first, payload: Buffer.concat(records.map(({ payload }) => payload)) }
+    const firstEntry = records.reduce((min, record) => Math.min(min, record.firstEntry), Infinity)
+    return { ...first, firstEntry, payload: Buffer.concat(records.map(({ payload }) => payload)) }
   }
 }

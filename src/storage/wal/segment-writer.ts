@@ -1,6 +1,9 @@
 /**
  * Appends records and rotates segments. Recovery relies on two rules to distinguish a torn write from corruption:
- * a record is written only after the previous one is durable, and segments are zero-filled before use and never overwritten.
+ * a record is written only after the previous one is durable, and all bytes after the last record read as zeros.
+ *
+ * Segments are sparse files. Syncing is slower when a write allocates blocks, so a small record that reaches the end of the
+ * allocated part also writes zeros for the records after it. A large record does not, or each byte would be written twice.
  *
  * A failure is fatal only if it concerns the active segment or leaves the manifest in an unknown state. Any other is
  * reported as a warning, and the operation is tried again later.
@@ -9,11 +12,10 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { FileHandle } from '../fs/file-system.ts'
 import {
-  bytesPerSync,
   discardFile,
-  fillWithZeros,
   ignoreFailure,
   openFile,
+  readInto,
   removeIncrementally,
   type Steps,
   syncDirectory,
@@ -22,6 +24,7 @@ import {
 import { beginsWithBase, type LogState, operationsFor, writeOperation } from './operations.ts'
 import {
   encodeSegmentHeader,
+  endOfContent,
   segmentFileName,
   type LogIdentity,
   recordHeaderSize,
@@ -29,9 +32,12 @@ import {
   finishRecord,
   checksumSeed,
   segmentHeaderSize,
+  unmaskRecord,
   writeManifest,
 } from './format.ts'
 import type { SegmentInfo, Recovered } from './recovery.ts'
+import type { SegmentReader } from './segment-reader.ts'
+import type { RecordSpan, SegmentFile } from './segment-scanner.ts'
 import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
 export interface SegmentLayout {
@@ -42,7 +48,7 @@ export interface SegmentLayout {
   readonly firstSegmentSize: number
 }
 
-/** Recovery reads a segment in one call, which Node limits to less than 2 GiB. */
+/** Keeps offsets and reads within the limits of 32-bit integers. */
 const maxGrownSize = 2 ** 31 - 4096
 
 export interface PendingRecord {
@@ -50,24 +56,19 @@ export interface PendingRecord {
   readonly bytes: ByteWriter
   readonly stateBefore: LogState
   readonly state: LogState
-  /** Whether the record may use the reserved space at the end of the segment. */
+  /** Whether the record may use the space that is reserved for a full disk. */
   readonly mayUseReserve: boolean
 }
 
 interface ActiveSegment {
   readonly file: FileHandle
-  readonly seed: number
+  readonly segment: SegmentFile
+  /** The size of the file. */
   size: number
+  /** The end of the part that has been written, and so has disk space. */
+  allocated: number
+  /** The end of the last record. */
   offset: number
-  /** Preallocation is tried once per segment, and again if it grows. Retrying on a nearly full disk would keep taking the remaining space. */
-  preallocationStarted: boolean
-}
-
-/** A zero-filled temporary file that will become a segment. */
-interface PreallocatedSegment {
-  readonly file: FileHandle
-  readonly path: string
-  readonly size: number
 }
 
 export class SegmentWriter {
@@ -75,7 +76,12 @@ export class SegmentWriter {
   readonly #identity: LogIdentity
   #segments: readonly SegmentInfo[]
   #active: ActiveSegment | null = null
-  #preallocated: PreallocatedSegment | null = null
+  readonly #reader: SegmentReader
+  /** The space kept allocated after the last record, so that a node with a full disk can vote and compact. */
+  readonly #reserve: number
+  readonly #maxZerosAhead: number
+  /** The zeros to write after the reserve: the size of the small records since the last large one, up to the maximum. */
+  #zerosAhead: number
   #lastNumber: number
   #lastChecksum: number
   /** The number of the record that holds the snapshot. Its segment must be kept. */
@@ -84,7 +90,16 @@ export class SegmentWriter {
   readonly #undeleted: string[] = []
   readonly #onWarning: (warning: WalError) => void
 
-  constructor(layout: SegmentLayout, recovered: Recovered, onWarning: (warning: WalError) => void) {
+  constructor(
+    layout: SegmentLayout,
+    recovered: Recovered,
+    reader: SegmentReader,
+    onWarning: (warning: WalError) => void,
+  ) {
+    this.#reader = reader
+    this.#reserve = Math.min(16 * 1024, Math.floor(layout.segmentSize / 8))
+    this.#maxZerosAhead = Math.min(256 * 1024, Math.floor(layout.segmentSize / 4))
+    this.#zerosAhead = this.#maxZerosAhead
     this.#onWarning = onWarning
     this.#layout = layout
     this.#identity = recovered.identity
@@ -95,8 +110,8 @@ export class SegmentWriter {
     this.#snapshotRecord = Math.min(recovered.snapshotRecord, this.#lastNumber + 1)
   }
 
-  /** Starts a segment with the rewritten record, and deletes unreferenced files. */
-  *begin({ rewritten, state, leftovers }: Recovered): Steps {
+  /** Starts a segment with the rewritten record, and deletes unreferenced files. Returns the new record. */
+  *begin({ rewritten, state, leftovers }: Recovered): Steps<RecordSpan> {
     const { directory, firstSegmentSize } = this.#layout
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
     for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
@@ -107,7 +122,8 @@ export class SegmentWriter {
     const obsolete = this.#segments.filter(isObsolete)
     const kept = this.#segments.filter((segment) => !isObsolete(segment))
     const lastIndex = obsolete[0]?.baseIndex ?? stateBefore.lastIndex
-    const begin = (): Steps => {
+    yield* this.#reader.open(kept.map((name) => `${directory}/${segmentFileName(name)}`))
+    const begin = (): Steps<RecordSpan> => {
       const bytes = newRecordBuffer()
       if (rewritten === null || !beginsWithBase(rewritten.payload)) writeState(bytes, stateBefore)
       if (rewritten !== null) bytes.raw(rewritten.payload)
@@ -115,100 +131,102 @@ export class SegmentWriter {
     }
     // Delete these only after the rewrite, because the record that made them obsolete may not be durable yet.
     const dropped = leftovers.filter((name) => !unfinished.includes(name))
+    let record: RecordSpan
     try {
-      yield* begin()
+      record = yield* begin()
     } catch (error) {
       if (!isDiskFull(mapNoSpace(error, directory)) || dropped.length === 0) throw error
       // On a full disk, deleting them first is the only way to open the log.
       yield* this.remove(dropped.splice(0))
-      yield* begin()
+      record = yield* begin()
     }
     yield* this.remove([...dropped, ...obsolete.map(segmentFileName)])
-  }
-
-  /** Returns whether the record does not fit in the active segment. */
-  needsSegment(pending: PendingRecord): boolean {
-    const { size } = this.#activeSegment()
-    // Room for one more header always remains, so that recovery can detect the truncation of a segment that has grown.
-    return this.#endOf(pending) > size - (pending.mayUseReserve ? recordHeaderSize : reservedBytes(size))
+    return record
   }
 
   /**
    * Writes a record and makes it durable.
-   * @throws WalError `ERR_WAL_FULL` if there is no space for it; nothing is written
+   * @throws WalError `ERR_WAL_FULL` if there is no space for it; the log and `pending` are unchanged
    */
-  *write(pending: PendingRecord): Steps {
-    const isWritten = this.needsSegment(pending) && (yield* this.#rotateOrGrow(pending))
-    if (!isWritten) yield* this.#append(pending.bytes)
-    if (pending.state.snapshot !== pending.stateBefore.snapshot) this.#snapshotRecord = this.#lastNumber
+  *write(pending: PendingRecord): Steps<RecordSpan> {
+    const length = pending.bytes.length
+    const isLarge = length >= this.#maxZerosAhead / 4
+    this.#zerosAhead = isLarge ? 0 : Math.min(this.#maxZerosAhead, this.#zerosAhead + length)
+    // Room for one more header always remains, so that recovery can detect the truncation of a segment that has grown.
+    const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
+    const { offset, size } = this.#activeSegment()
+    const end = offset + recordSize(length - recordHeaderSize) + margin
+    const record =
+      (end > size ? yield* this.#rotateOrGrow(pending, end) : null) ??
+      (yield* this.#append(pending.bytes, end))
+    if (pending.state.snapshot !== pending.stateBefore.snapshot) this.#snapshotRecord = record.number
+    return record
   }
 
-  *#append(bytes: ByteWriter): Steps {
+  /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
+  *#append(bytes: ByteWriter, minAllocated: number): Steps<RecordSpan> {
     const active = this.#activeSegment()
-    const { record, checksum } = this.#finishRecord(bytes, active.offset, active.seed)
-    yield* writeAll(active.file, record, active.offset)
-    active.offset += record.length
-    this.#lastChecksum = checksum
-    this.#lastNumber++
+    const { length } = bytes
+    const { span, checksum } = this.#finishRecord(bytes, active)
+    if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), active.offset)
+    else {
+      try {
+        yield* this.#writeWithZeros(bytes, active, minAllocated)
+      } catch (error) {
+        const mapped = mapNoSpace(error, this.#layout.directory)
+        if (!isDiskFull(mapped)) throw error
+        yield* erase(active, bytes.length)
+        unmaskRecord(bytes.view())
+        bytes.clear(length)
+        throw mapped
+      }
+    }
+    return this.#advance(span, checksum)
   }
 
-  /** Writes the record to a new segment and returns true, or else makes room for it in the active segment. */
-  *#rotateOrGrow(pending: PendingRecord): Steps<boolean> {
+  /** Writes a finished record and the zeros after it. On a nearly full disk, the zeros may end at `minAllocated`. */
+  *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): Steps {
+    const { file, offset, size } = target
+    bytes.reserve(Math.min(this.#reserve + this.#zerosAhead, size - offset - bytes.length))
+    target.allocated = offset + (yield* writeAll(file, bytes.view(), offset, minAllocated - offset))
+  }
+
+  #advance(span: RecordSpan, checksum: number): RecordSpan {
+    this.#activeSegment().offset = span.end
+    this.#lastChecksum = checksum
+    this.#lastNumber = span.number
+    return span
+  }
+
+  /** Writes the record to a new segment, or else extends the active segment beyond `minSize` and returns `null`. */
+  *#rotateOrGrow(pending: PendingRecord, minSize: number): Steps<RecordSpan | null> {
     yield* this.remove([])
-    const old = this.#activeSegment()
     const bytes = newRecordBuffer()
     writeState(bytes, pending.stateBefore)
     bytes.raw(pending.bytes.view(recordHeaderSize))
     try {
-      yield* this.#createSegment(bytes, pending.stateBefore, this.#segments, this.#nextSize())
+      return yield* this.#createSegment(bytes, pending.stateBefore, this.#segments, this.#nextSize())
     } catch (error) {
       // A quarter of a segment is written before the next attempt.
-      const size = alignToPage(
-        this.#endOf(pending) + reservedBytes(this.#endOf(pending) * 2) + this.#nextSize() / 4,
-      )
+      const size = alignToPage(minSize + this.#nextSize() / 4)
       if (!isTransient(error) || size > maxGrownSize) throw error
-      yield* this.#grow(size, pending)
+      yield* this.#grow(size)
       this.#warn('Cannot create a segment, so the current one grows', error)
-      return false
+      return null
     }
-    yield* ignoreFailure({ op: 'close', file: old.file })
-    return true
   }
 
-  /** Extends the active segment with zeros, up to `size` bytes if the disk has the space. This needs no new descriptor. */
-  *#grow(size: number, pending: PendingRecord): Steps {
+  /** Extends the active segment. This needs no new descriptor. */
+  *#grow(size: number): Steps {
     const active = this.#activeSegment()
     try {
-      while (active.size < size) {
-        const end = Math.min(size, active.size + Math.min(bytesPerSync, alignToPage(active.size / 16)))
-        yield* fillWithZeros(active.file, active.size, end)
-        active.size = end
-      }
-      active.preallocationStarted = false
+      yield { op: 'truncate', file: active.file, size }
+      // Otherwise a torn write could end beyond the end of the file, which looks like truncation.
+      yield { op: 'sync', file: active.file }
     } catch (error) {
-      const mapped = mapNoSpace(error, this.#layout.directory)
-      if (!isDiskFull(mapped) || this.needsSegment(pending)) throw mapped
+      throw mapNoSpace(error, this.#layout.directory)
     }
-  }
-
-  #endOf({ bytes }: PendingRecord): number {
-    return this.#activeSegment().offset + recordSize(bytes.length - recordHeaderSize)
-  }
-
-  get shouldPreallocate(): boolean {
-    const active = this.#activeSegment()
-    return this.#preallocated === null && !active.preallocationStarted && active.offset > active.size / 2
-  }
-
-  /** Preallocates the next segment. After a transient failure, it is allocated when it is needed. */
-  *preallocate(): Steps {
-    this.#activeSegment().preallocationStarted = true
-    try {
-      this.#preallocated = yield* this.#allocate('next.tmp', this.#nextSize())
-    } catch (error) {
-      if (!isTransient(error)) throw error
-      this.#warn('Cannot preallocate a segment', error)
-    }
+    active.size = size
   }
 
   /** Deletes unreferenced segments, including those that could not be deleted earlier. */
@@ -216,6 +234,7 @@ export class SegmentWriter {
     for (const name of [...this.#undeleted.splice(0), ...names]) {
       // A new segment may have replaced a leftover of the same name.
       if (this.#segments.some((segment) => segmentFileName(segment) === name)) continue
+      yield* this.#reader.release(`${this.#layout.directory}/${name}`)
       try {
         yield* removeIncrementally(this.#layout.directory, name)
       } catch (error) {
@@ -245,16 +264,7 @@ export class SegmentWriter {
     return dropped.map(segmentFileName)
   }
 
-  *close(): Steps {
-    const segment = this.#preallocated
-    const active = this.#active
-    this.#preallocated = null
-    this.#active = null
-    if (segment !== null) yield* discardFile(segment.file, segment.path)
-    if (active !== null) yield { op: 'close', file: active.file }
-  }
-
-  /** Grows segments gradually. Otherwise the small first segment would fill up before a full-size one was preallocated. */
+  /** Grows segments gradually, because recovery reads the unused part of the last one. */
   #nextSize(): number {
     return Math.min(this.#layout.segmentSize, 4 * this.#activeSegment().size)
   }
@@ -263,12 +273,15 @@ export class SegmentWriter {
     return this.#active as ActiveSegment
   }
 
-  #finishRecord(bytes: ByteWriter, offset: number, seed: number): { record: Uint8Array; checksum: number } {
+  #finishRecord(
+    bytes: ByteWriter,
+    { segment, offset }: ActiveSegment,
+  ): { span: RecordSpan; checksum: number } {
     const length = bytes.length - recordHeaderSize
     bytes.reserve(recordSize(length) - bytes.length)
-    const record = bytes.view()
-    const position = { number: this.#lastNumber + 1, offset, prevChecksum: this.#lastChecksum, seed }
-    return { record, checksum: finishRecord(record, length, position) }
+    const [number, prevChecksum] = [this.#lastNumber + 1, this.#lastChecksum]
+    const checksum = finishRecord(bytes.view(), length, { number, offset, prevChecksum, seed: segment.seed })
+    return { span: { segment, offset, end: offset + bytes.length, number, prevChecksum }, checksum }
   }
 
   /** Atomically creates a segment with its first record and adds it to the manifest. */
@@ -277,11 +290,10 @@ export class SegmentWriter {
     stateBefore: LogState,
     kept: readonly SegmentInfo[],
     targetSize: number,
-  ): Steps {
+  ): Steps<RecordSpan> {
     const { directory } = this.#layout
-    const needed = segmentHeaderSize + recordSize(bytes.length - recordHeaderSize)
-    const minSize = alignToPage(needed + reservedBytes(targetSize))
-    const segment = yield* this.#takeOrAllocate(minSize, Math.max(targetSize, minSize))
+    const minAllocated = segmentHeaderSize + recordSize(bytes.length - recordHeaderSize) + this.#reserve
+    const size = Math.max(targetSize, alignToPage(minAllocated))
     const name = {
       sequence: (this.#segments.at(-1)?.sequence ?? 0) + 1,
       firstIndex: stateBefore.lastIndex + 1,
@@ -292,57 +304,46 @@ export class SegmentWriter {
       sequence: name.sequence,
       firstNumber,
       prevChecksum: this.#lastChecksum,
-      size: segment.size,
+      size,
     })
-    const seed = checksumSeed(header)
-    const { record, checksum } = this.#finishRecord(bytes, segmentHeaderSize, seed)
-    yield* discardOnError(segment, function* () {
-      yield* writeAll(segment.file, header, 0)
-      yield* writeAll(segment.file, record, segmentHeaderSize)
-      yield { op: 'sync', file: segment.file }
-    })
-    const file = yield* this.#reopen(segment)
     const path = `${directory}/${segmentFileName(name)}`
+    const tempPath = `${directory}/segment.tmp`
+    const segment = { path, seed: checksumSeed(header) }
+    const draft = {
+      file: yield* openFile(tempPath, 'create'),
+      segment,
+      size,
+      allocated: 0,
+      offset: segmentHeaderSize,
+    }
+    const { span, checksum } = this.#finishRecord(bytes, draft)
+    let file: FileHandle
     try {
-      yield { op: 'rename', from: segment.path, to: path }
+      yield { op: 'truncate', file: draft.file, size }
+      yield* writeAll(draft.file, header, 0)
+      yield* this.#writeWithZeros(bytes, draft, minAllocated)
+      yield { op: 'sync', file: draft.file }
+      // Reopen the file so that each write is durable when it completes.
+      file = yield* openFile(tempPath, 'dsync')
+    } catch (error) {
+      yield* discardFile(draft.file, tempPath)
+      throw error
+    }
+    yield* ignoreFailure({ op: 'close', file: draft.file })
+    try {
+      yield { op: 'rename', from: tempPath, to: path }
       yield* syncDirectory(directory)
       yield* this.#writeManifest([...kept, { ...name, firstNumber, baseIndex: stateBefore.lastIndex }])
     } catch (error) {
       yield* ignoreFailure({ op: 'close', file })
       // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be deleted.
       if (isTransient(error))
-        for (const leftover of [segment.path, path]) yield* ignoreFailure({ op: 'remove', path: leftover })
+        for (const leftover of [tempPath, path]) yield* ignoreFailure({ op: 'remove', path: leftover })
       throw error
     }
-    const offset = segmentHeaderSize + record.length
-    this.#active = { file, size: segment.size, seed, offset, preallocationStarted: false }
-    this.#lastChecksum = checksum
-    this.#lastNumber++
-  }
-
-  /** Reopens the file so that each write is durable when it completes. */
-  *#reopen(segment: PreallocatedSegment): Steps<FileHandle> {
-    const file = yield* discardOnError(segment, () => openFile(segment.path, 'dsync'))
-    yield* ignoreFailure({ op: 'close', file: segment.file })
-    return file
-  }
-
-  /** Returns the preallocated file if it has at least `minSize` bytes, and otherwise allocates `size` bytes. */
-  *#takeOrAllocate(minSize: number, size: number): Steps<PreallocatedSegment> {
-    const segment = this.#preallocated
-    this.#preallocated = null
-    if (segment === null) return yield* this.#allocate('segment.tmp', size)
-    if (segment.size >= minSize) return segment
-    yield* discardFile(segment.file, segment.path)
-    return yield* this.#allocate('segment.tmp', size)
-  }
-
-  *#allocate(name: string, size: number): Steps<PreallocatedSegment> {
-    const path = `${this.#layout.directory}/${name}`
-    const file = yield* openFile(path, 'create')
-    const segment = { file, path, size }
-    yield* discardOnError(segment, () => fillWithZeros(file, 0, size))
-    return segment
+    this.#active = { ...draft, file }
+    yield* this.#reader.addActive(path, file)
+    return this.#advance(span, checksum)
   }
 
   *#writeManifest(segments: readonly SegmentInfo[]): Steps {
@@ -366,20 +367,10 @@ function writeState(bytes: ByteWriter, state: LogState): void {
   for (const operation of operationsFor(state)) writeOperation(bytes, operation)
 }
 
-/** Returns the space kept at the end of a segment, so that a node with a full disk can vote and compact. */
-function reservedBytes(size: number): number {
-  return Math.min(64 * 1024, size / 8)
-}
-
-/** Runs `steps`, and deletes the file if they fail. */
-function* discardOnError<Result>(
-  { file, path }: Omit<PreallocatedSegment, 'size'>,
-  steps: () => Steps<Result>,
-): Steps<Result> {
-  try {
-    return yield* steps()
-  } catch (error) {
-    yield* discardFile(file, path)
-    throw error
-  }
+/** Restores the zeros after a write of `length` bytes ran out of space. A crash meanwhile leaves a torn record. */
+function* erase({ file, offset }: ActiveSegment, length: number): Steps {
+  // A failed write does not report how much it wrote, and writing zeros beyond that part would need space.
+  const bytes = new Uint8Array(length)
+  yield* readInto(file, bytes, offset)
+  yield* writeAll(file, bytes.subarray(0, endOfContent(bytes)).fill(0), offset)
 }

@@ -13,20 +13,32 @@ import type {
   Snapshot,
   Term,
 } from '../../core/types.ts'
-import { assertMethods, isNodeId, withDefaults } from '../../core/validate.ts'
+import { assertMethods, isNodeId, isUint, withDefaults } from '../../core/validate.ts'
 import { defaultChunkSize, FileSnapshotStore } from '../file-snapshot-store.ts'
 import type { DirectoryLock, FileSystem } from '../fs/file-system.ts'
 import { randomHex, secureRandom } from '../fs/random-id.ts'
 import { makeDirectory, runAsync, runSync, type Steps, withLockCheck } from '../fs/steps.ts'
-import { MemStorage } from '../mem-storage.ts'
 import type { SnapshotStore } from '../snapshot-store.ts'
 import type { AsyncStorage, Storage, WriteBatch } from '../storage.ts'
-import { checkAtMost, checkBatch, checkConfState, checkLocalSnapshot, checkMetadata } from '../validate.ts'
+import {
+  checkAtMost,
+  checkBatch,
+  checkCompact,
+  checkConfState,
+  checkIndex,
+  checkLocalSnapshot,
+  checkMaxSize,
+  checkMetadata,
+} from '../validate.ts'
+import { ReadCache } from './entry-cache.ts'
+import { SegmentReader, wrapReadError } from './segment-reader.ts'
+import type { RecordSpan } from './segment-scanner.ts'
+import { StoredLog } from './stored-log.ts'
 import { SegmentWriter } from './segment-writer.ts'
 import { nodeFileSystem } from '../fs/node-fs.ts'
 import type { Operation } from './operations.ts'
 import { maxPayloadSize } from './format.ts'
-import { recover, type Recovered, type TornTail } from './recovery.ts'
+import { recover, type TornTail } from './recovery.ts'
 import { toWalError, type WalError } from '../fs/wal-error.ts'
 import { type Change, GroupCommitter } from './group-commit.ts'
 
@@ -45,6 +57,12 @@ export interface WalOptions {
    */
   readonly segmentSize?: ByteCount | undefined
   /**
+   * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. Half holds the newest entries,
+   * and half those last read from disk. Entries that are not written yet and the result of the latest read are always kept.
+   * @defaultValue 32 MiB
+   */
+  readonly cacheSize?: ByteCount | undefined
+  /**
    * How to treat a damaged final record that could be either a torn write or corruption. `strict` fails to open.
    * `lenient` drops the record. If it was durable, the node forgets acknowledged entries or a vote, and the cluster
    * may lose committed entries.
@@ -52,7 +70,7 @@ export interface WalOptions {
    */
   readonly tornTail?: 'strict' | 'lenient' | undefined
   /**
-   * Called when a segment cannot be preallocated, created or deleted. The log keeps working and tries again later.
+   * Called when a segment cannot be created or deleted. The log keeps working and tries again later.
    * It must not throw.
    * @defaultValue `process.emitWarning`
    */
@@ -78,6 +96,7 @@ function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
     cluster: undefined,
     node: undefined,
     segmentSize: 64 * 2 ** 20,
+    cacheSize: 32 * 2 ** 20,
     tornTail: 'strict' as const,
     onWarning: (warning: WalError) => {
       process.emitWarning(warning)
@@ -85,12 +104,13 @@ function resolveWalOptions(value: WalOptions): ResolvedWalOptions {
     fileSystem: nodeFileSystem,
     random: secureRandom,
   }))
-  const { directory, cluster, node, segmentSize, tornTail, fileSystem } = options
+  const { directory, cluster, node, segmentSize, cacheSize, tornTail, fileSystem } = options
   checkString('directory', directory, 'a path', 4096)
   checkString('cluster', cluster, 'a string of 1 to 200 bytes', 200)
   if (!isNodeId(node)) checkString('node', node, 'a safe integer >= 1 or a string of 1 to 200 bytes', 200)
   if (!Number.isSafeInteger(segmentSize) || segmentSize < 4096 || segmentSize > 2 ** 30)
     throw new OptionsError('segmentSize', 'an integer from 4096 to 2^30', segmentSize)
+  if (!isUint(cacheSize)) throw new OptionsError('cacheSize', 'a safe integer >= 0', cacheSize)
   if (!['strict', 'lenient'].includes(tornTail))
     throw new OptionsError('tornTail', '"strict" or "lenient"', tornTail)
   assertMethods('fileSystem', fileSystem, ['call', 'callSync', 'lock'])
@@ -105,11 +125,11 @@ function checkString(name: string, value: unknown, expected: string, maxBytes: n
 }
 
 /**
- * A write-ahead log on disk (docs/reference/storage-format.md). Reads are served from a copy in memory. It supports both
- * synchronous and asynchronous writes, but not at the same time.
+ * A write-ahead log on disk (docs/reference/storage-format.md). It supports both synchronous and asynchronous writes, but
+ * not at the same time. It keeps an index and a bounded cache in memory, and reads other entries from disk synchronously.
  *
  * After a failed write the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
- * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect writes.
+ * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect reads or writes.
  *
  * `Snapshot.data` is stored in the log and limited to 64 MiB. Save larger snapshots to {@link WalStorage.snapshotStore}
  * and pass the reference as the data, as `RaftNode` does.
@@ -122,21 +142,21 @@ function checkString(name: string, value: unknown, expected: string, maxBytes: n
  * ```
  */
 export class WalStorage implements Storage, AsyncStorage {
-  readonly #memory: MemStorage
+  readonly #log: StoredLog
   readonly #writer: GroupCommitter
   readonly #snapshots: FileSnapshotStore
-  readonly #lock: DirectoryLock
+  readonly #release: () => void
   #closing: Promise<void> | null = null
   /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
   readonly snapshotStore: SnapshotStore
   /** The incomplete final record that was dropped at open, or `null`. */
   readonly torn: TornTail | null
 
-  private constructor({ memory, writer, snapshots, lock, torn }: OpenLog) {
+  private constructor({ log, writer, snapshots, release, torn }: OpenLog) {
     this.#snapshots = snapshots
     this.snapshotStore = snapshots
-    this.#lock = lock
-    this.#memory = memory
+    this.#release = release
+    this.#log = log
     this.#writer = writer
     this.torn = torn
   }
@@ -158,35 +178,43 @@ export class WalStorage implements Storage, AsyncStorage {
   }
 
   metadata(): Uint8Array | null {
-    return this.#memory.metadata()
+    return this.#log.state.metadata
   }
 
   hardState(): HardState | null {
-    return this.#memory.hardState()
+    return this.#log.state.hardState
   }
 
   confState(): StoredConfState {
-    return this.#memory.confState()
+    return this.#log.confState()
   }
 
   firstIndex(): LogIndex {
-    return this.#memory.firstIndex()
+    return this.#log.compacted.index + 1
   }
 
   lastIndex(): LogIndex {
-    return this.#memory.lastIndex()
+    return this.#log.lastIndex
   }
 
   term(index: LogIndex): Term | Compacted | Unavailable {
-    return this.#memory.term(index)
+    checkIndex('index', index)
+    return this.#log.term(index)
   }
 
+  /**
+   * Blocks to read entries that are not cached.
+   * @throws WalError if they are damaged or unreadable, or the storage is closed
+   */
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
-    return this.#memory.entries(lo, hi, maxSize)
+    checkIndex('lo', lo)
+    checkIndex('hi', hi)
+    checkMaxSize(maxSize)
+    return this.#log.entries(lo, hi, maxSize)
   }
 
   snapshot(): Snapshot | 'temporarily-unavailable' {
-    return this.#memory.snapshot()
+    return this.#log.snapshot ?? 'temporarily-unavailable'
   }
 
   /**
@@ -214,13 +242,17 @@ export class WalStorage implements Storage, AsyncStorage {
    */
   createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     this.#writer.checkIdle()
-    return this.#writer.writeSync(this.#snapshotChange(index, confState, data))
+    const snapshot = this.#localSnapshot(index, confState, data)
+    this.#writer.writeSync(snapshotChange(snapshot))
+    return snapshot
   }
 
   /** See {@link AsyncStorage.writeSnapshot}. */
   async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
     this.#writer.checkOpen()
-    return this.#writer.enqueue(this.#snapshotChange(index, confState, data))
+    const snapshot = this.#localSnapshot(index, confState, data)
+    await this.#writer.enqueue(snapshotChange(snapshot))
+    return snapshot
   }
 
   /**
@@ -244,13 +276,13 @@ export class WalStorage implements Storage, AsyncStorage {
    */
   saveMetadata(data: Uint8Array): void {
     this.#writer.checkIdle()
-    this.#writer.writeSync(this.#metadataChange(data))
+    this.#writer.writeSync(metadataChange(data))
   }
 
   /** See {@link AsyncStorage.writeMetadata}. */
   async writeMetadata(data: Uint8Array): Promise<void> {
     this.#writer.checkOpen()
-    await this.#writer.enqueue(this.#metadataChange(data))
+    await this.#writer.enqueue(metadataChange(data))
   }
 
   /**
@@ -261,12 +293,12 @@ export class WalStorage implements Storage, AsyncStorage {
    */
   compact(index: LogIndex): void {
     this.#writer.checkOpen()
-    this.#memory.compact(index)
-    this.#writer.addCompaction({ index, term: this.#memory.term(index) as Term })
+    this.#writer.compact({ index, term: checkCompact(this.#log, index) })
   }
 
   /**
-   * Flushes pending writes, closes the snapshot store and releases the directory lock. Reads of the log keep working.
+   * Flushes pending writes, closes the snapshot store and releases the directory lock. Reads keep working, except of
+   * entries that are not cached.
    * Rejects with a WalError if the flush fails. After an earlier failure it only releases resources.
    */
   close(): Promise<void> {
@@ -280,15 +312,13 @@ export class WalStorage implements Storage, AsyncStorage {
       await this.#writer.close()
     } finally {
       await snapshotsClosed
-      this.#lock.release()
+      this.#release()
     }
   }
 
-  #batchChange(input: WriteBatch): Change<void> {
-    checkBatch(this.#writer.bounds, input)
-    const { hardState, entries, snapshot } = input
-    const mustSync = input.mustSync || snapshot !== null
-    const batch = { hardState, entries, snapshot, mustSync }
+  #batchChange(batch: WriteBatch): Change {
+    checkBatch(this.#writer.bounds, batch)
+    const { hardState, entries, snapshot } = batch
     const size = checkedSize(entries)
     if (snapshot !== null) checkSnapshotSize(snapshot.data)
     const operations: Operation[] = []
@@ -297,56 +327,36 @@ export class WalStorage implements Storage, AsyncStorage {
     if (hardState !== null) operations.push({ type: 'hardState', hardState })
     return {
       operations,
-      batch,
+      batch: { entries, snapshot },
       size: size + (snapshot?.data.length ?? 0) + stateSize,
-      mustSync,
-      apply: () => {
-        this.#memory.append(batch)
-      },
+      mustSync: batch.mustSync || snapshot !== null,
     }
   }
 
-  #snapshotChange(index: LogIndex, confState: ConfState, data: Uint8Array): Change<Snapshot> {
+  #localSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
     const term = checkLocalSnapshot(this.#writer.bounds, index, confState, data)
     checkSnapshotSize(data)
-    const snapshot = canonicalSnapshot({ index, term, confState, data })
-    return {
-      operations: [{ type: 'snapshot', snapshot }],
-      batch: null,
-      size: data.length + stateSize,
-      mustSync: true,
-      apply: () => this.#memory.createSnapshot(index, snapshot.confState, data),
-    }
+    return canonicalSnapshot({ index, term, confState, data })
   }
 
-  #metadataChange(input: Uint8Array): Change<void> {
-    checkMetadata(input)
-    // Every new segment repeats the metadata, long after the caller may have reused its buffer.
-    const data = new Uint8Array(input)
-    return {
-      operations: [{ type: 'metadata', data }],
-      batch: null,
-      size: stateSize,
-      mustSync: true,
-      apply: () => {
-        this.#memory.saveMetadata(data)
-      },
-    }
-  }
-
-  #confStateChange(confState: ConfState, index: LogIndex): Change<void> {
+  #confStateChange(confState: ConfState, index: LogIndex): Change {
     checkConfState(this.#writer.bounds, confState, index)
-    const canonical = canonicalConfState(confState)
-    return {
-      operations: [{ type: 'confState', confState: canonical, index }],
-      batch: null,
-      size: stateSize,
-      mustSync: true,
-      apply: () => {
-        this.#memory.saveConfState(canonical, index)
-      },
-    }
+    return durableChange({ type: 'confState', confState: canonicalConfState(confState), index })
   }
+}
+
+function snapshotChange(snapshot: Snapshot): Change {
+  return durableChange({ type: 'snapshot', snapshot }, snapshot.data.length)
+}
+
+function metadataChange(data: Uint8Array): Change {
+  checkMetadata(data)
+  // Every new segment repeats the metadata, long after the caller may have reused its buffer.
+  return durableChange({ type: 'metadata', data: new Uint8Array(data) })
+}
+
+function durableChange(operation: Operation, dataSize = 0): Change {
+  return { operations: [operation], batch: null, size: dataSize + stateSize, mustSync: true }
 }
 
 function canonicalSnapshot(snapshot: Snapshot): Snapshot {
@@ -372,55 +382,74 @@ function checkSnapshotSize({ length }: Uint8Array): void {
 }
 
 interface OpenLog {
-  readonly memory: MemStorage
+  readonly log: StoredLog
   readonly writer: GroupCommitter
   readonly snapshots: FileSnapshotStore
-  readonly lock: DirectoryLock
+  /** Closes the segments and releases the lock. */
+  readonly release: () => void
   readonly torn: TornTail | null
 }
 
 /** Every open creates a segment. A small one keeps restarts cheap. */
 const firstSegmentSize = 2 ** 20
 
+/** A cache miss reads up to this many bytes of consecutive records, or one larger record. */
+const readAheadSize = 256 * 1024
+
 /** Locks the directory, recovers the log and starts a new segment. */
 function* openLog(options: ResolvedWalOptions): Steps<OpenLog> {
-  const { directory, cluster, node, tornTail, segmentSize, random, onWarning } = options
+  const { directory, cluster, node, tornTail, segmentSize, cacheSize, random, onWarning } = options
+  const reader = new SegmentReader()
   let lock: DirectoryLock | undefined
+  const release = (): void => {
+    runSync(options.fileSystem, reader.close())
+    lock?.release()
+  }
   try {
     yield* makeDirectory(directory)
     lock = options.fileSystem.lock(directory)
     const fileSystem = withLockCheck(options.fileSystem, directory, lock)
     const layout = { directory, segmentSize, firstSegmentSize: Math.min(segmentSize, firstSegmentSize) }
     const maxMergeBytes = layout.firstSegmentSize / 4
+    const maxExtentSize = Math.min(readAheadSize, segmentSize / 4)
     const identity = { cluster, node: String(node), logId: randomHex(random, 8) }
-    const recovered = yield* recover({ directory, identity, tornTail, maxMergeBytes })
-    const memory = toMemStorage(recovered)
+    const recovered = yield* recover({
+      directory,
+      identity,
+      tornTail,
+      maxMergeBytes,
+      maxExtentSize,
+      isLocked: true,
+    })
     const snapshotDirectory = `${directory}/snapshots`
     yield* makeDirectory(snapshotDirectory)
     const snapshots = yield* FileSnapshotStore.load(
       { directory: snapshotDirectory, chunkSize: defaultChunkSize, fileSystem, random },
       null,
     )
-    const segments = new SegmentWriter(layout, recovered, onWarning)
-    yield* segments.begin(recovered)
-    const context = { fileSystem, segments, directory }
-    const writer = new GroupCommitter(context, recovered.state, (index) => memory.term(index))
-    return { memory, writer, snapshots, lock, torn: recovered.torn }
+    const segments = new SegmentWriter(layout, recovered, reader, onWarning)
+    const readCache = new ReadCache(cacheSize / 2, recordSource(fileSystem, reader))
+    const log = new StoredLog(recovered.state, recovered.index, cacheSize / 2, readCache)
+    log.markWritten(yield* segments.begin(recovered))
+    const writer = new GroupCommitter({ fileSystem, segments, log, directory })
+    return { log, writer, snapshots, release, torn: recovered.torn }
   } catch (error) {
-    lock?.release()
+    release()
     throw toWalError('Cannot open the log', error, directory)
   }
 }
 
-function toMemStorage({ state, entries }: Recovered): MemStorage {
-  const memory = new MemStorage()
-  const { compacted, hardState, confState, snapshot, metadata } = state
-  // Installing a snapshot at the compacted index sets the start of the log. If the real one is later, it replaces this one.
-  const base = snapshot === null || compacted.index === 0 ? null : { ...snapshot, ...compacted }
-  memory.append({ hardState, entries, snapshot: base, mustSync: true })
-  if (snapshot !== null && snapshot.index > compacted.index)
-    memory.createSnapshot(snapshot.index, snapshot.confState, snapshot.data)
-  if (metadata !== null) memory.saveMetadata(metadata)
-  if (confState !== null) memory.saveConfState(confState.confState, confState.index)
-  return memory
+/** Returns a function that reads the payloads in a span synchronously. */
+function recordSource(
+  fileSystem: FileSystem,
+  reader: SegmentReader,
+): (span: RecordSpan) => readonly Uint8Array[] {
+  return (span) => {
+    const { path } = span.segment
+    try {
+      return runSync(fileSystem, wrapReadError(path, reader.read(span)))
+    } catch (error) {
+      throw toWalError('Cannot read entries', error, path)
+    }
+  }
 }

@@ -20,6 +20,9 @@ interface CrashOptions {
   readonly rotationFailureInterval?: number
 }
 
+/** Holds only a few entries, so that most are read from disk. */
+const cacheSize = 4096
+
 type Survival = (change: number, sector: number) => boolean
 
 function isMutating(call: FileCall): boolean {
@@ -129,7 +132,7 @@ export class CrashExplorer {
   }
 
   #open(disk: SimulatedFileSystem): WalStorage {
-    return openOn(disk, { segmentSize: this.#options.segmentSize })
+    return openOn(disk, { segmentSize: this.#options.segmentSize, cacheSize })
   }
 
   #checkCrashPoint(disk: SimulatedFileSystem, allowed: readonly string[]): void {
@@ -182,7 +185,7 @@ function assertOneOf(recovered: string, allowed: readonly string[]): void {
 
 /** Checks that a recovered log accepts writes and survives another power loss. */
 function checkWritable(disk: SimulatedFileSystem, recovered: string, segmentSize: number): void {
-  const storage = openOn(disk, { segmentSize })
+  const storage = openOn(disk, { segmentSize, cacheSize })
   assertOneOf(contentsOf(storage), [recovered])
   const last = storage.lastIndex()
   for (const index of [1, 2, 3]) storage.append(batchOf({ entries: [entryOf(last + index, 100, 900)] }))

@@ -185,8 +185,8 @@ test('rejects opening a locked directory from the same process or another', asyn
 
 const hasStrace = spawnSync('strace', ['-V']).status === 0
 
-/** Opening a new log writes the manifest twice, then zeros, a header and a record. */
-const writesAtOpen = 5
+/** Opening a new log writes the manifest twice, then a header and a record. */
+const writesAtOpen = 4
 
 /** Counts the calls to `syscall` on the main thread of a process that writes `count` entries. */
 function countSyscalls(syscall: string, mode: string, count: number): number {
@@ -228,7 +228,7 @@ describe('system calls', () => {
   // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real one on Linux.
   test('survives a failed fsync during rotation until the manifest is replaced', () => {
     const syncsAtOpen = countSyscalls('fsync', 'sync', 0)
-    const steps = ['zeros', 'first record', 'segment directory entry', 'manifest', 'manifest directory entry']
+    const steps = ['first record', 'segment directory entry', 'manifest', 'manifest directory entry']
     for (const [i, step] of steps.entries()) {
       const directory = temporaryDirectory()
       const output = runWithFault(directory, 'sync', `fsync:error=EIO:when=${syncsAtOpen + i + 1}`, 60)
@@ -242,9 +242,9 @@ describe('system calls', () => {
     }
   })
 
-  test.each([12, 30])('fails the log on ENOSPC within a preallocated segment (write %i)', (when) => {
+  test('fails the log on ENOSPC within the allocated part of a segment', () => {
     const directory = temporaryDirectory()
-    const output = runWithFault(directory, 'sync', `pwrite64:error=ENOSPC:when=${when}`)
+    const output = runWithFault(directory, 'sync', `pwrite64:error=ENOSPC:when=${writesAtOpen + 1}`)
     expect(output.lines.slice(-2)).toEqual(['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'])
     expect(openPlain(directory).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
   })

@@ -181,10 +181,10 @@ describe('asynchronous writes', () => {
     await storage.close()
   })
 
-  test('limits a group to 16 MiB and preserves the order', async () => {
+  test('limits a group to 4 MiB and preserves the order', async () => {
     const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
-    const mebibytes = 5
+    const mebibytes = 1.25
     const lengths: number[] = []
     observe(disk, (call) => {
       if (call.op === 'write' && call.bytes.length > 2 ** 20) lengths.push(call.bytes.length)
@@ -199,7 +199,7 @@ describe('asynchronous writes', () => {
     await Promise.all([1, 2, 3, 4, 5, 6, 7].map(write))
     expect(order).toEqual([1, 2, 3, 4, 5, 6, 7])
     expect(lengths).toHaveLength(3)
-    expect(Math.max(...lengths)).toBeLessThan(16 * 2 ** 20)
+    expect(Math.max(...lengths)).toBeLessThan(4 * 2 ** 20)
     expect(storage.term(7)).toBe(1)
     await storage.close()
     expect(reopened(disk).lastIndex()).toBe(7)
@@ -208,7 +208,7 @@ describe('asynchronous writes', () => {
   test('rejects all queued groups on a full disk, and accepts them on retry', async () => {
     const disk = new SimulatedFileSystem()
     const storage = openOn(disk)
-    const large = (index: number) => batchOf({ entries: [entryOf(index, 1, 12 * 2 ** 20)] })
+    const large = (index: number) => batchOf({ entries: [entryOf(index, 1, 3 * 2 ** 20)] })
     disk.capacity = 0
     const codes = await Promise.all([1, 2, 3].map((index) => errorCodeOf(storage.write(large(index)))))
     expect(codes).toEqual(['ERR_WAL_FULL', 'ERR_WAL_FULL', 'ERR_WAL_FULL'])
@@ -270,6 +270,6 @@ test('WriteQueue reuses the buffer of a written group', () => {
 })
 
 test('WriteQueue releases a large buffer', () => {
-  const [first, , third] = buffersAfter(2 ** 18)
+  const [first, , third] = buffersAfter(2 ** 23)
   expect(third).not.toBe(first)
 })

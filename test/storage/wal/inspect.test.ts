@@ -104,6 +104,20 @@ test('reports no damage when a running node replaces files at any point of the i
   }
 })
 
+test('reports no damage when a running node appends records at any point of the inspection', () => {
+  for (let interruptAt = 0; ; interruptAt++) {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk)
+    let calls = 0
+    observe(disk, () => {
+      if (calls++ !== interruptAt) return
+      for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1)] }))
+    })
+    expect(runSync(disk, inspect('/wal', false)).lines.join()).not.toContain('DAMAGE')
+    if (calls <= interruptAt) break
+  }
+})
+
 test('reports the location of damage and exits with 1', async () => {
   const directory = await createLog()
   const name = readdirSync(directory).find((file) => file.endsWith('.wal')) as string

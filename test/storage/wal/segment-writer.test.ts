@@ -23,11 +23,14 @@ function segmentSizesOn(disk: SimulatedFileSystem): number[] {
     .map(([, bytes]) => bytes.length / mebibyte)
 }
 
-/** Creates a log with several large segments. Async calls that match `shouldBlock` wait in `blocked` until the test runs them. */
-async function logOfLargeSegments(shouldBlock: (op: string) => boolean) {
+/** Creates a log with several large segments. While `shouldBlock` is true, the steps of a deletion wait in `blocked`. */
+async function logOfLargeSegments(shouldBlock = () => true) {
   const blocked: (() => void)[] = []
   const disk = new SimulatedFileSystem({
-    schedule: (call, run) => (shouldBlock(call.op) ? blocked.push(run) : queueMicrotask(run)),
+    schedule: (call, run) =>
+      call.op === 'truncate' && call.size < 3 * mebibyte && shouldBlock()
+        ? blocked.push(run)
+        : queueMicrotask(run),
   })
   const storage = openOn(disk, { segmentSize: 3 * mebibyte })
   for (let index = 1; index <= 9; index++)
@@ -38,7 +41,7 @@ async function logOfLargeSegments(shouldBlock: (op: string) => boolean) {
 }
 
 test('does not block writes while segments are deleted', async () => {
-  const { storage, blocked } = await logOfLargeSegments((op) => op === 'truncate')
+  const { storage, blocked } = await logOfLargeSegments()
   storage.compact(8)
   await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
   await diskIdle()
@@ -49,7 +52,7 @@ test('does not block writes while segments are deleted', async () => {
 
 test('waits for pending deletions before reporting a full disk', async () => {
   let isFull = true
-  const { disk, storage, blocked } = await logOfLargeSegments((op) => op === 'truncate' && isFull)
+  const { disk, storage, blocked } = await logOfLargeSegments(() => isFull)
   storage.compact(8)
   await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
   await diskIdle()
@@ -66,25 +69,8 @@ test('waits for pending deletions before reporting a full disk', async () => {
   expect(openOn(disk.durableCopy()).lastIndex()).toBe(11)
 })
 
-test('does not retry a failed preallocation on every write', async () => {
-  const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 3 * mebibyte })
-  let attempts = 0
-  disk.fault = (call) => {
-    if (call.op !== 'write' || call.position !== 2 * mebibyte) return undefined
-    attempts++
-    return 'ENOSPC'
-  }
-  await storage.write(batchOf({ entries: [entryOf(1, 1, 0.6 * mebibyte)] }))
-  for (let index = 2; index < 20; index++) {
-    await storage.write(batchOf({ entries: [entryOf(index, 1)] }))
-    await diskIdle()
-  }
-  expect(attempts).toBe(1)
-})
-
 test('unlinks a large segment durably before truncating it in steps', async () => {
-  const { disk, storage, blocked, calls } = await logOfLargeSegments((op) => op === 'truncate')
+  const { disk, storage, blocked, calls } = await logOfLargeSegments()
   storage.compact(8)
   await storage.write(batchOf({ entries: [entryOf(10, 1)] }))
   const contents = contentsOf(storage)
@@ -106,36 +92,31 @@ test('unlinks a large segment durably before truncating it in steps', async () =
   expect(removals.slice(0, 4)).toEqual(['remove', 'syncDirectory', 'truncate', 'truncate'])
 })
 
-test('syncs every 256 KiB during preallocation', async () => {
-  const disk = new SimulatedFileSystem()
-  const unsynced = new Map<number, number>()
-  let maxUnsynced = 0
-  observe(disk, (call, path) => {
-    if (call.op === 'sync') unsynced.delete(call.file)
-    if (call.op !== 'write' || !path.endsWith('.tmp')) return
-    const bytes = (unsynced.get(call.file) ?? 0) + call.bytes.length
-    unsynced.set(call.file, bytes)
-    maxUnsynced = Math.max(maxUnsynced, bytes)
-  })
-  const storage = openOn(disk, { segmentSize: 5 * mebibyte })
-  for (let index = 1; index <= 45; index++)
-    await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte / 10)] }))
-  await storage.close()
-  expect(filesOf(disk).size).toBeGreaterThan(1)
-  expect(maxUnsynced).toBe(mebibyte / 4)
-})
-
-test('does not allocate a full-size segment for the first large write', async () => {
+/** Appends 8 MiB in records of the given sizes. Returns the bytes written, and the share of writes that allocated space. */
+function measureWrites(sizes: readonly number[]): { amplification: number; allocating: number } {
   const disk = new SimulatedFileSystem()
   const storage = openOn(disk, { segmentSize: 64 * mebibyte })
-  let written = 0
+  let [written, appended, allocating] = [0, 0, 0]
   observe(disk, (call) => {
     if (call.op === 'write') written += call.bytes.length
   })
+  for (let index = 1; appended < 8 * mebibyte; index++) {
+    const size = sizes[index % sizes.length]!
+    const { usedBytes } = disk
+    storage.append(batchOf({ entries: [entryOf(index, 1, size)] }))
+    appended += size
+    if (disk.usedBytes > usedBytes) allocating++
+  }
+  return { amplification: written / appended, allocating: allocating / storage.lastIndex() }
+}
 
-  await storage.write(batchOf({ entries: [entryOf(1, 1, mebibyte)] }))
+test('writes large records about once, even between small ones', () => {
+  expect(measureWrites([mebibyte / 2]).amplification).toBeLessThan(1.05)
+  expect(measureWrites([mebibyte / 2, 100]).amplification).toBeLessThan(1.1)
+})
 
-  expect(written).toBeLessThan(6 * mebibyte)
+test('writes most small records to space that is already allocated', () => {
+  expect(measureWrites([4000]).allocating).toBeLessThan(0.02)
 })
 
 test('grows segments fourfold up to segmentSize', async () => {
@@ -148,17 +129,6 @@ test('grows segments fourfold up to segmentSize', async () => {
   await diskIdle()
   // The first segment, of 1 MiB, held no entries and was deleted.
   expect(segmentSizesOn(disk)).toEqual([4, 5, 5])
-})
-
-test('uses a preallocated segment even after a synchronous write has rotated past it', async () => {
-  const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 16 * mebibyte })
-  await storage.write(batchOf({ entries: [entryOf(1, 1, 0.75 * mebibyte)] }))
-  storage.append(batchOf({ entries: [entryOf(2, 1, 3 * mebibyte)] }))
-
-  await storage.write(batchOf({ entries: [entryOf(3, 1, mebibyte)] }))
-
-  expect(segmentSizesOn(disk)).toEqual([1, 4, 4])
 })
 
 test('repeats the term, vote and metadata in each segment', async () => {

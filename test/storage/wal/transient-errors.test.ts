@@ -52,9 +52,7 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
     disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
     await writeEntries(storage, 40, mode)
     expect(segmentsOf(disk)).toHaveLength(1)
-    expect(warnings.at(-1)?.message).toMatch(
-      /^Cannot (create|preallocate) a segment.*EMFILE.*limit on open files/,
-    )
+    expect(warnings.at(-1)?.message).toMatch(/^Cannot create a segment.*EMFILE.*limit on open files/)
     expectDurable(disk, storage)
 
     disk.fault = null
@@ -84,7 +82,8 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
         }
         const outcome = await errorCodeOf(writeEntries(storage, 9, mode).then(() => compactAll(storage)))
         if (failed === '') break
-        if (outcome === 'resolved') {
+        const isUsable = outcome === 'resolved' || (outcome === 'ERR_WAL_FULL' && code === 'ENOSPC')
+        if (isUsable) {
           // A later rotation must work too.
           await writeEntries(storage, 12, mode)
           expectDurable(disk, storage)
@@ -96,7 +95,7 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
         }
         await storage.close()
         expect(disk.openFiles, failed).toBe(0)
-        if (outcome === 'resolved') expect(disk.paths().join(), failed).not.toContain('.tmp')
+        if (isUsable) expect(disk.paths().join(), failed).not.toContain('.tmp')
       }
       const expected = {
         EIO: ['rename MANIFEST.tmp', 'sync after the manifest', 'write segment'],
@@ -108,12 +107,13 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
   )
 })
 
-test('uses the remaining space when a whole segment does not fit', async () => {
+test('uses the remaining space before it reports a full disk', async () => {
   const disk = new SimulatedFileSystem()
   const storage = openOn(disk, { segmentSize: 65_536 })
-  disk.capacity = disk.usedBytes + 50_000
+  disk.capacity = 100_000
   expect(await errorCodeOf(writeEntries(storage, 200))).toBe('ERR_WAL_FULL')
-  expect(storage.lastIndex()).toBeGreaterThan(85)
+  // Each of the two segments reserves 8 KiB.
+  expect(storage.lastIndex()).toBeGreaterThan(75)
   await storage.write(batchOf({ hardState: { term: 2, vote: 1, commit: 0 } }))
   expectDurable(disk, storage)
 })
@@ -156,9 +156,8 @@ test('deletes a segment later if deleting it fails', async () => {
 test('opens a log whose leftover files cannot be deleted', async () => {
   const { disk, storage } = setUp()
   await writeEntries(storage, 5)
-  await diskIdle()
+  disk.callSync({ op: 'open', path: '/wal/segment.tmp', mode: 'create' })
   disk.crash()
-  expect(disk.paths()).toContain('/wal/next.tmp')
   disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
   const reopened = openOn(disk)
   await writeEntries(reopened, 10)

@@ -29,6 +29,8 @@ function open(fileSystem: SimulatedFileSystem): WalStorage {
     cluster: 'suite',
     node: 1,
     segmentSize: 16 * 1024,
+    // Holds only a few entries, so that reads use both the cache and the disk.
+    cacheSize: 2048,
     fileSystem,
   })
   disks.set(storage, fileSystem)
@@ -188,6 +190,35 @@ describe('full disk', () => {
     expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
+  test('erases a partly written record, and recovers from power loss at any point of that', () => {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk, { segmentSize: 65_536 })
+    // This entry stays buffered, so it is part of the rejected record. Its zeros make that record masked.
+    const zeros = { type: 'EntryNormal', term: 1, index: 1, data: new Uint8Array(2000) } as const
+    storage.append(batchOf({ entries: [zeros], mustSync: false }))
+    disk.capacity = disk.usedBytes + 3000
+    observe(disk, () => {
+      for (const parity of [0, 1])
+        expect(openOn(disk.durableCopy((_, sector) => sector % 2 === parity)).lastIndex()).toBe(0)
+    })
+    const append = () => storage.append(batchOf({ entries: [entryOf(2, 1, 40_000)] }))
+    expect(walErrorOf(append).code).toBe('ERR_WAL_FULL')
+    disk.fault = null
+    storage.append(batchOf({ hardState: { term: 2, vote: 1, commit: 0 } }))
+    const reopened = openOn(disk.durableCopy())
+    expect([reopened.torn, contentsOf(reopened)]).toEqual([null, contentsOf(storage)])
+  })
+
+  test('persists votes after a large record has taken the last free space', () => {
+    const disk = new SimulatedFileSystem()
+    const storage = openOn(disk, { segmentSize: 2 ** 20 })
+    storage.append(batchOf({ entries: [entryOf(1, 1, 500_000)] }))
+    disk.capacity = 0
+    for (let term = 2; term < 300; term++)
+      storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
+    expect(openOn(disk.durableCopy()).hardState()?.term).toBe(299)
+  })
+
   test('deletes a partially allocated segment', () => {
     const disk = new SimulatedFileSystem()
     const storage = openWithEntries(disk)
@@ -304,14 +335,14 @@ describe('open', () => {
   })
 
   test('reports a read error as ERR_WAL_CORRUPT and other I/O errors as ERR_WAL_FAILED', () => {
-    for (const op of ['readFile', 'sync', 'rename', 'list'] as const) {
+    for (const op of ['readFile', 'read', 'sync', 'rename', 'list'] as const) {
       const disk = new SimulatedFileSystem()
       openWithEntries(disk)
       const restarted = afterKill(disk)
       restarted.fault = (call) => (call.op === op ? 'EIO' : undefined)
       expect([op, walErrorOf(() => openOn(restarted)).code]).toEqual([
         op,
-        op === 'readFile' ? 'ERR_WAL_CORRUPT' : 'ERR_WAL_FAILED',
+        op.startsWith('read') ? 'ERR_WAL_CORRUPT' : 'ERR_WAL_FAILED',
       ])
     }
   })
@@ -338,6 +369,7 @@ describe('open', () => {
       { node: '' },
       { node: 'x'.repeat(201) },
       { segmentSize: 100 },
+      { cacheSize: -1 },
       { tornTail: 'maybe' },
       { fileSystem: {} },
       { folder: '/wal' },

@@ -1,0 +1,109 @@
+/**
+ * Reads records from the segments of an open log. A failed read stops the node, so reads must not depend on a free
+ * descriptor. Segments therefore stay open, and beyond a limit a read closes one segment before it opens another.
+ */
+
+import { describeCause } from '../../core/errors.ts'
+import type { FileHandle } from '../fs/file-system.ts'
+import { ignoreFailure, openFile, type Steps } from '../fs/steps.ts'
+import { errorCode, isOutOfDescriptors, WalError } from '../fs/wal-error.ts'
+import { type RecordSpan, SegmentScanner } from './segment-scanner.ts'
+
+/** Covers 4 GiB of log with the default segment size. */
+const maxOpenSegments = 64
+
+/** Owns the descriptors of all segments, including the one that is being written. */
+export class SegmentReader {
+  /** By path, least recently used first. */
+  readonly #files = new Map<string, FileHandle>()
+  /** The descriptor that the writer uses. */
+  #active: FileHandle | null = null
+  #isClosed = false;
+
+  /** Opens the last of the given segments, up to the limit. */
+  *open(paths: readonly string[]): Steps {
+    for (const path of paths.slice(1 - maxOpenSegments)) yield* this.#use(path)
+  }
+
+  /** Takes ownership of a new segment's descriptor, and keeps it open at least until the next call. */
+  *addActive(path: string, file: FileHandle): Steps {
+    this.#files.set(path, file)
+    this.#active = file
+    if (this.#files.size > maxOpenSegments) yield* this.#closeOldest()
+  }
+
+  /**
+   * Returns the payloads of the records in a span, using one read.
+   * @throws WalError if a record is damaged or unreadable, or the log is closed
+   */
+  *read(span: RecordSpan): Steps<readonly Uint8Array[]> {
+    const { path } = span.segment
+    if (this.#isClosed) throw new WalError('ERR_WAL_CLOSED', 'The log is closed', { file: path })
+    const scanner = new SegmentScanner(yield* this.#use(path), span, span.end - span.offset)
+    const payloads: Uint8Array[] = []
+    while (scanner.offset < span.end) {
+      const record = yield* scanner.read()
+      if (record === null)
+        throw new WalError('ERR_WAL_CORRUPT', 'A durable record is damaged', {
+          file: path,
+          offset: scanner.offset,
+        })
+      payloads.push(record.payload)
+    }
+    return payloads
+  }
+
+  /** Closes a segment if it is open. */
+  *release(path: string): Steps {
+    const file = this.#files.get(path)
+    if (file === undefined) return
+    this.#files.delete(path)
+    yield* ignoreFailure({ op: 'close', file })
+  }
+
+  *close(): Steps {
+    this.#isClosed = true
+    for (const path of this.#files.keys()) yield* this.release(path)
+  }
+
+  *#use(path: string): Steps<FileHandle> {
+    const file = this.#files.get(path) ?? (yield* this.#openSegment(path))
+    this.#files.delete(path)
+    this.#files.set(path, file)
+    return file
+  }
+
+  *#openSegment(path: string): Steps<FileHandle> {
+    if (this.#files.size >= maxOpenSegments) yield* this.#closeOldest()
+    for (;;) {
+      try {
+        return yield* openFile(path, 'read')
+      } catch (error) {
+        // Another thread may take a descriptor as soon as it is closed.
+        if (!isOutOfDescriptors(error) || !(yield* this.#closeOldest())) throw error
+      }
+    }
+  }
+
+  /** Returns false if no segment can be closed. */
+  *#closeOldest(): Steps<boolean> {
+    for (const [path, file] of this.#files) {
+      if (file === this.#active) continue
+      yield* this.release(path)
+      return true
+    }
+    return false
+  }
+}
+
+/** Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not indicate damage. */
+export function* wrapReadError<Result>(file: string, read: Steps<Result>): Steps<Result> {
+  try {
+    return yield* read
+  } catch (error) {
+    const isMissing = errorCode(error) === 'ENOENT'
+    if (!isMissing && errorCode(error) !== 'EIO') throw error
+    const message = isMissing ? 'A log file is missing' : `Cannot read a log file: ${describeCause(error)}`
+    throw new WalError('ERR_WAL_CORRUPT', message, { file }, error)
+  }
+}

@@ -1,0 +1,193 @@
+/** Reads and verifies the records of a segment, holding only a window of the file in memory. */
+
+import type { ByteCount } from '../../core/types.ts'
+import type { FileHandle } from '../fs/file-system.ts'
+import { readInto, type Steps, withFile } from '../fs/steps.ts'
+import { WalError } from '../fs/wal-error.ts'
+import {
+  checksumSeed,
+  decodeSegmentHeader,
+  endOfContent,
+  hasZeroSector,
+  readPayload,
+  readRecordHeader,
+  type RecordHeader,
+  recordHeaderSize,
+  recordSize,
+  type SegmentHeader,
+  segmentHeaderSize,
+} from './format.ts'
+
+export interface SegmentFile {
+  readonly path: string
+  /** The checksum of the segment header. */
+  readonly seed: number
+}
+
+/** A position in the record chain. */
+export interface ChainPosition {
+  readonly number: number
+  readonly prevChecksum: number
+}
+
+/** The bytes `[offset, end)` of a segment, which start with the record at the given chain position. */
+export interface RecordSpan extends ChainPosition {
+  readonly segment: SegmentFile
+  readonly offset: number
+  readonly end: number
+}
+
+/** A record that passed verification. */
+export interface ValidRecord {
+  readonly span: RecordSpan
+  /** A view of the scanner's window. Copy the parts that are kept for long. */
+  readonly payload: Uint8Array
+}
+
+/**
+ * Classifies the bytes after the last valid record:
+ *
+ * - `clean`: only zeros.
+ * - `torn`: a final record with an unwritten sector.
+ * - `ambiguous`: a damaged final record with all sectors written. Either a write was torn within a sector, or durable data
+ *   was corrupted.
+ * - `corrupt`: a truncated file, a misplaced record, or a damaged one that later data proves was durable.
+ * - `growing`: a valid record that was not there when it was first read.
+ */
+export type TailState = 'clean' | 'torn' | 'ambiguous' | 'corrupt' | 'growing'
+
+/** A segment's header, and the span from its first record to the end of the file. */
+export interface SegmentOutline {
+  readonly header: SegmentHeader
+  readonly span: RecordSpan
+}
+
+/** @throws WalError if the header is damaged or its version is unsupported */
+export function* readOutline(path: string): Steps<SegmentOutline> {
+  const end = (yield { op: 'size', path }) as number
+  const bytes = new Uint8Array(segmentHeaderSize)
+  const length = yield* withFile(path, (file) => readInto(file, bytes, 0))
+  const header = decodeSegmentHeader(bytes.subarray(0, length), path)
+  const { firstNumber: number, prevChecksum } = header
+  const segment = { path, seed: checksumSeed(bytes) }
+  return { header, span: { segment, offset: segmentHeaderSize, end, number, prevChecksum } }
+}
+
+const defaultWindowSize = 256 * 1024
+
+/** Iterates over the records in a span. */
+export class SegmentScanner {
+  readonly #file: FileHandle
+  readonly #segment: SegmentFile
+  readonly #end: number
+  readonly #windowSize: ByteCount
+  /** The bytes from `#windowOffset` on. The buffer is never reused, because payloads are views of it. */
+  #window = new Uint8Array()
+  #view = new DataView(this.#window.buffer)
+  #windowOffset: number
+  /** The offset of the next record. */
+  offset: number
+  /** The chain position that the next record must have. */
+  next: ChainPosition
+
+  constructor(file: FileHandle, span: RecordSpan, windowSize: ByteCount = defaultWindowSize) {
+    this.#file = file
+    this.#segment = span.segment
+    this.#end = span.end
+    this.#windowSize = windowSize
+    this.#windowOffset = span.offset
+    this.offset = span.offset
+    this.next = { number: span.number, prevChecksum: span.prevChecksum }
+  }
+
+  /** Returns the next record, or `null` if it is absent or invalid. */
+  *read(): Steps<ValidRecord | null> {
+    const { offset, next } = this
+    if (!this.#covers(offset + recordHeaderSize)) yield* this.#load(offset + recordHeaderSize)
+    const header = this.#headerAt(offset)
+    if (header === null || header.number !== next.number || header.prevChecksum !== next.prevChecksum)
+      return null
+    const end = offset + recordSize(header.length)
+    if (!this.#covers(end)) yield* this.#load(end + recordHeaderSize)
+    const payload = readPayload(this.#window, offset - this.#windowOffset, header)
+    if (payload === null) return null
+    this.offset = end
+    const { number, prevChecksum } = next
+    this.next = { number: number + 1, prevChecksum: header.checksum }
+    return { span: { segment: this.#segment, offset, end, number, prevChecksum }, payload }
+  }
+
+  /** Classifies the rest of the segment after `read` has returned `null`. This ends the scan. */
+  *classifyTail(): Steps<TailState> {
+    const { offset, next } = this
+    // The writer always leaves room for another header, so the file was truncated.
+    if (offset + recordHeaderSize > this.#end) return 'corrupt'
+    const end = yield* this.#endOfContent()
+    if (end <= offset) return 'clean'
+    // Discard the window: if another process is writing, it is older than the content that was just found.
+    this.#window = new Uint8Array()
+    yield* this.#load(end + recordHeaderSize)
+    if ((yield* this.read()) !== null) return 'growing'
+    if (this.#hasLaterRecord(end)) return 'corrupt'
+    const header = this.#headerAt(offset)
+    if (header === null)
+      return this.#hasUnwrittenSector(Math.max(end, offset + recordHeaderSize)) ? 'torn' : 'ambiguous'
+    // A valid header that breaks the chain cannot result from a torn write.
+    if (header.number !== next.number || header.prevChecksum !== next.prevChecksum) return 'corrupt'
+    const recordEnd = offset + recordSize(header.length)
+    if (recordEnd > this.#end || end > recordEnd) return 'corrupt'
+    return this.#hasUnwrittenSector(recordEnd) ? 'torn' : 'ambiguous'
+  }
+
+  #headerAt(offset: number): RecordHeader | null {
+    return readRecordHeader(this.#view, offset - this.#windowOffset, offset, this.#segment.seed)
+  }
+
+  #hasUnwrittenSector(recordEnd: number): boolean {
+    const base = this.#windowOffset
+    return hasZeroSector(this.#window, this.offset - base, recordEnd - base, base)
+  }
+
+  /** Searches for a later header. It proves that this record was durable, because records are written one at a time. */
+  #hasLaterRecord(end: number): boolean {
+    for (let offset = this.offset + 8; offset + recordHeaderSize <= end; offset += 8)
+      if (this.#headerAt(offset) !== null) return true
+    return false
+  }
+
+  /** Returns the offset after the last nonzero byte. */
+  *#endOfContent(): Steps<number> {
+    const buffer = new Uint8Array(Math.min(this.#windowSize, this.#end - this.offset))
+    for (let end = this.#end; end > this.offset; end -= buffer.length) {
+      const start = Math.max(this.offset, end - buffer.length)
+      const bytes = buffer.subarray(0, end - start)
+      yield* this.#fill(bytes, start)
+      const length = endOfContent(bytes)
+      if (length > 0) return start + length
+    }
+    return this.offset
+  }
+
+  #covers(end: number): boolean {
+    return Math.min(end, this.#end) <= this.#windowOffset + this.#window.length
+  }
+
+  /** Moves the window to the next record, and extends it at least to `end` if the span is that long. */
+  *#load(end: number): Steps {
+    const { offset } = this
+    const kept = this.#window.subarray(offset - this.#windowOffset)
+    const window = new Uint8Array(Math.min(this.#end, Math.max(end, offset + this.#windowSize)) - offset)
+    window.set(kept)
+    yield* this.#fill(window.subarray(kept.length), offset + kept.length)
+    this.#window = window
+    this.#view = new DataView(window.buffer)
+    this.#windowOffset = offset
+  }
+
+  *#fill(buffer: Uint8Array, position: number): Steps {
+    const length = yield* readInto(this.#file, buffer, position)
+    if (length === buffer.length) return
+    const location = { file: this.#segment.path, offset: position + length }
+    throw new WalError('ERR_WAL_CORRUPT', 'The segment was truncated while it was open', location)
+  }
+}
