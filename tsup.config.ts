@@ -22,6 +22,8 @@ export default defineConfig({
   target: 'node20',
   platform: 'node',
   dts: {
+    // The declarations use `AsyncDisposable`, which the consumer's `lib` may lack.
+    banner: '/// <reference lib="esnext.disposable" />',
     compilerOptions: {
       // tsup sets baseUrl for the declarations, which TypeScript 6 rejects by default.
       ignoreDeprecations: '6.0',

@@ -608,12 +608,10 @@ export class Driver {
     for (let responses; (responses = this.#writes.takeResponses()) !== null;)
       for (const response of responses) this.#raw.step(response)
     const snapshot = this.#writes.snapshotToRestore
-    if (
-      snapshot !== null &&
-      snapshot.index > this.#applier.index &&
-      this.#applier.isWritable &&
-      !this.#applier.hasBacklog
-    )
+    if (snapshot === null || snapshot.index <= this.#applier.index) return
+    // A view of a database may read the very files that a restore replaces.
+    const hasOpenView = this.#isTakingSnapshot && this.#applier.database !== null
+    if (this.#applier.isWritable && !this.#applier.hasBacklog && !hasOpenView)
       void this.#spawn(this.#install(snapshot))
   }
 

@@ -154,7 +154,11 @@ export async function completeStartup(driver: Driver, admin: Admin): Promise<voi
     } catch (error) {
       if (!(driver.isServing as boolean)) break
       if (driver.activeLeader === null) await findMovedMembers(driver)
-      else driver.log('info', `startup is not complete; retrying: ${withoutFix(error)}`)
+      else {
+        const isPersistent =
+          error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
+        driver.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)
+      }
       await driver.sleep(electionTimeoutMs / 2)
     }
   }

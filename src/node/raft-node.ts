@@ -5,6 +5,7 @@
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, assertPositive, checkId, checkInteger, isBytes } from '../core/validate.ts'
+import type { AsyncStorage } from '../storage/storage.ts'
 import { Admin } from './admin.ts'
 import type { Applied } from './applier.ts'
 import { encodeBackup } from './backup-format.ts'
@@ -164,6 +165,11 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> imple
   /** The id of the leader known to this node, or `null`. {@link RaftNode.members} has its name and address. */
   get leader(): NodeId | null {
     return this.#driver.leader
+  }
+
+  /** Read access to the stored log, for the `log` option of `EventFeed`. Its last entries may be uncommitted. */
+  get log(): Pick<AsyncStorage, 'firstIndex' | 'lastIndex' | 'term' | 'entries'> {
+    return this.#driver.options.storage
   }
 
   /** Resolves after {@link RaftNode.stop}. Rejects if a fatal error stops the node. */

@@ -4,7 +4,7 @@ import { UsageError } from '../core/errors.ts'
 import type { Applied } from './applier.ts'
 import type { Driver } from './driver.ts'
 import type { SessionId } from './envelope.ts'
-import { OutcomeUnknownError, RefusedError } from './errors.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from './errors.ts'
 import type { CallOptions } from './options.ts'
 import { maxResultsPerSession } from './session-table.ts'
 import { refusalError, type RequestContext } from './waiters.ts'
@@ -52,37 +52,9 @@ export class SessionClient {
   async propose(command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
     if (this.#isClosed)
       throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
-    const driver = this.#driver
-    const { clock, tickMs } = driver.options
     const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
     try {
-      // The node retries the proposal itself, except when it is overloaded.
-      for (let isInDoubt = false; ;) {
-        const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
-        try {
-          return await driver.propose({ type: 'command', requestId, idempotencyKey: null, command }, context)
-        } catch (error) {
-          const cause = error instanceof OutcomeUnknownError ? error.cause : error
-          isInDoubt ||= error instanceof OutcomeUnknownError
-          const isOverloaded = cause instanceof RefusedError && cause.reason === 'overloaded'
-          const retryAt = clock.now() + tickMs
-          const failure = isOverloaded
-            ? await driver
-                .until(
-                  () => clock.now() >= retryAt,
-                  context,
-                  (c) => refusalError('The cluster is overloaded', c),
-                )
-                .then(
-                  () => null,
-                  (cancelled: unknown) => cancelled,
-                )
-            : error
-          if (failure === null) continue
-          if (!isInDoubt || !(failure instanceof RefusedError)) throw failure
-          throw new OutcomeUnknownError('The command was submitted, but its outcome is unknown', failure)
-        }
-      }
+      return await this.#submit(sequence, command, context)
     } finally {
       this.#release(sequence)
     }
@@ -92,6 +64,37 @@ export class SessionClient {
     if (this.#isClosed) return
     this.#isClosed = true
     await this.#driver.propose({ type: 'closeSession', session: this.#id }, context)
+  }
+
+  /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
+  async #submit(sequence: number, command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+    const driver = this.#driver
+    const { clock, tickMs, electionTimeoutMs } = driver.options
+    let isInDoubt = false
+    try {
+      for (let delayMs = tickMs; ; delayMs = Math.min(2 * delayMs, electionTimeoutMs)) {
+        const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
+        try {
+          return await driver.propose({ type: 'command', requestId, idempotencyKey: null, command }, context)
+        } catch (error) {
+          const refusal = error instanceof OutcomeUnknownError ? error.cause : error
+          if (!(refusal instanceof RefusedError) || refusal.reason !== 'overloaded') throw error
+          isInDoubt ||= refusal !== error
+        }
+        const retryAt = clock.now() + delayMs
+        await driver.until(
+          () => clock.now() >= retryAt,
+          context,
+          (cancellation) => refusalError('The cluster is overloaded', cancellation),
+        )
+      }
+    } catch (error) {
+      if (!isInDoubt || !(error instanceof RefusedError)) throw error
+      throw new OutcomeUnknownError(
+        `The command was submitted, and a retry failed: ${withoutFix(error)}`,
+        error,
+      )
+    }
   }
 
   #acknowledged(): number {

@@ -1,4 +1,4 @@
-import { bytesCodec, type SnapshotView, StateMachineError } from 'quorate'
+import { bytesCodec, CommandRejectedError, type SnapshotView, StateMachineError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { clusterTest, ListMachine } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
@@ -12,7 +12,7 @@ function fail(): never {
 describe('apply', () => {
   for (const [problem, apply, message] of [
     ['throws', fail, 'injected'],
-    ['returns a promise', () => Promise.reject(new Error('ignored')), 'must be synchronous'],
+    ['rejects', () => Promise.reject(new Error('injected')), 'injected'],
   ] as const)
     clusterTest(`a node stops if apply ${problem}, and the others continue`, async (cluster) => {
       const leader = await cluster.found(3)
@@ -20,11 +20,122 @@ describe('apply', () => {
       const { index } = await leader.propose('a')
       const error = await cluster.failure(3)
       expect(error).toBeInstanceOf(StateMachineError)
-      expect(error.message).toMatch(new RegExp(`apply, at index ${index}: .*${message}`))
+      expect(error.message).toMatch(new RegExp(`apply, at index ${index} .*${message}`))
+      expect(error).toMatchObject({ index })
       await expect(cluster.node(3).stopped).rejects.toBe(error)
       expect(cluster.node(3).status().applied).toBe(index - 1)
       await leader.propose('b')
     })
+
+  clusterTest(
+    'a cluster that one command has stopped recovers with an apply that rejects it',
+    async (cluster) => {
+      const withApply = (onInvalid: () => never) => () => {
+        const list = new ListMachine()
+        list.apply = (command) => (command === 'invalid' ? onInvalid() : list.items.push(command))
+        return list
+      }
+      const leader = await cluster.found(3, { machine: withApply(fail) })
+      await leader.propose('a')
+      await expect(leader.propose('invalid')).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
+      expect((await cluster.failure(1)).message).toContain('throws CommandRejectedError')
+      await cluster.restart(1)
+      // The last node may be left without a quorum before it learns of the commit.
+      await cluster.sleep(3000)
+      expect(cluster.ids.length).toBeLessThan(2)
+      for (const id of [1, 2, 3]) cluster.host(id).fatal = null
+      cluster.options = {
+        machine: withApply(() => {
+          throw new CommandRejectedError('invalid')
+        }),
+      }
+      await Promise.all([1, 2, 3].map((id) => cluster.restart(id)))
+      await cluster.node(2).propose('b')
+      expect(await cluster.converged()).toEqual(['a', 'b'])
+    },
+  )
+
+  clusterTest('a rejection reaches only the proposer, and a retry gets the same one', async (cluster) => {
+    let calls = 0
+    const machine = () => {
+      const list = new ListMachine()
+      list.apply = async (command) => {
+        await Promise.resolve()
+        if (command === 'a') return list.items.push(command)
+        calls++
+        const details = command === 'plain' ? { balance: 3n } : fail
+        throw new CommandRejectedError('too-large', { message: 'Too large', details })
+      }
+      return list
+    }
+    const leader = await cluster.found(3, { machine })
+    for (const id of cluster.ids) {
+      const error = await rejectionOf(cluster.node(id).propose('plain', { idempotencyKey: 'k' }))
+      expect(error).toBeInstanceOf(CommandRejectedError)
+      expect(error).toMatchObject({ reason: 'too-large', message: 'Too large', details: { balance: 3n } })
+    }
+    expect(calls).toBe(3)
+    await expect(leader.propose('unencodable')).rejects.toThrow('Too large (the details were dropped')
+    await leader.propose('a')
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+
+  clusterTest('asynchronous commands and queries never overlap, and neither starves', async (cluster) => {
+    const running = { commands: 0, queries: 0 }
+    const overlaps: unknown[] = []
+    const run = async (kind: keyof typeof running): Promise<void> => {
+      running[kind]++
+      if (running.commands > 1 || running.commands * running.queries > 0) overlaps.push({ ...running })
+      await cluster.sleep(3)
+      running[kind]--
+    }
+    const node = await cluster.found(1)
+    const { machine } = cluster.host(1)
+    machine.apply = (command) => run('commands').then(() => machine.items.push(command))
+    machine.query = () => run('queries').then(() => [...machine.items])
+    let isDone = false as boolean
+    let reads = 0
+    const readers = range(4).map(async (i) => {
+      for (await cluster.sleep(i); !isDone; reads++) await node.read(null, { consistency: 'local' })
+    })
+    await cluster.sleep(20)
+    reads = 0
+    await fill(node, 200)
+    expect(reads).toBeGreaterThan(20)
+    isDone = true
+    await Promise.all(readers)
+    expect(overlaps).toEqual([])
+    expect(await cluster.converged()).toEqual(range(200))
+  })
+
+  clusterTest('an asynchronous query times out', async (cluster) => {
+    const node = await cluster.found(1)
+    cluster.host(1).machine.query = () => cluster.sleep(1000)
+    expect(await outcomeOf(node.read(null, { timeoutMs: 50 }))).toBe('timeout')
+  })
+
+  clusterTest(
+    'timestamps come from the leader and never decrease, even after a snapshot',
+    async (cluster) => {
+      const machine = () => {
+        const list = new ListMachine()
+        list.apply = (_, context) => list.items.push(context?.timestamp)
+        return list
+      }
+      await cluster.found(3, { machine })
+      const { clock } = cluster.host(1)
+      clock.wallOffsetMs = 3_600_000
+      const before = clock.wallTime()
+      await cluster.node(2).propose('a')
+      await cluster.converged()
+      for (const id of cluster.ids) await cluster.node(id).snapshot()
+      await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
+      await cluster.node(2).propose('b')
+      const [first = 0, second] = (await cluster.converged()) as number[]
+      expect(first - before).toSatisfy((delay: number) => delay >= 0 && delay < 50)
+      expect(second).toBe(first)
+    },
+  )
 
   clusterTest('a state machine that modifies a byte command does not modify the log', async (cluster) => {
     const machine = () => {
@@ -48,7 +159,7 @@ describe('results', () => {
     const leader = await cluster.found(3)
     const value = { until: new Date(0), error: new RangeError('no funds'), map: new Map([[1n, NaN]]) }
     for (const id of cluster.ids) cluster.host(id).machine.apply = () => value
-    const requestId = { session: await leader.openSession(), sequence: 1, acknowledged: 0 }
+    const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
     for (const id of [1, 2]) {
       for (const options of [{}, { requestId }, { requestId }]) {
         const { result } = await cluster.node(id).propose('a', options)
@@ -64,7 +175,7 @@ describe('results', () => {
       async (cluster) => {
         const result = { encode, decode: String, [method]: fail }
         const leader = await cluster.found(3, { codecs: { result } })
-        const requestId = { session: await leader.openSession(), sequence: 1, acknowledged: 0 }
+        const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
         for (const id of [1, 1, 2]) {
           const error = await rejectionOf(cluster.node(id).propose('a', { requestId }))
           expect(error).toMatchObject({ code: 'ERR_RESULT_CODEC', applied: 'yes' })

@@ -25,7 +25,7 @@ const node = await RaftNode.start<string, number>({
   bootstrap: { voters: [1] },
   snapshots: { everyEntries: 10 },
   timeoutMs: Infinity,
-  logger: ({ message }) => warned.resolve(message),
+  logger: { info() {}, warn: (_, message) => warned.resolve(message), error() {} },
 })
 await node.barrier()
 const snapshotTaken = new Promise((resolve) => node.once('snapshotTaken', resolve))

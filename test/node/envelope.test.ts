@@ -9,8 +9,17 @@ const operation = fc.oneof(
   fc.record({
     type: fc.constant('command'),
     requestId: fc.option(requestId),
+    idempotencyKey: fc.constant(null),
     command: fc.uint8Array({ maxLength: 3000, size: 'max' }),
   }),
+  fc.record({
+    type: fc.constant('command'),
+    requestId: fc.constant(null),
+    idempotencyKey: fc.string(),
+    command: fc.uint8Array(),
+  }),
+  fc.record({ type: fc.constant('requestChecksums') }),
+  fc.record({ type: fc.constant('reportChecksum'), node: id, index: id, checksum: fc.string() }),
   fc.record({ type: fc.constant('openSession') }),
   fc.record({ type: fc.constant('closeSession'), session: id }),
   fc.record({ type: fc.constant('admit'), node: id, storageId: id }),
@@ -27,6 +36,6 @@ test('envelopes round-trip, although they share buffers', () => {
   )
 })
 
-test.each([[[]], [[1, 1]], [[1, 1, 5]], [[1, 1, 1, 1]]])('rejects the malformed entry %j', (bytes) => {
-  expect(() => decodeEnvelope(Uint8Array.from(bytes))).toThrow(RangeError)
+test.each([[[]], [[1, 1]], [[1, 1, 99]], [[1, 1, 1, 1]]])('rejects the malformed entry %j', (bytes) => {
+  expect(() => decodeEnvelope(Uint8Array.of(0, 0, 0, 0, 0, 0, ...bytes))).toThrow(RangeError)
 })

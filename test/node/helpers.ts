@@ -128,7 +128,12 @@ export function loseResponses(cluster: TestCluster, type: RpcRequest['type']): v
 
 /** Returns the data of a log entry whose encoded command is `text`. */
 export function commandEntry(text: string): Uint8Array {
-  const operation = { type: 'command', requestId: null, idempotencyKey: null, command: Buffer.from(text) } as const
+  const operation = {
+    type: 'command',
+    requestId: null,
+    idempotencyKey: null,
+    command: Buffer.from(text),
+  } as const
   return encodeEnvelope({ incarnation: 1, proposal: 1, operation })
 }
 

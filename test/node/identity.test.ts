@@ -322,7 +322,7 @@ describe('start', () => {
   clusterTest('rejects the storage of another node', async (cluster) => {
     const storage = new MemStorage()
     await cluster.start(1, { storage })
-    await expect(cluster.start(2, { storage })).rejects.toThrow('1, the node that wrote this storage')
+    await expect(cluster.start(2, { storage })).rejects.toThrow('1, as for the node that wrote this storage')
   })
 
   clusterTest('rejects a log without an identity', async (cluster) => {

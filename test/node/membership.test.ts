@@ -19,11 +19,12 @@ function changeOf(type: 'AddLearnerNode' | 'RemoveNode', nodeId: number, context
   return { version: 2, transition: 'auto', changes: [{ type, nodeId }], context: Buffer.from(context) }
 }
 
-test.each<[MembershipChange, string[]]>([
+test.each<[MembershipChange<number>, string[]]>([
   [{ add: 3 }, ['AddLearnerNode 3', 'AddNode 3']],
   [{ add: 3, as: 'learner' }, ['AddLearnerNode 3']],
   [{ add: 2, address: 'host2' }, []],
-  [{ add: 2, address: 'moved' }, ['UpdateNode 2']],
+  [{ update: 2, address: 'host2' }, []],
+  [{ update: 2, address: 'moved' }, ['UpdateNode 2']],
   [{ promote: 2 }, []],
   [{ remove: 9 }, []],
   [{ replace: { voters: [2, 1] } }, []],

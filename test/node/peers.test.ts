@@ -214,11 +214,16 @@ describe('addresses', () => {
     await leader.snapshot()
     const joiner = await cluster.start(2, { bootstrap: undefined })
     await leader.changeMembership({ add: 2, address: 'two' })
-    await joiner.changeMembership({ add: 3, as: 'learner', address: 'moved' })
-    expect(Object.fromEntries(joiner.addresses())).toEqual({ 1: 'one', 2: 'two', 3: 'moved' })
+    await expect(joiner.changeMembership({ add: 3, address: 'moved' })).rejects.toThrow('{ update, address }')
+    await joiner.changeMembership({ update: 3, address: 'moved' })
+    expect(joiner.members()).toEqual([
+      { id: 1, name: '1', address: 'one', role: 'voter' },
+      { id: 2, name: '2', address: 'two', role: 'voter' },
+      { id: 3, name: '3', address: 'moved', role: 'learner' },
+    ])
     expect(Object.fromEntries(cluster.host(2).peers)).toEqual({ 1: 'one', 3: 'moved' })
     await joiner.changeMembership({ remove: 3 })
-    expect([...joiner.addresses().keys()]).toEqual([1, 2])
+    expect(joiner.members().map(({ id }) => id)).toEqual([1, 2])
     expect([...cluster.host(2).peers.keys()]).toEqual([1])
   })
 

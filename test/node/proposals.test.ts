@@ -127,7 +127,7 @@ describe('leader changes', () => {
     clusterTest(`a proposal ${kind} a request id follows a new leader at once`, async (cluster) => {
       await cluster.found(3)
       const follower = cluster.node(2)
-      const requestId = { session: await follower.openSession(), sequence: 1, acknowledged: 0 }
+      const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
       cluster.network.isolate(1)
       const proposal = track(follower.propose('a', kind === 'with' ? { requestId } : {}))
       await cluster.leader([2, 3])
@@ -138,7 +138,7 @@ describe('leader changes', () => {
 
   clusterTest('a proposal with a request id is repeated after a failed request', async (cluster) => {
     await cluster.found(3)
-    const requestId = { session: await cluster.node(2).openSession(), sequence: 1, acknowledged: 0 }
+    const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
     let failures = 2
     cluster.intercept = (_, send) => (failures-- > 0 ? Promise.reject(new Error('connection reset')) : send())
     await cluster.node(2).propose('a', { requestId })
@@ -151,7 +151,7 @@ describe('leader changes', () => {
       async (cluster) => {
         const leader = await cluster.found(3, { snapshots: false })
         const follower = cluster.node(3)
-        const requestId = { session: await follower.openSession(), sequence: 1, acknowledged: 0 }
+        const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
         if (response === 'is lost') loseResponses(cluster, 'propose')
         cluster.filter = ({ from, to }) => from !== 3 && to !== 3
         const outcomes = [follower.propose('plain'), follower.propose('session', { requestId })].map(
@@ -174,7 +174,7 @@ describe('leader changes', () => {
 describe('timeouts and aborts', () => {
   clusterTest('the outcome stays unknown if a retry is refused', async (cluster) => {
     await cluster.found(3)
-    const requestId = { session: await cluster.node(2).openSession(), sequence: 1, acknowledged: 0 }
+    const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
     cluster.host(2).diskLatencyMs = 100
     const refusal = encodeErrorResponse(new RefusedError('overloaded', 'Full'))
     cluster.intercept = async (_, send) => {

@@ -66,7 +66,7 @@ describe('validation', () => {
 
   clusterTest('rejects invalid values of method-specific options', async (cluster) => {
     const node = await cluster.found(1)
-    const requestId = { session: await node.openSession(), sequence: 1, acknowledged: 0 }
+    const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
     const propose = (fields: object) => node.propose('a', { requestId: { ...requestId, ...fields } })
     const attempts: [string, () => unknown][] = [
       ['session', () => node.propose('a', requestId as never)],

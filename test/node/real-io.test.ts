@@ -37,7 +37,7 @@ test('nodes on TCP and the WAL found a cluster, send a snapshot to a joiner and 
       snapshots: false,
       electionTimeoutMs: 400,
       timeoutMs: Infinity,
-      logger() {},
+      logger: false,
     })
     const close = async (): Promise<void> => {
       await node.stop({ transfer: false })

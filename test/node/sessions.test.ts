@@ -1,26 +1,32 @@
-import { expect, test } from 'vitest'
-import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
-import { Sessions } from '../../src/node/sessions.ts'
+import { describe, expect, test } from 'vitest'
+import { IdempotencyKeys } from '../../src/node/idempotency-keys.ts'
+import type { RecordChanges, StateRecord } from '../../src/node/records.ts'
+import { SessionTable } from '../../src/node/session-table.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
-import { range } from './helpers.ts'
+import { outcomeOf, range } from './helpers.ts'
 
 const expired = { name: 'OutcomeUnknownError', reason: 'session-expired' }
 
-function execute(sessions: Sessions, session: number, sequence: number, result: string | Uint8Array) {
-  return sessions.executeOnce({ session, sequence, acknowledged: 0 }, () => result)
+const [first, second] = [Uint8Array.of(1), Uint8Array.of(2)]
+let lastIndex = 20_000
+
+function execute(sessions: SessionTable, session: number, sequence: number, result: Uint8Array) {
+  const requestId = { session, sequence, acknowledged: 0 }
+  const cached = sessions.lookUp(requestId, ++lastIndex)
+  if (cached === 'new') sessions.store(requestId, result)
+  return cached
 }
 
-function copyOf(sessions: Sessions): Sessions {
-  const writer = new ByteWriter()
-  sessions.write(writer)
-  return Sessions.read(new ByteReader(writer.view(), RangeError))
+/** Returns the records that a database holds after it has stored all changes, in an unhelpful order. */
+function stored(changes: RecordChanges): StateRecord[] {
+  return [...changes].flatMap(([key, value]) => (value === null ? [] : [[key, value] as const])).reverse()
 }
 
 clusterTest(
   'a request is applied once on any node, also after a restart from a snapshot',
   async (cluster) => {
     const leader = await cluster.found(3, { snapshots: false })
-    const requestId = { session: await leader.openSession(), sequence: 1, acknowledged: 0 }
+    const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
     const results = () =>
       Promise.all(cluster.ids.map(async (id) => (await cluster.node(id).propose('a', { requestId })).result))
     expect(await results()).toEqual([1, 1, 1])
@@ -33,7 +39,7 @@ clusterTest(
 
 clusterTest('an acknowledged request is not applied again', async (cluster) => {
   const node = await cluster.found(1)
-  const requestId = { session: await node.openSession(), sequence: 1, acknowledged: 0 }
+  const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
   await node.propose('a', { requestId })
   await node.propose('b', { requestId: { ...requestId, sequence: 2, acknowledged: 1 } })
   await expect(node.propose('a', { requestId })).rejects.toMatchObject(expired)
@@ -42,7 +48,7 @@ clusterTest('an acknowledged request is not applied again', async (cluster) => {
 
 clusterTest('a request in a closed or unknown session is not applied', async (cluster) => {
   const node = await cluster.found(1)
-  const closed = await node.openSession()
+  const closed = (await node.openSession()).id
   await node.closeSession(closed)
   for (const session of [closed, 999]) {
     const requestId = { session, sequence: 1, acknowledged: 0 }
@@ -52,27 +58,96 @@ clusterTest('a request in a closed or unknown session is not applied', async (cl
 })
 
 test('a session caches its last 1,000 results', () => {
-  const sessions = new Sessions()
-  sessions.open(1)
-  for (const i of range(1001)) execute(sessions, 1, i + 1, 'first')
-  expect([1, 2].map((sequence) => execute(copyOf(sessions), 1, sequence, 'second'))).toEqual([null, 'first'])
+  const changes: RecordChanges = new Map()
+  const original = new SessionTable([], changes)
+  original.open(1)
+  for (const i of range(1001)) execute(original, 1, i + 1, first)
+  expect(new Map(stored(changes))).toEqual(new Map(original.records()))
+  const copy = new SessionTable(stored(changes), null)
+  expect([1, 2].map((sequence) => execute(copy, 1, sequence, second))).toEqual(['session-expired', first])
+  original.close(1)
+  expect(stored(changes)).toEqual([])
 })
 
-test('the least recently used session is evicted, in the same order after a snapshot', () => {
-  const original = new Sessions()
+test('the least recently used session is evicted, in the same order after a restart', () => {
+  const changes: RecordChanges = new Map()
+  const original = new SessionTable([], changes)
   for (const i of range(10_000)) original.open(i + 1)
-  execute(original, 1, 1, 'used')
-  for (const sessions of [copyOf(original), original]) {
-    sessions.open(10_001)
-    expect([1, 2, 3].map((id) => execute(sessions, id, 1, 'new'))).toEqual(['used', null, 'new'])
+  execute(original, 1, 1, first)
+  for (const sessions of [new SessionTable(stored(changes), null), original]) {
+    sessions.open(++lastIndex)
+    expect([1, 2, 3].map((id) => execute(sessions, id, 1, second))).toEqual([first, 'session-expired', 'new'])
   }
 })
 
-test('a cached result does not share memory with the codec', () => {
-  const sessions = new Sessions()
-  sessions.open(1)
-  const buffer = Uint8Array.of(1)
-  execute(sessions, 1, 1, buffer)
-  buffer.fill(2)
-  expect(execute(sessions, 1, 1, buffer)).toEqual(Uint8Array.of(1))
+describe('Session', () => {
+  clusterTest(
+    'applies each command once through lost responses, overload and a long outage',
+    async (cluster) => {
+      await cluster.found(3, { maxPendingEntries: 900 })
+      const session = await cluster.node(2).openSession()
+      let requests = 0
+      cluster.intercept = async (request, send) => {
+        const response = await send()
+        if (request.type === 'propose' && requests++ % 2 === 0) throw new Error('connection reset')
+        return response
+      }
+      const proposals = Promise.all(range(1500).map((i) => session.propose(i)))
+      await cluster.sleep(5)
+      cluster.crash(1)
+      cluster.crash(3)
+      await cluster.sleep(6000)
+      await Promise.all([cluster.start(1), cluster.start(3)])
+      const positions = (await proposals).map(({ result }) => result as number)
+      const items = (await cluster.converged()) as number[]
+      expect(items).toHaveLength(1500)
+      expect(positions.map((position) => items[position - 1])).toEqual(range(1500))
+    },
+  )
+
+  clusterTest('continues after a timeout, and refuses commands once closed', async (cluster) => {
+    await cluster.found(3)
+    const session = await cluster.node(2).openSession()
+    cluster.partition([2], [1, 3])
+    const outcomes = await Promise.all(
+      range(1100).map((i) => outcomeOf(session.propose(i, { timeoutMs: 50 }))),
+    )
+    expect(outcomes).not.toContain('ok')
+    await cluster.sleep(100)
+    cluster.network.heal()
+    await session.propose('a')
+    await session.close()
+    await expect(session.propose('b')).rejects.toThrow('is closed')
+    expect(await cluster.converged()).toEqual(['a'])
+  })
+})
+
+describe('idempotency keys', () => {
+  clusterTest('deduplicate across nodes and restarts, for 24 hours', async (cluster) => {
+    await cluster.found(3)
+    const propose = async (id: number, command = 'a') =>
+      (await cluster.node(id).propose(command, { idempotencyKey: 'key' })).result
+    expect(await Promise.all([1, 2, 3].map((id) => propose(id)))).toEqual([1, 1, 1])
+    for (const id of cluster.ids) await cluster.node(id).snapshot()
+    await Promise.all(cluster.ids.map((id) => cluster.restart(id)))
+    await cluster.elect(1)
+    cluster.host(1).clock.wallOffsetMs = 23.9 * 3_600_000
+    expect(await propose(2)).toBe(1)
+    expect(await outcomeOf(propose(2, 'b'))).toBe('idempotency-key-reused')
+    cluster.host(1).clock.wallOffsetMs = 24.1 * 3_600_000
+    expect(await propose(2)).toBe(2)
+  })
+
+  test.each([
+    ['number', 100_001, 1],
+    ['size', 32, 2 ** 20],
+  ])('are evicted by %s, oldest first', (_, count, size) => {
+    const changes: RecordChanges = new Map()
+    const original = new IdempotencyKeys([], changes)
+    for (const i of range(count)) original.store(`k${i}`, first, new Uint8Array(size), i + 1, 0)
+    expect(stored(changes)).toHaveLength(count - 1)
+    const keys = new IdempotencyKeys(stored(changes), null)
+    keys.store('last', first, new Uint8Array(size), count + 1, 0)
+    expect(['k0', 'k1', 'k2'].map((key) => keys.lookUp(key, first, 0) === 'new')).toEqual([true, true, false])
+  })
 })

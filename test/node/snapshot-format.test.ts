@@ -1,40 +1,45 @@
 import fc from 'fast-check'
 import { StorageError } from 'quorate'
 import { expect, test } from 'vitest'
+import { ChunkReader, concatChunks } from '../../src/node/chunks.ts'
 import { initialMembership } from '../../src/node/membership.ts'
-import { Sessions } from '../../src/node/sessions.ts'
-import { concatChunks, encodeHeader, readHeader } from '../../src/node/snapshot-format.ts'
+import { encodeHeader, readHeader } from '../../src/node/snapshot-format.ts'
+import { SystemState } from '../../src/node/system-state.ts'
 
 const membership = {
-  ...initialMembership([{ id: 1, address: 'höst' }]),
+  ...initialMembership([{ id: 1, name: 'a', address: 'höst' }]),
   storageIds: new Map([[2, 2 ** 52 - 1]]),
   removed: new Set([3, 4]),
 }
 const snapshot = { index: 7, term: 1, confState: membership.confState, data: new Uint8Array() }
-const header = encodeHeader({ membership, sessions: new Sessions() })
+const header = encodeHeader(Object.assign(new SystemState(), { membership }))
 
-async function* split(bytes: Uint8Array, size: number): AsyncGenerator<Uint8Array> {
-  for (let offset = 0; offset < bytes.length; offset += size)
-    yield await Promise.resolve(bytes.subarray(offset, offset + size))
+function split(bytes: Uint8Array, size: number): ChunkReader {
+  const length = Math.ceil(bytes.length / size)
+  return new ChunkReader(Array.from({ length }, (_, i) => bytes.subarray(i * size, (i + 1) * size)))
 }
 
 test('the header and the state round-trip for any chunk size', () =>
   fc.assert(
     fc.asyncProperty(fc.uint8Array(), fc.integer({ min: 1, max: 60 }), async (body, size) => {
       const chunks = split(Uint8Array.of(...header, ...body), size)
-      const { state, rest } = await readHeader(snapshot, chunks)
+      const state = await readHeader(snapshot, chunks, false)
       expect(state.membership).toEqual(membership)
-      expect(Uint8Array.of(...rest, ...(await concatChunks(chunks)))).toEqual(body)
+      expect(await concatChunks(chunks.rest())).toEqual(body)
     }),
   ))
 
 test('a truncated header or another version is a storage error', async () => {
   const truncated = Array.from(header, (_, length) => header.subarray(0, length))
   for (const bytes of [...truncated, header.with(2, 9)])
-    await expect(readHeader(snapshot, split(bytes, 5))).rejects.toThrow(StorageError)
+    await expect(readHeader(snapshot, split(bytes, 5), false)).rejects.toThrow(StorageError)
 })
 
 test('an empty header, which other implementations write, takes the membership from the snapshot', async () => {
-  const { state } = await readHeader(snapshot, split(Uint8Array.of(...header.subarray(0, 3), 0, 0, 0, 0), 5))
+  const state = await readHeader(
+    snapshot,
+    split(Uint8Array.of(...header.subarray(0, 3), 0, 0, 0, 0), 5),
+    false,
+  )
   expect(state.membership).toMatchObject({ confState: snapshot.confState, confIndex: 7 })
 })

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { runGettingStarted } from './getting-started.ts'
 import { install, type Project, repository, run } from './install.ts'
 
 /** Returns the TypeScript code blocks of a Markdown page. */
@@ -63,6 +64,25 @@ describe('the packed tarball, in an empty project', () => {
       run(process.execPath, [join(installed, bin['quorate-wal']), 'inspect', 'log'], project.folder),
     ).toMatch(/packed.*\.wal/s)
   })
+
+  test('opens a durable node, and lets the process exit after `stop`', () => {
+    const program = `import { RaftNode } from 'quorate'
+      import { openNode } from 'quorate/node'
+      let total = 0
+      const stateMachine = { apply: (amount) => (total += amount), snapshot: () => Uint8Array.of(total), restore: ([byte]) => void (total = byte) }
+      const node = await openNode({ name: 'a', directory: 'node-data', stateMachine })
+      console.log(node instanceof RaftNode, (await node.propose(5)).result)
+      await node.stop()`
+    const file = write('open-node.mjs', program)
+    expect(run(process.execPath, [file], project.folder)).toBe('true 5\n')
+    expect(run(process.execPath, [file], project.folder)).toBe('true 10\n')
+  })
+
+  test('runs the getting-started program through kills, a fourth member, and a backup and restore', async () => {
+    const [source = ''] = blocks('docs/guide/getting-started.md')
+    expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(25)
+    await runGettingStarted(project.folder, source)
+  }, 120_000)
 
   test('contains only the build output and top-level documents', () => {
     const others = project.files.filter((path) => !/^dist\/[\w-]+\.(js|js\.map|d\.ts)$/.test(path))

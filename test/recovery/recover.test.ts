@@ -25,6 +25,7 @@ clusterTest(
     cluster.network.isolate(1)
     await outcomeOf(leader.propose('uncommitted', { timeoutMs: 20 }))
     expect((await recover(cluster, 1)).status().clusterId).not.toBe(clusterId)
+    cluster.network.heal()
     for (const id of [4, 5]) await cluster.join(id)
     cluster.crash(1)
     expect(await cluster.converged()).toEqual(['committed', 'uncommitted'])

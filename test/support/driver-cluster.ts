@@ -1,6 +1,7 @@
 /** Runs RaftNodes on virtual time, each with a WAL on a simulated disk, connected by a MemNetwork. */
 
 import {
+  type ApplyContext,
   type LogFields,
   type Logger,
   type NodeEvent,
@@ -24,6 +25,8 @@ export type TestNode = RaftNode<unknown, unknown, unknown, unknown>
 type Machine = StateMachine<unknown, unknown, unknown, unknown>
 
 export interface NodeOptions extends Partial<RaftNodeOptions<unknown, unknown, unknown, unknown>> {
+  /** The address of a named node. The default is `host-<id>`. */
+  readonly address?: string
   /** Creates the state machine for each start. The default is a {@link ListMachine}. */
   readonly machine?: (host: Host) => ListMachine
 }
@@ -32,7 +35,7 @@ export interface NodeOptions extends Partial<RaftNodeOptions<unknown, unknown, u
 export class ListMachine implements Machine {
   items: unknown[] = []
 
-  apply(command: unknown): unknown {
+  apply(command: unknown, _context?: ApplyContext): unknown {
     return this.items.push(command)
   }
 
@@ -84,11 +87,12 @@ export class Host {
     return { info: method('info'), warn: method('warn'), error: method('error') }
   }
 
-  /** The messages of warnings and errors. */
+  /** The messages of warnings and errors, except those that any crash or partition causes. */
   get warnings(): string[] {
     return this.logs
       .filter(({ level }) => level === 'warn' || level === 'error')
       .map(({ message }) => message)
+      .filter((message) => !/^(lost contact|no leader for)/.test(message))
   }
 
   get snapshotFiles(): string[] {
@@ -167,18 +171,22 @@ export class TestCluster {
   /** Starts a process on the node's disk. */
   async start(id: NodeId, overrides: NodeOptions = {}): Promise<TestNode> {
     const host = this.host(id)
-    const { machine = () => new ListMachine(), ...options } = { ...this.options, ...overrides }
+    const {
+      machine = () => new ListMachine(),
+      address = `host-${id}`,
+      ...options
+    } = { ...this.options, ...overrides }
+    const isNamed = options.name !== undefined
     host.clock = this.time.createClock()
-    host.transport = new MemTransport(this.network)
+    host.transport = new MemTransport(this.network, isNamed ? { address } : {})
     host.peers = new Map()
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
     host.node = await RaftNode.start({
-      id,
+      ...(!isNamed && { id, bootstrap: this.founders.includes(id) ? { voters: this.founders } : undefined }),
       stateMachine: host.machine,
       storage: host.storage,
       transport: this.#connect(host),
-      bootstrap: this.founders.includes(id) ? { voters: this.founders } : undefined,
       clock: host.clock,
       random: this.#random,
       logger: host.logger,
@@ -187,6 +195,9 @@ export class TestCluster {
       timeoutMs: 5000,
       ...options,
       raft: { invariants, ...options.raft },
+    }).catch(async (error: unknown) => {
+      await host.storage.close()
+      throw error
     })
     host.isUp = true
     for (const type of recordedEvents) host.node.on(type, (event) => host.events.push(event))
@@ -259,14 +270,15 @@ export class TestCluster {
 
   /** Waits until the given nodes agree that one of them is the leader. */
   async leader(ids: readonly NodeId[] = this.ids): Promise<TestNode> {
-    const find = (): NodeId | undefined => ids.find((a) => ids.every((b) => this.node(b).leader === a))
+    const find = (): NodeId | undefined =>
+      ids.find((a) => ids.every((b) => this.node(b).leader === this.node(a).id))
     await this.until(() => find() !== undefined)
     return this.node(find() as NodeId)
   }
 
   /** Makes a node the leader, and waits until all nodes are current. */
   async elect(id: NodeId): Promise<TestNode> {
-    await (await this.leader()).transferLeadership(id)
+    await (await this.leader()).transferLeadership(this.node(id).id)
     await this.converged()
     return this.node(id)
   }
@@ -325,10 +337,13 @@ export class TestCluster {
     const { id: from, clock, transport } = host
     const turn = (): Promise<void> => new Promise((resolve) => clock.dispatch(resolve))
     return {
+      advertisedAddress: transport.advertisedAddress,
+      discover: (address, signal) => transport.discover(address, signal),
       start(self, handler) {
         host.handler = handler as Host['handler']
         const { handleRequest } = host.handler
         return transport.start(self, {
+          describe: host.handler.describe,
           receive: (message) => clock.dispatch(() => handler.receive(message)),
           unreachable: (peer) => clock.dispatch(() => handler.unreachable(peer)),
           snapshotSent: (peer, outcome) => clock.dispatch(() => handler.snapshotSent(peer, outcome)),

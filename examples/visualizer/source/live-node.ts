@@ -103,6 +103,12 @@ export class LiveNode {
         return this.#sink.emit({ type: 'raw', node, text: `n${node} was removed from the cluster` })
       case 'clusterMismatch':
         return this.#sink.emit({ type: 'raw', node, text: `n${node} ignores a peer: ${event.message}` })
+      case 'stateMismatch':
+        return this.#sink.emit({
+          type: 'raw',
+          node,
+          text: `the state of n${node} differs from that of n${event.peer}`,
+        })
       case 'termChanged':
         this.#updateStatus({ term: event.term, vote: null })
         return this.#emitTrace({ type: 'termChanged', from: event.from })
@@ -286,8 +292,8 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
 
 /** Formats a command of examples/kv that was proposed without a session. Returns `null` for other data. */
 function formatCommand(data: Uint8Array): string | null {
-  // The entry starts with the proposer's tag (docs/reference/interop.md).
-  const bytes = skipVarint(skipVarint(data))
+  // The entry starts with a 6-byte timestamp and the proposer's tag (docs/reference/interop.md).
+  const bytes = skipVarint(skipVarint(data.subarray(6)))
   const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
   if (kind !== 0 || type === undefined || type > 2 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow

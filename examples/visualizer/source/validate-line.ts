@@ -54,6 +54,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   membershipChanged: { index: 0, confState },
   removed: {},
   clusterMismatch: { message: '' },
+  stateMismatch: { peer: 0, index: 0 },
   fatal: { error: { message: '' } },
 }
 

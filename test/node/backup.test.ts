@@ -1,0 +1,94 @@
+import { crc32 as nativeCrc32 } from 'node:zlib'
+import fc from 'fast-check'
+import { MemStorage } from 'quorate'
+import { restoreBackup } from 'quorate/recovery'
+import { expect, test } from 'vitest'
+import { crc32 } from '../../src/codec/crc32.ts'
+import { concatChunks } from '../../src/node/chunks.ts'
+import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
+
+async function restore(cluster: TestCluster, host: number, backup: Uint8Array) {
+  cluster.host(host).clock = cluster.time.createClock()
+  const storage = await cluster.openStorage(host)
+  return restoreBackup(storage, { name: 'restored', backup }).finally(() => storage.close())
+}
+
+test('crc32 agrees with zlib', () => {
+  fc.assert(
+    fc.property(
+      fc.uint8Array(),
+      fc.uint8Array(),
+      (a, b) => crc32(b, crc32(a)) === nativeCrc32(b, nativeCrc32(a)),
+    ),
+  )
+})
+
+clusterTest("a follower's backup becomes a new cluster with other members", async (cluster) => {
+  const leader = await cluster.found(3)
+  await leader.propose('a', { idempotencyKey: 'a' })
+  await fill(leader, 3, 200_000)
+  const backup = await concatChunks(cluster.node(2).backup())
+  const old = leader.status()
+  for (const id of cluster.ids) cluster.crash(id)
+  expect(await restore(cluster, 4, backup)).toMatchObject({ clusterId: old.clusterId, index: old.applied })
+  const node = await cluster.start(4, { name: 'restored' })
+  await cluster.start(5, { name: 'new', join: ['host-4'] })
+  const retry = await cluster.node(5).propose('a', { idempotencyKey: 'a' })
+  expect(retry.result).toBe(1)
+  expect(retry.term).toBeGreaterThan(old.term + 1000)
+  expect(await cluster.converged()).toHaveLength(4)
+  expect(node.members().map(({ name }) => name)).toEqual(['restored', 'new'])
+  expect(node.status().clusterId).not.toBe(old.clusterId)
+})
+
+clusterTest('a slow or abandoned backup neither delays the node nor leaves a file', async (cluster) => {
+  const node = await cluster.found(1)
+  await fill(node, 2)
+  const stream = node.backup()
+  const first = (await stream.next()).value as Uint8Array
+  await node.propose('after the backup')
+  await node.snapshot()
+  await restore(cluster, 2, Buffer.concat([first, await concatChunks(stream)]))
+  const abandoned = node.backup()
+  await abandoned.next()
+  await abandoned.return?.()
+  await cluster.sleep(10)
+  expect(cluster.host(1).snapshotFiles).toHaveLength(1)
+  cluster.crash(1)
+  await cluster.start(2, { name: 'restored' })
+  expect(await cluster.converged()).toEqual(range(2))
+})
+
+clusterTest('without a quorum, only a local backup is possible', async (cluster) => {
+  const leader = await cluster.found(2)
+  cluster.crash(2)
+  expect(await outcomeOf(concatChunks(leader.backup()))).toBe('timeout')
+  expect(await outcomeOf(concatChunks(leader.backup({ consistency: 'local' })))).toBe('ok')
+})
+
+clusterTest('any truncation or changed byte is refused, and the storage stays empty', async (cluster) => {
+  const node = await cluster.found(1)
+  await node.propose('a')
+  const backup = await concatChunks(node.backup())
+  const storage = new MemStorage()
+  const damaged = range(backup.length).flatMap((i) => [
+    backup.subarray(0, i),
+    backup.with(i, (backup[i] as number) ^ 1),
+  ])
+  for (const bytes of [...damaged, Uint8Array.of(...backup, 0)])
+    expect(await rejectionOf(restoreBackup(storage, { backup: bytes }))).toMatchObject({ code: 'ERR_BACKUP' })
+  expect([storage.lastIndex(), storage.metadata()]).toEqual([0, null])
+  await expect(restore(cluster, 2, backup.subarray(0, -1))).rejects.toThrow('truncated')
+  expect(cluster.host(2).snapshotFiles).toEqual([])
+  await restore(cluster, 2, backup)
+  await expect(restore(cluster, 2, backup)).rejects.toThrow('already has a log')
+})
+
+clusterTest('an interrupted restore does not start as an empty cluster', async (cluster) => {
+  const backup = await concatChunks((await cluster.found(1)).backup())
+  const storage = new MemStorage()
+  const interrupted = Object.assign(storage, { append: () => BigInt('crash') })
+  await expect(restoreBackup(interrupted, { id: 2, backup })).rejects.toThrow('crash')
+  await expect(cluster.start(2, { storage })).rejects.toThrow('Restore the backup again')
+})

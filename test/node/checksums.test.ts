@@ -1,0 +1,70 @@
+import { describe, expect } from 'vitest'
+import { clusterTest, type Host, ListMachine } from '../support/driver-cluster.ts'
+import { fill } from './helpers.ts'
+
+class CheckedMachine extends ListMachine {
+  checksum(): string {
+    return this.items.join()
+  }
+}
+
+clusterTest(
+  'equal replicas raise no alarm, and a diverged one is reported on both sides',
+  async (cluster) => {
+    const leader = await cluster.found(3, { machine: () => new CheckedMachine(), checksumIntervalMs: 100 })
+    for (let i = 0; i < 30; i++) await Promise.all([leader.propose(i), cluster.sleep(20)])
+    expect(cluster.ids.map((id) => cluster.node(id).metrics().stateMismatches)).toEqual([0, 0, 0])
+    cluster.host(3).machine.items[0] = 'corrupt'
+    await cluster.sleep(300)
+    const peersOf = (id: number) => [
+      ...new Set(
+        cluster
+          .host(id)
+          .eventsOf('stateMismatch')
+          .map(({ peer }) => peer),
+      ),
+    ]
+    expect(cluster.ids.map((id) => peersOf(id).sort((a, b) => a - b))).toEqual([[3], [3], [1, 2]])
+    expect(cluster.host(1).warnings[0]).toContain('differs from that of node 3')
+    expect(leader.metrics().stateMismatches).toBeGreaterThan(0)
+  },
+)
+
+clusterTest('a failing checksum is only a warning', async (cluster) => {
+  const machine = () => Object.assign(new ListMachine(), { checksum: () => 5 })
+  const leader = await cluster.found(1, { machine, checksumIntervalMs: 100 })
+  await cluster.sleep(200)
+  await fill(leader, 2)
+  expect(cluster.host(1).warnings).toEqual([expect.stringContaining('expected a string')])
+})
+
+describe('initial states', () => {
+  const machine = ({ id }: Host) => Object.assign(new ListMachine(), { items: id === 1 ? ['existing'] : [] })
+
+  clusterTest('founders with different states do not found a cluster', async (cluster) => {
+    cluster.founders = [1, 2, 3]
+    await Promise.all(cluster.founders.map((id) => cluster.start(id, { machine })))
+    for (const id of cluster.founders)
+      await expect(cluster.node(id).barrier()).rejects.toThrow('the initial state of node')
+  })
+
+  for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
+    clusterTest(
+      `a late founder with a different state stays out (bootstrap: ${bootstrap !== undefined})`,
+      async (cluster) => {
+        cluster.founders = [1, 2, 3]
+        await Promise.all([2, 3].map((id) => cluster.start(id, { machine })))
+        await cluster.node(2).propose('a')
+        const late = await cluster.start(1, { machine, bootstrap })
+        await expect(late.barrier()).rejects.toThrow('the initial state of node')
+        expect(cluster.host(1).machine.items).toEqual(['existing'])
+      },
+    )
+
+  clusterTest('a checksum method overrides the bytes of the snapshot', async (cluster) => {
+    await cluster.found(3, {
+      machine: ({ id }) =>
+        Object.assign(new CheckedMachine(), { snapshot: () => Buffer.from(`[${' '.repeat(id)}]`) }),
+    })
+  })
+})

@@ -1,0 +1,147 @@
+import { expect } from 'vitest'
+import { clusterTest, ListMachine, type NodeOptions, type TestCluster } from '../support/driver-cluster.ts'
+import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
+
+const members = { n1: 'host-1', n2: 'host-2', n3: 'host-3' }
+
+function start(cluster: TestCluster, host: number, options: NodeOptions = { members }) {
+  return cluster.start(host, { name: `n${host}`, ...options })
+}
+
+function ready(cluster: TestCluster): Promise<void> {
+  return cluster.until(() => cluster.ids.every((host) => cluster.node(host).health() === 'ready'))
+}
+
+async function foundNamed(cluster: TestCluster) {
+  for (const host of [1, 2, 3]) await start(cluster, host)
+  await ready(cluster)
+  const leader = await cluster.elect(1)
+  await leader.propose('a')
+  return leader
+}
+
+async function roles(cluster: TestCluster, host = 1): Promise<string[]> {
+  await cluster.node(host).barrier()
+  return cluster
+    .node(host)
+    .members()
+    .map(({ name, role, address }) => `${name} ${role} ${address}`)
+    .sort()
+}
+
+clusterTest('a lone node with existing data grows as others join through any member', async (cluster) => {
+  const machine = () => Object.assign(new ListMachine(), { items: ['existing'] })
+  await start(cluster, 1, { machine })
+  await start(cluster, 2, { join: ['host-1'] })
+  await Promise.all([
+    start(cluster, 3, { join: ['host-9', 'host-2', 'host-3'] }),
+    start(cluster, 4, { join: ['host-2'], role: 'learner' }),
+  ])
+  await ready(cluster)
+  expect(await roles(cluster)).toEqual([
+    'n1 voter host-1',
+    'n2 voter host-2',
+    'n3 voter host-3',
+    'n4 learner host-4',
+  ])
+  expect(await cluster.converged()).toEqual(['existing'])
+})
+
+clusterTest(
+  'a node that is not among the founders joins through them, even without forwarding',
+  async (cluster) => {
+    await foundNamed(cluster)
+    await start(cluster, 4, { members, forward: false })
+    await ready(cluster)
+    expect(await roles(cluster)).toContain('n4 voter host-4')
+  },
+)
+
+clusterTest('a late founder takes its own place', async (cluster) => {
+  await Promise.all([start(cluster, 1), start(cluster, 2)])
+  await cluster.node(1).propose('a')
+  expect((await start(cluster, 3)).id).toBe(3)
+  expect(await cluster.converged()).toEqual(['a'])
+})
+
+clusterTest('each node in turn loses its storage and returns under its name', async (cluster) => {
+  await foundNamed(cluster)
+  const ids = new Set([1, 2, 3])
+  for (const host of [1, 2, 3, 1]) {
+    cluster.wipe(host)
+    ids.add((await start(cluster, host)).id)
+    await ready(cluster)
+  }
+  expect(ids.size).toBe(7)
+  expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n3 voter host-3'])
+  expect(await cluster.converged()).toEqual(['a'])
+})
+
+clusterTest('a wiped founder that starts before its peers rejoins at its next start', async (cluster) => {
+  await foundNamed(cluster)
+  for (const host of [1, 2]) cluster.crash(host)
+  cluster.wipe(3)
+  await start(cluster, 3)
+  await Promise.all([start(cluster, 1), start(cluster, 2)])
+  expect((await cluster.failure(3)).message).toContain('it will rejoin')
+  cluster.crash(3)
+  await start(cluster, 3)
+  await ready(cluster)
+  expect(await cluster.converged()).toEqual(['a'])
+})
+
+clusterTest('a wiped majority neither joins nor founds another cluster', async (cluster) => {
+  await foundNamed(cluster)
+  for (const host of [2, 3]) cluster.wipe(host)
+  await cluster.sleep(1000)
+  const attempt = () =>
+    Promise.all([2, 3].map((host) => rejectionOf(start(cluster, host, { members, joinTimeoutMs: 3000 }))))
+  expect(await attempt()).toMatchObject([{ reason: 'timeout' }, { reason: 'timeout' }])
+  cluster.crash(1)
+  expect(await attempt()).toMatchObject([{ code: 'ERR_JOIN' }, { code: 'ERR_JOIN' }])
+})
+
+clusterTest('the name of a running member is refused', async (cluster) => {
+  const leader = await foundNamed(cluster)
+  for (const name of ['n1', 'n2']) {
+    const error = await rejectionOf(start(cluster, 4, { name, join: ['host-3'] }))
+    expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'name-in-use' })
+    cluster.wipe(4)
+  }
+  expect(leader.members().map(({ id }) => id)).toEqual([1, 2, 3])
+})
+
+clusterTest('an unreachable address is reported, and the node can be started again', async (cluster) => {
+  const error = await rejectionOf(start(cluster, 2, { join: ['host-1'], joinTimeoutMs: 1000 }))
+  expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'unreachable' })
+  expect(error.message).toContain('host-1')
+  await start(cluster, 1, {})
+  await start(cluster, 2, { join: ['host-1'] })
+})
+
+clusterTest('a node records its new address, and a learner stays a learner', async (cluster) => {
+  await foundNamed(cluster)
+  await start(cluster, 4, { members, role: 'learner' })
+  cluster.crash(4)
+  await start(cluster, 4, { members, role: 'learner', address: 'moved' })
+  await ready(cluster)
+  expect(await roles(cluster)).toContain('n4 learner moved')
+})
+
+clusterTest('members are given by name', async (cluster) => {
+  const leader = await foundNamed(cluster)
+  await start(cluster, 4, { members, role: 'learner' })
+  await cluster.node(2).changeMembership({ promote: 'n4' })
+  expect(await leader.transferLeadership('n4')).toBe(cluster.node(4).id)
+  await leader.changeMembership({ remove: 'n3' })
+  expect(await roles(cluster)).toEqual(['n1 voter host-1', 'n2 voter host-2', 'n4 voter host-4'])
+  await expect(leader.changeMembership({ remove: 'n3' })).rejects.toThrow('No member is named "n3"')
+  expect(await outcomeOf(leader.transferLeadership('n3'))).toBe('invalid-transferee')
+})
+
+clusterTest('the storage of another member is refused', async (cluster) => {
+  await fill(await start(cluster, 1, {}), 2)
+  await expect(cluster.restart(1, { name: 'other' })).rejects.toThrow('`name` to be n1')
+  await cluster.restart(1, { name: 'n1' })
+  expect(await cluster.converged()).toEqual(range(2))
+})
