@@ -78,7 +78,7 @@ export async function openNode<Command, Result, Query = never, QueryResult = nev
     if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, '<redacted>')
   const {
     directory,
-    cluster: _,
+    cluster,
     wal,
     listen,
     advertise,
@@ -89,15 +89,14 @@ export async function openNode<Command, Result, Query = never, QueryResult = nev
     ...nodeOptions
   } = options
   const { name, members, join, logger, clock = systemClock, onStopped } = nodeOptions
-  const walOptions = toWalOptions({ ...options, directory, wal })
-  const { cluster } = walOptions
+  const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
   const addresses = resolveAddresses(name, { listen, advertise, members, join, secret, tls, insecure })
-  const tlsLoader = tls === undefined ? null : new TlsLoader(tls, cluster, name)
+  const tlsLoader = tls === undefined ? null : new TlsLoader(tls, walOptions.cluster, name)
   const transport = new TcpTransport(
     withAdvanced('tcp', tcp, {
       ...addresses,
-      cluster,
+      cluster: walOptions.cluster,
       name,
       secret,
       insecure,
