@@ -3,9 +3,8 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { formatAddress } from '../../examples/kv/address.ts'
-import { raftAddress } from '../../examples/kv/cli/local-node.ts'
-import { ClusterClient, errorMessage, jsonPost, parseResponse } from '../../examples/kv/client.ts'
+import { dataDirectory } from '../../examples/kv/cli/local-node.ts'
+import { ClusterClient, errorMessage, parseResponse } from '../../examples/kv/client.ts'
 import type { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
 import { median } from '../statistics.ts'
 import { startLoad } from './background-load.ts'
@@ -99,7 +98,7 @@ export async function runSoak(
       await cluster.waitFor(`node ${id} to start`, () => cluster.status(id))
       currentInterval = new Latencies()
       try {
-        const seconds = await addVoter(cluster, client, id)
+        const seconds = await waitUntilReady(cluster, id)
         const p99 = currentInterval.percentile(99)
         const baseline = baselineP99(intervals, Math.round(seconds / intervalSeconds))
         joinResult = { seconds: round(seconds), p99, p99Ratio: round(p99 / baseline) }
@@ -141,13 +140,12 @@ async function preload(cluster: LocalCluster, client: ClusterClient, sizeMiB: nu
     )
 }
 
-/** Adds a running node as a voter and returns the elapsed seconds. */
-async function addVoter(cluster: LocalCluster, client: ClusterClient, id: number): Promise<number> {
+/** Waits until a new node has caught up and promoted itself, and returns the elapsed seconds. */
+async function waitUntilReady(cluster: LocalCluster, id: number): Promise<number> {
   const start = performance.now()
-  const address = formatAddress(raftAddress(cluster.options.port, id))
-  const response = await client.request(jsonPost('/members?timeout=60000', { id, address }), 65_000)
-  if (response.status !== 200) throw new Error(errorMessage(response))
-  return secondsSince(start)
+  return cluster.waitFor(`node ${id} to become a voter`, async () =>
+    (await cluster.status(id))?.health === 'ready' ? secondsSince(start) : null,
+  )
 }
 
 /**
@@ -167,7 +165,9 @@ export function baselineP99(intervals: readonly Latencies[], windowSize: number)
 
 async function takeSample(cluster: LocalCluster, latencies: Latencies): Promise<Sample> {
   const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id)))
-  const walSizes = cluster.ids.map((id) => segmentsSize(join(cluster.options.directory, `node-${id}`, 'log')))
+  const walSizes = cluster.ids.map((id) =>
+    segmentsSize(join(dataDirectory(cluster.options.directory, id), 'raft')),
+  )
   return {
     puts: latencies.count,
     p99: latencies.percentile(99),

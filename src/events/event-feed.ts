@@ -302,7 +302,7 @@ export interface FeedOptions {
    * @defaultValue 60,000
    */
   readonly lingerMs?: number | undefined
-  /** The node's storage. If set, `state` lines include the tail of the log. */
+  /** The node's log, such as `node.log`. If set, `state` lines include the tail of the log. */
   readonly log?: FeedLogReader | undefined
   /**
    * Identifies this run of the node. Must differ after each restart.

@@ -42,6 +42,6 @@ test('exits with 2 if a node cannot start', async () => {
   expectExit(
     await runFromSource(`chaos --nodes=3 --port=${port}`),
     2,
-    'node 1 cannot start: listen EADDRINUSE',
+    'node n1 cannot start: listen EADDRINUSE',
   )
 })

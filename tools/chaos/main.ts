@@ -11,8 +11,9 @@ import {
   type TimingOptions,
 } from '../../examples/kv/cli/options.ts'
 import { createProgram, runProgram } from '../../examples/kv/cli/program.ts'
+import { secretVariable } from '../../examples/kv/cli/start.ts'
 import { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
-import { dialArgument, type ProxiedLink, type SetLinks } from './proxy.ts'
+import type { SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
 
 async function chaos(
@@ -22,16 +23,18 @@ async function chaos(
   // Report an unwritable path before the run.
   if (history !== undefined) writeFileSync(history, '')
   const log = json ? (): void => {} : console.log
+  // The proxy needs plaintext.
+  Reflect.deleteProperty(process.env, secretVariable)
   const proxy = fork(new URL('proxy-process.ts', import.meta.url), [`${nodes}`, `${port}`], {
     detached: true,
   })
   try {
-    const links = await new Promise<ProxiedLink[]>((resolve, reject) => {
+    const members = await new Promise<string>((resolve, reject) => {
       proxy.once('message', resolve)
       proxy.once('exit', (code) => reject(new Error(`The proxy exited with code ${code}`)))
     })
     const setLinks: SetLinks = (...args) => void proxy.send(args)
-    const extraArgs = (id: number): string[] => [dialArgument(links, id), '--snapshot-entries=2000']
+    const extraArgs = (): string[] => [members, '--snapshot-entries=2000']
     await LocalCluster.run({ ...options, extraArgs }, async (cluster) => {
       log(`${nodes} nodes in ${cluster.options.directory}, seed ${seed}`)
       const report = await runChaos(cluster, setLinks, options, log)

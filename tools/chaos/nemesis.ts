@@ -8,8 +8,9 @@ interface Fault {
 }
 
 const maxConcurrentFaults = 2
+const wipeProbability = 0.08
 
-/** Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. */
+/** Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. Occasionally wipes a node. */
 export class Nemesis {
   /** Number of injected faults by name. */
   readonly counts: Record<string, number> = {}
@@ -31,15 +32,40 @@ export class Nemesis {
   /** Injects faults until `isDone` returns true, then heals all of them. */
   async run(isDone: () => boolean): Promise<void> {
     while (!isDone()) {
-      if (this.#active.size < maxConcurrentFaults) {
+      if (this.#random() < wipeProbability) await this.#wipe()
+      else if (this.#active.size < maxConcurrentFaults) {
         const fault = this.#inject(await this.#pickTarget())
-        this.counts[fault.name] = (this.counts[fault.name] ?? 0) + 1
+        this.#count(fault.name)
         this.#active.add(fault)
         setTimeout(() => this.#heal(fault), 300 + this.#random() * 2700).unref()
       }
       await sleep(400 + this.#random() * 1200)
     }
     for (const fault of this.#active) this.#heal(fault)
+  }
+
+  /**
+   * Deletes a node's data and waits until it is a voter again. No other fault is active meanwhile, because a node that
+   * cannot reach its cluster exits.
+   */
+  async #wipe(): Promise<void> {
+    const cluster = this.#cluster
+    for (const fault of this.#active) this.#heal(fault)
+    try {
+      await cluster.waitForLeader()
+      const target = await this.#pickTarget()
+      await cluster.wipe(target)
+      this.#count('wipe and rejoin')
+      cluster.start(target)
+      await cluster.waitForLeader()
+    } catch (error) {
+      // After Ctrl-C or an unexpected exit, the run ends with a report.
+      if (!cluster.signal.aborted) throw error
+    }
+  }
+
+  #count(name: string): void {
+    this.counts[name] = (this.counts[name] ?? 0) + 1
   }
 
   #inject(target: number): Fault {
@@ -86,7 +112,7 @@ export class Nemesis {
     const { ids } = this.#cluster
     const statuses = await Promise.all(ids.map((id) => this.#cluster.status(id, { timeoutMs: 500 })))
     const [leader] = statuses
-      .flatMap((status) => (status?.role === 'leader' ? status : []))
+      .flatMap((status, i) => (status?.role === 'leader' ? { id: ids[i] as number, term: status.term } : []))
       .sort((a, b) => b.term - a.term)
     return leader !== undefined && this.#random() < 0.5 ? leader.id : this.#pick(ids)
   }

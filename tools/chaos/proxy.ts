@@ -1,17 +1,18 @@
-/** A TCP proxy that injects network faults, with one port for each ordered pair of nodes. */
+/**
+ * A TCP proxy that injects network faults, with one port in front of each node. It reads the dialer's name from the
+ * handshake, so the nodes must use neither a secret nor TLS.
+ */
 
 import { once } from 'node:events'
-import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
+import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { nodeName } from '../../examples/kv/cli/local-node.ts'
+import { decodeHello, type Hello, readHandshake } from '../../src/transport/tcp/handshake.ts'
 
 /** The connections that node `from` opens to node `to`. */
 export interface Link {
   readonly from: number
   readonly to: number
-}
-
-export interface ProxiedLink extends Link {
-  readonly port: number
 }
 
 export interface LinkState {
@@ -27,47 +28,57 @@ export function allLinks(ids: readonly number[]): Link[] {
   return ids.flatMap((from) => ids.filter((to) => to !== from).map((to) => ({ from, to })))
 }
 
-/** Returns the `kv start` argument that routes a node's outbound connections through the proxy. */
-export function dialArgument(links: readonly ProxiedLink[], id: number): string {
-  const peers = links.filter(({ from }) => from === id).map(({ to, port }) => `${to}=127.0.0.1:${port}`)
-  return `--dial=${peers.join(',')}`
-}
-
 export class FaultProxy {
+  readonly #servers: Server[] = []
   readonly #links = new Map<string, LinkProxy>()
 
-  listen(ids: readonly number[], raftPort: (id: number) => number): Promise<ProxiedLink[]> {
-    return Promise.all(
-      allLinks(ids).map(async ({ from, to }) => {
-        const proxy = new LinkProxy(raftPort(to))
-        this.#links.set(`${from}-${to}`, proxy)
-        return { from, to, port: await proxy.listen() }
-      }),
-    )
+  /** Returns the `--members` argument of `kv start` that makes the nodes connect through the proxy. */
+  async listen(ids: readonly number[], raftPort: (id: number) => number): Promise<string> {
+    const members = ids.map(async (id) => {
+      const server = createServer((client) => this.#accept(client, id, raftPort(id)))
+      this.#servers.push(server)
+      await once(server.listen(0, '127.0.0.1'), 'listening')
+      return `${nodeName(id)}=127.0.0.1:${(server.address() as AddressInfo).port}`
+    })
+    return `--members=${(await Promise.all(members)).join(',')}`
   }
 
   setLinks(links: readonly Link[], state: LinkState): void {
-    for (const { from, to } of links) this.#links.get(`${from}-${to}`)?.setState(state)
+    for (const { from, to } of links) this.#link(nodeName(from), to).setState(state)
   }
 
   close(): void {
-    for (const proxy of this.#links.values()) proxy.close()
+    for (const server of this.#servers) server.close()
+    for (const link of this.#links.values()) link.setState({ mode: 'reset' })
+  }
+
+  #accept(client: Socket, to: number, port: number): void {
+    const route = (hello: Buffer, rest: Buffer): void => {
+      client.unshift(Buffer.concat([hello, rest]))
+      this.#link((decodeHello(hello) as Hello).name, to).add(client, port)
+    }
+    readHandshake(client, route, () => client.destroy())
+  }
+
+  #link(from: string, to: number): LinkProxy {
+    const link = this.#links.get(`${from}-${to}`) ?? new LinkProxy()
+    this.#links.set(`${from}-${to}`, link)
+    return link
   }
 }
 
 class LinkProxy {
-  readonly #targetPort: number
-  readonly #server = createServer((socket) => this.#accept(socket))
   readonly #sockets = new Set<Socket>()
   #state: LinkState = { mode: 'open' }
 
-  constructor(targetPort: number) {
-    this.#targetPort = targetPort
-  }
-
-  async listen(): Promise<number> {
-    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
-    return (this.#server.address() as AddressInfo).port
+  add(client: Socket, port: number): void {
+    if (this.#state.mode === 'reset') {
+      client.destroy()
+      return
+    }
+    const upstream = connect(port, '127.0.0.1')
+    this.#forward(client, upstream)
+    this.#forward(upstream, client)
   }
 
   setState(state: LinkState): void {
@@ -75,25 +86,10 @@ class LinkProxy {
     for (const socket of this.#sockets) this.#applyState(socket)
   }
 
-  close(): void {
-    this.#server.close()
-    this.setState({ mode: 'reset' })
-  }
-
   #applyState(socket: Socket): void {
     if (this.#state.mode === 'reset') socket.destroy()
     else if (this.#state.mode === 'stalled') socket.pause()
     else socket.resume()
-  }
-
-  #accept(client: Socket): void {
-    if (this.#state.mode === 'reset') {
-      client.destroy()
-      return
-    }
-    const upstream = connect(this.#targetPort, '127.0.0.1')
-    this.#forward(client, upstream)
-    this.#forward(upstream, client)
   }
 
   #forward(source: Socket, destination: Socket): void {
@@ -112,7 +108,8 @@ class LinkProxy {
     source.on('error', () => destination.destroy())
     source.on('close', () => {
       this.#sockets.delete(source)
-      destination.destroy()
+      // The response to a discovery is followed at once by the end of the connection.
+      void lastWrite.then(() => destination.destroySoon())
     })
     source.setNoDelay(true)
     this.#sockets.add(source)

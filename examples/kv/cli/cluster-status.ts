@@ -6,23 +6,24 @@ import { ClusterClient, fetchStatus, parseResponse, responseError } from '../cli
 import { formatTable } from './table.ts'
 
 export interface NodeInfo {
-  readonly id: number
+  readonly name: string
   /** HTTP address, or `null` if the node has not announced one. */
   readonly address: Address | null
   /** `null` if the node is unreachable. */
   readonly status: NodeStatus | null
 }
 
-/** Returns all members, and any other nodes at `endpoints`, in ID order. Throws if no node responds. */
+/** Returns all members, and any other nodes at `endpoints`, in name order. Throws if no node responds. */
 export async function discoverNodes(endpoints: readonly Address[], timeoutMs: number): Promise<NodeInfo[]> {
   const client = new ClusterClient(endpoints)
   const response = await client
     .request({ method: 'GET', path: '/members' }, timeoutMs)
     .finally(() => client.close())
-  const nodes = new Map<number, NodeInfo>()
+  const nodes = new Map<string, NodeInfo>()
   // A node that is not a member responds with 503, but still reports its own status.
   const members = response.status === 503 ? [] : parseResponse<Membership>(response, 'members').members
-  for (const { id, http } of members) nodes.set(id, { id, address: parseAddress(http ?? ''), status: null })
+  for (const { name, http } of members)
+    nodes.set(name, { name, address: parseAddress(http ?? ''), status: null })
 
   const responses = await Promise.all(
     mergeEndpoints([...nodes.values()], endpoints).map(async (address) => ({
@@ -32,10 +33,10 @@ export async function discoverNodes(endpoints: readonly Address[], timeoutMs: nu
   )
   // A node can respond at several addresses. Keep the first.
   for (const { address, status } of responses)
-    if (status !== null && !nodes.get(status.id)?.status)
-      nodes.set(status.id, { id: status.id, address, status })
+    if (status !== null && !nodes.get(status.name)?.status)
+      nodes.set(status.name, { name: status.name, address, status })
   if (nodes.size === 0) throw responseError(response)
-  return [...nodes.values()].sort((a, b) => a.id - b.id)
+  return [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
 }
 
 /** Returns the addresses of `nodes` followed by `endpoints`, without duplicates. */
@@ -72,22 +73,35 @@ export function formatSummary(nodes: readonly NodeInfo[]): string {
     `${statuses.length} of ${nodes.length} nodes reachable`,
     ...statuses
       .filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
-      .map(({ id }) => `node ${id} belongs to another cluster`),
-    leader === undefined ? 'no leader' : `node ${leader.id} is leader in term ${leader.term}`,
+      .map(({ name }) => `node ${name} belongs to another cluster`),
+    leader === undefined ? 'no leader' : `node ${leader.name} is leader in term ${leader.term}`,
   ].join('; ')
 }
 
 export function formatStatusTable(nodes: readonly NodeInfo[]): string[] {
   return formatTable(
-    ['node', 'http', 'role', 'term', 'commit', 'applied', 'log', 'keys', 'memory', 'pid', 'state', 'cluster'],
-    nodes.map(({ id, address, status }) => {
+    [
+      'node',
+      'http',
+      'role',
+      'term',
+      'commit',
+      'applied',
+      'log',
+      'keys',
+      'memory',
+      'pid',
+      'health',
+      'cluster',
+    ],
+    nodes.map(({ name, address, status }) => {
       const http = address === null ? 'unknown' : formatAddress(address)
-      if (status === null) return [id, http, 'unreachable']
-      const { term, commit, applied, firstIndex, lastIndex, keys, pid, state, clusterId } = status
-      const role = status.learners.includes(id) ? 'learner' : status.role
+      if (status === null) return [name, http, 'unreachable']
+      const { term, commit, applied, firstIndex, lastIndex, keys, pid, health, clusterId } = status
+      const role = status.learners.includes(name) ? 'learner' : status.role
       const memory = `${Math.round(status.memoryBytes / 2 ** 20)} MiB`
       const log = lastIndex - firstIndex + 1
-      return [id, http, role, term, commit, applied, log, keys, memory, pid, state, clusterId ?? 'none']
+      return [name, http, role, term, commit, applied, log, keys, memory, pid, health, clusterId ?? 'none']
     }),
   )
 }

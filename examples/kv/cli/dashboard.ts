@@ -71,12 +71,12 @@ function health(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
   const leader = findLeader(nodes)
   const voters = (leader ?? statuses.toSorted((a, b) => b.applied - a.applied)[0])?.voters ?? []
-  if (statuses.filter(({ id }) => voters.includes(id)).length <= voters.length / 2) return 'NO QUORUM'
+  if (statuses.filter(({ name }) => voters.includes(name)).length <= voters.length / 2) return 'NO QUORUM'
   if (leader === undefined) return 'NO LEADER'
   const members = new Set([...voters, ...leader.learners])
   // A node that was removed, or has not been added yet, is not expected to know the leader.
   const followers = statuses.filter(
-    (node) => node.role === 'follower' && (node.leader === leader.id || !members.has(node.id)),
+    (node) => node.role === 'follower' && (node.leader === leader.name || !members.has(node.name)),
   )
   return followers.length === nodes.length - 1 ? 'HEALTHY' : 'DEGRADED'
 }

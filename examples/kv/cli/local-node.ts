@@ -6,7 +6,7 @@ import { type Address, formatAddress } from '../address.ts'
 import type { TimingOptions } from './options.ts'
 
 export interface LocalClusterOptions extends TimingOptions {
-  /** Number of initial voters. Their IDs start at 1. */
+  /** Number of founders. Nodes are numbered from 1, and node N is named `nN`. */
   readonly nodes: number
   /** Base port from which the nodes' ports are derived. */
   readonly port: number
@@ -15,6 +15,14 @@ export interface LocalClusterOptions extends TimingOptions {
 
 export function nodeIds(count: number): number[] {
   return Array.from({ length: count }, (_, i) => i + 1)
+}
+
+export function nodeName(id: number): string {
+  return `n${id}`
+}
+
+export function dataDirectory(directory: string, id: number): string {
+  return join(directory, nodeName(id))
 }
 
 export function httpAddress(basePort: number, id: number): Address {
@@ -26,7 +34,7 @@ export function raftAddress(basePort: number, id: number): Address {
 }
 
 /**
- * Runs `kv start` in a child process. A node that is not an initial voter starts with `--join`.
+ * Runs `kv start` in a child process. A node that is not a founder joins through the founders.
  * @param program - arguments that make `node` run the KV program
  */
 export function spawnNode(
@@ -36,19 +44,16 @@ export function spawnNode(
   extraArgs: readonly string[] = [],
 ): ChildProcessWithoutNullStreams {
   const { nodes, port, directory, heartbeatMs, electionMs } = options
-  const joining = id > nodes
-  const peers = (joining ? [id] : nodeIds(nodes)).map(
-    (peer) => `${peer}=${formatAddress(raftAddress(port, peer))}`,
-  )
+  const members = nodeIds(nodes).map((peer) => `${nodeName(peer)}=${formatAddress(raftAddress(port, peer))}`)
   const args = [
-    `--id=${id}`,
-    `--peers=${peers.join(',')}`,
+    `--name=${nodeName(id)}`,
+    `--members=${members.join(',')}`,
+    `--listen=${formatAddress(raftAddress(port, id))}`,
     `--http=${formatAddress(httpAddress(port, id))}`,
-    `--data=${join(directory, `node-${id}`)}`,
+    `--data=${dataDirectory(directory, id)}`,
     `--heartbeat-ms=${heartbeatMs}`,
     `--election-ms=${electionMs}`,
     '--exit-with-parent',
-    ...(joining ? ['--join'] : []),
   ]
   // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
   return spawn(process.execPath, [...program, 'start', ...args, ...extraArgs], { detached: true })

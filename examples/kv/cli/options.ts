@@ -1,7 +1,7 @@
 /** Argument parsers and options shared by several commands. */
 
 import { InvalidArgumentError, Option } from 'commander'
-import { type Address, parseAddress } from '../address.ts'
+import { type Address, formatAddress, parseAddress } from '../address.ts'
 
 export function integerArg(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
@@ -17,27 +17,24 @@ export function positiveNumberArg(text: string): number {
   throw new InvalidArgumentError('Expected a positive number.')
 }
 
-export const nodeIdArg = integerArg(1)
-
 export function addressArg(text: string): Address {
   const address = parseAddress(text.trim())
   if (address === null) throw new InvalidArgumentError('Expected an address such as 127.0.0.1:9001.')
   return address
 }
 
-/** Parses `1=host:port,2=host:port`. */
-export function peersArg(text: string): Map<number, Address> {
-  const peers = new Map<number, Address>()
-  for (const peer of text.split(',')) {
-    const [idText = '', address = ''] = peer.split('=', 2)
-    const id = nodeIdArg(idText.trim())
-    if (peers.has(id)) throw new InvalidArgumentError(`Node ${id} is listed twice.`)
-    peers.set(id, addressArg(address))
-  }
-  return peers
+/** Parses `n1=host:port,n2=host:port`. */
+export function membersArg(text: string): Record<string, string> {
+  const entries = text.split(',').map((member) => {
+    const [name = '', address = ''] = member.split('=', 2)
+    return [name.trim(), formatAddress(addressArg(address))] as const
+  })
+  const members = Object.fromEntries(entries)
+  if (Object.keys(members).length < entries.length) throw new InvalidArgumentError('A name is listed twice.')
+  return members
 }
 
-/** By default, node N serves HTTP on this port plus N. */
+/** In a local cluster, node N serves HTTP on this port plus N. */
 export const defaultBasePort = 8000
 
 const defaultEndpoints = [1, 2, 3, 4, 5].map((id) => ({ host: '127.0.0.1', port: defaultBasePort + id }))
@@ -58,6 +55,7 @@ export interface TimingOptions {
   readonly electionMs: number
 }
 
+/** The timing of local clusters. `start` uses the library's defaults instead. */
 export const defaultTiming: TimingOptions = { heartbeatMs: 50, electionMs: 150 }
 
 export const heartbeatOption = new Option('--heartbeat-ms <ms>', 'heartbeat interval')

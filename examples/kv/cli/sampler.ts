@@ -1,6 +1,5 @@
 /** Derives cluster-wide rates from successive readings of the nodes' counters. */
 
-import type { TcpPeerStatus } from 'quorate/tcp'
 import { latencyBounds, type NodeStatus } from '../api.ts'
 
 /** Activity between two readings. */
@@ -70,26 +69,14 @@ function quantileMs(buckets: readonly number[], total: number, quantile: number)
 function deliveryRatio(intervals: readonly Interval[]): number | null {
   let attempted = 0
   let delivered = 0
+  const increase = ({ before, after }: Interval, counter: 'sent' | 'received', peer: number): number =>
+    Math.max((after.counters[counter][peer] ?? 0) - (before.counters[counter][peer] ?? 0), 0)
   for (const sender of intervals)
-    for (const { id } of sender.after.peers) {
-      const sent = peerIncrease(sender, id, (peer) => peer.sentMessages + peer.droppedMessages)
+    for (const id of Object.keys(sender.after.counters.sent).map(Number)) {
+      const sent = increase(sender, 'sent', id)
       attempted += sent
       const receiver = intervals.find(({ after }) => after.id === id)
-      if (receiver === undefined) continue
-      const received = peerIncrease(receiver, sender.after.id, (peer) => peer.receivedMessages)
-      delivered += Math.min(sent, received)
+      if (receiver !== undefined) delivered += Math.min(sent, increase(receiver, 'received', sender.after.id))
     }
   return attempted === 0 ? null : delivered / attempted
-}
-
-function peerIncrease(
-  { before, after }: Interval,
-  peerId: number,
-  read: (peer: TcpPeerStatus) => number,
-): number {
-  const count = ({ peers }: NodeStatus): number => {
-    const peer = peers.find(({ id }) => id === peerId)
-    return peer === undefined ? 0 : read(peer)
-  }
-  return Math.max(count(after) - count(before), 0)
 }

@@ -1,143 +1,152 @@
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import type { Command } from 'commander'
-import type { TcpTlsOptions } from 'quorate/tcp'
+import { createServer } from 'node:net'
+import { type Command, Option } from 'commander'
 import { type Address, formatAddress } from '../address.ts'
 import type { HttpServer } from '../server/http.ts'
 import type { Service, ServiceOptions } from '../server/service.ts'
-import {
-  addressArg,
-  defaultBasePort,
-  electionOption,
-  heartbeatOption,
-  integerArg,
-  nodeIdArg,
-  peersArg,
-  type TimingOptions,
-} from './options.ts'
-import { CommandFailure, requestShutdown, shutdownRequested, shutdownSignal } from './program.ts'
+import { addressArg, defaultBasePort, integerArg, membersArg, type TimingOptions } from './options.ts'
+import { CommandFailure, requestShutdown, shutdownRequested } from './program.ts'
 
-export interface StartOptions extends TimingOptions {
-  readonly id: number
-  readonly peers: ReadonlyMap<number, Address>
+export interface StartOptions
+  extends
+    Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise'>,
+    Partial<TimingOptions> {
   readonly data: string
-  readonly http?: Address
+  readonly learner?: true
+  readonly http: Address
   readonly advertiseHttp?: Address
   readonly allowHost?: readonly string[]
-  readonly join: boolean
-  readonly cluster: string
-  readonly listen?: Address
-  readonly dial?: ReadonlyMap<number, Address>
   readonly snapshotEntries: number
   readonly snapshotRate: number
   readonly segmentMb: number
+  readonly secretFile?: string
   readonly tlsCa?: string
   readonly tlsCert?: string
   readonly tlsKey?: string
-  readonly insecure: boolean
+  readonly verbose?: true
   readonly exitWithParent?: true
 }
 
+export const secretVariable = 'QUORATE_KV_SECRET'
+
 export function addStartCommand(program: Command): Command {
+  const list = (text: string): string[] => text.split(',')
   return program
     .command('start')
-    .description('run one node')
-    .requiredOption('--id <id>', 'node ID; never reuse one after its data is lost', nodeIdArg)
-    .requiredOption(
-      '--peers <id=host:port,...>',
-      'Raft addresses, including that of this node; the same on all initial voters',
-      peersArg,
-    )
+    .description('run one node; without --members and --join, a new node founds a cluster alone')
+    .requiredOption('--name <name>', 'member name, unique in the cluster')
     .requiredOption('--data <directory>', 'directory for the log and snapshots')
-    .option('--http <host:port>', 'HTTP bind address (default: 127.0.0.1, port 8000 + ID)', addressArg)
-    .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
-    .option('--allow-host <name,...>', 'additional names to accept in the Host header', (text) =>
-      text.split(','),
+    .option(
+      '--members <name=host:port,...>',
+      'Raft addresses of the founders, the same on all; other nodes join them',
+      membersArg,
     )
-    .option('--join', 'wait to be added to an existing cluster instead of bootstrapping', false)
+    .option('--join <host:port,...>', 'Raft addresses of running members to join', list)
+    .option('--learner', 'join as a non-voting member')
+    .option('--listen <host:port>', 'Raft bind address (default: --advertise)')
+    .option('--advertise <host:port>', 'Raft address to publish (default: from --members, or --listen)')
+    .addOption(
+      new Option('--http <host:port>', 'HTTP bind address')
+        .argParser(addressArg)
+        .default({ host: '127.0.0.1', port: defaultBasePort + 1 }, '127.0.0.1:8001'),
+    )
+    .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
+    .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
     .option('--cluster <name>', 'cluster name; peers with another name are rejected', 'kv')
-    .option('--listen <host:port>', 'Raft bind address (default: from --peers)', addressArg)
-    .option('--dial <id=host:port,...>', 'reach these peers through other addresses', peersArg)
-    .addOption(heartbeatOption)
-    .addOption(electionOption)
+    .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
+    .option('--election-ms <ms>', 'election timeout, the same on all nodes (default: 1000)', integerArg(1))
     .option('--snapshot-entries <count>', 'entries between snapshots', integerArg(1), 10_000)
     .option('--snapshot-rate <MiB/s>', 'maximum rate of a snapshot transfer to a follower', integerArg(1), 32)
-    .option('--segment-mb <MiB>', 'size of a preallocated WAL segment', integerArg(1, 1024), 64)
-    .option('--tls-ca <file>', 'CA certificate for mutual TLS between nodes (PEM)')
+    .option('--segment-mb <MiB>', 'size of a WAL segment', integerArg(1, 1024), 64)
+    .option(
+      '--secret-file <file>',
+      `file with the secret that authenticates the nodes (default: $${secretVariable})`,
+    )
+    .option('--tls-ca <file>', 'CA certificate for mutual TLS between nodes, instead of a secret (PEM)')
     .option('--tls-cert <file>', 'certificate of this node (PEM)')
     .option('--tls-key <file>', 'private key of this node (PEM)')
-    .option('--insecure', 'allow Raft traffic without TLS on non-loopback addresses', false)
+    .option('--verbose', 'also log elections, membership changes and snapshots')
     .option('--exit-with-parent', 'shut down when stdin closes')
     .action(start)
 }
 
 async function start(options: StartOptions): Promise<void> {
-  const {
-    id,
-    http = { host: '127.0.0.1', port: defaultBasePort + id },
-    advertiseHttp = http,
-    allowHost = [],
-  } = options
-  const serviceOptions = toServiceOptions(options)
+  const { name, http, advertiseHttp = http, allowHost = [] } = options
   // Load the server on demand, so that client commands start quickly.
   const { announce, startService } = await import('../server/service.ts')
   const { startHttpServer } = await import('../server/http.ts')
-  const { monitorConnectivity } = await import('../server/diagnostics.ts')
+  if (options.exitWithParent) process.stdin.on('end', requestShutdown).resume()
 
   let service: Service | undefined
   let server: HttpServer
+  // A join cannot be cancelled, and the log survives an abrupt exit.
+  void shutdownRequested.then(() => service ?? process.exit())
   try {
+    const serviceOptions = toServiceOptions(options)
+    await checkAddressIsFree(http)
     service = await startService(serviceOptions)
     // The node can fail while the HTTP server is starting. That error is reported below.
     service.node.stopped.catch(requestShutdown)
     server = await startHttpServer(service, http, [http.host, advertiseHttp.host, ...allowHost])
   } catch (error) {
-    await service?.stop()
-    throw new Error(`node ${id} cannot start: ${describeError(error)}`, { cause: error })
+    if (options.exitWithParent) process.stdin.destroy()
+    await service?.node.stop()
+    throw new Error(`node ${name} cannot start: ${describeError(error)}`, { cause: error })
   }
-  console.log(`node ${id} listening on http://${formatAddress(advertiseHttp)}, data in ${options.data}`)
-  void announce(service, formatAddress(advertiseHttp), shutdownSignal)
-  monitorConnectivity(service, shutdownSignal)
-  if (options.exitWithParent) process.stdin.on('end', requestShutdown).resume()
+  console.log(`node ${name} listening on http://${formatAddress(advertiseHttp)}, data in ${options.data}`)
+  void announce(service, formatAddress(advertiseHttp))
 
   await shutdownRequested
   if (options.exitWithParent) process.stdin.destroy()
   server.drain()
   try {
-    await Promise.all([service.node.stopped, service.stop()])
+    await Promise.all([service.node.stopped, service.node.stop()])
   } catch (error) {
-    throw new CommandFailure(`node ${id} failed: ${describeError(error)}`, { cause: error })
+    throw new CommandFailure(`node ${name} failed: ${describeError(error)}`, { cause: error })
   } finally {
     await server.close()
   }
-  console.log(`node ${id} stopped`)
+  console.log(`node ${name} stopped`)
+}
+
+/** A node that exits right after joining would leave the cluster with a dead member. */
+async function checkAddressIsFree(address: Address): Promise<void> {
+  const server = createServer((socket) => socket.destroy()).listen({ ...address })
+  await once(server, 'listening')
+  await once(server.close(), 'close')
 }
 
 function toServiceOptions(options: StartOptions): ServiceOptions {
-  const { id, peers, heartbeatMs, electionMs } = options
-  if (!peers.has(id)) throw new Error(`--peers must include node ${id} itself`)
-  if (electionMs < 3 * heartbeatMs) throw new Error('--election-ms must be at least 3 times --heartbeat-ms')
+  const { name, cluster, members, join, listen, advertise, secretFile } = options
+  const { tlsCa: ca, tlsCert: cert, tlsKey: key } = options
+  const tls = ca !== undefined && cert !== undefined && key !== undefined ? { ca, cert, key } : undefined
+  if (tls === undefined && (ca ?? cert ?? key) !== undefined)
+    throw new Error('--tls-ca, --tls-cert and --tls-key must be used together')
   return {
-    ...options,
+    name,
+    cluster,
+    members,
+    join,
+    listen,
+    advertise,
+    tls,
+    // Not an argument, because other users of the machine can read the command line.
+    secret: secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8').trim(),
     directory: options.data,
-    heartbeatIntervalMs: heartbeatMs,
-    electionTimeoutMs: electionMs,
+    role: options.learner ? 'learner' : 'voter',
+    heartbeatIntervalMs: options.heartbeatMs,
+    electionTimeoutMs: options.electionMs,
+    snapshots: { everyEntries: options.snapshotEntries },
     maxSnapshotRate: options.snapshotRate * 2 ** 20,
-    segmentSize: options.segmentMb * 2 ** 20,
-    tls: readTlsFiles(options),
-    logger: ({ level, message }) => {
-      if (level !== 'debug') console.error(`[node ${id}] ${level}: ${message}`)
-    },
+    wal: { segmentSize: options.segmentMb * 2 ** 20 },
+    logger: options.verbose ? console : undefined,
   }
 }
 
-function readTlsFiles({ tlsCa, tlsCert, tlsKey }: StartOptions): TcpTlsOptions | undefined {
-  if (tlsCa === undefined && tlsCert === undefined && tlsKey === undefined) return undefined
-  if (tlsCa === undefined || tlsCert === undefined || tlsKey === undefined)
-    throw new Error('--tls-ca, --tls-cert and --tls-key must be used together')
-  return { ca: readFileSync(tlsCa), cert: readFileSync(tlsCert), key: readFileSync(tlsKey) }
-}
-
 function describeError(error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException
+  const { code, message, fix = '' } = error as NodeJS.ErrnoException & { fix?: string }
+  if (code === 'ERR_TRANSPORT_INSECURE')
+    return message.replace(fix, `Set ${secretVariable}, or pass --secret-file or the --tls options`)
   return code === undefined || message.includes(code) ? message : `${code}: ${message}`
 }

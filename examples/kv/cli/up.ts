@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { formatAddress } from '../address.ts'
-import { httpAddress, nodeIds, spawnNode } from './local-node.ts'
+import { httpAddress, nodeIds, nodeName, spawnNode } from './local-node.ts'
 import {
   basePortOption,
   defaultBasePort,
@@ -46,7 +46,8 @@ async function up(options: TimingOptions & { nodes: number; port: number; data?:
       void shutdownRequested.then(() => child.kill('SIGTERM'))
       await once(child, 'close')
       const { exitCode, signalCode } = child
-      if (exitCode !== 0) console.error(`node ${id} exited with ${signalCode ?? `code ${exitCode}`}`)
+      if (exitCode !== 0)
+        console.error(`node ${nodeName(id)} exited with ${signalCode ?? `code ${exitCode}`}`)
       // Stop the cluster if a node cannot start. If a node crashes later, the others keep running.
       if (exitCode === 2) requestShutdown()
       return exitCode

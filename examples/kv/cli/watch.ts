@@ -37,7 +37,7 @@ async function watch({ at, seconds = Infinity }: { at: Address[]; seconds?: numb
       // Remember discovered nodes, in case the initial endpoints go down.
       endpoints = mergeEndpoints(nodes, endpoints)
       nodes = await discoverNodes(endpoints, 700).catch(() =>
-        nodes.map(({ id, address }) => ({ id, address, status: null })),
+        nodes.map(({ name, address }) => ({ name, address, status: null })),
       )
       sampler.add(reachableStatuses(nodes), performance.now())
       if (stdout.isTTY) {

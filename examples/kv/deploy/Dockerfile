@@ -7,6 +7,7 @@ COPY package.json package-lock.json .npmrc tsconfig.json ./
 RUN npm ci --no-audit --no-fund
 COPY src src
 COPY examples/kv examples/kv
+COPY examples/metrics examples/metrics
 RUN npx esbuild examples/kv/main.ts --bundle --platform=node --format=cjs --outfile=kv.cjs
 
 FROM node:20-slim

@@ -1,8 +1,9 @@
-# Five nodes on one machine: docker compose -f examples/kv/deploy/docker-compose.yml up --build
-# They serve clients on 127.0.0.1:8001 to 8005, the CLI's default addresses.
+# Five nodes on one machine, which serve clients on 127.0.0.1:8001 to 8005, the CLI's default addresses:
 #
-# The nodes found the cluster only if they all have the same --peers.
-# Raft traffic is unencrypted and its port is not published. Use TLS between machines: see the README.
+#   export QUORATE_KV_SECRET=$(openssl rand -hex 32)
+#   docker compose -f examples/kv/deploy/docker-compose.yml up --build
+#
+# The secret authenticates and encrypts Raft traffic. All nodes must have the same --members.
 
 name: quorate-kv
 
@@ -10,7 +11,8 @@ x-node: &node
   image: quorate-kv
   restart: unless-stopped
   stop_grace_period: 15s
-  networks: [nodes, clients]
+  environment:
+    QUORATE_KV_SECRET: ${QUORATE_KV_SECRET:?Set it to a random string of at least 16 characters}
   healthcheck:
     test:
       [
@@ -30,47 +32,42 @@ services:
       context: ../../..
       dockerfile: examples/kv/deploy/Dockerfile
     command: >-
-      start --id 1 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
-      --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8001 --data /data
+      start --name kv-1 --members kv-1=kv-1:9000,kv-2=kv-2:9000,kv-3=kv-3:9000,kv-4=kv-4:9000,kv-5=kv-5:9000
+      --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8001 --data /data --verbose
     ports: ['127.0.0.1:8001:8000']
     volumes: ['kv-1:/data']
 
   kv-2:
     <<: *node
     command: >-
-      start --id 2 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
-      --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8002 --data /data
+      start --name kv-2 --members kv-1=kv-1:9000,kv-2=kv-2:9000,kv-3=kv-3:9000,kv-4=kv-4:9000,kv-5=kv-5:9000
+      --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8002 --data /data --verbose
     ports: ['127.0.0.1:8002:8000']
     volumes: ['kv-2:/data']
 
   kv-3:
     <<: *node
     command: >-
-      start --id 3 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
-      --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8003 --data /data
+      start --name kv-3 --members kv-1=kv-1:9000,kv-2=kv-2:9000,kv-3=kv-3:9000,kv-4=kv-4:9000,kv-5=kv-5:9000
+      --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8003 --data /data --verbose
     ports: ['127.0.0.1:8003:8000']
     volumes: ['kv-3:/data']
 
   kv-4:
     <<: *node
     command: >-
-      start --id 4 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
-      --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8004 --data /data
+      start --name kv-4 --members kv-1=kv-1:9000,kv-2=kv-2:9000,kv-3=kv-3:9000,kv-4=kv-4:9000,kv-5=kv-5:9000
+      --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8004 --data /data --verbose
     ports: ['127.0.0.1:8004:8000']
     volumes: ['kv-4:/data']
 
   kv-5:
     <<: *node
     command: >-
-      start --id 5 --peers 1=kv-1:9000,2=kv-2:9000,3=kv-3:9000,4=kv-4:9000,5=kv-5:9000
-      --listen 0.0.0.0:9000 --insecure --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8005 --data /data
+      start --name kv-5 --members kv-1=kv-1:9000,kv-2=kv-2:9000,kv-3=kv-3:9000,kv-4=kv-4:9000,kv-5=kv-5:9000
+      --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http 127.0.0.1:8005 --data /data --verbose
     ports: ['127.0.0.1:8005:8000']
     volumes: ['kv-5:/data']
-
-networks:
-  nodes:
-    internal: true
-  clients:
 
 volumes:
   kv-1:

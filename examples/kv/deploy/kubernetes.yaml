@@ -1,6 +1,10 @@
-# A five-node cluster. Each pod derives its node ID from its StatefulSet ordinal.
-# Requires a Secret named kv-tls with ca.crt, and <id>.crt and <id>.key for IDs 1 to 5: see the README.
-# The pods found the cluster only if they all have the same --peers.
+# Each pod is a member with the pod's name. The first three found the cluster, and any further ones join them.
+# Create the secret that authenticates and encrypts Raft traffic first:
+#
+#   kubectl create secret generic kv --from-literal=secret=$(openssl rand -hex 32)
+#
+# To grow, raise `replicas`. To shrink, run `members remove` for the last pod, then lower `replicas` by one. Keep at least 3.
+# A pod that loses its volume rejoins under its name.
 
 apiVersion: v1
 kind: Service
@@ -46,6 +50,8 @@ spec:
   replicas: 5
   # Ordered startup would deadlock: the first pod cannot become ready without a quorum.
   podManagementPolicy: Parallel
+  # A removed member cannot return with its old volume.
+  persistentVolumeClaimRetentionPolicy: { whenScaled: Delete, whenDeleted: Retain }
   selector:
     matchLabels: { app: kv }
   template:
@@ -69,17 +75,23 @@ spec:
           # An untagged image defaults to Always, which fails for a locally built image.
           imagePullPolicy: IfNotPresent
           env:
+            - name: POD
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-          command: [sh, -c]
+            - name: QUORATE_KV_SECRET
+              valueFrom: { secretKeyRef: { name: kv, key: secret } }
           args:
-            - |
-              ID=$(( ${HOSTNAME##*-} + 1 ))
-              exec node kv.cjs start --id "$ID" \
-                --peers 1=kv-0.kv-nodes:9000,2=kv-1.kv-nodes:9000,3=kv-2.kv-nodes:9000,4=kv-3.kv-nodes:9000,5=kv-4.kv-nodes:9000 \
-                --listen 0.0.0.0:9000 --http 0.0.0.0:8000 --advertise-http "$HOSTNAME.kv-nodes:8000" \
-                --allow-host "kv,kv.$NAMESPACE,kv.$NAMESPACE.svc,kv.$NAMESPACE.svc.cluster.local" \
-                --tls-ca /tls/ca.crt --tls-cert "/tls/$ID.crt" --tls-key "/tls/$ID.key" --data /data
+            - start
+            - --name=$(POD)
+            - --members=kv-0=kv-0.kv-nodes:9000,kv-1=kv-1.kv-nodes:9000,kv-2=kv-2.kv-nodes:9000
+            - --listen=0.0.0.0:9000
+            - --advertise=$(POD).kv-nodes:9000
+            - --http=0.0.0.0:8000
+            - --advertise-http=$(POD).kv-nodes:8000
+            - --allow-host=kv,kv.$(NAMESPACE),kv.$(NAMESPACE).svc,kv.$(NAMESPACE).svc.cluster.local
+            - --data=/data
+            - --verbose
           ports:
             - { name: http, containerPort: 8000 }
             - { name: raft, containerPort: 9000 }
@@ -92,7 +104,7 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           startupProbe:
-            # Allow time to replay a large log.
+            # Allow time to join, or to replay a large log.
             httpGet: { path: /health, port: http }
             periodSeconds: 2
             failureThreshold: 150
@@ -100,12 +112,6 @@ spec:
             requests: { cpu: 250m, memory: 256Mi }
           volumeMounts:
             - { name: data, mountPath: /data }
-            - { name: tls, mountPath: /tls, readOnly: true }
-      volumes:
-        - name: tls
-          secret:
-            secretName: kv-tls
-            defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
         name: data

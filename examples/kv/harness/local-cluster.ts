@@ -1,6 +1,7 @@
 /** A disposable cluster of processes for the chaos tool and the benchmarks. The service does not import it. */
 
 import type { ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
 import { createWriteStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -8,7 +9,14 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Address } from '../address.ts'
 import type { NodeStatus } from '../api.ts'
-import { httpAddress, type LocalClusterOptions, nodeIds, spawnNode } from '../cli/local-node.ts'
+import {
+  dataDirectory,
+  httpAddress,
+  type LocalClusterOptions,
+  nodeIds,
+  nodeName,
+  spawnNode,
+} from '../cli/local-node.ts'
 import { shutdownSignal } from '../cli/program.ts'
 import { fetchStatus } from '../client.ts'
 import { buildBundle } from './bundle.ts'
@@ -24,7 +32,7 @@ const waitTimeoutMs = 60_000
 
 export class LocalCluster {
   readonly options: Options
-  /** IDs and HTTP addresses of the initial voters. */
+  /** Numbers and HTTP addresses of the founders. A node keeps its number when it rejoins under a new Raft ID. */
   readonly ids: readonly number[]
   readonly addresses: readonly Address[]
   /** One message for each node that exited without being killed. */
@@ -69,12 +77,15 @@ export class LocalCluster {
     }
   }
 
-  /** Starts a node unless it is running. Its output goes to `node-<id>.log`. */
+  /** Starts a node unless it is running. Its output goes to `<name>.log`. */
   start(id: number): void {
     if (this.#running.has(id)) return
-    const child = spawnNode([this.#bundle], this.options, id, this.options.extraArgs?.(id))
+    const child = spawnNode([this.#bundle], this.options, id, [
+      '--verbose',
+      ...(this.options.extraArgs?.(id) ?? []),
+    ])
     this.#running.set(id, child)
-    const log = createWriteStream(join(this.options.directory, `node-${id}.log`), { flags: 'a' })
+    const log = createWriteStream(join(this.options.directory, `${nodeName(id)}.log`), { flags: 'a' })
     this.#logsClosed.push(new Promise((resolve) => log.once('close', resolve)))
     child.stdout.pipe(log, { end: false })
     child.stderr.pipe(log, { end: false })
@@ -84,7 +95,7 @@ export class LocalCluster {
       log.end()
       if (this.#running.get(id) !== child) return
       this.#running.delete(id)
-      const message = `node ${id} exited unexpectedly with ${signal ?? `code ${code}`}: ${lastLine}`
+      const message = `node ${nodeName(id)} exited unexpectedly with ${signal ?? `code ${code}`}: ${lastLine}`
       this.unexpectedExits.push(message)
       this.#failed.abort(new Error(message))
     })
@@ -93,6 +104,14 @@ export class LocalCluster {
   kill(id: number): void {
     this.#running.get(id)?.kill('SIGKILL')
     this.#running.delete(id)
+  }
+
+  /** Kills a node and deletes its data. */
+  async wipe(id: number): Promise<void> {
+    const child = this.#running.get(id)
+    this.kill(id)
+    if (child !== undefined) await once(child, 'close')
+    rmSync(dataDirectory(this.options.directory, id), { recursive: true, force: true })
   }
 
   pause(id: number): void {
@@ -113,15 +132,17 @@ export class LocalCluster {
     return status?.pid === this.#running.get(id)?.pid ? status : null
   }
 
-  /** Waits until all initial voters agree on a leader and have caught up. Returns the leader's ID. */
+  /** Waits until all founders are ready, agree on a leader and have caught up. Returns the leader's number. */
   waitForLeader(): Promise<number> {
     return this.waitFor('all nodes to follow one leader', async () => {
       const statuses = await Promise.all(this.ids.map((id) => this.status(id)))
-      const leader = statuses[0]?.leader ?? null
+      const leader = this.ids.find((id) => nodeName(id) === statuses[0]?.leader)
       const commit = Math.max(...statuses.map((status) => status?.commit ?? 0))
-      return statuses.every((status) => status?.leader === leader && commit - status.applied < maxLag)
-        ? leader
-        : null
+      const isFollowing = (status: NodeStatus | null): boolean =>
+        status?.health === 'ready' &&
+        status.leader === statuses[0]?.leader &&
+        commit - status.applied < maxLag
+      return statuses.every(isFollowing) ? (leader ?? null) : null
     })
   }
 

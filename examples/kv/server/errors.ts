@@ -1,13 +1,8 @@
 /** Maps errors to HTTP responses. */
 
 import type { FastifyError, FastifyReply, FastifyRequest } from 'fastify'
-import {
-  IncompleteChangeError,
-  OutcomeUnknownError,
-  RaftError,
-  type RefusalReason,
-  RefusedError,
-} from 'quorate'
+import { type Health, OutcomeUnknownError, type RaftError, type RefusalReason, RefusedError } from 'quorate'
+import type { KvNode } from '../store/store.ts'
 
 export class HttpError extends Error {
   readonly status: number
@@ -23,7 +18,7 @@ export class HttpError extends Error {
   }
 }
 
-/** Refusals that need the operator's attention. All others are transient and map to 503. */
+/** Refusals that a retry cannot resolve. All others are transient and map to 503. */
 const refusalStatus: Partial<Record<RefusalReason, number>> = {
   'conf-change-in-progress': 409,
   'membership-changed': 412,
@@ -31,31 +26,43 @@ const refusalStatus: Partial<Record<RefusalReason, number>> = {
   'invalid-conf-change': 409,
   'quorum-at-risk': 409,
   'invalid-transferee': 409,
+  'idempotency-key-reused': 422,
 }
 
-export function toHttpError(error: unknown): HttpError {
+const healthMessages: Record<Health, string> = {
+  ready: 'is ready',
+  starting: 'is waiting for its cluster or catching up',
+  electing: 'is waiting for an election',
+  'no-quorum': 'cannot reach a majority of the voters',
+  removed: 'has been removed from the cluster',
+  stopped: 'has stopped',
+}
+
+/** Returns a 503 error, so that clients try another node. */
+export function notReadyError(node: KvNode): HttpError {
+  const health = node.health()
+  return new HttpError(503, 'ERR_NOT_READY', `Node ${node.name} ${healthMessages[health]}`, {
+    health,
+    applied: 'no',
+  })
+}
+
+function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error
-  if (error instanceof RefusedError) {
-    const { reason, leader } = error
-    return fromRaftError(refusalStatus[reason] ?? 503, error, { reason, leader, applied: 'no' })
-  }
-  if (error instanceof IncompleteChangeError)
-    return fromRaftError(409, error, { reason: error.reason, confState: error.confState, applied: 'partly' })
+  if (error instanceof RefusedError)
+    return fromRaftError(refusalStatus[error.reason] ?? 503, error, { reason: error.reason, applied: 'no' })
   if (error instanceof OutcomeUnknownError) {
     const fix = 'The request may still take effect. Check the current state before retrying'
     return fromRaftError(504, error, { fix, applied: 'unknown' })
   }
-  if (error instanceof RaftError && error.code === 'ERR_INVALID_ARGUMENT') return fromRaftError(400, error)
-  if (error instanceof RaftError && error.code === 'ERR_TRANSPORT_INSECURE')
-    return fromRaftError(400, error, { fix: 'Use a loopback address, or run the cluster with TLS' })
   const { statusCode = 500, code, message } = error as FastifyError
   return new HttpError(statusCode, statusCode < 500 ? code : 'ERR_INTERNAL', message)
 }
 
 /** Moves the library's advice from the message to a `fix` field, and rewords it for the HTTP API. */
-function fromRaftError(status: number, { code, message, fix }: RaftError, details = {}): HttpError {
+function fromRaftError(status: number, { code, message, fix }: RaftError, details: object): HttpError {
   return new HttpError(status, code, message.replace(`. ${fix}`, ''), {
-    fix: fix.replace('status().confState', 'GET /members'),
+    fix: fix.replace('members()', 'GET /members'),
     ...details,
   })
 }

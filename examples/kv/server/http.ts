@@ -3,14 +3,14 @@ import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
 import { EventFeed } from 'quorate/events'
 import type { Address } from '../address.ts'
-import { HttpError, sendError } from './errors.ts'
+import { HttpError, notReadyError, sendError } from './errors.ts'
 import { checkHostAndOrigin, restrictUpgrades, serializePipelinedRequests } from './guards.ts'
 import { Metrics } from './metrics.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { statusRoutes } from './routes/status.ts'
-import { memberIds, type Service } from './service.ts'
+import type { Service } from './service.ts'
 
 export interface HttpServer {
   /** Rejects further cluster requests with 503, and closes each connection after its next response. */
@@ -40,6 +40,8 @@ export async function startHttpServer(
     connectionTimeout: 90_000,
     // Reject unknown fields: dropping a misspelled precondition would make a write unconditional.
     ajv: { customOptions: { removeAdditional: false, coerceTypes: false } },
+    // Fits the longest member name.
+    routerOptions: { maxParamLength: 128 },
     frameworkErrors: sendError,
   })
   app.server.headersTimeout = 10_000
@@ -64,16 +66,17 @@ export async function startHttpServer(
     done()
   })
 
+  const { node } = service
   const metrics = new Metrics(service)
   app.register(statusRoutes, { service, metrics })
-  app.register(eventRoutes, { feed: new EventFeed(service.node, { log: service.storage }) })
+  app.register(eventRoutes, { feed: new EventFeed(node, { log: node.log }) })
   app.register(async (scope) => {
     scope.addHook('onRequest', (_request, _reply, done) => {
       if (draining) throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
-      assertMember(service)
+      if (node.status().state !== 'running') throw notReadyError(node)
       done()
     })
-    await scope.register(keyRoutes, { node: service.node, metrics })
+    await scope.register(keyRoutes, { node, metrics })
     await scope.register(clusterRoutes, { service })
   })
 
@@ -92,30 +95,4 @@ export async function startHttpServer(
       await app.close()
     },
   }
-}
-
-/** Responds with 503, so that clients try another node, unless this node takes part in a cluster. */
-function assertMember(service: Service): void {
-  const unavailable = (code: string, message: string, fix: string): HttpError =>
-    new HttpError(503, code, message, { fix, applied: 'no' })
-  const { id, state, confState } = service.node.status()
-  if (state === 'removed')
-    throw unavailable(
-      'ERR_REMOVED',
-      `Node ${id} has been removed from the cluster`,
-      'Stop this node, and send the request to a member',
-    )
-  const mismatch = service.mismatch()
-  if (mismatch !== null)
-    throw unavailable(
-      'ERR_CLUSTER_MISMATCH',
-      `Node ${id} has no leader and conflicts with a peer: ${mismatch}`,
-      'Check --peers, --join and --data on both nodes',
-    )
-  if (!memberIds(confState).includes(id))
-    throw unavailable(
-      'ERR_NOT_MEMBER',
-      `Node ${id} has not founded or joined a cluster`,
-      service.options.join ? 'Add it with `members add`' : 'Start a majority of the nodes in --peers',
-    )
 }

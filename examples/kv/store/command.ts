@@ -1,4 +1,4 @@
-/** The store's commands and results, and their binary encodings. */
+/** The store's commands and their binary encoding. */
 
 import type { Codec } from 'quorate'
 
@@ -17,14 +17,7 @@ export type Command =
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array; readonly condition: Condition }
   | { readonly type: 'delete'; readonly key: string; readonly condition: Condition }
   /** Publishes a node's HTTP address, so that a client can discover the cluster from any one node. */
-  | { readonly type: 'announce'; readonly node: number; readonly http: string }
-
-export interface Result {
-  /** False if the precondition failed, or if the key to delete did not exist. */
-  readonly succeeded: boolean
-  /** The key's version before the command, or `null` if the key did not exist. */
-  readonly previousVersion: number | null
-}
+  | { readonly type: 'announce'; readonly name: string; readonly http: string }
 
 const commandTypes = ['put', 'delete', 'announce'] as const
 const conditionTypes = ['none', 'version', 'absent', 'exists', 'value'] as const
@@ -33,12 +26,12 @@ const conditionTypes = ['none', 'version', 'absent', 'exists', 'value'] as const
  * Layout, big-endian: `type:u8 condition:u8 keyLength:u16 key [operand] [value]`.
  *
  * The operand is `version:f64` or `length:u32 bytes`, depending on the condition. An `announce`
- * command stores the address as its key and the node ID as an f64 operand.
+ * command stores the name as its key and the address as its value.
  */
 export const commandCodec: Codec<Command> = {
   encode(command) {
     if (command.type === 'announce')
-      return Buffer.concat([encodePrefix('announce', 'none', command.http), float64(command.node)])
+      return Buffer.concat([encodePrefix('announce', 'none', command.name), Buffer.from(command.http)])
     const { type, key, condition } = command
     const parts: Uint8Array[] = [encodePrefix(type, condition.type, key)]
     if (condition.type === 'version') parts.push(float64(condition.version))
@@ -55,7 +48,7 @@ export const commandCodec: Codec<Command> = {
     if (type === undefined || conditionType === undefined || offset > buffer.length)
       throw new RangeError(`Cannot decode command: invalid header 0x${buffer.toString('hex', 0, 4)}`)
     const key = buffer.toString('utf8', 4, offset)
-    if (type === 'announce') return { type, http: key, node: buffer.readDoubleBE(offset) }
+    if (type === 'announce') return { type, name: key, http: buffer.toString('utf8', offset) }
 
     let condition: Condition
     if (conditionType === 'version') {
@@ -70,18 +63,6 @@ export const commandCodec: Codec<Command> = {
     // Copy the value: a view would keep the buffer of a whole batch of entries alive.
     return { type, key, condition, value: new Uint8Array(bytes.subarray(offset)) }
   },
-}
-
-/** Layout: `succeeded:u8 [previousVersion:f64]`. */
-export const resultCodec: Codec<Result> = {
-  encode({ succeeded, previousVersion }) {
-    const flag = Uint8Array.of(succeeded ? 1 : 0)
-    return previousVersion === null ? flag : Buffer.concat([flag, float64(previousVersion)])
-  },
-  decode: (bytes) => ({
-    succeeded: bytes[0] === 1,
-    previousVersion: bytes.length > 1 ? Buffer.from(bytes).readDoubleBE(1) : null,
-  }),
 }
 
 function encodePrefix(type: Command['type'], condition: Condition['type'], key: string): Buffer {

@@ -3,7 +3,7 @@
  * Applying each command at its index to an empty store rebuilds the state.
  */
 
-import { type Command, commandCodec, maxCommandBytes } from './command.ts'
+import { type Command, commandCodec } from './command.ts'
 
 export interface SnapshotRecord {
   readonly index: number
@@ -34,32 +34,22 @@ export function* encodeSnapshot(records: Iterable<SnapshotRecord>): Generator<Ui
 }
 
 /** Decodes a snapshot from chunks that may be split at any byte. */
-export class SnapshotDecoder {
-  readonly #onRecord: (record: SnapshotRecord) => void
-  #pending = Buffer.alloc(0)
-
-  constructor(onRecord: (record: SnapshotRecord) => void) {
-    this.#onRecord = onRecord
-  }
-
-  write(chunk: Uint8Array): void {
-    let buffer = Buffer.concat([this.#pending, chunk])
+export async function decodeSnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+  onRecord: (record: SnapshotRecord) => void,
+): Promise<void> {
+  let buffer = Buffer.alloc(0)
+  for await (const chunk of chunks) {
+    buffer = Buffer.concat([buffer, chunk])
     while (buffer.length >= headerBytes) {
-      const length = buffer.readUInt32BE(8)
-      if (length > maxCommandBytes)
-        throw new RangeError(`Cannot decode snapshot: record of ${length} bytes is too large`)
-      const end = headerBytes + length
+      const end = headerBytes + buffer.readUInt32BE(8)
       if (buffer.length < end) break
-      this.#onRecord({
+      onRecord({
         index: buffer.readDoubleBE(0),
         command: commandCodec.decode(buffer.subarray(headerBytes, end)),
       })
       buffer = buffer.subarray(end)
     }
-    this.#pending = buffer
   }
-
-  end(): void {
-    if (this.#pending.length > 0) throw new RangeError('Cannot decode snapshot: the last record is truncated')
-  }
+  if (buffer.length > 0) throw new RangeError('Cannot decode snapshot: the last record is truncated')
 }

@@ -1,8 +1,14 @@
 import { createHash } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
-import type { ApplyContext, RaftNode, SnapshotView, StateMachine } from 'quorate'
-import type { Command, Condition, Result } from './command.ts'
-import { encodeSnapshot, SnapshotDecoder, type SnapshotRecord } from './snapshot.ts'
+import {
+  type ApplyContext,
+  CommandRejectedError,
+  type RaftNode,
+  type SnapshotView,
+  type StateMachine,
+} from 'quorate'
+import type { Command, Condition } from './command.ts'
+import { decodeSnapshot, encodeSnapshot, type SnapshotRecord } from './snapshot.ts'
 
 interface Item {
   readonly value: Uint8Array
@@ -14,12 +20,22 @@ interface KvSnapshot extends SnapshotView {
   serialize(): Iterable<Uint8Array>
 }
 
+interface Result {
+  /** Log index of the write. A deduplicated retry has a later index, but receives this result. */
+  readonly version: number
+  /** The key's version before the write, or `null` if the key did not exist. */
+  readonly previous: number | null
+}
+
+/** A rejected write. The details are the key's current version. */
+export type Rejection = CommandRejectedError<'not-found' | 'precondition-failed', number | null>
+
 export type KvNode = RaftNode<Command, Result, string, Item | null>
 
 /** The replicated state machine. It lives in memory and is rebuilt from the snapshot and the log on restart. */
 export class KvStore implements StateMachine<Command, Result, string, Item | null> {
-  #items = new Map<string, Item>()
-  #httpAddresses = new Map<number, string>()
+  readonly #items = new Map<string, Item>()
+  readonly #httpAddresses = new Map<string, string>()
   #bytes = 0
 
   /** Number of keys. */
@@ -32,25 +48,27 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
     return this.#bytes
   }
 
-  /** Announced HTTP addresses by node ID. */
-  get httpAddresses(): ReadonlyMap<number, string> {
+  /** Announced HTTP addresses by member name. */
+  get httpAddresses(): ReadonlyMap<string, string> {
     return this.#httpAddresses
   }
 
   apply(command: Command, { index }: Pick<ApplyContext, 'index'>): Result {
     if (command.type === 'announce') {
-      this.#httpAddresses.set(command.node, command.http)
-      return { succeeded: true, previousVersion: null }
+      this.#httpAddresses.set(command.name, command.http)
+      return { version: index, previous: null }
     }
     const { key, condition } = command
     const item = this.#items.get(key)
-    const previousVersion = item?.version ?? null
-    if (!meetsCondition(item, condition)) return { succeeded: false, previousVersion }
+    const previous = item?.version ?? null
+    if (!meetsCondition(item, condition))
+      throw new CommandRejectedError('precondition-failed', { details: previous })
     if (item !== undefined) this.#bytes -= Buffer.byteLength(key) + item.value.length
-    if (command.type === 'delete') return { succeeded: this.#items.delete(key), previousVersion }
-    this.#items.set(key, { value: command.value, version: index })
-    this.#bytes += Buffer.byteLength(key) + command.value.length
-    return { succeeded: true, previousVersion }
+    if (command.type === 'put') {
+      this.#items.set(key, { value: command.value, version: index })
+      this.#bytes += Buffer.byteLength(key) + command.value.length
+    } else if (!this.#items.delete(key)) throw new CommandRejectedError('not-found')
+    return { version: index, previous }
   }
 
   query(key: string): Item | null {
@@ -64,16 +82,11 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
     return { serialize: () => encodeSnapshot(toRecords(httpAddresses, items)) }
   }
 
-  restore(snapshot: Uint8Array): void {
-    const { decoder, commit } = this.#beginRestore()
-    decoder.write(snapshot)
-    commit()
-  }
-
-  async restoreFrom(snapshot: AsyncIterable<Uint8Array>): Promise<void> {
-    const { decoder, commit } = this.#beginRestore()
-    for await (const chunk of snapshot) decoder.write(chunk)
-    commit()
+  restoreFrom(snapshot: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#items.clear()
+    this.#httpAddresses.clear()
+    this.#bytes = 0
+    return decodeSnapshot(snapshot, ({ command, index }) => this.apply(command, { index }))
   }
 
   /**
@@ -88,19 +101,6 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
       await setImmediate()
     }
     return hash.digest('hex')
-  }
-
-  /** Decodes into a separate store, so that a corrupt snapshot leaves this one unchanged. */
-  #beginRestore(): { decoder: SnapshotDecoder; commit: () => void } {
-    const staged = new KvStore()
-    const decoder = new SnapshotDecoder(({ command, index }) => staged.apply(command, { index }))
-    const commit = (): void => {
-      decoder.end()
-      this.#items = staged.#items
-      this.#httpAddresses = staged.#httpAddresses
-      this.#bytes = staged.#bytes
-    }
-    return { decoder, commit }
   }
 }
 
@@ -120,10 +120,10 @@ function meetsCondition(item: Item | undefined, condition: Condition): boolean {
 }
 
 function* toRecords(
-  httpAddresses: readonly [number, string][],
+  httpAddresses: readonly [string, string][],
   items: readonly [string, Item][],
 ): Generator<SnapshotRecord> {
-  for (const [node, http] of httpAddresses) yield { index: 0, command: { type: 'announce', node, http } }
+  for (const [name, http] of httpAddresses) yield { index: 0, command: { type: 'announce', name, http } }
   for (const [key, { value, version }] of items)
     yield { index: version, command: { type: 'put', key, value, condition: { type: 'none' } } }
 }

@@ -8,7 +8,7 @@ import { Command } from 'commander'
 import { expect, onTestFinished, test } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { formatAddress } from '../address.ts'
-import { addStartCommand, type StartOptions } from '../cli/start.ts'
+import { addStartCommand, secretVariable, type StartOptions } from '../cli/start.ts'
 import { TestCluster } from './support/cluster.ts'
 
 const folder = 'examples/kv/deploy'
@@ -17,10 +17,9 @@ const read = (name: string): string => readFileSync(join(folder, name), 'utf8')
 interface Compose {
   readonly services: Record<
     string,
-    { command: string; ports: string[]; volumes: string[]; networks: string[] }
+    { command: string; ports: string[]; volumes: string[]; environment: Record<string, string> }
   >
   readonly volumes: Record<string, null>
-  readonly networks: Record<string, { internal?: boolean } | null>
 }
 
 /** Parses a `start` command line without running it. Throws if it is invalid. */
@@ -31,25 +30,18 @@ function parseStart(argv: readonly string[]): StartOptions {
   return start.opts<StartOptions>()
 }
 
-test('docker-compose.yml starts five distinct nodes with the same peers', () => {
-  const { services, volumes, networks } = parse(read('docker-compose.yml'), { merge: true }) as Compose
-  expect(networks['nodes']?.internal).toBe(true)
-  const all = Object.entries(services).map(([name, service]) => ({
-    name,
-    service,
-    args: parseStart(service.command.split(' ')),
-  }))
-  expect(all.map(({ args }) => args.id)).toEqual([1, 2, 3, 4, 5])
-  for (const { name, args, service } of all) {
-    const { ports, volumes: mounts, networks: joined } = service
-    const { id, peers } = args
-    expect(peers).toEqual(all[0]!.args.peers)
-    expect([peers.size, peers.get(id)?.host]).toEqual([5, name])
-    expect(args.listen).toEqual({ host: '0.0.0.0', port: peers.get(id)?.port })
-    expect(ports).toEqual([`${formatAddress(args.advertiseHttp!)}:${args.http?.port}`])
+test('docker-compose.yml starts five distinct nodes with the same founders and a secret', () => {
+  const { services, volumes } = parse(read('docker-compose.yml'), { merge: true }) as Compose
+  const names = Object.keys(services)
+  expect(names).toHaveLength(5)
+  for (const [name, { command, ports, volumes: mounts, environment }] of Object.entries(services)) {
+    const args = parseStart(command.split(' '))
+    const members = Object.fromEntries(names.map((member) => [member, `${member}:9000`]))
+    expect([args.name, args.members, args.listen]).toEqual([name, members, '0.0.0.0:9000'])
+    expect(environment).toHaveProperty(secretVariable)
+    expect(ports).toEqual([`${formatAddress(args.advertiseHttp!)}:${args.http.port}`])
     expect(mounts).toEqual([`${name}:${args.data}`])
     expect(Object.keys(volumes)).toContain(name)
-    expect(joined).toEqual(Object.keys(networks))
   }
 })
 
@@ -67,7 +59,7 @@ test('kubernetes.yaml has consistent peer addresses and a disruption budget that
     replicas: number
     serviceName: string
     selector: { matchLabels: object }
-    template: { metadata: { labels: object }; spec: { containers: Container[]; volumes: { name: string }[] } }
+    template: { metadata: { labels: object }; spec: { containers: Container[] } }
     volumeClaimTemplates: { metadata: { name: string } }[]
   }
   const headless = all.find(({ kind, metadata }) => kind === 'Service' && metadata.name === set.serviceName)!
@@ -85,35 +77,41 @@ test('kubernetes.yaml has consistent peer addresses and a disruption budget that
   expect(container).toMatchObject({ imagePullPolicy: 'IfNotPresent' })
   const { readinessProbe, livenessProbe, volumeMounts, ports } = container!
   expect([readinessProbe.httpGet.path, livenessProbe.httpGet.path]).toEqual(['/ready', '/health'])
-  const volumes = [...set.template.spec.volumes, ...set.volumeClaimTemplates.map(({ metadata }) => metadata)]
-  expect(volumeMounts.map(({ name }) => name).toSorted()).toEqual(volumes.map(({ name }) => name).toSorted())
-  const firstPod = parseStart(expandArguments(container!, 'kv-0'))
-  for (let pod = 0; pod < set.replicas; pod++) {
-    const { id, peers, tlsCert, data, allowHost } = parseStart(expandArguments(container!, `kv-${pod}`))
-    expect(allowHost).toEqual(expect.arrayContaining(['kv', 'kv.demo.svc.cluster.local']))
-    expect([id, peers.size]).toEqual([pod + 1, set.replicas])
-    expect(peers).toEqual(firstPod.peers)
-    expect(peers.get(id)).toEqual({ host: `kv-${pod}.${set.serviceName}`, port: 9000 })
-    expect(tlsCert).toBe(`/tls/${id}.crt`)
-    expect(ports.map(({ containerPort }) => containerPort)).toEqual([8000, 9000])
-    expect(volumeMounts.map(({ mountPath }) => mountPath)).toContain(data)
+  expect(volumeMounts.map(({ name }) => name)).toEqual(
+    set.volumeClaimTemplates.map(({ metadata }) => metadata.name),
+  )
+  expect(ports.map(({ containerPort }) => containerPort)).toEqual([8000, 9000])
+  expect(container!.env.map(({ name }) => name)).toContain(secretVariable)
+  const address = (pod: string): string => `${pod}.${set.serviceName}:9000`
+  const members = Object.fromEntries(['kv-0', 'kv-1', 'kv-2'].map((pod) => [pod, address(pod)]))
+  // Also beyond `replicas`, which must be the only change that scaling up needs.
+  for (const name of ['kv-0', 'kv-4', 'kv-11']) {
+    const options = parseStart(expandArguments(container!, name))
+    expect(options).toMatchObject({
+      name,
+      members,
+      advertise: address(name),
+      data: volumeMounts[0]!.mountPath,
+    })
+    expect(options.allowHost).toEqual(expect.arrayContaining(['kv', 'kv.demo.svc.cluster.local']))
   }
 })
 
 interface Container {
-  readonly command: readonly [string, string]
-  readonly args: readonly [string]
+  readonly args: readonly string[]
+  readonly env: readonly { readonly name: string; readonly valueFrom: { fieldRef?: { fieldPath: string } } }[]
   readonly ports: readonly { readonly containerPort: number }[]
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
   readonly readinessProbe: { readonly httpGet: { readonly path: string } }
   readonly livenessProbe: { readonly httpGet: { readonly path: string } }
 }
 
-/** Runs the container's shell script and returns the arguments that it would pass to the program. */
-function expandArguments({ command: [shell, flag], args: [script] }: Container, hostname: string): string[] {
-  const dryRun = script.replace('exec node kv.cjs', String.raw`printf '%s\n'`)
-  const env = { HOSTNAME: hostname, NAMESPACE: 'demo', PATH: process.env['PATH'] ?? '' }
-  return execFileSync(shell, [flag, dryRun], { env, encoding: 'utf8' }).trim().split('\n')
+/** Substitutes `$(VARIABLE)` in the container's arguments, as Kubernetes does. */
+function expandArguments({ args, env }: Container, pod: string): string[] {
+  const fields: Record<string, string> = { 'metadata.name': pod, 'metadata.namespace': 'demo' }
+  const expand = (reference: string, variable: string): string =>
+    fields[env.find(({ name }) => name === variable)?.valueFrom.fieldRef?.fieldPath ?? ''] ?? reference
+  return args.map((arg) => arg.replaceAll(/\$\((\w+)\)/g, expand))
 }
 
 test('the Dockerfile builds a bundle that serves requests without node_modules', async () => {

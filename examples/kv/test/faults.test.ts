@@ -54,47 +54,31 @@ test('keeps acknowledged writes when all nodes are killed at once', async () => 
   expect((await cluster.request(2, 'GET', '/kv/a')).text).toBe('kept')
 })
 
-test('falls back to --peers when the whole cluster restarts on new addresses', async () => {
+test('updates the addresses when the whole cluster restarts on new ones', async () => {
   const cluster = await TestCluster.start(3, 3)
   const ids = [1, 2, 3]
   await cluster.request(1, 'PUT', '/kv/a', 'kept')
-  // Put wrong addresses in the log. The last change may not reach every disk.
-  for (const id of ids)
-    await cluster.request(
-      1,
-      'POST',
-      '/members?timeout=3000',
-      JSON.stringify({ id, address: `127.0.0.1:${id}` }),
-    )
   await Promise.all(ids.map((id) => cluster.process(id).kill()))
-  const peers = ids.map((id) => `${id}=${cluster.raftAddress(id + 3)}`).join(',')
-  for (const id of ids) cluster.startNode(id, '--peers', peers)
-  await cluster.ready(2)
+  const members = ids.map((id) => `n${id}=${cluster.raftAddress(id + 3)}`).join(',')
+  for (const id of ids) cluster.startNode(id, '--members', members, '--listen', cluster.raftAddress(id + 3))
+  for (const id of ids) await cluster.ready(id)
   expect((await cluster.request(2, 'GET', '/kv/a')).text).toBe('kept')
-  // The node logs the command that updates its address.
-  await eventually(() => cluster.process(1).output.includes(`members add 1 ${cluster.raftAddress(4)}`))
-  const moved = JSON.stringify({ id: 1, address: cluster.raftAddress(4) })
-  expect((await cluster.request(2, 'POST', '/members', moved)).text).toContain(cluster.raftAddress(4))
-})
-
-test('logs the unreachable peers when there is no leader', async () => {
-  const cluster = await TestCluster.start(3)
-  await Promise.all([1, 2, 3].map((id) => cluster.process(id).kill()))
-  const alone = cluster.startNode(1)
-  await eventually(() => alone.output.includes(`node 2 at ${cluster.raftAddress(2)}, node 3 at`))
+  expect((await cluster.request(2, 'GET', '/members')).json).toMatchObject({
+    members: ids.map((id) => ({ address: cluster.raftAddress(id + 3) })),
+  })
 })
 
 test('responds with 503 after the node is removed from the cluster', async () => {
   const cluster = await TestCluster.start(3)
   const leader = await cluster.leader(1)
   const [removedId, remainingId] = [(leader % 3) + 1, ((leader + 1) % 3) + 1]
-  const removed = await cluster.request(removedId, 'DELETE', `/members/${removedId}`)
+  const removed = await cluster.request(removedId, 'DELETE', `/members/n${removedId}`)
   expect(removed.status).toBe(200)
-  expect(JSON.parse(removed.text)).toMatchObject({ changed: true, members: [{}, {}] })
+  expect(JSON.parse(removed.text)).toMatchObject({ members: [{}, {}] })
   await eventually(async () => (await cluster.request(removedId, 'GET', '/ready')).status === 503)
   for (const path of ['/members', '/kv/a']) {
     const { status, text } = await cluster.request(removedId, 'GET', path)
-    expect([status, text]).toEqual([503, expect.stringContaining('ERR_REMOVED')])
+    expect([status, text]).toEqual([503, expect.stringContaining('"health":"removed"')])
   }
   await eventually(() => cluster.process(removedId).output.includes('has been removed from the cluster'))
   const status = await run('status', '--timeout=1', '--at', cluster.httpAddress(removedId))
@@ -102,19 +86,16 @@ test('responds with 503 after the node is removed from the cluster', async () =>
   expect((await cluster.request(remainingId, 'PUT', '/kv/a', 'x')).status).toBe(201)
 })
 
-test('reports initial voters whose --peers differ, and starts once they agree', async () => {
+test('logs a conflict between founders whose --members differ, and starts once they agree', async () => {
   const cluster = await TestCluster.create(2, 1)
   cluster.startNode(1)
   const errorCode = async (id: number) => (await cluster.request(id, 'PUT', '/kv/a', 'x')).json['code']
-  await eventually(async () => (await errorCode(1)) === 'ERR_NOT_MEMBER')
+  await eventually(async () => (await errorCode(1)) === 'ERR_NOT_READY')
 
-  cluster.startNode(2, '--peers', [1, 2, 3].map((id) => `${id}=${cluster.raftAddress(id)}`).join(','))
-  for (const id of [1, 2]) {
-    await eventually(async () => (await errorCode(id)) === 'ERR_CLUSTER_MISMATCH')
-    await eventually(() => cluster.process(id).output.includes(`error: node ${3 - id} has the founders`))
-  }
+  cluster.startNode(2, cluster.membersArg([1, 2, 3]))
+  for (const id of [1, 2]) await eventually(() => cluster.process(id).output.includes('has the founders'))
   const status = await run('status', '--timeout=1', '--at', cluster.endpoints)
-  expectExit(status, 1, /^1 .* starting +none$[^]*^Cluster mismatch on node 1: node 2 has the founders/m)
+  expectExit(status, 1, /^n1 .* none$/m)
 
   await cluster.process(2).kill()
   cluster.startNode(2)
@@ -123,7 +104,7 @@ test('reports initial voters whose --peers differ, and starts once they agree', 
   const { clusterId } = (await cluster.request(1, 'GET', '/status')).json
   expect(clusterId).toMatch(/^[\da-f]{13}$/)
   const { json } = await cluster.request(2, 'GET', '/status')
-  expect(json).toMatchObject({ clusterId, state: 'running', mismatch: null })
+  expect(json).toMatchObject({ clusterId, health: 'ready' })
 })
 
 test('limits the rate at which a new node receives a snapshot', async () => {
@@ -131,36 +112,27 @@ test('limits the rate at which a new node receives a snapshot', async () => {
   await cluster.startAll('--snapshot-rate=1')
   for (let i = 0; i < 4; i++) await cluster.request(1, 'PUT', `/kv/large-${i}`, Buffer.alloc(2 ** 20, 'x'))
   await cluster.request(1, 'POST', '/snapshot')
-  cluster.startNode(2, '--join')
-  await eventually(async () => (await cluster.request(2, 'GET', '/health')).status === 200)
 
   const start = performance.now()
-  const body = JSON.stringify({ id: 2, address: cluster.raftAddress(2) })
-  expect((await cluster.request(1, 'POST', '/members', body)).status).toBe(200)
+  cluster.startNode(2)
+  await cluster.ready(2)
   // A lower bound, which a loaded machine cannot violate.
-  expect(performance.now() - start).toBeGreaterThan(2000)
+  expect(performance.now() - start).toBeGreaterThan(3000)
   await cluster.converged([1, 2])
 })
 
-test('stops a node with a wiped disk and accepts a replacement with a new ID', async () => {
-  const cluster = await TestCluster.start(3, 1)
+test('lets a node with a wiped disk return under its name', async () => {
+  const cluster = await TestCluster.start(3)
   await cluster.request(1, 'PUT', '/kv/a', 'kept')
-  const victim = ((await cluster.leader(1)) % 3) + 1
-  const survivor = (victim % 3) + 1
+  const victim = await cluster.leader(1)
   await cluster.process(victim).kill()
   rmSync(cluster.dataDirectory(victim), { recursive: true })
-  const wiped = cluster.startNode(victim)
-  expect(await wiped.exited).toBe(1)
-  expect(wiped.output).toContain('ERR_LOG_LOST')
-
-  const removed = await cluster.request(survivor, 'DELETE', `/members/${victim}`)
-  expect(removed.status).toBe(200)
-  cluster.startNode(4, '--join')
-  const body = JSON.stringify({ id: 4, address: cluster.raftAddress(4) })
-  const added = await cluster.request(survivor, 'POST', '/members', body)
-  expect([added.status, added.text]).toEqual([200, expect.stringContaining('"id":4')])
-  await cluster.ready(4)
-  expect((await cluster.request(4, 'GET', '/kv/a')).text).toBe('kept')
+  cluster.startNode(victim)
+  await cluster.ready(victim)
+  expect((await cluster.request(victim, 'GET', '/kv/a')).text).toBe('kept')
+  const { id, voters, learners } = (await cluster.request(victim, 'GET', '/status')).json
+  expect(id).not.toBe(victim)
+  expect([(voters as string[]).toSorted(), learners]).toEqual([['n1', 'n2', 'n3'], []])
 })
 
 test('announces the HTTP address only once while a new node catches up', async () => {
@@ -171,10 +143,9 @@ test('announces the HTTP address only once while a new node catches up', async (
     Number((await cluster.request(1, 'GET', '/status')).json['lastIndex'])
   const before = await lastIndex()
 
-  cluster.startNode(2, '--join')
-  const body = JSON.stringify({ id: 2, address: cluster.raftAddress(2) })
-  expect((await cluster.request(1, 'POST', '/members', body)).status).toBe(200)
+  cluster.startNode(2)
   await cluster.ready(2)
+  await cluster.announced(1)
 
   // Allows for the configuration changes, bookkeeping entries and one announcement.
   expect((await lastIndex()) - before).toBeLessThanOrEqual(6)
@@ -194,12 +165,13 @@ test('does not let a wiped node form a quorum with a stale node', async () => {
   rmSync(cluster.dataDirectory(wiped), { recursive: true })
 
   cluster.startNode(stale)
+  await eventually(async () => (await cluster.request(stale, 'GET', '/health')).status === 200)
   const restarted = cluster.startNode(wiped)
-  expect(await restarted.exited).toBe(1)
-  expect(restarted.output).toContain('ERR_LOG_LOST')
+  await eventually(() => restarted.output.includes('cannot join the cluster yet'))
+  expect((await cluster.request(stale, 'GET', '/kv/a?timeout=1500')).status).toBe(503)
   cluster.startNode(leader)
-  await cluster.ready(stale)
-  expect((await cluster.request(stale, 'GET', '/kv/a')).text).toBe('new')
+  await cluster.ready(wiped)
+  for (const id of [stale, wiped]) expect((await cluster.request(id, 'GET', '/kv/a')).text).toBe('new')
 })
 
 test('serves only local reads without a quorum', async () => {
@@ -210,13 +182,13 @@ test('serves only local reads without a quorum', async () => {
   const put = await cluster.request(1, 'PUT', '/kv/a?timeout=1500', '2')
   expect([503, 504]).toContain(put.status)
   expect(put.json['applied']).toBe(put.status === 503 ? 'no' : 'unknown')
-  await eventually(async () => (await cluster.request(1, 'GET', '/ready')).status === 503)
+  await eventually(async () => (await cluster.request(1, 'GET', '/ready')).json['health'] === 'no-quorum')
   const later = await cluster.request(1, 'PUT', '/kv/a?timeout=200', '3')
   expect([later.status, later.headers['retry-after'], later.json['code']]).toEqual([503, '1', 'ERR_REFUSED'])
   const read = await cluster.request(1, 'GET', '/kv/a?timeout=200')
   expect([read.status, read.json['reason']]).toEqual([503, 'timeout'])
   expect(read.json['fix']).toBe('The request is safe to retry')
-  expect((await cluster.request(1, 'DELETE', '/members/2?timeout=200')).status).toBe(503)
+  expect((await cluster.request(1, 'DELETE', '/members/n2?timeout=200')).status).toBe(503)
   expect((await cluster.request(1, 'GET', '/kv/a?consistency=local')).text).toBe('1')
 })
 

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { allLinks, dialArgument, FaultProxy } from '../../../tools/chaos/proxy.ts'
+import { allLinks, FaultProxy } from '../../../tools/chaos/proxy.ts'
 import { eventually, TestCluster } from './support/cluster.ts'
 import { Namespaces } from './support/namespaces.ts'
 
@@ -61,13 +61,13 @@ async function expectUnavailable(cluster: TestCluster, id: number): Promise<void
   expect(read.status, read.text).toBe(503)
 }
 
-/** Isolates the leader and returns its ID. Retries if leadership changed just before the partition. */
+/** Isolates the leader and returns its number. Retries if leadership changed just before the partition. */
 async function isolateLeader(cluster: TestCluster, setIsolated: SetIsolated): Promise<number> {
   let leader = 0
   await eventually(async () => {
     leader = await cluster.leader(1)
     setIsolated(leader, true)
-    const isLeader = (await cluster.request(leader, 'GET', '/status')).json['leader'] === leader
+    const isLeader = (await cluster.request(leader, 'GET', '/status')).json['leader'] === `n${leader}`
     if (!isLeader) setIsolated(leader, false)
     return isLeader
   })
@@ -79,15 +79,16 @@ function startInNamespaces(cluster: TestCluster): SetIsolated {
   onTestFinished(namespaces.remove)
   namespaces.create()
   cluster.host = (id) => namespaces.host(id)
-  for (const id of ids) cluster.startNode(id, '--insecure')
+  cluster.env = { QUORATE_KV_SECRET: 'x'.repeat(32) }
+  for (const id of ids) cluster.startNode(id)
   return (id, isolated) => namespaces.setIsolated(id, isolated)
 }
 
 async function startBehindProxy(cluster: TestCluster): Promise<SetIsolated> {
   const proxy = new FaultProxy()
   onTestFinished(() => proxy.close())
-  const links = await proxy.listen(ids, (id) => Number(cluster.raftAddress(id).split(':')[1]))
-  for (const id of ids) cluster.startNode(id, dialArgument(links, id))
+  const members = await proxy.listen(ids, (id) => Number(cluster.raftAddress(id).split(':')[1]))
+  for (const id of ids) cluster.startNode(id, members)
   return (id, isolated) => {
     const affected = allLinks(ids).filter(({ from, to }) => from === id || to === id)
     proxy.setLinks(affected, { mode: isolated ? 'stalled' : 'open' })

@@ -1,7 +1,8 @@
 import { Readable } from 'node:stream'
 import fc from 'fast-check'
+import { CommandRejectedError } from 'quorate'
 import { expect, test } from 'vitest'
-import { type Command, commandCodec, resultCodec } from '../store/command.ts'
+import { type Command, commandCodec } from '../store/command.ts'
 import { KvStore } from '../store/store.ts'
 
 // U+FEFF catches a decoder that strips byte order marks.
@@ -15,11 +16,17 @@ const condition = fc.oneof(
 const anyCommand = fc.oneof(
   fc.record({ type: fc.constant('put'), key, value, condition }),
   fc.record({ type: fc.constant('delete'), key, condition }),
-  fc.record({ type: fc.constant('announce'), node: fc.integer({ min: 1, max: 2 ** 52 }), http: fc.string() }),
+  fc.record({ type: fc.constant('announce'), name: key, http: fc.string() }),
 ) as fc.Arbitrary<Command>
 
 function applyAll(store: KvStore, commands: readonly Command[], firstIndex = 1): KvStore {
-  for (const [i, command] of commands.entries()) store.apply(command, { index: firstIndex + i })
+  for (const [i, command] of commands.entries()) {
+    try {
+      store.apply(command, { index: firstIndex + i })
+    } catch (error) {
+      if (!(error instanceof CommandRejectedError)) throw error
+    }
+  }
   return store
 }
 
@@ -41,18 +48,13 @@ const put = (byte: number): Command => ({
   condition: { type: 'none' },
 })
 
-test('round-trips commands and results', () => {
+test('round-trips commands', () => {
   fc.assert(
-    fc.property(
-      anyCommand,
-      fc.record({ succeeded: fc.boolean(), previousVersion: fc.option(fc.maxSafeNat()) }),
-      (command, result) => {
-        // Log entries are views into a larger buffer.
-        const padded = Uint8Array.of(0, 0, 0, ...commandCodec.encode(command), 0)
-        expect(commandCodec.decode(padded.subarray(3, -1))).toEqual(command)
-        expect(resultCodec.decode(resultCodec.encode(result))).toEqual(result)
-      },
-    ),
+    fc.property(anyCommand, (command) => {
+      // Log entries are views into a larger buffer.
+      const padded = Uint8Array.of(0, 0, 0, ...commandCodec.encode(command), 0)
+      expect(commandCodec.decode(padded.subarray(3, -1))).toEqual(command)
+    }),
   )
 })
 
@@ -72,26 +74,22 @@ test('restores a point-in-time snapshot from chunks of any size', async () => {
         for (let offset = 0; offset < bytes.length; offset += chunkSize)
           chunks.push(bytes.subarray(offset, offset + chunkSize))
 
-        const streamed = new KvStore()
+        // The snapshot replaces the existing contents.
+        const streamed = applyAll(new KvStore(), after)
         await streamed.restoreFrom(Readable.from(chunks))
         expect(await contents(streamed)).toEqual(expected)
 
-        const replayed = new KvStore()
-        replayed.restore(bytes)
-        applyAll(replayed, after, before.length + 1)
-        expect(await contents(replayed)).toEqual(await contents(store))
+        applyAll(streamed, after, before.length + 1)
+        expect(await contents(streamed)).toEqual(await contents(store))
       },
     ),
   )
 })
 
-test('rejects a truncated snapshot and keeps the current state', async () => {
+test('rejects a truncated snapshot', async () => {
   const store = applyAll(new KvStore(), [put(1)])
-  const expected = await contents(store)
-  expect(() => store.restore(Buffer.concat([...store.snapshot().serialize()]).subarray(0, -1))).toThrow(
-    'truncated',
-  )
-  expect(await contents(store)).toEqual(expected)
+  const truncated = Buffer.concat([...store.snapshot().serialize()]).subarray(0, -1)
+  await expect(store.restoreFrom(Readable.from([truncated]))).rejects.toThrow('truncated')
 })
 
 test('includes values and versions in the digest', async () => {

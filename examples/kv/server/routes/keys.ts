@@ -1,7 +1,7 @@
-import type { FastifyPluginCallback, FastifyReply } from 'fastify'
-import type { Consistency } from 'quorate'
-import { type Condition, maxKeyBytes, maxValueBytes, type Result } from '../../store/command.ts'
-import type { KvNode } from '../../store/store.ts'
+import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from 'fastify'
+import { CommandRejectedError, type Consistency } from 'quorate'
+import { type Condition, maxKeyBytes, maxValueBytes } from '../../store/command.ts'
+import type { KvNode, Rejection } from '../../store/store.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'
 import { digits, parseTimeout, type TimeoutQuery, timeoutQuery } from './schemas.ts'
@@ -9,7 +9,7 @@ import { digits, parseTimeout, type TimeoutQuery, timeoutQuery } from './schemas
 interface KeyRoute {
   Params: { '*': string }
   Querystring: TimeoutQuery & { consistency?: Consistency }
-  Headers: Partial<Record<'if-match' | 'if-none-match' | 'if-value', string | undefined>>
+  Headers: Partial<Record<'if-match' | 'if-none-match' | 'if-value' | 'idempotency-key', string | undefined>>
   Body: Buffer | undefined
 }
 
@@ -29,6 +29,7 @@ const writeSchema = {
       'if-none-match': { const: '*' },
       // `byte` is the OpenAPI name for base64.
       'if-value': { type: 'string', format: 'byte' },
+      'idempotency-key': { type: 'string', minLength: 1, maxLength: 256 },
     },
   },
 }
@@ -58,25 +59,28 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
     return reply.type('application/octet-stream').send(item.value)
   })
 
+  const write = async (type: 'put' | 'delete', request: FastifyRequest<KeyRoute>, reply: FastifyReply) => {
+    const { params, query, headers, body: value = new Uint8Array() } = request
+    const key = validateKey(params['*'])
+    const options = { timeoutMs: parseTimeout(query), idempotencyKey: headers['idempotency-key'] }
+    try {
+      return (await node.propose({ type, key, value, condition: parseCondition(headers) }, options)).result
+    } catch (error) {
+      if (!(error instanceof CommandRejectedError)) throw error
+      const { reason, details: version = null } = error as Rejection
+      throw reason === 'not-found' ? notFound(key) : preconditionFailed(reply, version)
+    }
+  }
+
   app.put<KeyRoute>('/kv/*', { schema: writeSchema, bodyLimit: maxValueBytes }, async (request, reply) => {
-    const key = validateKey(request.params['*'])
-    const value = request.body ?? new Uint8Array()
-    const condition = parseCondition(request.headers)
-    const timeoutMs = parseTimeout(request.query)
-    const { result, index } = await node.propose({ type: 'put', key, value, condition }, { timeoutMs })
-    if (!result.succeeded) throw preconditionFailed(reply, result)
-    reply.code(result.previousVersion === null ? 201 : 200).header('etag', etag(index))
-    return { version: index, previous: result.previousVersion }
+    const { version, previous } = await write('put', request, reply)
+    reply.code(previous === null ? 201 : 200).header('etag', etag(version))
+    return { version, previous }
   })
 
-  app.delete<KeyRoute>('/kv/*', { schema: writeSchema }, async (request, reply) => {
-    const key = validateKey(request.params['*'])
-    const condition = parseCondition(request.headers)
-    const timeoutMs = parseTimeout(request.query)
-    const { result } = await node.propose({ type: 'delete', key, condition }, { timeoutMs })
-    if (result.succeeded) return { deleted: result.previousVersion }
-    throw condition.type === 'none' ? notFound(key) : preconditionFailed(reply, result)
-  })
+  app.delete<KeyRoute>('/kv/*', { schema: writeSchema }, async (request, reply) => ({
+    deleted: (await write('delete', request, reply)).previous,
+  }))
 
   done()
 }
@@ -116,7 +120,7 @@ function notFound(key: string): HttpError {
 }
 
 /** Sets the key's current ETag on the reply and returns the 412 error. */
-function preconditionFailed(reply: FastifyReply, { previousVersion: version }: Result): HttpError {
+function preconditionFailed(reply: FastifyReply, version: number | null): HttpError {
   if (version !== null) reply.header('etag', etag(version))
   const state = version === null ? 'does not exist' : `is at version ${version}`
   return new HttpError(412, 'ERR_PRECONDITION', `Precondition failed: the key ${state}`, { version })

@@ -8,8 +8,8 @@ const maxTimeoutMs = 60_000
 export const digits = { type: 'string', pattern: '^[0-9]{1,15}$' }
 
 /** Returns a JSON Schema for an object that has no properties other than these. */
-export function strictObject(properties: object, required: readonly string[] = []): object {
-  return { type: 'object', properties, required, additionalProperties: false }
+export function strictObject(properties: object): object {
+  return { type: 'object', properties, additionalProperties: false }
 }
 
 export interface TimeoutQuery {

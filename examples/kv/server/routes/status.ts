@@ -1,7 +1,7 @@
 import type { FastifyPluginCallback } from 'fastify'
 import type { NodeStatus } from '../../api.ts'
 import type { Metrics } from '../metrics.ts'
-import type { Service } from '../service.ts'
+import { memberName, type Service } from '../service.ts'
 
 /** Registers the routes that describe this node. They also work while it is not a cluster member. */
 export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Metrics }> = (
@@ -9,7 +9,7 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
   { service, metrics },
   done,
 ) => {
-  const { node, store, transport } = service
+  const { node, store } = service
 
   app.get('/health', () => ({ ok: true }))
 
@@ -21,41 +21,28 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
   app.get<{ Querystring: { digest?: string } }>('/status', async ({ query }): Promise<NodeStatus> => {
     const counters = await metrics.counters()
     // There is no await between status() and digest(), so the digest corresponds to `applied`.
-    const {
-      id,
-      clusterId,
-      state,
-      role,
-      leader,
-      term,
-      commit,
-      applied,
-      firstIndex,
-      lastIndex,
-      confState,
-      progress,
-    } = node.status()
+    const { id, clusterId, role, leader, term, commit, applied, firstIndex, lastIndex } = node.status()
+    const names = (wanted: string): string[] =>
+      node.members().flatMap((member) => (member.role === wanted ? member.name : []))
     return {
+      name: node.name,
       id,
       pid: process.pid,
       clusterId,
-      state,
-      mismatch: service.mismatch(),
+      health: node.health(),
       role,
-      leader,
+      leader: memberName(node, leader),
       term,
       commit,
       applied,
       firstIndex,
       lastIndex,
-      voters: [...new Set([...confState.voters, ...confState.votersOutgoing])].sort((a, b) => a - b),
-      learners: confState.learners,
-      progress,
+      voters: names('voter'),
+      learners: names('learner'),
       keys: store.size,
       bytes: store.bytes,
       uptimeSeconds: Math.round(process.uptime()),
       memoryBytes: process.memoryUsage.rss(),
-      peers: transport.status(),
       counters,
       digest: query.digest === '1' ? await store.digest() : undefined,
     }

@@ -2,15 +2,18 @@ import { expect, test } from 'vitest'
 import { formatSummary } from '../../cli/cluster-status.ts'
 import { reachable } from '../support/node-status.ts'
 
-test.each([{ voters: [1, 2] }, { voters: [1], learners: [2] }])('names the leader of %j', (configuration) => {
-  expect(formatSummary([reachable(1, configuration), reachable(2, configuration)])).toBe(
-    '2 of 2 nodes reachable; node 1 is leader in term 3',
-  )
-})
+test.each([{ voters: ['n1', 'n2'] }, { voters: ['n1'], learners: ['n2'] }])(
+  'names the leader of %j',
+  (configuration) => {
+    expect(formatSummary([reachable(1, configuration), reachable(2, configuration)])).toBe(
+      '2 of 2 nodes reachable; node n1 is leader in term 3',
+    )
+  },
+)
 
 test('does not mistake a node that bootstrapped its own cluster for the leader', () => {
-  const separate = reachable(3, { clusterId: '0000000000001', leader: 3, voters: [3], term: 9 })
+  const separate = reachable(3, { clusterId: '0000000000001', leader: 'n3', voters: ['n3'], term: 9 })
   expect(formatSummary([separate, reachable(1), reachable(2)])).toBe(
-    '3 of 3 nodes reachable; node 3 belongs to another cluster; node 1 is leader in term 3',
+    '3 of 3 nodes reachable; node n3 belongs to another cluster; node n1 is leader in term 3',
   )
 })

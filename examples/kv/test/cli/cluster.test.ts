@@ -1,4 +1,7 @@
-import { expect, test } from 'vitest'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, onTestFinished, test } from 'vitest'
 import {
   bundle,
   eventually,
@@ -13,47 +16,43 @@ import { nodeStatus } from '../support/node-status.ts'
 test('changes members, transfers leadership and takes snapshots, even with a node down', async () => {
   const cluster = await TestCluster.start(3, 1)
   const kv = (...args: string[]) => run(...args, '--at', cluster.endpoints)
-  cluster.startNode(4, '--join')
-  expectExit(await kv('members', 'add', '4', cluster.raftAddress(4), '--learner'), 0, /^4 +learner /m)
-  expectExit(await kv('members', 'promote', '4'), 0, /^4 +voter /m)
+  cluster.startNode(4, '--learner')
+  await cluster.ready(4)
+  await cluster.converged([1, 4])
+  expectExit(await kv('members'), 0, /^n4 +learner /m)
+  expectExit(await kv('members', 'promote', 'n4'), 0, /^n4 +voter /m)
   await cluster.announced(2)
   await cluster.process(1).kill()
   // A transfer must finish within one election timeout, which can fail on a loaded machine.
-  await eventually(async () => (await kv('transfer', '4')).output === 'node 4 is leader\n')
-  expectExit(await kv('status'), 0, /3 of 4 nodes reachable; node 4 is leader[^]*^1 .*unreachable$/m)
-  expectExit(await kv('snapshot'), 1, /^node 4: snapshot at index \d+$/m)
-  expect(await kv('members', 'remove', '1')).toEqual({
+  await eventually(async () => (await kv('transfer', 'n4')).output === 'node n4 is leader\n')
+  expectExit(await kv('status'), 0, /3 of 4 nodes reachable; node n4 is leader[^]*^n1 .*unreachable$/m)
+  expectExit(await kv('snapshot'), 1, /^node n4: snapshot at index \d+$/m)
+  expect(await kv('members', 'remove', 'n1')).toEqual({
     code: 0,
-    output: expect.not.stringMatching(/^1 /m) as string,
+    output: expect.not.stringMatching(/^n1 /m) as string,
   })
+  expectExit(await kv('members', 'remove', 'n1'), 1, 'No member is named "n1"')
 })
 
-test('counts a node with two names once, and reports a change that has no effect', async () => {
+test('counts a node with two HTTP addresses once', async () => {
   const cluster = await TestCluster.start(1)
   const kv = (...args: string[]) => run(...args, `--at=localhost:${cluster.httpPort(1)},${cluster.endpoints}`)
   await cluster.announced(1)
   expectExit(await kv('members'), 0, cluster.endpoints)
   expectExit(await kv('status'), 0, '1 of 1 nodes reachable')
-  expectExit(await kv('members', 'add', '1', cluster.raftAddress(1)), 0, 'unchanged')
-  const moved = await kv('members', 'add', '1', '127.0.0.1:1')
-  expect([moved.code, moved.output]).toEqual([0, expect.not.stringContaining('unchanged')])
-})
-
-test('reports an unreachable new member through both leader and follower', async () => {
-  const cluster = await TestCluster.start(2)
-  const leader = await cluster.leader(1)
-  const follower = 3 - leader
-  await cluster.announced(follower)
-  const add = (via: number, flag: string) =>
-    run('members', 'add', '5', '127.0.0.1:1', flag, '--at', cluster.httpAddress(via))
-  expectExit(await add(follower, '--timeout=1'), 1, 'Cannot reach node 5 at 127.0.0.1:1')
-  expectExit(await add(leader, '--learner'), 0, 'Cannot reach node 5 at 127.0.0.1:1')
 })
 
 test('abandons a pending request on Ctrl-C', async () => {
-  const cluster = await TestCluster.start(1)
-  const command = new TestProcess([bundle, 'members', 'add', '5', '127.0.0.1:1', '--at', cluster.endpoints])
-  await eventually(async () => (await cluster.request(1, 'GET', '/members')).text.includes('"id":5'))
+  // The server never responds.
+  const server = createServer()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const command = new TestProcess([
+    bundle,
+    'members',
+    `--at=127.0.0.1:${(server.address() as AddressInfo).port}`,
+  ])
+  await once(server, 'request')
   expect(await command.kill('SIGINT')).toBe(2)
   expect(command.output).toContain('Interrupted')
 })
@@ -76,11 +75,11 @@ test('status prints the error of a node that is not a member', async () => {
 
 test('exits with 1 if there is no leader or a snapshot fails', async () => {
   const address = await stubServer({
-    '/members': [200, { members: [1, 2].map((id) => ({ id, http: null })) }],
+    '/members': [200, { members: ['n1', 'n2'].map((name) => ({ name, http: null })) }],
     '/status': [200, nodeStatus(1, { leader: null })],
     '/snapshot': [500, { error: 'Disk full' }],
   })
-  expectExit(await run('status', '--at', address), 1, /^2 +unknown +unreachable/m)
+  expectExit(await run('status', '--at', address), 1, /^n2 +unknown +unreachable/m)
   expectExit(await run('status', '--json', '--at', address), 1, '"status":null')
-  expectExit(await run('snapshot', '--at', address), 1, `node 1: ${address}: Disk full`)
+  expectExit(await run('snapshot', '--at', address), 1, `node n1: ${address}: Disk full`)
 })

@@ -1,4 +1,6 @@
 import { spawn } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { pageAddress } from '../../../visualizer/url.ts'
@@ -23,7 +25,8 @@ test.each([
   ['get a --at 127.0.0.1:1', 'To start a cluster'],
   ['put a b --if-absent --if-version 1', 'cannot be used with'],
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
-  ['start --id 2 --peers 1=127.0.0.1:1 --data x', '--peers must include node 2'],
+  ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
+  ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
   ['members rename 1', 'too many arguments'],
 ])('"%s" exits with 2', async (commandLine, message) => {
   expectExit(await run(...commandLine.split(' ')), 2, message)
@@ -31,18 +34,42 @@ test.each([
 
 describe('start', () => {
   test('exits with 2 if the Raft port or the data directory is in use', async () => {
-    const cluster = await TestCluster.start(1)
-    expectExit(await run(...cluster.startArgs(1)), 2, 'ERR_WAL_LOCKED')
-    expectExit(await run(...cluster.startArgs(1), '--data', temporaryDirectory()), 2, 'ERR_TRANSPORT_LISTEN')
+    const cluster = await TestCluster.start(1, 1)
+    const args = [...cluster.startArgs(1), '--http', cluster.httpAddress(2)]
+    expectExit(await run(...args), 2, 'ERR_WAL_LOCKED')
+    expectExit(await run(...args, '--data', temporaryDirectory()), 2, 'ERR_TRANSPORT_LISTEN')
     await cluster.ready(1)
   })
 
-  test('exits with 2 if the default HTTP port, 8000 + ID, is in use', async () => {
-    const port = randomBasePort()
-    const address = await stubServer({}, port)
-    const id = port - 8000
-    const args = [`--id=${id}`, `--peers=${id}=127.0.0.1:${port + 1}`, '--segment-mb=1']
-    expectExit(await run('start', ...args, '--data', temporaryDirectory()), 2, `already in use ${address}`)
+  test('does not join if the HTTP port is in use', async () => {
+    const cluster = await TestCluster.start(1, 1)
+    const result = await run(...cluster.startArgs(2), '--http', cluster.httpAddress(1))
+    expectExit(result, 2, `already in use ${cluster.httpAddress(1)}`)
+    expect((await cluster.request(1, 'GET', '/members')).json['members']).toHaveLength(1)
+  })
+
+  test('requires a secret off loopback', async () => {
+    const cluster = await TestCluster.create(1)
+    expectExit(await run(...cluster.startArgs(1), '--listen=0.0.0.0:1'), 2, 'Set QUORATE_KV_SECRET')
+  })
+
+  test('admits only a node with the same secret, from the environment or a file', async () => {
+    const cluster = await TestCluster.create(1, 1)
+    cluster.env = { QUORATE_KV_SECRET: 'a'.repeat(32) }
+    await cluster.startAll()
+    cluster.env = {}
+    const file = join(temporaryDirectory(), 'secret')
+    writeFileSync(file, 'b'.repeat(32))
+    expectExit(await run(...cluster.startArgs(2), '--secret-file', file), 2, 'ERR_JOIN')
+    writeFileSync(file, `${'a'.repeat(32)}\n`)
+    cluster.startNode(2, '--secret-file', file)
+    await cluster.ready(2)
+  })
+
+  test('stops on SIGTERM while it cannot join', async () => {
+    const node = (await TestCluster.create(1, 1)).startNode(2)
+    await eventually(() => node.output.includes('cannot join the cluster yet'))
+    expect(await node.kill('SIGTERM')).toBe(0)
   })
 
   test("shuts down when npm's shell is terminated", async () => {
@@ -57,7 +84,7 @@ describe('start', () => {
     const output = text(shell.stdout)
     await cluster.ready(1)
     shell.kill('SIGTERM')
-    expect(await output).toContain('node 1 stopped')
+    expect(await output).toContain('node n1 stopped')
   })
 })
 
@@ -85,6 +112,6 @@ describe('up', () => {
   test('exits with 2 if a node cannot start', async () => {
     const port = randomBasePort()
     await stubServer({}, port + 1)
-    expectExit(await run(...upArgs(port)), 2, 'node 1 cannot start: listen EADDRINUSE')
+    expectExit(await run(...upArgs(port)), 2, 'node n1 cannot start: listen EADDRINUSE')
   })
 })

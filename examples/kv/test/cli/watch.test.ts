@@ -1,4 +1,3 @@
-import type { TcpPeerStatus } from 'quorate/tcp'
 import { expect, test } from 'vitest'
 import { type Counters, latencyBounds } from '../../api.ts'
 import { formatDashboard, formatHealth, sparkline } from '../../cli/dashboard.ts'
@@ -8,7 +7,7 @@ import { nodeStatus, reachable, unreachable } from '../support/node-status.ts'
 
 function counters(latenciesMs: readonly number[]): Counters {
   const latencyBuckets = latencyBounds.map((bound) => latenciesMs.filter((ms) => ms / 1000 <= bound).length)
-  return { elections: 0, requests: latenciesMs.length, latencyBuckets }
+  return { elections: 0, requests: latenciesMs.length, latencyBuckets, sent: {}, received: {} }
 }
 
 test('derives rates and latencies from two readings, ignoring a restarted node', () => {
@@ -32,12 +31,11 @@ test('derives rates and latencies from two readings, ignoring a restarted node',
 test('counts silently lost messages as failures and charts the last minute', () => {
   const sampler = new Sampler()
   for (let second = 0; second < 70; second++) {
-    const peer = (id: number, receivedMessages: number) =>
-      ({ id, sentMessages: 9 * second, droppedMessages: second, receivedMessages }) as TcpPeerStatus
-    sampler.add(
-      [nodeStatus(1, { peers: [peer(2, 0)] }), nodeStatus(2, { peers: [peer(1, 9 * second)] })],
-      second * 1000,
-    )
+    const node = (id: number, peer: number, received: number) =>
+      nodeStatus(id, {
+        counters: { ...counters([]), sent: { [peer]: 10 * second }, received: { [peer]: received } },
+      })
+    sampler.add([node(1, 2, 0), node(2, 1, 9 * second)], second * 1000)
   }
   expect(sampler.samples).toHaveLength(60)
   expect(sampler.samples[0]?.p50).toBeNull()
@@ -50,15 +48,15 @@ test.each([
   ['HEALTHY', 'all nodes follow the leader', [...majority, reachable(3)]],
   ['HEALTHY', 'a node is waiting to join', [...majority, reachable(3), reachable(4, { leader: null })]],
   ['DEGRADED', 'a voter is down', [...majority, unreachable(3)]],
-  ['DEGRADED', 'a learner is down', [reachable(1, { voters: [1], learners: [2] }), unreachable(2)]],
+  ['DEGRADED', 'a learner is down', [reachable(1, { voters: ['n1'], learners: ['n2'] }), unreachable(2)]],
   ['DEGRADED', 'a node is campaigning', [...majority, reachable(3, { role: 'pre-candidate', leader: null })]],
-  ['DEGRADED', 'there is a stale leader', [...majority, reachable(3, { leader: 3, term: 2 })]],
+  ['DEGRADED', 'there is a stale leader', [...majority, reachable(3, { leader: 'n3', term: 2 })]],
   ['NO LEADER', 'only followers respond', [reachable(2), reachable(3)]],
   ['NO QUORUM', 'two voters are down', [reachable(1), unreachable(2), unreachable(3)]],
   [
     'NO QUORUM',
     'one voter and two learners respond',
-    [1, 4, 5].map((id) => reachable(id, { learners: [4, 5] })),
+    [1, 4, 5].map((id) => reachable(id, { learners: ['n4', 'n5'] })),
   ],
 ])('reports %s when %s', (health, _, nodes) => {
   expect(formatHealth(nodes).split(' · ')[0]).toBe(health)
@@ -70,7 +68,7 @@ test('fits the terminal width without truncating a PID', () => {
     expect(Math.max(...lines.map((line) => line.length))).toBeLessThanOrEqual(columns)
     expect(lines[4]).not.toMatch(/MiB +\d{1,4}$/)
   }
-  expect(formatDashboard([reachable(1)], [], 120)[4]).toMatch(/MiB +14895 +running +4d2c09be71a53$/)
+  expect(formatDashboard([reachable(1)], [], 120)[4]).toMatch(/MiB +14895 +ready +4d2c09be71a53$/)
 })
 
 test('scales a sparkline to its maximum', () => {

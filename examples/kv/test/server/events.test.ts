@@ -111,12 +111,12 @@ test('publishes a cluster mismatch, the state after founding, and the removal of
   socket.on('message', (text: Buffer) => lines.push(JSON.parse(text.toString()) as FeedLine))
   await once(socket, 'open')
 
-  cluster.startNode(2, '--peers', [1, 2, 3].map((id) => `${id}=${cluster.raftAddress(id)}`).join(','))
+  cluster.startNode(2, cluster.membersArg([1, 2, 3]))
   await eventually(() => lines.at(-1)?.type === 'clusterMismatch')
   await cluster.process(2).kill()
   cluster.startNode(2)
   await cluster.ready(2)
-  await cluster.request(2, 'DELETE', '/members/1')
+  await cluster.request(2, 'DELETE', '/members/n1')
   await eventually(() => lines.at(-1)?.type === 'removed')
 
   expect(lines).toMatchObject([

@@ -22,12 +22,11 @@ describe('request smuggling', () => {
     ['a WebSocket upgrade', websocketHeaders, 400],
     ['no upgrade', [], 201],
   ])('does not run the body as a request after 1,100 headers and %s', async (_, headers, status) => {
-    const member = JSON.stringify({ id: 66, address: '127.0.0.1:1', as: 'learner' })
-    const smuggled = rawRequest('POST /members', ['Content-Type: application/json'], member)
+    const smuggled = rawRequest('PUT /kv/smuggled', [], 'x')
     const connection = connect(rawRequest('PUT /kv/a', [...headers, ...padding], smuggled))
     connection.socket.end()
     const statuses = await connection.statuses()
-    expect((await request('GET', '/members')).json['members']).toHaveLength(1)
+    expect((await request('GET', '/kv/smuggled')).status).toBe(404)
     expect(statuses).toEqual([status])
   })
 
@@ -102,7 +101,7 @@ describe('Host and Origin', () => {
     for (const path of ['/kv/secret', '/status', '/members', '/metrics', '/events'])
       expect((await request('GET', path, undefined, headers)).status, path).toBe(403)
     expect((await request('PUT', '/kv/secret', 'x', headers)).status).toBe(403)
-    expect((await request('POST', '/members', '{"promote":1}', headers)).status).toBe(403)
+    expect((await request('POST', '/transfer', '{}', headers)).status).toBe(403)
   })
 
   test.each<Record<string, string>>([

@@ -1,7 +1,6 @@
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
-import { parseAddress } from '../../address.ts'
 import type { Counters } from '../../api.ts'
 import { startHttpServer } from '../../server/http.ts'
 import { startService } from '../../server/service.ts'
@@ -52,6 +51,15 @@ describe('keys', () => {
     expect((await request('DELETE', '/kv/cas', undefined, { 'if-match': `"${version}"` })).status).toBe(412)
     expect((await request('DELETE', '/kv/cas', undefined, { 'if-match': '*' })).status).toBe(200)
     expect((await put('e', { 'if-match': '*' })).status).toBe(412)
+  })
+
+  test('answers a retry that has the same Idempotency-Key with the first response', async () => {
+    const put = (value: string) => request('PUT', '/kv/once', value, { 'idempotency-key': 'k' })
+    const { status, json } = await put('first')
+    await request('PUT', '/kv/once', 'later')
+    expect(await put('first')).toMatchObject({ status, json })
+    expect((await put('other')).status).toBe(422)
+    expect((await request('GET', '/kv/once')).text).toBe('later')
   })
 
   test.each(['linearizable', 'lease', 'local'])('serves a %s read', async (consistency) => {
@@ -128,28 +136,19 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
     'ERR_INVALID_CONDITION',
   ],
   ['oversized headers', ['PUT', '/kv/a', 'x', { 'if-value': 'eHh4'.repeat(5000) }], 431, undefined],
-  ['malformed JSON', ['POST', '/members', '{'], 400, 'FST_ERR_CTP_INVALID_JSON_BODY'],
+  ['malformed JSON', ['POST', '/transfer', '{'], 400, 'FST_ERR_CTP_INVALID_JSON_BODY'],
   ['a JSON array', ['POST', '/transfer', '[1]'], 400, invalid],
   ['an unknown field', ['POST', '/transfer', '{"too":1}'], 400, invalid],
-  ['oversized JSON', ['POST', '/members', 'x'.repeat(65 * 1024)], 413, tooLarge],
-  ['a member without an address', ['POST', '/members', '{"id":2}'], 400, invalid],
-  ['an invalid port', ['POST', '/members', '{"id":2,"address":"a:99999"}'], 400, 'ERR_INVALID_ADDRESS'],
-  [
-    'a remote member without TLS',
-    ['POST', '/members', '{"id":2,"address":"10.0.0.2:1"}'],
-    400,
-    'ERR_TRANSPORT_INSECURE',
-  ],
-  ['member ID 0', ['POST', '/members', '{"id":0,"address":"127.0.0.1:1"}'], 400, invalid],
-  ['a non-numeric member ID', ['DELETE', '/members/one'], 400, invalid],
-  ['removal of member 0', ['DELETE', '/members/0'], 400, 'ERR_INVALID_ARGUMENT'],
-  ['a misspelled precondition', ['DELETE', '/members/7?expectedIndex=9'], 400, invalid],
-  ['a misplaced precondition', ['POST', '/members?expectedConfIndex=9', '{"promote":1}'], 400, invalid],
-  ['a non-numeric index', ['DELETE', '/members/7?expectedConfIndex=x'], 400, invalid],
-  ['a transfer to node 0', ['POST', '/transfer', '{"to":0}'], 400, invalid],
-  ['a transfer to a non-member', ['POST', '/transfer', '{"to":77}'], 409, 'ERR_REFUSED'],
-  ['removal of the last voter', ['DELETE', '/members/1'], 409, 'ERR_REFUSED'],
-  ['a stale index', ['POST', '/members', '{"promote":1,"expectedConfIndex":999}'], 412, 'ERR_REFUSED'],
+  ['oversized JSON', ['POST', '/transfer', 'x'.repeat(65 * 1024)], 413, tooLarge],
+  ['an invalid member name', ['DELETE', '/members/a%20b'], 400, invalid],
+  ['removal of an unknown member', ['DELETE', `/members/${'n'.repeat(128)}`], 409, 'ERR_REFUSED'],
+  ['promotion of a member by its ID', ['POST', '/members/1/promote'], 409, 'ERR_REFUSED'],
+  ['a misspelled precondition', ['DELETE', '/members/n7?expectedIndex=9'], 400, invalid],
+  ['a non-numeric index', ['DELETE', '/members/n7?expectedConfIndex=x'], 400, invalid],
+  ['a transfer to an ID', ['POST', '/transfer', '{"to":1}'], 400, invalid],
+  ['a transfer to a non-member', ['POST', '/transfer', '{"to":"n7"}'], 409, 'ERR_REFUSED'],
+  ['removal of the last voter', ['DELETE', '/members/n1'], 409, 'ERR_REFUSED'],
+  ['a stale index', ['POST', '/members/n1/promote?expectedConfIndex=999'], 412, 'ERR_REFUSED'],
   ['an unsupported method', ['POST', '/kv/a'], 404, 'ERR_ROUTE'],
   ['an unknown path', ['GET', '/unknown'], 404, 'ERR_ROUTE'],
   ['/events without an upgrade', ['GET', '/events'], 426, 'ERR_UPGRADE'],
@@ -164,12 +163,12 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
 test('reports requests in /status and /metrics', async () => {
   await request('PUT', '/kv/counted', 'x')
   const { json } = await request('GET', '/status')
-  expect(json).toMatchObject({ id: 1, role: 'leader', leader: 1, voters: [1] })
+  expect(json).toMatchObject({ name: 'n1', health: 'ready', role: 'leader', leader: 'n1', voters: ['n1'] })
   const { requests, latencyBuckets } = json['counters'] as Counters
   expect(requests).toBeGreaterThan(0)
   expect(latencyBuckets.at(-1)).toBe(requests)
   const { text } = await request('GET', '/metrics')
-  expect(text).toMatch(/^quorate_kv_is_leader 1$/m)
+  expect(text).toMatch(/^quorate_is_leader 1$/m)
   expect(text).toMatch(/^quorate_kv_requests_total\{operation="put",outcome="ok"\} [1-9]/m)
   expect(text).toMatch(/^quorate_kv_request_duration_seconds_count\{operation="put"\} [1-9]/m)
 })
@@ -185,6 +184,10 @@ test('streams the requested event types, with entry data in base64', async () =>
   expect(new Set(events.map(({ type }) => type))).toEqual(
     new Set(['hello', 'state', 'logAppended', 'applied']),
   )
+  // The state line includes the entries from before the subscription.
+  expect(events.find(({ type }) => type === 'state')).toMatchObject({
+    log: { entries: expect.arrayContaining([expect.anything()]) as unknown },
+  })
   expect(atob(events.find(({ type }) => type === 'logAppended')!.entries![0]!.data.base64)).toContain(
     'payload',
   )
@@ -229,20 +232,11 @@ describe('connections', () => {
   test('responds with 503 while draining, then closes idle and unresponsive connections', async () => {
     const layout = await TestCluster.create(1)
     const service = await startService({
-      id: 1,
-      cluster: 'kv',
-      peers: new Map([[1, parseAddress(layout.raftAddress(1))!]]),
+      name: 'n1',
       directory: layout.dataDirectory(1),
-      join: false,
-      heartbeatIntervalMs: 50,
-      electionTimeoutMs: 150,
-      snapshotEntries: 1000,
-      maxSnapshotRate: Infinity,
-      segmentSize: 2 ** 20,
-      insecure: false,
-      logger: () => {},
+      wal: { segmentSize: 2 ** 20 },
     })
-    onTestFinished(() => service.stop())
+    onTestFinished(() => service.node.stop())
     await service.node.waitForLeader()
     const port = layout.httpPort(1)
     const server = await startHttpServer(service, { host: '127.0.0.1', port }, [])

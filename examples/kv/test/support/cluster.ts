@@ -11,7 +11,7 @@ import { text as readText } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../test/support/tcp-network.ts'
-import { nodeIds } from '../../cli/local-node.ts'
+import { nodeIds, nodeName } from '../../cli/local-node.ts'
 import { buildBundle } from '../../harness/bundle.ts'
 
 /** Path of the bundled KV program. */
@@ -101,6 +101,8 @@ interface TestResponse {
 
 export class TestCluster {
   program = bundle
+  /** Additional environment variables of the nodes. */
+  env: NodeJS.ProcessEnv = {}
   host: (id: number) => Host = () => ({ http: '127.0.0.1', raft: '127.0.0.1', commandPrefix: [] })
   readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-kv-test-'))
   readonly #voters: readonly number[]
@@ -154,7 +156,7 @@ export class TestCluster {
   }
 
   dataDirectory(id: number): string {
-    return join(this.#directory, `node-${id}`)
+    return join(this.#directory, nodeName(id))
   }
 
   process(id: number): TestProcess {
@@ -170,17 +172,25 @@ export class TestCluster {
     const node = new TestProcess(
       [this.program, ...this.startArgs(id), ...extraArgs],
       this.host(id).commandPrefix,
+      this.env,
     )
     this.#processes.set(id, node)
     return node
   }
 
+  membersArg(ids: readonly number[]): string {
+    return `--members=${ids.map((id) => `${nodeName(id)}=${this.raftAddress(id)}`).join(',')}`
+  }
+
+  /** A spare node joins the initial voters. */
   startArgs(id: number): string[] {
-    const peers = [...new Set([...this.#voters, id])].map((peer) => `${peer}=${this.raftAddress(peer)}`)
     return [
       'start',
-      `--id=${id}`,
-      `--peers=${peers.join(',')}`,
+      `--name=${nodeName(id)}`,
+      this.#voters.includes(id)
+        ? this.membersArg(this.#voters)
+        : `--join=${this.#voters.map((voter) => this.raftAddress(voter)).join(',')}`,
+      `--listen=${this.raftAddress(id)}`,
       `--http=${this.httpAddress(id)}`,
       `--data=${this.dataDirectory(id)}`,
       // Small segments are quick to preallocate.
@@ -189,7 +199,7 @@ export class TestCluster {
     ]
   }
 
-  /** Waits until the node is a member and knows the leader. */
+  /** Waits until the node has caught up and knows the leader. */
   ready(id: number): Promise<void> {
     return eventually(
       async () => (await this.request(id, 'GET', '/ready')).status === 200,
@@ -211,10 +221,10 @@ export class TestCluster {
     })
   }
 
-  /** Returns the leader according to node `id`. */
+  /** Returns the number of the leader according to node `id`. */
   async leader(id: number): Promise<number> {
     await this.ready(id)
-    return (await this.request(id, 'GET', '/status')).json['leader'] as number
+    return Number(((await this.request(id, 'GET', '/status')).json['leader'] as string).slice(1))
   }
 
   /** Sends a request on a new connection. POST bodies are sent as JSON. */
