@@ -453,7 +453,7 @@ function resolveName(name: string, input: AnyOptions): Placement {
       role,
       'Omit the node from `members`, and pass `join`',
     )
-  return { id: 0, founders, seeds: [...addresses] }
+  return { id: 0, founders: founders.length > 0 ? founders : null, seeds: [...addresses] }
 }
 
 function resolveFounders(

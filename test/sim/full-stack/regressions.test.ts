@@ -74,3 +74,17 @@ test('a cluster is recovered from a node that was added after the latest snapsho
     await ready(joiner)
     await until(() => nodeOf(joiner).members().length === 1)
   }))
+
+test('a leader that has joined and restarted admits another node', () =>
+  runScript(async ({ hosts, until, ready }, founder) => {
+    const leader = hosts.add(null)
+    leader.start()
+    await until(() => nodeOf(founder).status().confState.voters.length === 4)
+    leader.kill('crash')
+    await ready(leader)
+    await nodeOf(founder).transferLeadership(leader.name)
+
+    const joiner = hosts.add(null)
+    joiner.start()
+    await ready(joiner)
+  }))
