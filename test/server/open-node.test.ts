@@ -178,3 +178,9 @@ describe('a failed join', () => {
     await untilMembers(await duplicate.open({ name: 'd' }), 'a:voter b:voter c:voter d:voter')
   })
 })
+
+test('exposes the stored log, which the caller cannot otherwise reach', async () => {
+  const node = await (await Member.create('a')).open()
+  const { index } = await node.propose(5)
+  expect(node.log.entries(index, index + 1, Infinity)).toMatchObject([{ type: 'EntryNormal', index }])
+})
