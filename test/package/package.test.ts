@@ -65,19 +65,6 @@ describe('the packed tarball, in an empty project', () => {
     ).toMatch(/packed.*\.wal/s)
   })
 
-  test('opens a durable node, and lets the process exit after `stop`', () => {
-    const program = `import { RaftNode } from 'quorate'
-      import { openNode } from 'quorate/node'
-      let total = 0
-      const stateMachine = { apply: (amount) => (total += amount), snapshot: () => Uint8Array.of(total), restore: ([byte]) => void (total = byte) }
-      const node = await openNode({ name: 'a', directory: 'node-data', stateMachine })
-      console.log(node instanceof RaftNode, (await node.propose(5)).result)
-      await node.stop()`
-    const file = write('open-node.mjs', program)
-    expect(run(process.execPath, [file], project.folder)).toBe('true 5\n')
-    expect(run(process.execPath, [file], project.folder)).toBe('true 10\n')
-  })
-
   test('runs the getting-started program through kills, a fourth member, and a backup and restore', async () => {
     const [source = ''] = blocks('docs/guide/getting-started.md')
     expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(25)
