@@ -23,39 +23,35 @@ class Sum implements StateMachine<number, number, null, number> {
   }
 }
 
-interface Replica {
-  readonly node: RaftNode<number, number, null, number>
-  readonly storage: LmdbStorage
-}
-
 const directory = mkdtempSync(join(tmpdir(), 'quorate-lmdb-'))
-const voters = [1, 2, 3]
+// On a MemNetwork, any unique string is an address.
+const members = { a: 'address-a', b: 'address-b', c: 'address-c' }
 
-async function start(network: MemNetwork): Promise<readonly Replica[]> {
+function start(network: MemNetwork): Promise<RaftNode<number, number, null, number>[]> {
   return Promise.all(
-    voters.map(async (id) => {
-      const storage = LmdbStorage.open(join(directory, `node-${id}`))
-      const transport = new MemTransport(network)
-      const options = { id, storage, transport, stateMachine: new Sum(), bootstrap: { voters } }
-      return { node: await RaftNode.start(options), storage }
+    Object.entries(members).map(([name, address]) => {
+      const storage = LmdbStorage.open(join(directory, name))
+      return RaftNode.start({
+        name,
+        members,
+        storage,
+        transport: new MemTransport(network, { address }),
+        stateMachine: new Sum(),
+        onStopped: () => storage.close(),
+        heartbeatIntervalMs: 50,
+        electionTimeoutMs: 150,
+      })
     }),
   )
 }
 
-async function stop(replicas: readonly Replica[]): Promise<void> {
-  for (const { node, storage } of replicas) {
-    await node.stop()
-    await storage.close()
-  }
-}
-
 const first = await start(new MemNetwork())
-for (let number = 1; number <= 10; number++) await first[number % 3]?.node.propose(number)
-await first[0]?.node.snapshot()
-await first[0]?.node.propose(45)
-await stop(first)
+for (let number = 1; number <= 10; number++) await first[number % 3]?.propose(number)
+await first[0]?.snapshot()
+await first[0]?.propose(45)
+await Promise.all(first.map((node) => node.stop({ transfer: false })))
 
 const second = await start(new MemNetwork())
-for (const { node } of second) console.log(`node ${node.id} reads ${await node.read(null)}`)
-await stop(second)
+for (const node of second) console.log(`node ${node.name} reads ${await node.read(null)}`)
+await Promise.all(second.map((node) => node.stop({ transfer: false })))
 rmSync(directory, { recursive: true })

@@ -7,7 +7,7 @@ import type { FollowerMetrics, Latency, Metrics } from 'quorate'
  * @example
  * ```ts
  * registerRaftMetrics(node)
- * app.get('/metrics', (_, reply) => reply.type(register.contentType).send(register.metrics()))
+ * app.get('/metrics', async (_, reply) => reply.type(register.contentType).send(await register.metrics()))
  * ```
  */
 export function registerRaftMetrics(node: { metrics(): Metrics }, registry: Registry = register): void {

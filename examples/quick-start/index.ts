@@ -1,6 +1,5 @@
 // A counter replicated across three nodes in one process.
-import { MemStorage, RaftNode } from 'quorate'
-import { MemNetwork, MemTransport } from 'quorate/testing'
+import { startTestCluster } from 'quorate/testing'
 
 class Counter {
   value = 0
@@ -19,17 +18,9 @@ class Counter {
   }
 }
 
-const network = new MemNetwork()
-const start = (id: number) =>
-  RaftNode.start<number, number, void, number>({
-    id,
-    stateMachine: new Counter(),
-    storage: new MemStorage(),
-    transport: new MemTransport(network),
-    bootstrap: { voters: [1, 2, 3] },
-  })
-const nodes = await Promise.all([start(1), start(2), start(3)])
+const cluster = await startTestCluster<number, number, void, number>({ stateMachine: () => new Counter() })
 
-await nodes[0].propose(5) // Any node accepts a command; followers forward it to the leader.
-for (const node of nodes) console.log(`node ${node.id} reads ${await node.read()}`)
-await Promise.all(nodes.map((node) => node.stop({ transfer: false })))
+// Any node accepts a command; followers forward it to the leader.
+for (const node of cluster.nodes) await node.propose(5)
+for (const node of cluster.nodes) console.log(`${node.name} reads ${await node.read()}`)
+await cluster.stop()

@@ -41,15 +41,16 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
     try {
       return runInSavepoint(statements, { ...params, now: timestamp })
     } catch (error) {
-      // Other errors, such as a full disk, occur on this node alone. Rejecting the command would make it diverge.
-      if (!isCausedByInput(error) || !db.inTransaction) throw error
-      const reason = error instanceof Database.SqliteError ? error.code : 'INVALID_PARAMETERS'
-      throw new CommandRejectedError(reason, { message: error.message })
+      throw db.inTransaction ? toRejection(error) : error
     }
   }
 
   query({ name, params }: Call): unknown[] {
-    return lookUp(this.#connection.queries, name).all({ ...params })
+    try {
+      return lookUp(this.#connection.queries, name).all({ ...params })
+    } catch (error) {
+      throw toRejection(error)
+    }
   }
 
   load(): [string, Uint8Array][] {
@@ -153,11 +154,16 @@ function lookUp<T>(statements: ReadonlyMap<string, T>, name: string): T {
   return statement
 }
 
-/** better-sqlite3 throws a RangeError for a missing parameter, and a TypeError for one that it cannot bind. */
-function isCausedByInput(error: unknown): error is Error {
-  if (error instanceof Database.SqliteError)
-    return /^SQLITE_(CONSTRAINT|MISMATCH|TOOBIG|ERROR$)/.test(error.code)
-  return error instanceof RangeError || error instanceof TypeError
+/**
+ * Converts the errors that every replica gets for the same input. Any other, such as a full disk or a busy database,
+ * occurs on this node alone and must stop it: rejecting the command would make the node diverge.
+ */
+function toRejection(error: unknown): unknown {
+  if (error instanceof Database.SqliteError && /^SQLITE_(CONSTRAINT|MISMATCH|TOOBIG|ERROR$)/.test(error.code))
+    return new CommandRejectedError(error.code, { message: error.message })
+  if (error instanceof RangeError || error instanceof TypeError)
+    return new CommandRejectedError('INVALID_PARAMETERS', { message: error.message })
+  return error
 }
 
 async function fsync(path: string): Promise<void> {

@@ -1,0 +1,58 @@
+import { DataPointType, MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { observeRaftMetrics } from '../opentelemetry.ts'
+import { startCluster } from './cluster.ts'
+
+class Reader extends MetricReader {
+  protected onForceFlush = () => Promise.resolve()
+  protected onShutdown = () => Promise.resolve()
+}
+
+test('reports the current metrics of a node at each collection', async () => {
+  const node = await startCluster()
+  const reader = new Reader()
+  const provider = new MeterProvider({ readers: [reader] })
+  onTestFinished(() => provider.shutdown())
+  const stop = observeRaftMetrics(node, provider.getMeter('quorate'))
+  const collect = async () => {
+    const { resourceMetrics, errors } = await reader.collect()
+    expect(errors).toEqual([])
+    const all = resourceMetrics.scopeMetrics.flatMap(({ metrics }) => metrics)
+    return Object.fromEntries(all.map((metric) => [metric.descriptor.name, metric]))
+  }
+
+  await collect()
+  await node.propose(null)
+  const sampled = vi.spyOn(node, 'metrics')
+  const collected = await collect()
+  const { appliedIndex, commit, followers } = sampled.mock.results[0]!.value as ReturnType<
+    typeof node.metrics
+  >
+  expect(commit.count).toBeGreaterThan(1)
+  expect(collected).toMatchObject({
+    'quorate.is_leader': { dataPointType: DataPointType.GAUGE, dataPoints: [{ value: 1 }] },
+    'quorate.applied.index': { dataPoints: [{ value: appliedIndex }] },
+    'quorate.commit.count': { isMonotonic: true, dataPoints: [{ value: commit.count }] },
+    'quorate.commit.time': {
+      descriptor: { unit: 's' },
+      dataPoints: [{ value: expect.closeTo(commit.sumMs / 1000, 9) as number }],
+    },
+    'quorate.commit.duration': {
+      dataPoints: [
+        { attributes: { quantile: 0.5 }, value: commit.p50Ms / 1000 },
+        { attributes: { quantile: 0.99 }, value: commit.p99Ms / 1000 },
+      ],
+    },
+    'quorate.follower.lag': {
+      dataPoints: followers.map(({ name, lagEntries }) => ({
+        attributes: { follower: name },
+        value: lagEntries,
+      })),
+    },
+  })
+
+  stop()
+  sampled.mockClear()
+  await collect()
+  expect(sampled).not.toHaveBeenCalled()
+})

@@ -1,0 +1,128 @@
+/** Runs an example as three processes. */
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout } from 'node:timers/promises'
+import { build } from 'esbuild'
+import { expect, onTestFailed, onTestFinished } from 'vitest'
+import { freePorts } from '../../test/support/tcp-network.ts'
+import { temporaryDirectory } from '../../test/support/temporary.ts'
+
+export const patience = { timeout: 60_000, interval: 20 }
+
+export interface Reply<Body> {
+  readonly status: number
+  readonly body: Body
+}
+
+export class Member {
+  readonly name: string
+  readonly url: string
+  readonly directory: string
+  /** The output of all runs. */
+  readonly lines: string[] = []
+  readonly #script: string
+  readonly #env: NodeJS.ProcessEnv
+  #process: ChildProcess | undefined
+
+  constructor(script: string, env: Record<'NAME' | 'PORT' | 'DIRECTORY' | 'MEMBERS', string>) {
+    this.name = env.NAME
+    this.url = `http://127.0.0.1:${env.PORT}`
+    this.directory = env.DIRECTORY
+    this.#script = script
+    this.#env = { ...process.env, ...env }
+  }
+
+  /** Resolves once the member is ready. */
+  async start(): Promise<void> {
+    const child = spawn(process.execPath, [this.#script], { env: this.#env })
+    this.#process = child
+    for (const input of [child.stdout, child.stderr])
+      createInterface({ input }).on('line', (line) => this.lines.push(line))
+    await expect.poll(async () => (await this.request('/health/ready')).status, patience).toBe(200)
+  }
+
+  /** Returns the exit code. */
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
+    const child = this.#process
+    if (child?.kill(signal) === true) await once(child, 'close')
+    return child?.exitCode ?? null
+  }
+
+  /** Sends a GET request, or a POST request if there is a body. */
+  async request<Body>(path: string, body?: object, headers = {}): Promise<Reply<Body>> {
+    const post = { method: 'POST', headers: { 'content-type': 'application/json', ...headers } }
+    const response = await fetch(this.url + path, body && { ...post, body: JSON.stringify(body) })
+    return { status: response.status, body: (await response.json()) as Body }
+  }
+}
+
+export class Service {
+  readonly members: readonly [Member, Member, Member]
+  #next = 0
+
+  private constructor(members: Member[]) {
+    this.members = members as [Member, Member, Member]
+  }
+
+  /** Starts the members, and kills them when the current test finishes. */
+  static async start(entryPoint: string): Promise<Service> {
+    const [names, ports, directory] = [['a', 'b', 'c'], await freePorts(6), temporaryDirectory()]
+    // A bundle restarts much faster than the TypeScript sources.
+    const script = join(directory, 'main.mjs')
+    symlinkSync(resolve('node_modules'), join(directory, 'node_modules'))
+    await build({
+      entryPoints: [entryPoint],
+      outfile: script,
+      bundle: true,
+      packages: 'external',
+      platform: 'node',
+      format: 'esm',
+    })
+    const MEMBERS = JSON.stringify(
+      Object.fromEntries(names.map((name, i) => [name, `127.0.0.1:${ports[3 + i]}`])),
+    )
+    const members = names.map(
+      (NAME, i) =>
+        new Member(script, { NAME, PORT: String(ports[i]), DIRECTORY: join(directory, NAME), MEMBERS }),
+    )
+    onTestFinished(async () => void (await Promise.all(members.map((member) => member.kill()))))
+    onTestFailed(() => console.error(members.flatMap(({ lines }) => lines).join('\n')))
+    await Promise.all(members.map((member) => member.start()))
+    return new Service(members)
+  }
+
+  /** Sends a request to the members in turn, until one is available. */
+  async request<Body>(path: string, body?: object, headers = {}): Promise<Reply<Body>> {
+    for (const deadline = Date.now() + patience.timeout; Date.now() < deadline; await setTimeout(5)) {
+      const reply = await this.members[this.#next++ % 3]!.request<Body>(path, body, headers).catch(() => null)
+      if (reply !== null && reply.status !== 503 && reply.status !== 504) return reply
+    }
+    throw new Error(`No member has served ${path}`)
+  }
+
+  /** Kills and restarts each member while four clients repeat `operation`. They must make progress in every phase. */
+  async killEachUnderLoad(operation: (client: number) => Promise<void>): Promise<void> {
+    const load = { isRunning: true, completed: 0 }
+    const clients = [0, 1, 2, 3].map(async (client) => {
+      for (; load.isRunning; load.completed++) await operation(client)
+    })
+    const progress = async (): Promise<void> => {
+      const target = load.completed + 10
+      await expect.poll(() => load.completed, patience).toBeGreaterThan(target)
+    }
+    const faults = async (): Promise<void> => {
+      for (const member of this.members) {
+        await progress()
+        await member.kill()
+        await progress()
+        await member.start()
+      }
+    }
+    const stop = (): void => void (load.isRunning = false)
+    await Promise.all([faults().finally(stop), ...clients]).finally(stop)
+  }
+}
