@@ -133,6 +133,7 @@ export interface Config extends NetworkConfig {
   /** The mean duration of an asynchronous call of the state machine. */
   readonly machineMs: number
   readonly segmentSize: number
+  readonly cacheSize: number
   readonly node: NodeSettings
 }
 
@@ -163,6 +164,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
     segmentSize: rng.pick([4096, 4096, 8192, 32_768]),
+    cacheSize: rng.pick([0, 3_000, 2 ** 25]),
     minDelayMs: rng.pick([0, 1, 5]),
     meanDelayMs: rng.pick([1, 2, 5, 10]),
     fifo,

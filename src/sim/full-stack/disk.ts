@@ -198,8 +198,7 @@ export class Disk {
       cluster: 'simulated',
       node: `host-${this.#host}`,
       segmentSize: this.#world.config.segmentSize,
-      // Small enough that lagging followers and replay read from disk.
-      cacheSize: 4096,
+      cacheSize: this.#world.config.cacheSize,
       fileSystem,
       random: toRandom(this.#rng.fork('names', this.#rng.next())),
       onWarning: ({ message }) => this.#world.log(() => `node ${this.#host}: ${message}`),

@@ -1,5 +1,6 @@
 /** The machines of a run. Each has a disk, and a supervisor that restarts its process. */
 
+import { emptyConfState } from '../../core/conf-state.ts'
 import { describeCause, isRaftError } from '../../core/errors.ts'
 import { invariants } from '../../core/invariants.ts'
 import type { TraceEvent } from '../../core/trace.ts'
@@ -250,7 +251,6 @@ export class Process implements Endpoint {
     }
     this.node = node
     world.log(() => `node ${number} has started${this.name === undefined ? '' : ` with the id ${node.id}`}`)
-    world.observers.add(this.#awaitCluster)
     this.#listen(node)
     this.task = new LeaderTask(world, this as RunningProcess)
     world.observers.add(this.task.check)
@@ -321,6 +321,7 @@ export class Process implements Endpoint {
   identified(id: NodeId): void {
     this.id = id
     this.host.id = id
+    this.#world.observers.add(this.#awaitCluster)
   }
 
   sent(message: TransportMessage): void {
@@ -345,7 +346,8 @@ export class Process implements Endpoint {
   readonly #awaitCluster = (): void => {
     const { id, host } = this
     if (host.history === null) return
-    const status = (this.node as SimulatedNode).status()
+    // A node that is joining has an empty log, and may take part before `start` resolves.
+    const status = this.node?.status() ?? { state: 'running', confState: emptyConfState, applied: 0 }
     if (status.state === 'starting' || status.state === 'stopped') return
     const image = host.disk.image as LogImage
     this.#world.observers.delete(this.#awaitCluster)
