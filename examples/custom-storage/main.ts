@@ -37,6 +37,7 @@ function start(network: MemNetwork): Promise<RaftNode<number, number, null, numb
         storage,
         transport: new MemTransport(network, { address }),
         stateMachine: new Sum(),
+        logger: false,
         onStopped: () => storage.close(),
         heartbeatIntervalMs: 50,
         electionTimeoutMs: 150,

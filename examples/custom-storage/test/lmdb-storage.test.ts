@@ -110,7 +110,7 @@ describe('LmdbStorage', () => {
   test('the example recovers its sum after a restart', async () => {
     const { code, out, error } = await runExample('examples/custom-storage/main.ts')
     expect(error).toBe('')
-    expect(out).toBe([1, 2, 3].map((id) => `node ${id} reads 100\n`).join(''))
+    expect(out).toBe(['a', 'b', 'c'].map((name) => `node ${name} reads 100\n`).join(''))
     expect(code).toBe(0)
   })
 
