@@ -87,7 +87,7 @@ export class Host {
   /** The id that the node had at its latest start. A named node has none before its first one. */
   id: NodeId | null
   name: string | undefined
-  port = firstPort
+  port: number = firstPort
   role: 'voter' | 'learner' = 'voter'
   /** The hosts in the `bootstrap` or `members` option. */
   founders: readonly number[] | null
