@@ -174,9 +174,10 @@ async function findMovedMembers(driver: Driver): Promise<void> {
   if (!driver.isServing) return
   const ours = responses.filter(({ cluster }) => cluster.id === driver.cluster?.id)
   const leaders = ours.flatMap(({ leader, members }) => members.filter(({ id }) => id === leader))
-  const responders = ours.flatMap(({ id, address, members }) =>
-    members.filter((member) => member.id === id).map((member) => ({ ...member, address })),
-  )
+  const responders = ours.flatMap(({ id, address, members }) => {
+    const member = members.find((candidate) => candidate.id === id)
+    return member === undefined ? [] : [{ ...member, address }]
+  })
   // An address that has just responded replaces one from a membership.
   driver.peers.introduce([...leaders, ...responders])
   for (const { id } of leaders) driver.greet(id)

@@ -5,8 +5,8 @@ import { type Micros, Scheduler } from './scheduler.ts'
 /** The number of events after which the run loop lets the host's timers and I/O run. */
 const eventsPerTurn = 20_000
 
-/** The wall time at which virtual time starts. */
-export const wallEpoch: number = Date.UTC(2030, 0, 1)
+/** The wall time at which virtual time starts: January 1, 2030. */
+export const wallEpoch = 1_893_456_000_000
 
 /**
  * A timeline that advances only while `run`, `runUntil` or `settle` is pending. All promise callbacks run

@@ -176,7 +176,7 @@ export class Disk {
   readonly checkCompaction = (): void => {
     const snapshot = this.#storage?.snapshot()
     const { syncedIndex } = this.database
-    if (typeof snapshot === 'object' && snapshot?.data.length === 0 && snapshot.index > syncedIndex)
+    if (typeof snapshot === 'object' && snapshot.data.length === 0 && snapshot.index > syncedIndex)
       this.#world.violated(
         'DurableState',
         `node ${this.#host} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,

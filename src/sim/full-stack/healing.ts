@@ -3,7 +3,7 @@
 import { isJoint, memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { IncompleteChangeError } from '../../node/errors.ts'
-import type { MembershipChange } from '../../node/membership.ts'
+import type { Member, MembershipChange } from '../../node/membership.ts'
 import { type Clients, isCallFailure } from './clients.ts'
 import { haveSameOrigin, type History } from './history.ts'
 import type { Host, Hosts, RunningProcess } from './host.ts'
@@ -158,11 +158,14 @@ export class Healing {
 
   /** A node of another cluster must have another id, and must report the conflict if it contacts this one. */
   async #checkOtherClusters(history: History): Promise<void> {
-    const isOurs = (id: NodeId): boolean => this.#hosts.find(id, history)?.running?.history === history
+    const isOurs = ({ id, address }: Member): boolean => {
+      const running = this.#hosts.find(id, history)?.running
+      return running?.history === history && (running.name === undefined || running.address === address)
+    }
     const isSilent = ({ id, node, history: own, hasReportedMismatch }: RunningProcess): boolean => {
       if (own === null || own === history || hasReportedMismatch) return false
-      const { state, confState, leader } = node.status()
-      return state === 'running' && (leader ?? id) === id && memberIds(confState).some(isOurs)
+      const { state, leader } = node.status()
+      return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
     }
     if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isSilent), limitMs)))
       this.#failLiveness('a node of another cluster does not report the mismatch')

@@ -287,12 +287,12 @@ export class Replica {
     this.#owner.commands().compareState(this.#source, this.#position, this.#machine)
   }
 
-  #read<T, R>(method: string, call: () => Awaitable<T>, done: (value: T) => R): R | Promise<R> {
+  #read<T, R>(method: string, call: () => Awaitable<T>, returned: (value: T) => R): R | Promise<R> {
     this.#assertReadable(method)
     this.#readers++
     return this.#invoke(
       call,
-      done,
+      returned,
       (error) => this.#threw(method, error),
       () => this.#readers--,
     )
@@ -301,18 +301,18 @@ export class Replica {
   #write<T, R>(
     method: string,
     call: () => Awaitable<T>,
-    done: (value: T) => R,
+    returned: (value: T) => R,
     threw = (error: unknown): never => this.#threw(method, error),
   ): R | Promise<R> {
     this.#assertWritable(method)
     this.#writer = method
-    return this.#invoke(call, done, threw, () => (this.#writer = null))
+    return this.#invoke(call, returned, threw, () => (this.#writer = null))
   }
 
   /** Calls the application. A synchronous call stays synchronous, and an asynchronous one takes simulated time. */
   #invoke<T, R>(
     call: () => Awaitable<T>,
-    done: (value: T) => R,
+    returned: (value: T) => R,
     threw: (error: unknown) => never,
     release: () => void,
   ): R | Promise<R> {
@@ -325,14 +325,17 @@ export class Replica {
     }
     if (!isThenable(value)) {
       release()
-      return done(value)
+      return returned(value)
     }
-    return Promise.resolve(value)
-      .then(done, threw)
-      .finally(async () => {
+    const settle = async (): Promise<R> => {
+      try {
+        return await Promise.resolve(value).then(returned, threw)
+      } finally {
         if (this.#rng.below(4) > 0) await this.#sleep(this.#world.config.machineMs)
         release()
-      })
+      }
+    }
+    return settle()
   }
 
   #assertReadable(method: string): void {

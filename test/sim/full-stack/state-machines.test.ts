@@ -1,10 +1,10 @@
-import { type ApplyContext, CommandRejectedError } from 'quorate'
+import { CommandRejectedError } from 'quorate'
 import { simulate, type SimulatedDisk, type SimulateOptions } from 'quorate/sim'
 import { describe, expect, test } from 'vitest'
 
 class AsyncCounter {
   total = 0
-  async apply(amount: number, _: ApplyContext): Promise<number> {
+  async apply(amount: number): Promise<number> {
     await Promise.resolve()
     if (amount === 0) throw new CommandRejectedError('zero', { details: { total: this.total } })
     return (this.total += amount)
