@@ -1,5 +1,6 @@
 /** Measures how restart time and memory depend on the amount of data. Sizes are decimal: 1 MB is 10^6 bytes. */
 
+import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
 import { parseHello } from '../compare/protocol.ts'
 import { median, medianRatio, roundTo } from '../statistics.ts'
@@ -39,7 +40,7 @@ const rowsPerMegabyte = 1000
 /** Restarts two single-node SQLite clusters in alternating turns, each time after a write and SIGKILL. */
 export function measureRestart(smallMb: number, largeMb: number, turns: number): Promise<RestartResult> {
   return withWorkspace(async (start) => {
-    const command = await sqliteCommand()
+    const command = sqliteCommand()
     const databases = [smallMb, largeMb].map((megabytes) => ({
       megabytes,
       open: () => start(command, { name: `sqlite-${megabytes}` }),
@@ -100,7 +101,7 @@ export function measureLog(megabytes: number): Promise<MemoryResult[]> {
 /** Adds a node to a SQLite cluster. The leader is a new process, so that its peak excludes writing the database. */
 export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   return withWorkspace(async (start) => {
-    const command = await sqliteCommand()
+    const command = sqliteCommand()
     const [senderAddress = '', receiverAddress = ''] = await freeAddresses(2)
     const openSender = (): Worker => start(command, { name: 'sender', listen: senderAddress })
     await createDatabase(openSender(), megabytes)
@@ -119,15 +120,10 @@ export function measureSnapshot(megabytes: number): Promise<MemoryResult[]> {
   })
 }
 
-/** @throws UnavailableError if the native module of better-sqlite3 is not built */
-async function sqliteCommand(): Promise<Command> {
-  try {
-    const { default: Database } = await import('better-sqlite3')
-    new Database(':memory:').close()
-  } catch (error) {
-    const [reason] = (error as Error).message.split('\n')
-    throw new UnavailableError(`Cannot load better-sqlite3: ${reason}`, { cause: error })
-  }
+/** @throws UnavailableError if the native module of better-sqlite3 cannot be built */
+function sqliteCommand(): Command {
+  if (spawnSync(process.execPath, ['tools/build-sqlite.mjs'], { stdio: 'inherit' }).status !== 0)
+    throw new UnavailableError('Cannot load better-sqlite3')
   return bundledScript('sqlite-process')
 }
 

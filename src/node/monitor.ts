@@ -95,7 +95,7 @@ export class Monitor {
     if (this.hasNoQuorum !== this.#hasReportedNoQuorum) {
       this.#hasReportedNoQuorum = this.hasNoQuorum
       const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
-      if (leader === null) this.#log('warn', problem, { term: this.#leaderTerm })
+      if (leader === null) this.#log('warn', problem)
       else this.#log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
     }
     if (leader !== id || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return

@@ -84,7 +84,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = ne
  * the data. Queries and snapshots run only between batches.
  *
  * `snapshot` is called only when a peer or a backup needs one. It may include or omit the records. `restoreFrom` need not
- * be atomic, because the node calls it again after a crash.
+ * be atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is open.
  *
  * @example
  * ```ts
@@ -95,7 +95,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = ne
  *   db.exec('COMMIT')
  * }
  * rollback() { db.exec('ROLLBACK') }
- * sync() { db.pragma('wal_checkpoint(FULL)') }
+ * sync() {} // With `PRAGMA synchronous = FULL`, each commit is already durable.
  * ```
  */
 export interface DurableStateMachine<
