@@ -1209,7 +1209,7 @@ export class Driver {
   async #release(timeoutMs: number): Promise<void> {
     const { id, clock, onStopped } = this.options
     const idle = Promise.allSettled([this.#lastWrite, ...this.#tasks])
-    this.#released ??= idle.then(() => this.#disconnected).finally(async () => onStopped())
+    this.#released ??= idle.then(() => this.#disconnected.catch(() => {})).then(() => onStopped())
     this.#released.catch(() => {})
     const isIdle = await settlesWithin(clock, timeoutMs, idle)
     await this.#disconnected

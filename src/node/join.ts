@@ -41,9 +41,10 @@ const maxRandomId = 1e9
 export function describeCluster(driver: Driver): Uint8Array {
   const { id, transport } = driver.options
   const { cluster, membership } = driver
-  const members = membersOf(membership).map((member) =>
-    member.id === id ? { ...member, address: transport.advertisedAddress ?? member.address } : member,
-  )
+  const addresses = new Map(membership.addresses)
+  // The node records its address only after it has started.
+  if (typeof transport.advertisedAddress === 'string') addresses.set(id, transport.advertisedAddress)
+  const members = membersOf({ ...membership, addresses })
   const isMember = driver.status().state === 'running' && cluster !== null && members.length > 0
   const description = isMember ? { id, leader: driver.activeLeader, cluster, members } : null
   return encodeText(JSON.stringify(description satisfies Description | null))

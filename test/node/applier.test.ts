@@ -93,16 +93,17 @@ describe('apply', () => {
     const { machine } = cluster.host(1)
     machine.apply = (command) => run('commands').then(() => machine.items.push(command))
     machine.query = () => run('queries').then(() => [...machine.items])
-    let isDone = false as boolean
+    const done = new AbortController()
     let reads = 0
     const readers = range(4).map(async (i) => {
-      for (await cluster.sleep(i); !isDone; reads++) await node.read(null, { consistency: 'local' })
+      for (await cluster.sleep(i); !done.signal.aborted; reads++)
+        await node.read(null, { consistency: 'local' })
     })
     await cluster.sleep(20)
     reads = 0
     await fill(node, 200)
     expect(reads).toBeGreaterThan(20)
-    isDone = true
+    done.abort()
     await Promise.all(readers)
     expect(overlaps).toEqual([])
     expect(await cluster.converged()).toEqual(range(200))

@@ -11,7 +11,11 @@ import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
 async function restore(cluster: TestCluster, host: number, backup: Uint8Array) {
   cluster.host(host).clock = cluster.time.createClock()
   const storage = await cluster.openStorage(host)
-  return restoreBackup(storage, { name: 'restored', backup }).finally(() => storage.close())
+  try {
+    return await restoreBackup(storage, { name: 'restored', backup })
+  } finally {
+    await storage.close()
+  }
 }
 
 test('crc32 agrees with zlib', () => {

@@ -19,7 +19,7 @@ function execute(sessions: SessionTable, session: number, sequence: number, resu
 
 /** Returns the records that a database holds after it has stored all changes, in an unhelpful order. */
 function stored(changes: RecordChanges): StateRecord[] {
-  return [...changes].flatMap(([key, value]) => (value === null ? [] : [[key, value] as const])).reverse()
+  return [...changes].flatMap(([key, value]) => (value === null ? [] : [[key, value] as const])).toReversed()
 }
 
 clusterTest(
