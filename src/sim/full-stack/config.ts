@@ -19,6 +19,7 @@ export type FaultKind =
   | 'powerLoss'
   | 'powerLossInIo'
   | 'crash'
+  | 'crashInRestore'
   | 'restart'
   | 'pause'
   | 'pausedLeader'
@@ -66,6 +67,7 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   powerLoss: occasional,
   powerLossInIo: { unit: 'ppm', rates: [300, 1_000, 3_000] },
   crash: frequent,
+  crashInRestore: { unit: 'ppm', rates: [100_000, 400_000] },
   restart: frequent,
   pause: frequent,
   pausedLeader: occasional,

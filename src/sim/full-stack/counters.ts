@@ -24,7 +24,7 @@ export function builtInApplication({ seed, machine: kind }: Config): Application
       const machine = inMemory(counters, seed)
       if (kind === 'sync') return machine
       if (kind === 'async') return asynchronous(machine)
-      const durable = { ...machine, ...onDisk(counters, disk, seed % 2 === 0) }
+      const durable = { ...machine, ...onDisk(counters, disk, seed % 3 > 0) }
       return seed % 5 < 2 ? durable : asynchronous(durable)
     },
     workload: workload as Application['workload'],

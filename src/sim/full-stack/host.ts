@@ -217,18 +217,17 @@ export class Process implements Endpoint {
       rng,
       database: host.disk.database,
       commands: () => host.history?.commands ?? hosts.initialStates,
+      duringRestore: () => {
+        if (world.faults.shouldInject('crashInRestore', rng, host.number))
+          this.#killSoon('crash', 'crashes during a restore')
+      },
     })
   }
 
   async start(): Promise<void> {
     const { number, host, clock } = this
     const world = this.#world
-    const losePower = (): void =>
-      world.after(0, () => {
-        if (host.process !== this) return
-        world.note(`node ${this.number} loses power during I/O`)
-        host.kill('powerLoss')
-      })
+    const losePower = (): void => this.#killSoon('powerLoss', 'loses power during I/O')
     const log = (_: object, message: string): void => world.log(() => `node ${this.number}: ${message}`)
     let node: SimulatedNode
     try {
@@ -393,6 +392,15 @@ export class Process implements Endpoint {
       world.violated('DeterministicApply', problem)
     })
     node.on('snapshotInstalled', () => world.cover('snapshot installed'))
+  }
+
+  /** Ends the process in an event of its own. */
+  #killSoon(how: 'crash' | 'powerLoss', what: string): void {
+    this.#world.after(0, () => {
+      if (this.host.process !== this) return
+      this.#world.note(`node ${this.number} ${what}`)
+      this.host.kill(how)
+    })
   }
 
   #checkRemoval(): void {

@@ -51,6 +51,8 @@ interface Owner {
   readonly database: Database
   /** Returns the log of the node's cluster, which is unknown until the node has joined one. */
   readonly commands: () => CommandLog
+  /** Called halfway through a restore and at its end. */
+  readonly duringRestore?: () => void
 }
 
 /** The record in which a database stores `position`, next to the records of the node. */
@@ -204,6 +206,7 @@ export class Replica {
     database.mayBeIncomplete = true
     await this.#delay()
     await this.#guard('restore', () => machine.restoreFrom?.(this.#halves(data)) ?? machine.restore?.(data))
+    await this.#pauseRestore()
     this.#position = position
     this.#isLoaded = true
     this.#isResumed = false
@@ -356,9 +359,14 @@ export class Replica {
   /** Splits a snapshot at an arbitrary byte, as a store may. */
   async *#halves(data: Uint8Array): AsyncGenerator<Uint8Array> {
     yield data.subarray(0, data.length >> 1)
-    await this.#sleep(this.#world.config.syncMs)
+    await this.#pauseRestore()
     await this.#delay()
     yield data.subarray(data.length >> 1)
+  }
+
+  #pauseRestore(): Promise<void> {
+    this.#owner.duringRestore?.()
+    return this.#sleep(this.#world.config.syncMs)
   }
 
   async *#chunks(header: Uint8Array, serialize: () => Awaitable<SnapshotBytes>): AsyncGenerator<Uint8Array> {

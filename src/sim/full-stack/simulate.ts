@@ -164,7 +164,7 @@ export class SimulationError extends RaftError {
  * })
  * ```
  */
-export async function simulate<Machine, Command, Result, Query = never, QueryResult = never>(
+export async function simulate<Machine, Command, Result, Query = void, QueryResult = never>(
   options: SimulateOptions<Machine, Command, Result, Query, QueryResult> = {},
 ): Promise<SimulationSummary> {
   const resolved = resolveOptions(options as AnyOptions)
