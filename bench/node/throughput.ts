@@ -73,6 +73,8 @@ export function measureThroughput(
         Object.keys(members).map((name) => start(command, { name, members })),
       )
       runs.push({ cluster, samples: { library, ...(await cluster.start()), turns: [] } })
+      // With one operation in flight, the workload alone would run too few for V8 to optimize the code.
+      await cluster.run({ inFlight: 64, payloadBytes: 100 }, schedule.warmUpMs)
       await cluster.run(workload, schedule.warmUpMs)
       await cluster.waitUntilIdle()
     }
