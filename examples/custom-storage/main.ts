@@ -7,7 +7,7 @@ import { RaftNode, type StateMachine } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { LmdbStorage } from './lmdb-storage.ts'
 
-class Sum implements StateMachine<number, number, null, number> {
+class Sum implements StateMachine<number, number, void, number> {
   #sum = 0
   apply(number: number): number {
     return (this.#sum += number)
@@ -27,7 +27,7 @@ const directory = mkdtempSync(join(tmpdir(), 'quorate-lmdb-'))
 // On a MemNetwork, any unique string is an address.
 const members = { a: 'address-a', b: 'address-b', c: 'address-c' }
 
-function start(network: MemNetwork): Promise<RaftNode<number, number, null, number>[]> {
+function start(network: MemNetwork): Promise<RaftNode<number, number, void, number>[]> {
   return Promise.all(
     Object.entries(members).map(([name, address]) => {
       const storage = LmdbStorage.open(join(directory, name))
@@ -53,6 +53,6 @@ await first[0]?.propose(45)
 await Promise.all(first.map((node) => node.stop({ transfer: false })))
 
 const second = await start(new MemNetwork())
-for (const node of second) console.log(`node ${node.name} reads ${await node.read(null)}`)
+for (const node of second) console.log(`node ${node.name} reads ${await node.read()}`)
 await Promise.all(second.map((node) => node.stop({ transfer: false })))
 rmSync(directory, { recursive: true })

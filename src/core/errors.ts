@@ -52,6 +52,9 @@ export type RaftErrorCode =
   | 'ERR_WAL_CLOSED'
   | 'ERR_WAL_BUSY'
 
+/** Stands in for a value that may be a secret. */
+export const redacted: unique symbol = Symbol('redacted')
+
 /** The base class of this library's errors. */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'
@@ -217,6 +220,7 @@ export function assertValid(problem: string | null, expected: string, fix: strin
 
 /** Formats a value for an error message: `5 (number)`, `"x" (string)`, `null`. */
 export function describeValue(value: unknown): string {
+  if (value === redacted) return 'a value that is not shown'
   const type = typeof value
   if (value === null || value === undefined) return String(value)
   if (type === 'object') return Array.isArray(value) ? `an array of ${value.length}` : 'an object'

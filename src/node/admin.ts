@@ -120,7 +120,7 @@ export class Admin {
         throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
       driver.log(
         'warn',
-        `node ${name} has returned without its storage; replacing id ${namesake.id} with ${id}`,
+        `node ${name} has restarted with an empty storage; replacing id ${namesake.id} with ${id}`,
         {
           member: name,
           oldId: namesake.id,

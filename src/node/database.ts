@@ -32,7 +32,7 @@ export class Database {
     if (owner === undefined || decodeText(owner) !== this.#owner)
       throw new StateMismatchError(
         'The database was written together with another Raft log',
-        'Start the node with the log that belongs to it. If that log is lost, delete the database to rejoin the cluster, or delete only the records that `load` returns to found a new cluster from the data',
+        'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To found a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
     const state = new SystemState(records, true)
     const { index, term } = state

@@ -30,7 +30,7 @@ import { EventQueue } from './events.ts'
 import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
 import { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
 import { createLog, type Log } from './logger.ts'
-import { initialMembership, type Membership, nameOf } from './membership.ts'
+import { initialMembership, type Membership } from './membership.ts'
 import type { Metrics } from './metrics.ts'
 import { type Health, Monitor } from './monitor.ts'
 import type { ResolvedNodeOptions } from './options.ts'
@@ -140,11 +140,12 @@ export class Driver {
     this.events = new EventQueue(id, clock, (error) => {
       this.log('error', `a listener threw: ${describeCause(error)}`, { err: error })
     })
-    this.rpc = new RpcClient(transport, clock, identity)
+    const nameOf = (node: NodeId): string => this.peers.nameOf(node)
+    this.rpc = new RpcClient(transport, clock, identity, nameOf)
     this.peers = new Peers(options, this.rpc, this.log)
     this.#conditions = new Conditions(clock)
     this.#writes = new WriteQueue(options)
-    this.#proposals = new Proposals(options, incarnation, this.#waiters)
+    this.#proposals = new Proposals(options, incarnation, this.#waiters, nameOf)
     this.#reads = new Reads(this.#waiters, clock, random)
     this.#applier = new Applier(options, incarnation, identity.stateId)
     this.#snapshotter = new Snapshotter(options, this.#applier, this.log)
@@ -278,7 +279,7 @@ export class Driver {
         .filter(({ id }) => id !== self)
         .map(({ id, match }) => ({
           id,
-          name: nameOf(this.membership, id),
+          name: this.peers.nameOf(id),
           lagEntries: lastIndex - match,
           isActive: this.peers.isActive(id),
         })),
@@ -287,9 +288,10 @@ export class Driver {
 
   /** @throws RefusedError unless the node accepts new requests */
   assertServing(): void {
-    const { id } = this.options
-    if (this.#lifecycle !== 'running') throw new RefusedError('stopped', `Node ${id} has stopped`)
-    if (this.#isRemoved) throw new RefusedError('removed', `Node ${id} has been removed from the cluster`)
+    if (this.isServing) return
+    const name = this.options.name ?? this.options.id
+    if (this.#lifecycle !== 'running') throw new RefusedError('stopped', `Node ${name} has stopped`)
+    throw new RefusedError('removed', `Node ${name} has been removed from the cluster`)
   }
 
   context(timeoutMs: number, signal: AbortSignal | null = null): RequestContext {
@@ -553,7 +555,7 @@ export class Driver {
       this.#conditions.evaluate()
       this.events.flush()
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
     }
   }
 
@@ -597,7 +599,7 @@ export class Driver {
       this.#acknowledgeWrites()
       this.#send(responses)
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
     }
     // Commits wait for this pass, so it is not deferred.
     this.#process()
@@ -640,7 +642,7 @@ export class Driver {
     if (confChange?.isSkipped === true) this.#raw.skipConfChange(confChange.entry)
     else if (confChange !== null) {
       this.#raw.applyConfChange(confChange.entry)
-      this.#setMembership(true)
+      this.#setMembership(index)
       this.events.enqueue('membershipChanged', { confState: membership.confState, index })
       if (membership.removed.has(id)) this.markRemoved()
     }
@@ -654,9 +656,9 @@ export class Driver {
     this.#handleReadys()
   }
 
-  #setMembership(isChange: boolean): void {
+  #setMembership(changeIndex: LogIndex | null): void {
     this.peers.update(this.membership)
-    this.#monitor.setMembership(this.membership, isChange)
+    this.#monitor.setMembership(this.membership, changeIndex)
   }
 
   // Checksums.
@@ -674,7 +676,7 @@ export class Driver {
     const checksum = this.#checksums.compare(report)
     if (checksum === null) return
     const { node: peer, index, checksum: peerChecksum } = report
-    const name = nameOf(this.membership, peer)
+    const name = this.peers.nameOf(peer)
     this.log(
       'error',
       `the state at index ${index} (checksum ${checksum}) differs from that of node ${name} (${peerChecksum}); ` +
@@ -862,16 +864,19 @@ export class Driver {
     const verdict = await this.#identity.receive(peer, hello, this.membership)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name !== null)
     if (verdict.type === 'removed') this.markRemoved()
-    else if (verdict.type === 'mismatch') {
-      const { message } = verdict
-      if (this.#leader === null) this.#conflict = message
-      if (this.log('error', message, { peer })) this.events.enqueue('clusterMismatch', { peer, message })
-    } else if (verdict.type === 'peer-needs-admission' && this.#leader === id) {
+    else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
+    else if (verdict.type === 'peer-needs-admission' && this.#leader === id) {
       const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
       // After a failure the peer sends another hello.
       await promiseTry(() => this.propose(admission, this.context(2 * electionTimeoutMs))).catch(() => {})
     }
     this.wake()
+  }
+
+  /** Reports that a peer belongs to another cluster. */
+  reportMismatch(peer: NodeId, message: string): void {
+    if (this.#leader === null) this.#conflict = message
+    if (this.log('error', message, { peer })) this.events.enqueue('clusterMismatch', { peer, message })
   }
 
   #tryToJoin(): void {
@@ -887,6 +892,7 @@ export class Driver {
     if (cluster !== null) await this.#identity.join(cluster)
     const { id, storage } = this.options
     const voters = this.#identity.initialVoters
+    if (voters !== null) this.log('info', 'founding a new cluster', { clusterId: this.status().clusterId })
     if (voters !== null) {
       await this.#applier.initialize(initialMembership(voters))
       const initial = await this.#retry('store the initial snapshot', () => this.#snapshotter.saveInitial())
@@ -905,7 +911,7 @@ export class Driver {
     }
     await this.#snapshotter.prune()
     if (this.#isStopped()) return
-    this.#setMembership(false)
+    this.#setMembership(null)
     this.#raw = this.#createRawNode(this.#applier.index)
     const { confState } = this.membership
     // A sole voter has no other candidate to wait for.
@@ -979,7 +985,7 @@ export class Driver {
     const startedAt = this.options.clock.now()
     await this.#restore(snapshot)
     if (this.#isStopped()) return
-    this.#setMembership(false)
+    this.#setMembership(null)
     this.#writes.restored()
     this.#proposals.restored(snapshot)
     this.#monitor.snapshotsInstalled++
@@ -1020,7 +1026,7 @@ export class Driver {
     }
     this.#outgoingSnapshots.set(to, message)
     const startedAt = clock.now()
-    const peer = nameOf(this.membership, to)
+    const peer = this.peers.nameOf(to)
     let snapshot = message.snapshot
     let result: SendResult = { type: 'cancelled' }
     try {
@@ -1101,7 +1107,7 @@ export class Driver {
       try {
         this.#runPeriodicWork()
       } catch (error) {
-        this.#fail(error)
+        this.fail(error)
       }
       this.#process()
     })
@@ -1182,23 +1188,24 @@ export class Driver {
     try {
       action()
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
     }
     this.wake()
   }
 
   /** Tracks background work, which `stop` waits for. A rejection is fatal. */
   #spawn(work: Promise<unknown>): Promise<unknown> {
-    const task = work.catch((error: unknown) => this.#fail(error)).finally(() => this.#tasks.delete(task))
+    const task = work.catch((error: unknown) => this.fail(error)).finally(() => this.#tasks.delete(task))
     this.#tasks.add(task)
     return task
   }
 
-  #fail(thrown: unknown): void {
+  /** Stops the node because of an error. */
+  fail(thrown: unknown): void {
     if (this.#isStopped()) return
     const error = isRaftError(thrown) ? thrown : new Error(describeCause(thrown), { cause: thrown })
     this.log('error', `the node has stopped: ${error.message}`, { err: error })
-    this.#shutDown({ reason: 'stopped', message: `the node stopped: ${error.message}`, cause: error })
+    this.#shutDown({ reason: 'stopped', message: `the node stopped: ${withoutFix(error)}`, cause: error })
     this.events.enqueue('fatal', { error })
     this.events.flush()
     const reject = (): void => this.#stopped.reject(error)

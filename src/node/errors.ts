@@ -132,7 +132,8 @@ export class CommandRejectedError<Reason extends string = string, Details = unkn
   static override readonly name = 'CommandRejectedError'
   /** The application's code for the rejection. */
   readonly reason: Reason
-  readonly details: Details | undefined
+  /** `undefined` if the state machine passed none. */
+  readonly details: Details
 
   /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
   constructor(
@@ -142,7 +143,7 @@ export class CommandRejectedError<Reason extends string = string, Details = unkn
     super('ERR_COMMAND_REJECTED', '', '', reason)
     this.message = options.message ?? reason
     this.reason = reason
-    this.details = options.details
+    this.details = options.details as Details
   }
 }
 
@@ -235,14 +236,17 @@ export class JoinError extends RaftError {
    * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
    * - `name-in-use`: a member with the same name is running.
    * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
+   * - `restart-required`: the node was waiting to found a cluster when a peer started one. It stops with this error, and
+   *   joins that cluster at its next start.
    */
-  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout'
+  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'restart-required'
 
   constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
     const advice = {
       unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
       rejected: 'Start the node again after correcting its configuration',
       'name-in-use': 'Choose another name, or stop that member first',
+      'restart-required': 'Start the node again; it will join that cluster',
       timeout: 'Check that a quorum is running and that the members can reach this node',
     }
     super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)

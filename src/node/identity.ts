@@ -395,6 +395,10 @@ function merge(ours: Cluster, theirs: Cluster, theirTermLead: number): Cluster {
   return { ...ours, id: takesTheirs ? theirs.id : ours.id, founders }
 }
 
+export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
+  return compareClusters(0, ours, theirs).type === 'compatible'
+}
+
 function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict {
   const replaced = ours.founders.find(({ id, storageId }) => {
     const other = founderOf(theirs, id)?.storageId ?? null
@@ -434,7 +438,7 @@ function mismatch(message: string): Verdict {
   return { type: 'mismatch', message }
 }
 
-function haveSameMembers(a: readonly InitialVoter[], b: readonly InitialVoter[]): boolean {
+export function haveSameMembers(a: readonly InitialVoter[], b: readonly InitialVoter[]): boolean {
   return formatFounders(a) === formatFounders(b)
 }
 

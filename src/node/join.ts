@@ -13,7 +13,14 @@ import type { Admin } from './admin.ts'
 import { promiseTry } from './async.ts'
 import type { Driver } from './driver.ts'
 import { JoinError, RefusedError, withoutFix } from './errors.ts'
-import { type Cluster, isCluster, readMetadata } from './identity.ts'
+import {
+  type Cluster,
+  formatClusterId,
+  haveSameMembers,
+  isCluster,
+  isSameCluster,
+  readMetadata,
+} from './identity.ts'
 import { isMemberList, type Member, membersOf } from './membership.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 
@@ -128,7 +135,7 @@ export async function joinCluster(driver: Driver): Promise<void> {
     ({ message }) =>
       new JoinError(
         'timeout',
-        `the leader has added this node, but has not reached it at ${address}: ${message}`,
+        `the leader has not reached this node at ${address}: ${message}. The node remains a learner until it joins again or is removed`,
       ),
   )
   driver.log('info', 'joined the cluster as a learner', { id: driver.options.id })
@@ -154,8 +161,7 @@ export async function completeStartup(driver: Driver, admin: Admin): Promise<voi
       return driver.markCaughtUp()
     } catch (error) {
       if (!(driver.isServing as boolean)) break
-      if (driver.activeLeader === null) await findMovedMembers(driver)
-      else {
+      if (driver.activeLeader !== null) {
         const isPersistent =
           error instanceof RefusedError && ['invalid-conf-change', 'quorum-at-risk'].includes(error.reason)
         driver.log(isPersistent ? 'warn' : 'info', `startup is not complete; retrying: ${withoutFix(error)}`)
@@ -166,22 +172,59 @@ export async function completeStartup(driver: Driver, admin: Admin): Promise<voi
 }
 
 /**
- * Finds the current addresses of the members. If a quorum has moved at once, the replicated addresses are obsolete and
- * cannot be updated without the new ones. If this node has moved, the leader cannot reach it until it makes contact, and
- * the leader may be a member that this node has not heard of.
+ * Asks the configured peers to describe their cluster: at startup, and again while something is wrong. This finds what the
+ * exchange of identities cannot, because that needs the right id at the right address.
  */
-async function findMovedMembers(driver: Driver): Promise<void> {
-  const { responses = [] } = await discover(driver.options).catch((): Partial<Discovery> => ({}))
-  if (!driver.isServing) return
-  const ours = responses.filter(({ cluster }) => cluster.id === driver.cluster?.id)
-  const leaders = ours.flatMap(({ leader, members }) => members.filter(({ id }) => id === leader))
-  const responders = ours.flatMap(({ id, address, members }) => {
-    const member = members.find((candidate) => candidate.id === id)
-    return member === undefined ? [] : [{ ...member, address }]
-  })
-  // An address that has just responded replaces one from a membership.
-  driver.peers.introduce([...leaders, ...responders])
-  for (const { id } of leaders) driver.greet(id)
+export async function watchPeers(driver: Driver): Promise<void> {
+  const { id: self, seeds, electionTimeoutMs } = driver.options
+  for (let isFirst = true; driver.isServing; isFirst = false) {
+    const lost = driver.leader === self ? membersOf(driver.membership) : []
+    const addresses = new Set([
+      ...(isFirst || driver.activeLeader === null ? seeds : []),
+      ...lost.flatMap(({ id, address }) => (id === self || driver.peers.isActive(id) ? [] : (address ?? []))),
+    ])
+    const discovery = await discover({ ...driver.options, seeds: [...addresses] }).catch(() => null)
+    if (!(driver.isServing as boolean)) return
+    if (discovery !== null) handleDiscovery(driver, discovery, isFirst)
+    await driver.sleep(4 * electionTimeoutMs)
+  }
+}
+
+function handleDiscovery(driver: Driver, { responses, problems }: Discovery, isFirst: boolean): void {
+  const { cluster, options } = driver
+  if (cluster === null) {
+    const running = responses.find(
+      (response) => !haveSameMembers(response.cluster.founders, options.founders ?? []),
+    )
+    // The transport has been started with a founder's id, and joining needs another.
+    if (running !== undefined)
+      driver.fail(
+        new JoinError(
+          'restart-required',
+          `a cluster has started at ${running.address} while this node was waiting to found one`,
+        ),
+      )
+    else if (!isFirst && responses.length === 0)
+      driver.log('warn', `waiting for a majority of the founders: ${problems}`)
+    return
+  }
+  for (const { id, address, leader, members, cluster: theirs } of responses) {
+    if (!isSameCluster(cluster, theirs))
+      driver.reportMismatch(
+        id,
+        `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters; ` +
+          'correct the address, or delete the data of the node that has founded a cluster by mistake and let it join',
+      )
+    else if (driver.activeLeader === null) {
+      // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones.
+      driver.peers.introduce(members.filter((member) => member.id === id))
+      // If this node has moved, the leader cannot reach it until it makes contact, and may be a member that it does not know.
+      if (leader === null) continue
+      if (!responses.some((response) => response.id === leader))
+        driver.peers.introduce(members.filter((member) => member.id === leader))
+      driver.greet(leader)
+    }
+  }
 }
 
 /** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
@@ -190,7 +233,6 @@ async function discover({
   seeds,
   clock,
   electionTimeoutMs,
-  name,
 }: ResolvedNodeOptions): Promise<Discovery> {
   const responses: (Description & { readonly address: string })[] = []
   const problems: string[] = []
@@ -211,10 +253,13 @@ async function discover({
       else if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
       isReachable ||= !isSelf
     } catch (error) {
-      problems.push(`${address}: ${withoutFix(error)}`)
+      const problem = withoutFix(error)
+      problems.push(problem.includes(address) ? problem : `${address}: ${problem}`)
       if ((error as { readonly isPermanent?: unknown } | null)?.isPermanent === true)
         rejections.push({
-          problem: `${address} does not accept node ${name}: ${describeCause(error)}`,
+          problem: describeCause(error).includes(address)
+            ? describeCause(error)
+            : `${address}: ${describeCause(error)}`,
           error,
         })
     } finally {
@@ -226,7 +271,11 @@ async function discover({
   if (rejection !== undefined && !isReachable)
     throw new JoinError('rejected', rejection.problem, rejection.error)
   responses.sort((a, b) => Number(a.leader === null) - Number(b.leader === null))
-  return { responses, problems: problems.sort().join('; '), isReachable }
+  return {
+    responses,
+    problems: problems.sort().join('; ') || "the only address is this node's own",
+    isReachable,
+  }
 }
 
 function parseDescription(bytes: Uint8Array): Description | null {

@@ -1,9 +1,9 @@
 /** Observes a node, for its log messages, health and metrics. It has no effect on the protocol. */
 
 import { memberIds } from '../core/conf-state.ts'
-import type { NodeId, Term } from '../core/types.ts'
+import type { LogIndex, NodeId, Term } from '../core/types.ts'
 import type { Log } from './logger.ts'
-import { emptyMembership, type Membership, membersOf, nameOf } from './membership.ts'
+import { emptyMembership, type Membership, membersOf } from './membership.ts'
 import { CommitLatency, LatencyRecorder } from './metrics.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import type { Peers } from './peers.ts'
@@ -34,6 +34,8 @@ export class Monitor {
   readonly #options: ResolvedNodeOptions
   readonly #peers: Peers
   readonly #log: Log
+  /** The entries up to this index were committed before the node started. */
+  readonly #replayedUpTo: LogIndex
   #membership = emptyMembership
   #leaderTerm: Term = 0
   /** The time at which the node became leader. */
@@ -48,6 +50,7 @@ export class Monitor {
     this.commitLatency = new CommitLatency(options.clock)
     this.#options = options
     this.#peers = peers
+    this.#replayedUpTo = options.storage.hardState()?.commit ?? 0
     this.#log = log
   }
 
@@ -57,15 +60,23 @@ export class Monitor {
     return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
   }
 
-  /** Records the membership. @param isChange - whether it results from an entry rather than from a snapshot */
-  setMembership(membership: Membership, isChange: boolean): void {
+  /** @param index - the index of the entry that changed the membership, or `null` if it comes from a snapshot */
+  setMembership(membership: Membership, index: LogIndex | null): void {
+    const before = this.#membership
     this.#membership = membership
-    if (!isChange) return
+    if (index === null || index <= this.#replayedUpTo) return
+    const members = membersOf(membership)
     const names = (role: string): string[] =>
-      membersOf(membership).flatMap((member) => (member.role === role ? [member.name] : []))
-    const fields = { voters: names('voter'), learners: names('learner'), index: membership.confIndex }
-    const members = `voters [${fields.voters.join(', ')}], learners [${fields.learners.join(', ')}]`
-    this.#log('info', `the membership changed at index ${fields.index}: ${members}`, fields)
+      members.flatMap((member) => (member.role === role ? [member.name] : []))
+    const moved = members.filter(
+      ({ id, address }) => before.addresses.has(id) && before.addresses.get(id) !== address,
+    )
+    const fields = { voters: names('voter'), learners: names('learner'), index }
+    const changes = [
+      `voters [${fields.voters.join(', ')}], learners [${fields.learners.join(', ')}]`,
+      ...moved.map(({ name, address }) => `node ${name} moved to ${address}`),
+    ]
+    this.#log('info', `the membership changed at index ${index}: ${changes.join('; ')}`, fields)
   }
 
   electionStarted(term: Term): void {
@@ -83,7 +94,7 @@ export class Monitor {
     this.#leaderTerm = term
     this.#electedAt = clock.now()
     this.leaderChanges++
-    const name = nameOf(this.#membership, leader)
+    const name = this.#peers.nameOf(leader)
     const subject = leader === id ? 'this node' : `node ${name}`
     this.#log('info', `${subject} is the leader of term ${term}`, { leader: name, term })
   }
@@ -103,7 +114,7 @@ export class Monitor {
       const isLost = peer !== id && !this.#peers.isActive(peer)
       // A member that was added just now has not had the time to respond.
       if (isLost === this.#lost.has(peer) || (isLost && this.#peers.isNew(peer))) continue
-      const fields = { peer: nameOf(this.#membership, peer), address: this.#membership.addresses.get(peer) }
+      const fields = { peer: this.#peers.nameOf(peer), address: this.#membership.addresses.get(peer) }
       if (isLost) this.#lost.add(peer)
       else this.#lost.delete(peer)
       if (isLost) this.#log('warn', `lost contact with node ${fields.peer}`, fields)

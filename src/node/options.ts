@@ -399,6 +399,8 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
 }
 
 function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
+  if (typeof machine === 'function')
+    throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
   if (!isDurable(machine)) return

@@ -15,6 +15,8 @@ export class Peers {
   readonly #log: Log
   #membership = emptyMembership
   readonly #seenAt = new Map<NodeId, number>()
+  /** Includes the members that a joining node knows only from discovery, and former members. */
+  readonly #names = new Map<NodeId, string>()
   readonly #addedAt = new Map<NodeId, number>()
   /** The earliest time for the next hello to each peer. */
   readonly #nextHelloAt = new Map<NodeId, number>()
@@ -40,6 +42,7 @@ export class Peers {
   introduce(members: readonly Member[]): void {
     const { id: self, transport } = this.#options
     for (const { id, name, address } of members) {
+      this.#names.set(id, name)
       try {
         if (id !== self && address !== null) transport.setPeer?.(id, address, name)
       } catch (error) {
@@ -49,6 +52,11 @@ export class Peers {
         })
       }
     }
+  }
+
+  /** Returns the name of a node, for messages. */
+  nameOf(id: NodeId): string {
+    return this.#names.get(id) ?? String(id)
   }
 
   recordMessage(peer: NodeId): void {

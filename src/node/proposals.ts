@@ -50,6 +50,7 @@ export class Proposals {
   readonly #options: ResolvedNodeOptions
   readonly #incarnation: number
   readonly #waiters: Waiters
+  readonly #nameOf: (id: NodeId) => string
   readonly #pending = new Map<number, Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new Set<Proposal>()
@@ -57,7 +58,13 @@ export class Proposals {
   #nextId = 1
   #appliedTerm: Term = 0
 
-  constructor(options: ResolvedNodeOptions, incarnation: number, waiters: Waiters) {
+  constructor(
+    options: ResolvedNodeOptions,
+    incarnation: number,
+    waiters: Waiters,
+    nameOf: (id: NodeId) => string,
+  ) {
+    this.#nameOf = nameOf
     this.#options = options
     this.#incarnation = incarnation
     this.#waiters = waiters
@@ -223,7 +230,7 @@ export class Proposals {
     const { submission, isInDoubt } = proposal
     if (submission === null && !isInDoubt)
       return this.#settle(proposal, refusalError('No leader has accepted the request', cancellation))
-    const recipient = submission === null ? 'an earlier leader' : `node ${submission.leader}`
+    const recipient = submission === null ? 'an earlier leader' : `node ${this.#nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
   }
 

@@ -12,7 +12,7 @@ import { encodeBackup } from './backup-format.ts'
 import { defaultWriteTimeoutMs, Driver, type NodeStatus } from './driver.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import type { EventStream, Listener, NodeEvents } from './events.ts'
-import { assignId, completeStartup, describeCluster, joinCluster } from './join.ts'
+import { assignId, completeStartup, describeCluster, joinCluster, watchPeers } from './join.ts'
 import type { LeaderTask } from './leader-tasks.ts'
 import {
   addressesOf,
@@ -107,7 +107,7 @@ export interface EventOptions {
  * await node.stop()
  * ```
  */
-export class RaftNode<Command, Result, Query = never, QueryResult = never> implements AsyncDisposable {
+export class RaftNode<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
   readonly #driver: Driver
   readonly #admin: Admin
 
@@ -126,10 +126,11 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> imple
    * @throws StateMachineError if the state machine cannot be restored
    * @throws WipedNodeError if the node has already stopped with this error on this storage
    */
-  static async start<Command, Result, Query = never, QueryResult = never>(
+  static async start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
     const resolved = await assignId(resolveNodeOptions(options))
+    const isNew = resolved.storage.lastIndex() === 0
     let hasStarted = false
     const driver = await Driver.open({
       ...resolved,
@@ -149,6 +150,15 @@ export class RaftNode<Command, Result, Query = never, QueryResult = never> imple
       })
     hasStarted = true
     void completeStartup(driver, admin)
+    if (resolved.name !== null) void watchPeers(driver)
+    // An empty list of peers may come from a missing environment variable or DNS record.
+    if (
+      isNew &&
+      resolved.seeds.length === 0 &&
+      (options.join ?? options.members) !== undefined &&
+      !Object.hasOwn(options.members ?? {}, resolved.name ?? '')
+    )
+      driver.log('warn', 'founded a cluster alone, because `members` and `join` list no peers')
     return new RaftNode(driver, admin)
   }
 

@@ -155,7 +155,7 @@ export function encodeErrorResponse(error: unknown): Uint8Array {
   return encodeText(JSON.stringify({ error: { message, ...details } }))
 }
 
-function decodeResponse(peer: NodeId, type: RpcRequest['type'], bytes: Uint8Array): unknown {
+function decodeResponse(peer: string, type: RpcRequest['type'], bytes: Uint8Array): unknown {
   let response: Fields = {}
   try {
     response = (JSON.parse(decodeText(bytes)) ?? {}) as Fields
@@ -183,9 +183,16 @@ export class RpcClient {
   readonly #transport: Transport
   readonly #clock: Clock
   readonly #identity: { readonly fingerprint: number | null }
+  readonly #nameOf: (id: NodeId) => string
   readonly #inFlight = new Waiters()
 
-  constructor(transport: Transport, clock: Clock, identity: { readonly fingerprint: number | null }) {
+  constructor(
+    transport: Transport,
+    clock: Clock,
+    identity: { readonly fingerprint: number | null },
+    nameOf: (id: NodeId) => string = String,
+  ) {
+    this.#nameOf = nameOf
     this.#transport = transport
     this.#clock = clock
     this.#identity = identity
@@ -209,7 +216,7 @@ export class RpcClient {
     const delivery = promiseTry(
       () => this.#transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>,
     ).catch((error: unknown) => {
-      const problem = `The request to node ${peer} failed: ${withoutFix(error)}`
+      const problem = `The request to node ${this.#nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       throw mayHaveArrived === false
         ? new RefusedError('no-leader', problem, null, error)
@@ -217,9 +224,9 @@ export class RpcClient {
     })
     const response = await this.#inFlight.race(context, delivery, (cancellation) => {
       controller.abort()
-      return unknownOutcomeError(`The request was sent to node ${peer}`, cancellation)
+      return unknownOutcomeError(`The request was sent to node ${this.#nameOf(peer)}`, cancellation)
     })
-    return decodeResponse(peer, request.type, response) as RpcResponses[Request['type']]
+    return decodeResponse(this.#nameOf(peer), request.type, response) as RpcResponses[Request['type']]
   }
 
   expire(now: number): void {

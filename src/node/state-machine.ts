@@ -34,7 +34,7 @@ export interface SnapshotView {
  * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For state on
  * disk, implement {@link DurableStateMachine}.
  */
-export interface StateMachine<Command = Uint8Array, Result = unknown, Query = never, QueryResult = never> {
+export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
   /**
    * Applies a committed command. If it returns a promise, the node waits for it before the next command or query.
    *
@@ -101,7 +101,7 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = ne
 export interface DurableStateMachine<
   Command = Uint8Array,
   Result = unknown,
-  Query = never,
+  Query = void,
   QueryResult = never,
 > extends StateMachine<Command, Result, Query, QueryResult> {
   /** Returns all records that `commit` has stored, in any order. A new database has none. */

@@ -1,7 +1,7 @@
 /** The data directory of a member. */
 
 import { join, resolve } from 'node:path'
-import { OptionsError } from '../core/errors.ts'
+import { OptionsError, redacted } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
 import { withoutFix } from '../node/errors.ts'
 import { WalError } from '../storage/fs/wal-error.ts'
@@ -52,12 +52,7 @@ export function withAdvanced<Advanced extends object, Derived extends object>(
   if (!isObject(advanced)) throw new OptionsError(option, 'an object', advanced)
   for (const name in derived)
     if (name in advanced)
-      throw new OptionsError(
-        `${option}.${name}`,
-        'omitted',
-        '<redacted>',
-        'It is derived from the other options',
-      )
+      throw new OptionsError(`${option}.${name}`, 'omitted', redacted, 'It is derived from the other options')
   return { ...advanced, ...derived }
 }
 

@@ -1,11 +1,13 @@
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { OptionsError, unknownOptionError } from '../core/errors.ts'
+import { OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
+import { memberIds } from '../core/conf-state.ts'
 import { isObject } from '../core/validate.ts'
 import { systemClock } from '../node/clock.ts'
 import { createLog } from '../node/logger.ts'
 import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/options.ts'
 import { RaftNode } from '../node/raft-node.ts'
+import { inspectLog } from '../recovery/index.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
 import {
@@ -19,7 +21,7 @@ import { type NetworkOptions, networkOptionNames, resolveAddresses } from './net
 import { TlsLoader } from './tls-files.ts'
 
 /** Options of {@link openNode}. Besides the directory and the network, they are those of `RaftNode.start`. */
-export interface OpenNodeOptions<Command, Result, Query = never, QueryResult = never>
+export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = never>
   extends
     DirectoryOptions,
     NetworkOptions,
@@ -68,14 +70,14 @@ const optionNames = [
  * @throws JoinError if the node cannot join its cluster
  * @throws StateMismatchError if the database of an on-disk state machine does not match the log
  */
-export async function openNode<Command, Result, Query = never, QueryResult = never>(
+export async function openNode<Command, Result, Query = void, QueryResult = never>(
   options: OpenNodeOptions<Command, Result, Query, QueryResult>,
 ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
   if (!isObject(options))
     throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
   // The value is omitted because the option may be a misspelled `secret`.
   for (const option in options)
-    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, '<redacted>')
+    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
   const {
     directory,
     cluster,
@@ -92,6 +94,12 @@ export async function openNode<Command, Result, Query = never, QueryResult = nev
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
   const addresses = resolveAddresses(name, { listen, advertise, members, join, secret, tls, insecure })
+  const advertisedPort = addresses.advertise?.port
+  if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
+    log(
+      'warn',
+      `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
+    )
   const tlsLoader = tls === undefined ? null : new TlsLoader(tls, walOptions.cluster, name)
   const transport = new TcpTransport(
     withAdvanced('tcp', tcp, {
@@ -122,6 +130,18 @@ export async function openNode<Command, Result, Query = never, QueryResult = nev
     await storage.close()
   }
   try {
+    // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
+    if (
+      listen === undefined &&
+      addresses.advertise === undefined &&
+      memberIds(inspectLog(storage).confState).length > 1
+    )
+      throw new OptionsError(
+        'listen',
+        'set on a member of a cluster with peers',
+        undefined,
+        'Pass `listen` or `members`, as at the previous start',
+      )
     return await RaftNode.start({
       ...nodeOptions,
       storage,

@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import { describeCause, OptionsError } from '../core/errors.ts'
+import { describeCause, OptionsError, redacted } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
 import type { Log } from '../node/logger.ts'
 import { assertKnownOptions } from '../node/options.ts'
@@ -47,7 +47,7 @@ export class TlsLoader {
         throw new OptionsError(
           `tls.${option}`,
           'the path of a PEM file',
-          path === undefined ? path : '<redacted>',
+          path === undefined ? path : redacted,
         )
     }
     const { ca, cert, key, reloadIntervalMs = 5000 } = files

@@ -11,7 +11,7 @@ import { MemNetwork, MemTransport } from '../transport/mem-transport.ts'
  * Options of {@link startTestCluster}. The remaining options of `RaftNode.start` apply to every node. By default the
  * heartbeat interval is 10 ms, the election timeout is 100 ms, and nothing is logged.
  */
-export interface TestClusterOptions<Command, Result, Query = never, QueryResult = never> extends Omit<
+export interface TestClusterOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
   RaftNodeOptions<Command, Result, Query, QueryResult>,
   'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role' | 'storage' | 'transport' | 'stateMachine'
 > {
@@ -27,7 +27,7 @@ export interface TestClusterOptions<Command, Result, Query = never, QueryResult 
 }
 
 /** A cluster in one process, created by {@link startTestCluster}. */
-export interface TestCluster<Command, Result, Query = never, QueryResult = never> {
+export interface TestCluster<Command, Result, Query = void, QueryResult = never> {
   /** The running nodes, in the order in which they were added. */
   readonly nodes: readonly RaftNode<Command, Result, Query, QueryResult>[]
   /** Simulates partitions. A node's address is its name, as in `network.isolate('node-1')`. */
@@ -69,7 +69,7 @@ export interface TestCluster<Command, Result, Query = never, QueryResult = never
  *
  * @throws OptionsError if an option is invalid
  */
-export async function startTestCluster<Command, Result, Query = never, QueryResult = never>(
+export async function startTestCluster<Command, Result, Query = void, QueryResult = never>(
   options: TestClusterOptions<Command, Result, Query, QueryResult>,
 ): Promise<TestCluster<Command, Result, Query, QueryResult>> {
   type Node = RaftNode<Command, Result, Query, QueryResult>

@@ -145,3 +145,44 @@ clusterTest('the storage of another member is refused', async (cluster) => {
   await cluster.restart(1, { name: 'n1' })
   expect(await cluster.converged()).toEqual(range(2))
 })
+
+clusterTest('a wiped member that founds a cluster by mistake is reported on both sides', async (cluster) => {
+  await foundNamed(cluster)
+  cluster.wipe(3)
+  await start(cluster, 3, { join: [] })
+  expect(cluster.host(3).warnings).toEqual([expect.stringContaining('founded a cluster alone')])
+  await cluster.restart(3, { name: 'n3', members })
+  await cluster.sleep(2000)
+  for (const host of [1, 3])
+    expect(cluster.host(host).warnings).toContainEqual(
+      expect.stringContaining('belong to different clusters'),
+    )
+})
+
+clusterTest(
+  'a founder says what it waits for, and joins a cluster that a peer starts meanwhile',
+  async (cluster) => {
+    await start(cluster, 2)
+    await cluster.sleep(1000)
+    expect(cluster.host(2).warnings).toEqual([
+      expect.stringMatching(/waiting for a majority.*host-1.*host-3/),
+    ])
+    await (await start(cluster, 1, {})).propose('a')
+    expect(await cluster.failure(2)).toMatchObject({ code: 'ERR_JOIN', reason: 'restart-required' })
+    await cluster.restart(2, { name: 'n2', members })
+    expect(await cluster.converged()).toEqual(['a'])
+  },
+)
+
+clusterTest('errors and logs give members by name', async (cluster) => {
+  await foundNamed(cluster)
+  const joiner = await start(cluster, 4)
+  await ready(cluster)
+  expect(cluster.host(4).logs.map(({ message }) => message)).toContainEqual(
+    expect.stringContaining('node n1 is the leader'),
+  )
+  cluster.latencyMs = 40
+  await expect(joiner.propose('b', { timeoutMs: 20 })).rejects.toThrow('submitted to node n1')
+  await cluster.stop(4)
+  await expect(joiner.propose('c')).rejects.toThrow('Node n4 has stopped')
+})

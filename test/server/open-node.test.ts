@@ -184,3 +184,12 @@ test('exposes the stored log, which the caller cannot otherwise reach', async ()
   const { index } = await node.propose(5)
   expect(node.log.entries(index, index + 1, Infinity)).toMatchObject([{ type: 'EntryNormal', index }])
 })
+
+test('a member with peers is not moved to a free port, and a port that peers do not dial is reported', async () => {
+  const { members, nodes } = await foundCluster()
+  const [a] = members
+  await nodes[0].stop()
+  await expect(a.open({ members: undefined })).rejects.toThrow('`listen` to be set on a member of a cluster')
+  await a.open({ listen: await freeAddress() })
+  expect(a.logs.warn).toContainEqual(expect.stringContaining(`but peers dial ${a.address}`))
+})

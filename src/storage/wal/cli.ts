@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** The `quorate-wal` command. */
 
+import { existsSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { describeCause } from '../../core/errors.ts'
 import { runSync } from '../fs/steps.ts'
@@ -27,7 +28,11 @@ function main(): number {
   const [command, directory, ...rest] = positionals
   if (command !== 'inspect' || directory === undefined || rest.length > 0)
     throw new Error('Expected the command inspect and one directory')
-  const { lines, isIntact } = runSync(nodeFileSystem, inspect(directory, values.records))
+  // `openNode` keeps its log in a subdirectory.
+  const { lines, isIntact } = runSync(
+    nodeFileSystem,
+    inspect(existsSync(`${directory}/raft`) ? `${directory}/raft` : directory, values.records),
+  )
   process.stdout.write(`${lines.join('\n')}\n`)
   return isIntact ? 0 : 1
 }

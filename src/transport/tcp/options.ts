@@ -1,5 +1,5 @@
 import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
-import { OptionsError, unknownOptionError } from '../../core/errors.ts'
+import { OptionsError, unknownOptionError, redacted } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
 import { checkAddress, insecureError, isLoopback, type PeerAddress, type Peers } from './address.ts'
@@ -171,7 +171,7 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
   const names = Object.keys(resolved).flatMap((name) => (name === 'credentials' ? ['tls', 'secret'] : name))
   // The value is omitted because the option may be a misspelled `secret`.
   for (const name of Object.keys(options))
-    if (!names.includes(name)) throw unknownOptionError(name, names, '<redacted>')
+    if (!names.includes(name)) throw unknownOptionError(name, names, redacted)
   checkObjects(resolved)
   checkNumbers(resolved)
   checkSecure(resolved, resolved.listen.host, 'listen')
@@ -222,7 +222,7 @@ export function checkName(name: unknown): void {
 function resolveCredentials({ tls, secret }: TcpOptions): Credentials | null {
   if (tls === undefined) return secret === undefined ? null : deriveKey(secret)
   if (secret !== undefined)
-    throw new OptionsError('secret', 'omitted if `tls` is set', '<redacted>', 'Pass only one of them')
+    throw new OptionsError('secret', 'omitted if `tls` is set', redacted, 'Pass only one of them')
   checkTls(tls)
   return tls
 }

@@ -9,7 +9,7 @@ import {
   type TlsOptions,
   TLSSocket,
 } from 'node:tls'
-import { describeCause, describeValue, OptionsError } from '../../core/errors.ts'
+import { describeCause, describeValue, OptionsError, redacted } from '../../core/errors.ts'
 import { handshakeError, type TransportError } from './errors.ts'
 
 /** Credentials for mutual TLS, in PEM format. */
@@ -45,7 +45,7 @@ export function deriveKey(secret: unknown): Credentials {
   throw new OptionsError(
     'secret',
     'a string of at least 16 characters',
-    '<redacted>',
+    redacted,
     'Generate one with `openssl rand -base64 32`',
   )
 }
