@@ -12,7 +12,7 @@ const { NAME = 'a', PORT = '3101', DIRECTORY = '.data/sqlite/a', MEMBERS } = pro
 mkdirSync(DIRECTORY, { recursive: true })
 const stateMachine = new SqliteStateMachine(join(DIRECTORY, 'bank.db'), bank)
 const logController = new LogController({ disableRequestLogging: true })
-const app = Fastify({ logger: { base: null }, logController })
+const app = Fastify({ logger: { base: null }, logController, forceCloseConnections: true })
 const node = await openNode({
   name: NAME,
   directory: DIRECTORY,

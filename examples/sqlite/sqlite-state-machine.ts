@@ -1,4 +1,4 @@
-import { closeSync, openSync, read } from 'node:fs'
+import { closeSync, fsync, openSync, read } from 'node:fs'
 import { open, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
@@ -76,7 +76,7 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
 
   /** This is the fsync that `synchronous = NORMAL` omits at commit. A reader could keep a checkpoint from completing. */
   sync(): Promise<void> {
-    return fsync(`${this.#path}-wal`)
+    return promisify(fsync)(this.#connection.walFd)
   }
 
   /** Streams the database file. Without checkpoints it does not change, because later commits go to SQLite's WAL. */
@@ -105,19 +105,20 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
   async restoreFrom(snapshot: AsyncIterable<Uint8Array>): Promise<void> {
     const path = this.#path
     await writeFile(`${path}.restore`, snapshot)
-    await fsync(`${path}.restore`)
+    await syncPath(`${path}.restore`)
     this.close()
     for (const suffix of ['-wal', '-shm']) await rm(path + suffix, { force: true })
     await rename(`${path}.restore`, path)
-    await fsync(dirname(path))
+    await syncPath(dirname(path))
     this.#connection = connect(path, this.#application)
   }
 
   close(): void {
-    const { db, fd } = this.#connection
+    const { db, fd, walFd } = this.#connection
     if (!db.open) return
     db.close()
     closeSync(fd)
+    closeSync(walFd)
   }
 }
 
@@ -145,6 +146,7 @@ function connect(path: string, { schema, commands, queries }: Application) {
     }),
     // Stays open for snapshots, because closing any descriptor of the file would release SQLite's POSIX locks.
     fd: openSync(path, 'r'),
+    walFd: openSync(`${path}-wal`, 'r+'), // `sync` must work even if the process runs out of descriptors.
   }
 }
 
@@ -166,7 +168,7 @@ function toRejection(error: unknown): unknown {
   return error
 }
 
-async function fsync(path: string): Promise<void> {
+async function syncPath(path: string): Promise<void> {
   const file = await open(path)
   try {
     await file.sync()

@@ -14,6 +14,8 @@ const ownerKey = 'owner'
 export class Database {
   readonly #machine: AnyDurableStateMachine
   readonly #owner: string
+  /** Whether {@link Database.load} has found records of this node. */
+  isInitialized = false
 
   /** @param stateId - the random id that the log's metadata holds for this purpose */
   constructor(machine: AnyDurableStateMachine, stateId: number) {
@@ -34,6 +36,7 @@ export class Database {
         'The database was written together with another Raft log',
         'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To found a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
+    this.isInitialized = true
     const state = new SystemState(records, true)
     const { index, term } = state
     // A founder stores its initial state before it writes the log.

@@ -892,8 +892,9 @@ export class Driver {
     if (cluster !== null) await this.#identity.join(cluster)
     const { id, storage } = this.options
     const voters = this.#identity.initialVoters
-    if (voters !== null) this.log('info', 'founding a new cluster', { clusterId: this.status().clusterId })
     if (voters !== null) {
+      await this.#verifyInitialState()
+      this.log('info', 'founding a new cluster', { clusterId: this.status().clusterId })
       await this.#applier.initialize(initialMembership(voters))
       const initial = await this.#retry('store the initial snapshot', () => this.#snapshotter.saveInitial())
       await storage.write({
@@ -920,6 +921,18 @@ export class Driver {
     this.#participation = 'active'
     this.#conflict = null
     this.wake()
+  }
+
+  /** The founders have compared their states, but this one may have been restarted with another since. */
+  async #verifyInitialState(): Promise<void> {
+    const expected = this.#identity.cluster?.initialState ?? null
+    if (expected === null || this.#applier.database?.isInitialized === true) return
+    const actual = this.#identity.initialState ?? (await this.#applier.checksum())
+    if (actual !== expected)
+      throw new StateMismatchError(
+        `The initial state of this node (checksum ${actual}) differs from the one that the founders agreed on (${expected})`,
+        'Start the node with its earlier state, or delete its data and let it rejoin',
+      )
   }
 
   #createRawNode(applied: LogIndex | undefined): RawNode {

@@ -236,16 +236,25 @@ export class JoinError extends RaftError {
    * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
    * - `name-in-use`: a member with the same name is running.
    * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
+   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
    * - `restart-required`: the node was waiting to found a cluster when a peer started one. It stops with this error, and
    *   joins that cluster at its next start.
    */
-  readonly reason: 'unreachable' | 'rejected' | 'name-in-use' | 'timeout' | 'restart-required'
+  readonly reason:
+    | 'unreachable'
+    | 'rejected'
+    | 'name-in-use'
+    | 'timeout'
+    | 'other-cluster'
+    | 'restart-required'
 
   constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
     const advice = {
       unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
       rejected: 'Start the node again after correcting its configuration',
       'name-in-use': 'Choose another name, or stop that member first',
+      'other-cluster':
+        "To join that cluster, delete this node's data; a backup is restored on one node only. To keep the data, stop that cluster or remove its addresses from the options",
       'restart-required': 'Start the node again; it will join that cluster',
       timeout: 'Check that a quorum is running and that the members can reach this node',
     }

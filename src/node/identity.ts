@@ -120,7 +120,12 @@ export class Identity {
         'Pass an empty storage and the `bootstrap` option, or set `mixedCluster` if the log was written with it',
       )
     if (metadata?.isFromBackup === true && isEmpty(storage))
-      throw new OptionsError('storage', 'complete', 'an interrupted restore', 'Restore the backup again')
+      throw new OptionsError(
+        'storage',
+        'complete',
+        'a failed or interrupted restore',
+        'Restore the backup again, or delete the data to start without it',
+      )
     if (metadata === null) {
       const storageId = randomId(random)
       metadata = { node: id, name, storageId, stateId: storageId, cluster: null }
@@ -244,7 +249,8 @@ export class Identity {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved } = hello.recipient
-    if (isRemoved) return { type: 'removed' }
+    // A named node has taken the id of a founder that was replaced, and must join under another.
+    if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
@@ -429,7 +435,7 @@ function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
   if (ours.initialState === theirs.initialState) return compatible
   return mismatch(
     `the initial state of node ${name ?? peer} (checksum ${theirs.initialState}) differs from that of this node (${ours.initialState}); ` +
-      'to start from existing data, found the cluster on that node alone and let the others join, ' +
+      'start a node with `join` instead of as a founder to replace its state with that of the cluster, ' +
       'or implement `checksum` if equal states have different snapshots',
   )
 }

@@ -6,8 +6,11 @@
  */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
+import { memberIds } from '../core/conf-state.ts'
 import { describeCause, OptionsError } from '../core/errors.ts'
-import type { NodeId } from '../core/types.ts'
+import type { LogReader } from '../core/log/log-reader.ts'
+import { RawNode } from '../core/raw-node.ts'
+import type { ConfState, NodeId } from '../core/types.ts'
 import { isNodeId } from '../core/validate.ts'
 import type { Admin } from './admin.ts'
 import { promiseTry } from './async.ts'
@@ -65,7 +68,10 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
   const { name, storage, founders, seeds, random } = options
   if (name === null) return options
   const metadata = readMetadata(storage, { name })
-  if (metadata !== null && metadata.cluster !== null) return { ...options, id: metadata.node }
+  if (metadata !== null && metadata.cluster !== null) {
+    await assertNotStray(options, metadata.node, metadata.cluster)
+    return { ...options, id: metadata.node }
+  }
   const founder = founders?.find((candidate) => candidate.name === name)
   // Once a node has seen a running cluster, it must not found another while that one is unreachable.
   const mustJoin =
@@ -84,6 +90,32 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
 }
 
 /**
+ * Refuses to run a cluster of one beside the cluster that the options name, as after restoring a backup on every member.
+ * @throws JoinError if a peer belongs to another cluster
+ */
+async function assertNotStray(options: ResolvedNodeOptions, id: NodeId, cluster: Cluster): Promise<void> {
+  const { storage, seeds } = options
+  if (
+    seeds.length === 0 ||
+    cluster.founders.length > 1 ||
+    memberIds(finalConfState(storage)).some((member) => member !== id)
+  )
+    return
+  const discovery = await discover(options).catch(() => null)
+  const other = discovery?.responses.find((response) => !isSameCluster(cluster, response.cluster))
+  if (other !== undefined)
+    throw new JoinError(
+      'other-cluster',
+      `this node is the only member of cluster ${formatClusterId(cluster)}, but ${other.address} belongs to cluster ${formatClusterId(other.cluster)}`,
+    )
+}
+
+/** Returns the configuration after all changes in the log, using a temporary RawNode that treats them as applied. */
+export function finalConfState(storage: LogReader): ConfState {
+  return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState
+}
+
+/**
  * Asks the leader to add this node as a learner, and waits until the node is admitted.
  * @throws JoinError if that fails
  */
@@ -96,6 +128,12 @@ export async function joinCluster(driver: Driver): Promise<void> {
   for (;;) {
     const { responses, problems, isReachable } = await discover(driver.options)
     const [response] = responses
+    const other = responses.find(({ cluster }) => !isSameCluster(cluster, response?.cluster ?? cluster))
+    if (other !== undefined)
+      throw new JoinError(
+        'rejected',
+        `${response?.address} and ${other.address} belong to different clusters`,
+      )
     let problem = response === undefined ? problems : 'the cluster has no leader'
     if (response !== undefined && response.leader !== null) {
       // The leader must be reachable even if it has this node's name, so that it can refuse the request.
@@ -178,10 +216,11 @@ export async function completeStartup(driver: Driver, admin: Admin): Promise<voi
 export async function watchPeers(driver: Driver): Promise<void> {
   const { id: self, seeds, electionTimeoutMs } = driver.options
   for (let isFirst = true; driver.isServing; isFirst = false) {
-    const lost = driver.leader === self ? membersOf(driver.membership) : []
+    const led = driver.leader === self ? membersOf(driver.membership) : []
+    const isAlone = led.length === 1
     const addresses = new Set([
-      ...(isFirst || driver.activeLeader === null ? seeds : []),
-      ...lost.flatMap(({ id, address }) => (id === self || driver.peers.isActive(id) ? [] : (address ?? []))),
+      ...(isFirst || isAlone || driver.activeLeader === null ? seeds : []),
+      ...led.flatMap(({ id, address }) => (id === self || driver.peers.isActive(id) ? [] : (address ?? []))),
     ])
     const discovery = await discover({ ...driver.options, seeds: [...addresses] }).catch(() => null)
     if (!(driver.isServing as boolean)) return

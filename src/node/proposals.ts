@@ -98,9 +98,9 @@ export class Proposals {
       const proposal: Proposal = {
         id,
         data,
-        // Opening a session twice only leaves an unused one, which is eventually evicted.
-        isIdempotent:
-          operation.type !== 'command' || operation.requestId !== null || operation.idempotencyKey !== null,
+        // Opening a session twice only leaves an unused one, which is eventually evicted. An idempotency key does not
+        // qualify: once evicted it counts as new, whereas an evicted session is an error.
+        isIdempotent: operation.type !== 'command' || operation.requestId !== null,
         submission: null,
         isInDoubt: false,
         context,

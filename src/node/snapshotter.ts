@@ -298,6 +298,8 @@ export class Snapshotter {
   }
 
   #deleteFailed(error: unknown): void {
-    this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, { err: error })
+    // The next start deletes it.
+    if (!this.#isStopped)
+      this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, { err: error })
   }
 }

@@ -1,11 +1,11 @@
 import { isJoint, isMember, memberIds } from '../core/conf-state.ts'
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { Random } from '../core/random.ts'
-import { RawNode } from '../core/raw-node.ts'
 import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Term } from '../core/types.ts'
 import { assertNodeId, withDefaults } from '../core/validate.ts'
 import { systemRandom } from '../node/clock.ts'
 import { readMetadata, renewIdentity } from '../node/identity.ts'
+import { finalConfState } from '../node/join.ts'
 import { toAsyncStorage } from '../node/options.ts'
 import type { AsyncStorage, Storage } from '../storage/storage.ts'
 
@@ -20,7 +20,7 @@ export interface LogSummary {
 /** Summarizes the log of a stopped node, so that an operator can choose the node to recover from. */
 export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   const lastIndex = storage.lastIndex()
-  return { lastIndex, lastTerm: lastTermOf(storage), confState: membershipAtEnd(storage) }
+  return { lastIndex, lastTerm: lastTermOf(storage), confState: finalConfState(storage) }
 }
 
 /** Options of {@link recoverCluster}. */
@@ -76,7 +76,7 @@ export async function recoverCluster(
       'Check that it is the right storage; for a RawNode, pass `id`',
       undefined,
     )
-  const before = membershipAtEnd(storage)
+  const before = finalConfState(storage)
   // An outgoing voter would be recorded as removed when the joint configuration ends.
   if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
     throw argumentError(
@@ -110,11 +110,6 @@ function changesTo(survivor: NodeId, before: ConfState, last: EntryId): readonly
     index: last.index + 1 + i,
     change,
   }))
-}
-
-/** Computes the final configuration with a temporary RawNode that treats the whole log as applied. */
-function membershipAtEnd(storage: AsyncStorage | Storage): ConfState {
-  return new RawNode({ id: 1, storage, applied: storage.lastIndex() }).status().confState
 }
 
 function lastTermOf(storage: AsyncStorage | Storage): Term {

@@ -4,7 +4,7 @@ import type { NodeId } from '../core/types.ts'
 import { assertNodeId, isBytes, isObject, withDefaults } from '../core/validate.ts'
 import { type BackupInfo, decodeBackup } from '../node/backup-format.ts'
 import { ChunkReader, concatChunks } from '../node/chunks.ts'
-import { systemRandom } from '../node/clock.ts'
+import { type Clock, systemClock, systemRandom } from '../node/clock.ts'
 import { isEmpty, renewIdentity } from '../node/identity.ts'
 import { initialMembership, isMemberName } from '../node/membership.ts'
 import { toAsyncStorage } from '../node/options.ts'
@@ -27,17 +27,24 @@ export interface RestoreOptions {
    * @defaultValue `crypto.getRandomValues`
    */
   readonly random?: Random | undefined
+  /**
+   * The source of the current time, for tests and simulations.
+   * @defaultValue `Date.now`
+   */
+  readonly clock?: Clock | undefined
 }
 
-// The old cluster kept running after the backup. Skipping ahead keeps its session ids and fencing tokens from being reused.
-const indexGap = 1e12
-const termGap = 1e6
+// The old cluster, or one restored earlier, kept running after the backup. Skipping further ahead than it can have come keeps
+// its session ids and fencing tokens from being reused. The margin covers clock errors.
+const marginMs = 1e6
+const maxEntriesPerMs = 1e3
+const maxTermsPerMs = 1
 
 /**
  * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
  * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
  *
- * Indexes continue 10^12 after the backup's and terms 10^6 after, so fencing tokens keep increasing. If the call fails or
+ * Indexes and terms skip far ahead, the more the older the backup is, so fencing tokens keep increasing. If the call fails or
  * is interrupted, repeat it.
  *
  * @returns a description of the backup
@@ -52,11 +59,12 @@ export async function restoreBackup(
   storage: AsyncStorage | Storage,
   options: RestoreOptions,
 ): Promise<BackupInfo> {
-  const { backup, name, id, random } = withDefaults(options, () => ({
+  const { backup, name, id, random, clock } = withDefaults(options, () => ({
     backup: undefined,
     name: null,
     id: 1,
     random: systemRandom,
+    clock: systemClock,
   }))
   assertNodeId(id)
   if (name !== null && !isMemberName(name))
@@ -70,11 +78,14 @@ export async function restoreBackup(
       'Restore into an empty directory',
       storage.lastIndex(),
     )
+  // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
+  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
   const { info, data } = await decodeBackup(isBytes(backup) ? [backup] : backup)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
+  const ageMs = marginMs + Math.max(0, Math.ceil(clock.wallTime() - info.createdAt))
   const position = {
-    index: info.index + indexGap,
-    term: info.term + termGap,
+    index: info.index + ageMs * maxEntriesPerMs,
+    term: info.term + ageMs * maxTermsPerMs,
     confState: membership.confState,
   }
   const reader = new ChunkReader(data)
@@ -85,7 +96,6 @@ export async function restoreBackup(
     yield* reader.rest()
   }
   const ref = await (writer.snapshotStore?.save(chunks()) ?? concatChunks(chunks()))
-  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
   const hardState = { term: position.term, vote: null, commit: position.index }
   await writer.write({ hardState, entries: [], snapshot: { ...position, data: ref }, mustSync: true })
   return info

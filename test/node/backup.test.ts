@@ -12,7 +12,7 @@ async function restore(cluster: TestCluster, host: number, backup: Uint8Array) {
   cluster.host(host).clock = cluster.time.createClock()
   const storage = await cluster.openStorage(host)
   try {
-    return await restoreBackup(storage, { name: 'restored', backup })
+    return await restoreBackup(storage, { name: 'restored', backup, clock: cluster.host(host).clock })
   } finally {
     await storage.close()
   }
@@ -82,17 +82,40 @@ clusterTest('any truncation or changed byte is refused, and the storage stays em
   ])
   for (const bytes of [...damaged, Uint8Array.of(...backup, 0)])
     expect(await rejectionOf(restoreBackup(storage, { backup: bytes }))).toMatchObject({ code: 'ERR_BACKUP' })
-  expect([storage.lastIndex(), storage.metadata()]).toEqual([0, null])
+  expect(storage.lastIndex()).toBe(0)
   await expect(restore(cluster, 2, backup.subarray(0, -1))).rejects.toThrow('truncated')
   expect(cluster.host(2).snapshotFiles).toEqual([])
   await restore(cluster, 2, backup)
   await expect(restore(cluster, 2, backup)).rejects.toThrow('already has a log')
 })
 
-clusterTest('an interrupted restore does not start as an empty cluster', async (cluster) => {
+clusterTest('a node does not start as an empty cluster after a failed restore', async (cluster) => {
   const backup = await concatChunks((await cluster.found(1)).backup())
-  const storage = new MemStorage()
-  const interrupted = Object.assign(storage, { append: () => BigInt('crash') })
-  await expect(restoreBackup(interrupted, { id: 2, backup })).rejects.toThrow('crash')
-  await expect(cluster.start(2, { storage })).rejects.toThrow('Restore the backup again')
+  await expect(restore(cluster, 2, backup.subarray(0, 3))).rejects.toThrow('Cannot restore')
+  await expect(cluster.start(2, { name: 'restored' })).rejects.toThrow('Restore the backup again')
 })
+
+clusterTest('terms and indexes keep increasing if a backup is restored again', async (cluster) => {
+  const backup = await concatChunks((await cluster.found(1)).backup())
+  cluster.crash(1)
+  await restore(cluster, 2, backup)
+  await cluster.start(2, { name: 'restored' })
+  const first = await (await cluster.restart(2, { name: 'restored' })).propose('a')
+  cluster.crash(2)
+  await restore(cluster, 3, backup)
+  const second = await (await cluster.start(3, { name: 'restored' })).propose('a')
+  expect([second.term > first.term, second.index > first.index]).toEqual([true, true])
+})
+
+clusterTest(
+  'a backup that is restored on a second member does not start a second cluster',
+  async (cluster) => {
+    const backup = await concatChunks((await cluster.found(1)).backup())
+    cluster.crash(1)
+    for (const host of [2, 3]) await restore(cluster, host, backup)
+    await cluster.start(2, { name: 'restored', join: ['host-3'] })
+    await expect(cluster.start(3, { name: 'restored', join: ['host-2'] })).rejects.toMatchObject({
+      reason: 'other-cluster',
+    })
+  },
+)

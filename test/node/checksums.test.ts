@@ -61,6 +61,20 @@ describe('initial states', () => {
       },
     )
 
+  clusterTest(
+    'a founder that restarts with another state before it has stored its first does not start',
+    async (cluster) => {
+      cluster.founders = [1, 2]
+      await cluster.start(1)
+      cluster.host(1).machine.snapshot = () => new Promise(() => {})
+      await cluster.start(2)
+      await cluster.until(() => cluster.node(1).status().clusterId !== null)
+      await expect(cluster.restart(1, { machine })).rejects.toMatchObject({ code: 'ERR_STATE_MISMATCH' })
+      await cluster.restart(1)
+      expect(await cluster.converged()).toEqual([])
+    },
+  )
+
   clusterTest('a checksum method overrides the bytes of the snapshot', async (cluster) => {
     await cluster.found(3, {
       machine: ({ id }) =>

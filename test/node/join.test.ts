@@ -79,14 +79,17 @@ clusterTest('each node in turn loses its storage and returns under its name', as
 
 clusterTest('a wiped founder that starts before its peers rejoins at its next start', async (cluster) => {
   await foundNamed(cluster)
-  for (const host of [1, 2]) cluster.crash(host)
-  cluster.wipe(3)
-  await start(cluster, 3)
-  await Promise.all([start(cluster, 1), start(cluster, 2)])
-  expect((await cluster.failure(3)).message).toContain('it will rejoin')
-  cluster.crash(3)
-  await start(cluster, 3)
-  await ready(cluster)
+  // The second time, the id of the founder has been removed.
+  for (const _ of range(2)) {
+    for (const host of [1, 2]) cluster.crash(host)
+    cluster.wipe(3)
+    await start(cluster, 3)
+    await Promise.all([start(cluster, 1), start(cluster, 2)])
+    expect((await cluster.failure(3)).message).toContain('it will rejoin')
+    cluster.crash(3)
+    await start(cluster, 3)
+    await ready(cluster)
+  }
   expect(await cluster.converged()).toEqual(['a'])
 })
 
@@ -151,12 +154,9 @@ clusterTest('a wiped member that founds a cluster by mistake is reported on both
   cluster.wipe(3)
   await start(cluster, 3, { join: [] })
   expect(cluster.host(3).warnings).toEqual([expect.stringContaining('founded a cluster alone')])
-  await cluster.restart(3, { name: 'n3', members })
   await cluster.sleep(2000)
-  for (const host of [1, 3])
-    expect(cluster.host(host).warnings).toContainEqual(
-      expect.stringContaining('belong to different clusters'),
-    )
+  await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({ reason: 'other-cluster' })
+  expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('belong to different clusters'))
 })
 
 clusterTest(
@@ -185,4 +185,11 @@ clusterTest('errors and logs give members by name', async (cluster) => {
   await expect(joiner.propose('b', { timeoutMs: 20 })).rejects.toThrow('submitted to node n1')
   await cluster.stop(4)
   await expect(joiner.propose('c')).rejects.toThrow('Node n4 has stopped')
+})
+
+clusterTest('a node does not choose between two clusters', async (cluster) => {
+  for (const host of [1, 2]) await start(cluster, host, {})
+  await expect(start(cluster, 3, { join: ['host-1', 'host-2'] })).rejects.toThrow(
+    'belong to different clusters',
+  )
 })

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { deferred } from '../../src/node/async.ts'
 import { IdempotencyKeys } from '../../src/node/idempotency-keys.ts'
 import type { RecordChanges, StateRecord } from '../../src/node/records.ts'
 import { SessionTable } from '../../src/node/session-table.ts'
@@ -136,6 +137,21 @@ describe('idempotency keys', () => {
     expect(await outcomeOf(propose(2, 'b'))).toBe('idempotency-key-reused')
     cluster.host(1).clock.wallOffsetMs = 24.1 * 3_600_000
     expect(await propose(2)).toBe(2)
+  })
+
+  clusterTest('the node does not repeat a command whose key may have been evicted', async (cluster) => {
+    const leader = await cluster.found(3)
+    const gate = deferred()
+    const { machine } = cluster.host(2)
+    machine.apply = (command) => gate.promise.then(() => machine.items.push(command))
+    const proposal = cluster.node(2).propose('a', { idempotencyKey: 'key' })
+    await cluster.sleep(50)
+    for (const id of [1, 3]) cluster.host(id).clock.wallOffsetMs = 25 * 3_600_000
+    await leader.transferLeadership(3)
+    await cluster.sleep(50)
+    gate.resolve()
+    await proposal
+    expect(await cluster.converged()).toEqual(['a'])
   })
 
   test.each([

@@ -1,5 +1,4 @@
-import { fstatSync, statSync } from 'node:fs'
-import { type FileHandle, open } from 'node:fs/promises'
+import { fstatSync, fsync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import Database from 'better-sqlite3'
@@ -7,6 +6,8 @@ import { CommandRejectedError, type SnapshotView } from 'quorate'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { temporaryDirectory } from '../../../test/support/temporary.ts'
 import { type Application, type Call, SqliteStateMachine } from '../sqlite-state-machine.ts'
+
+vi.mock('node:fs', { spy: true })
 
 const application: Application = {
   schema: 'CREATE TABLE IF NOT EXISTS items (id INTEGER PRIMARY KEY, data BLOB, at INTEGER) STRICT',
@@ -101,14 +102,10 @@ test("syncs SQLite's WAL even if a reader prevents a checkpoint", async () => {
   const { path, machine, run, startReader } = create()
   startReader()
   run(add(1))
-  const directory = await open('.')
   const synced: number[] = []
-  const spy = vi.spyOn(Object.getPrototypeOf(directory) as FileHandle, 'sync')
-  onTestFinished(() => spy.mockRestore())
-  await directory.close()
-  spy.mockImplementation(function (this: FileHandle) {
-    synced.push(fstatSync(this.fd).ino)
-    return Promise.reject(new Error('EIO'))
+  vi.mocked(fsync).mockImplementationOnce((fd, done) => {
+    synced.push(fstatSync(fd).ino)
+    done(new Error('EIO'))
   })
   await expect(machine.sync()).rejects.toThrow('EIO')
   expect(synced).toEqual([statSync(`${path}-wal`).ino])

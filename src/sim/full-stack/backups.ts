@@ -47,7 +47,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
   const replica = new Replica(world, hosts.app, owner)
   try {
     const storage = await disk.open(null)
-    await restoreBackup(storage, { id: 1, backup: chunks, random })
+    await restoreBackup(storage, { id: 1, backup: chunks, random, clock })
     const node = await RaftNode.start({
       id: 1,
       clock,
