@@ -93,7 +93,7 @@ export class Host {
   founders: readonly number[] | null
   /** The hosts in the `join` option, or `null` for all. */
   contacts: readonly Host[] | null = null
-  /** The latest failure to join. */
+  /** The latest failure to join, until the node has started. */
   joinError: JoinError | null = null
   process: Process | null = null
   /** Whether the supervisor has given up on this host, or the operator has turned it off. */
@@ -129,6 +129,8 @@ export class Host {
     const { all } = this.#hosts
     if (name === undefined)
       return { id: this.number, bootstrap: founders === null ? undefined : { voters: founders } }
+    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
+    if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
     const members = all.filter(({ number }) => founders?.includes(number))
     return {
       name,
@@ -249,6 +251,7 @@ export class Process implements Endpoint {
       return this.#failed(error)
     }
     this.node = node
+    host.joinError = null
     world.log(() => `node ${number} has started${this.name === undefined ? '' : ` with the id ${node.id}`}`)
     this.#listen(node)
     this.task = new LeaderTask(world, this as RunningProcess)
@@ -420,6 +423,7 @@ export class Process implements Endpoint {
   /** Handles an error that stopped the node or kept it from starting. Only an injected fault may cause one. */
   #failed(error: unknown): void {
     const { host } = this
+    const { histories } = this.#hosts
     const { exposedTo } = host.disk
     const code = isRaftError(error) ? error.code : null
     const message = describeCause(error)
@@ -429,7 +433,7 @@ export class Process implements Endpoint {
     }
     const isExpected =
       error instanceof WipedNodeError
-        ? host.wasWiped || this.#hosts.histories.length > 1
+        ? host.wasWiped || histories.length > 1 || histories.some(({ removedAt }) => removedAt.has(this.id))
         : error instanceof JoinError ||
           (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(message) && host.disk.repairSnapshots()) ||
           (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
