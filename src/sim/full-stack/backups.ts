@@ -3,7 +3,7 @@
 import { describeCause } from '../../core/errors.ts'
 import { RaftNode } from '../../node/raft-node.ts'
 import { restoreBackup } from '../../recovery/restore.ts'
-import { MemNetwork, MemTransport } from '../../transport/mem-transport.ts'
+import type { Transport } from '../../transport/transport.ts'
 import type { Rng } from '../env/rng.ts'
 import { Disk } from './disk.ts'
 import type { History } from './history.ts'
@@ -14,6 +14,13 @@ import { toRandom } from './world.ts'
 const timeoutMs = 3_000
 /** The number of the temporary host in messages. */
 const scratchHost = 0
+
+const noPeers: Transport = {
+  start: () => Promise.resolve(),
+  send() {},
+  request: () => Promise.reject(new Error('a restored node has no peers')),
+  stop: () => Promise.resolve(),
+}
 
 /** Reads a backup slowly, and sometimes abandons it. A complete one must include every call that preceded it. */
 export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rng): Promise<void> {
@@ -54,7 +61,7 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
       random,
       storage,
       stateMachine: replica.stateMachine,
-      transport: new MemTransport(new MemNetwork()),
+      transport: noPeers,
       codecs: { command: taggedCodec, result: hosts.app.codecs.result },
       logger: false,
     })

@@ -1,16 +1,24 @@
 /** Runs a `whileLeader` task on a node, and checks when it starts and ends. */
 
-import type { Term } from '../../core/types.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import type { RaftNode } from '../../node/raft-node.ts'
 import type { History } from './history.ts'
-import type { RunningProcess } from './host.ts'
 import type { World } from './world.ts'
+
+/** The process in which the task runs. */
+interface Owner {
+  readonly id: NodeId
+  readonly number: number
+  readonly node: Pick<RaftNode<never, never>, 'whileLeader' | 'leader' | 'status'>
+  readonly host: { readonly history: History | null }
+}
 
 export class LeaderTask {
   readonly #world: World
-  readonly #process: RunningProcess
+  readonly #process: Owner
   #current: { readonly term: Term; readonly signal: AbortSignal } | null = null
 
-  constructor(world: World, process: RunningProcess) {
+  constructor(world: World, process: Owner) {
     this.#world = world
     this.#process = process
     process.node.whileLeader(({ term, signal }) => this.#started(term, signal))
