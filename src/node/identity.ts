@@ -241,9 +241,16 @@ export class Identity {
     return { ...cluster, founders }
   }
 
-  /** Durably makes this node part of a cluster that {@link Identity.decide} has returned. */
+  /**
+   * Durably makes this node part of a cluster that {@link Identity.decide} has returned.
+   * @throws WipedNodeError if a peer has reported a wipe in the meantime. The log must then stay empty
+   */
   async join(cluster: Cluster): Promise<void> {
     await this.#update(() => cluster)
+    // A report that arrived during the write is queued behind it.
+    await this.#updates
+    const { node, name, wipeReportedBy } = this.#metadata
+    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy, name !== null)
     this.#hellos.clear()
   }
 

@@ -68,7 +68,7 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
   const { name, storage, founders, seeds, random } = options
   if (name === null) return options
   const metadata = readMetadata(storage, { name })
-  if (metadata !== null && metadata.cluster !== null) {
+  if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined) {
     await assertNotStray(options, metadata.node, metadata.cluster)
     return { ...options, id: metadata.node }
   }

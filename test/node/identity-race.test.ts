@@ -1,0 +1,36 @@
+import { MemStorage, WipedNodeError } from 'quorate'
+import { MemNetwork, MemTransport } from 'quorate/testing'
+import { expect, test } from 'vitest'
+import { type Cluster, Identity } from '../../src/node/identity.ts'
+import { assignId } from '../../src/node/join.ts'
+import { emptyMembership } from '../../src/node/membership.ts'
+import { resolveNodeOptions } from '../../src/node/options.ts'
+
+test.each(['before', 'after'])(
+  'a named founder rejoins if a peer reports its removal just %s it founds',
+  async (order) => {
+    const options = resolveNodeOptions({
+      name: 'b',
+      members: { a: 'a', b: 'b' },
+      storage: new MemStorage(),
+      transport: new MemTransport(new MemNetwork(), { address: 'b' }),
+      stateMachine: { apply() {}, snapshot: () => new Uint8Array(), restore() {} },
+    })
+    const identity = await Identity.open({ ...options, id: 2 })
+    const { storageId, bootstrap } = identity.hello(1, emptyMembership)
+    const founders = (bootstrap ?? []).map((founder) => Object.assign({ storageId }, founder))
+    const cluster: Cluster = { id: 1, founders, initialState: null }
+    const recipient = { storageId: null, isRemoved: true }
+    const hello = { storageId: 1, cluster, bootstrap, initialState: null, lastTerm: 2, recipient }
+
+    const early = order === 'before' && identity.receive(1, hello, emptyMembership)
+    const joined = identity.join(cluster)
+    const late = order === 'after' && identity.receive(1, hello, emptyMembership)
+    await expect(joined).rejects.toBeInstanceOf(WipedNodeError)
+    await Promise.all([early, late])
+
+    const next = await assignId(options)
+    expect(next.id).not.toBe(2)
+    expect((await Identity.open(next)).cluster).toBeNull()
+  },
+)
