@@ -287,6 +287,9 @@ function findLoss(acknowledged: WalStorage, recovered: WalStorage): string | nul
     return `the entries from ${last.index + 1} to ${before.last.index}`
   const [identityBefore, identityAfter] = [readMetadata(acknowledged, {}), readMetadata(recovered, {})]
   if (identityBefore === null) return null
+  // A named node without a log takes a new id and identity for each attempt to join.
+  if (before.last.index === 0 && identityAfter !== null && identityAfter.node !== identityBefore.node)
+    return null
   const isKept =
     identityAfter?.storageId === identityBefore.storageId &&
     (identityBefore.cluster === null || identityAfter.cluster !== null)
