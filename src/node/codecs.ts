@@ -2,12 +2,22 @@
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
 import { argumentError } from '../core/errors.ts'
+import { createAllocator } from './slab.ts'
 import type { Codec } from './state-machine.ts'
 
-/** Passes bytes through unchanged. `decode` returns a copy, so a state machine cannot modify the log. */
+const allocate = /* @__PURE__ */ createAllocator()
+
+/**
+ * Passes bytes through unchanged. `decode` returns a copy, so a state machine cannot modify the log. Like a small Buffer, the
+ * copy may be a view of a larger ArrayBuffer.
+ */
 export const bytesCodec: Codec<Uint8Array> = {
   encode: (bytes) => bytes,
-  decode: (bytes) => new Uint8Array(bytes),
+  decode(bytes) {
+    const copy = allocate(bytes.length)
+    copy.set(bytes)
+    return copy
+  },
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
+import { createAllocator } from './slab.ts'
 import type { Codec } from './state-machine.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
@@ -80,6 +81,8 @@ export function timestampOf(data: Uint8Array): number {
   return timestamp
 }
 
+const allocate = /* @__PURE__ */ createAllocator()
+
 /** Reused for every header, which is copied out before `encodeEnvelope` returns. */
 const header = /* @__PURE__ */ new ByteWriter()
 
@@ -115,7 +118,7 @@ export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): 
 /** @throws RangeError if `data` is malformed or from a later version */
 export function decodeEnvelope(data: Uint8Array): Envelope {
   const reader = new ByteReader(data, RangeError)
-  reader.raw(noTimestamp.length)
+  for (let i = 0; i < noTimestamp.length; i++) reader.byte()
   return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
 }
 
@@ -163,21 +166,4 @@ export function isValidEnvelope(data: Uint8Array, commandCodec: Codec<unknown>):
   } catch {
     return false
   }
-}
-
-/** The size of Node's Buffer pool. */
-const slabSize = 8192
-let slab = new Uint8Array()
-let slabOffset = 0
-
-/** Returns zeroed bytes. Small arrays share a slab, because allocating each one costs more than proposing it. */
-function allocate(length: number): Uint8Array {
-  if (length > slabSize / 4) return new Uint8Array(length)
-  // A slab that was transferred to another thread has length 0, so it is replaced too.
-  if (slabOffset + length >= slab.length) {
-    slab = new Uint8Array(slabSize)
-    slabOffset = 0
-  }
-  slabOffset += length
-  return slab.subarray(slabOffset - length, slabOffset)
 }

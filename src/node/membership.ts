@@ -114,7 +114,7 @@ export function membersOf(membership: Membership): readonly Member[] {
   }))
 }
 
-export function nameOf({ names }: Membership, id: NodeId): string {
+function nameOf({ names }: Membership, id: NodeId): string {
   return names.get(id) ?? String(id)
 }
 

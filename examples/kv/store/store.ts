@@ -67,7 +67,7 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
     if (command.type === 'put') {
       this.#items.set(key, { value: command.value, version: index })
       this.#bytes += Buffer.byteLength(key) + command.value.length
-    } else if (!this.#items.delete(key)) throw new CommandRejectedError('not-found')
+    } else if (!this.#items.delete(key)) throw new CommandRejectedError('not-found', { details: null })
     return { version: index, previous }
   }
 

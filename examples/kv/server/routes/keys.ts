@@ -67,7 +67,7 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
       return (await node.propose({ type, key, value, condition: parseCondition(headers) }, options)).result
     } catch (error) {
       if (!(error instanceof CommandRejectedError)) throw error
-      const { reason, details: version = null } = error as Rejection
+      const { reason, details: version } = error as Rejection
       throw reason === 'not-found' ? notFound(key) : preconditionFailed(reply, version)
     }
   }
