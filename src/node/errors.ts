@@ -219,7 +219,7 @@ export class WipedNodeError extends RaftError {
   constructor(id: NodeId, peer: NodeId, isNamed: boolean) {
     super(
       'ERR_LOG_LOST',
-      `The storage of node ${id} is empty, but node ${peer} knows it as an existing member`,
+      `The storage of node ${id} is empty, but node ${peer} knows it as a current or former member`,
       isNamed
         ? 'Start it again; it will rejoin under a new id'
         : 'Start it on its old storage, or remove it and add it under a new id',
