@@ -9,8 +9,11 @@ export type LogFields = Readonly<Record<string, unknown>>
 
 /** A logger with the methods of pino. Fastify's `log` and bunyan have them too. */
 export interface Logger {
+  /** Receives elections, membership changes and snapshots. */
   info(fields: LogFields, message: string): void
+  /** Receives problems that the node can recover from, such as a lost peer. */
   warn(fields: LogFields, message: string): void
+  /** Receives problems that need an operator. */
   error(fields: LogFields, message: string): void
 }
 
