@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
-import { patience } from './service.ts'
+import { pollOptions } from './service.ts'
 
 function launch(...names: string[]) {
   const script = join(temporaryDirectory(), 'main.mjs')
@@ -35,9 +35,9 @@ function launch(...names: string[]) {
 
 test('keeps the other members running after one is killed, and stops them on Ctrl-C', async () => {
   const { launcher, lines } = launch()
-  await expect.poll(() => lines('] port'), patience).toHaveLength(3)
+  await expect.poll(() => lines('] port'), pollOptions).toHaveLength(3)
   process.kill(Number(/pid (\d+)/.exec(lines('[b] pid')[0]!)![1]), 'SIGKILL')
-  await expect.poll(() => lines('exited'), patience).toEqual(['[b] exited with SIGKILL'])
+  await expect.poll(() => lines('exited'), pollOptions).toEqual(['[b] exited with SIGKILL'])
   launcher.kill('SIGINT')
   expect(await once(launcher, 'close')).toEqual([0, null])
   expect(lines('code 0')).toEqual(['[a] exited with code 0', '[c] exited with code 0'])
@@ -45,6 +45,6 @@ test('keeps the other members running after one is killed, and stops them on Ctr
 
 test('starts only the named member, on its usual ports', async () => {
   const { lines } = launch('b')
-  await expect.poll(() => lines('] port'), patience).toEqual(['[b] port 3102 raft 127.0.0.1:3112'])
+  await expect.poll(() => lines('] port'), pollOptions).toEqual(['[b] port 3102 raft 127.0.0.1:3112'])
   expect(lines('] pid')).toHaveLength(1)
 })

@@ -11,7 +11,7 @@ import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { freePorts } from '../../test/support/tcp-network.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 
-export const patience = { timeout: 60_000, interval: 20 }
+export const pollOptions = { timeout: 60_000, interval: 20 }
 
 export interface Reply<Body> {
   readonly status: number
@@ -42,7 +42,7 @@ export class Member {
     this.#process = child
     for (const input of [child.stdout, child.stderr])
       createInterface({ input }).on('line', (line) => this.lines.push(line))
-    await expect.poll(async () => (await this.request('/health/ready')).status, patience).toBe(200)
+    await expect.poll(async () => (await this.request('/health/ready')).status, pollOptions).toBe(200)
   }
 
   /** Returns the exit code. */
@@ -97,11 +97,11 @@ export class Service {
 
   /** Sends a request to the members in turn, until one is available. */
   async request<Body>(path: string, body?: object, headers = {}): Promise<Reply<Body>> {
-    for (const deadline = Date.now() + patience.timeout; Date.now() < deadline; await setTimeout(5)) {
+    for (const deadline = Date.now() + pollOptions.timeout; Date.now() < deadline; await setTimeout(5)) {
       const reply = await this.members[this.#next++ % 3]!.request<Body>(path, body, headers).catch(() => null)
       if (reply !== null && reply.status !== 503 && reply.status !== 504) return reply
     }
-    throw new Error(`No member has served ${path}`)
+    throw new Error(`No member responded to ${path} within ${pollOptions.timeout} ms`)
   }
 
   /** Kills and restarts each member while four clients repeat `operation`. They must make progress in every phase. */
@@ -112,7 +112,7 @@ export class Service {
     })
     const progress = async (): Promise<void> => {
       const target = load.completed + 10
-      await expect.poll(() => load.completed, patience).toBeGreaterThan(target)
+      await expect.poll(() => load.completed, pollOptions).toBeGreaterThan(target)
     }
     const faults = async (): Promise<void> => {
       for (const member of this.members) {

@@ -1,5 +1,5 @@
 /**
- * The encoding of a backup (docs/reference/storage-format.md).
+ * The encoding of a backup.
  *
  *     backup = "QRTB" version:u8 frame* end
  *     frame  = length:u32 payload crc:u32

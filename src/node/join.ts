@@ -69,7 +69,7 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
   if (name === null) return options
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined) {
-    await assertNotStray(options, metadata.node, metadata.cluster)
+    await assertNoOtherCluster(options, metadata.node, metadata.cluster)
     return { ...options, id: metadata.node }
   }
   const founder = founders?.find((candidate) => candidate.name === name)
@@ -93,7 +93,11 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
  * Refuses to run a cluster of one beside the cluster that the options name, as after restoring a backup on every member.
  * @throws JoinError if a peer belongs to another cluster
  */
-async function assertNotStray(options: ResolvedNodeOptions, id: NodeId, cluster: Cluster): Promise<void> {
+async function assertNoOtherCluster(
+  options: ResolvedNodeOptions,
+  id: NodeId,
+  cluster: Cluster,
+): Promise<void> {
   const { storage, seeds } = options
   if (
     seeds.length === 0 ||

@@ -105,17 +105,13 @@ export function initialMembership(voters: readonly InitialVoter[]): Membership {
 
 /** Returns the members in order of id. */
 export function membersOf(membership: Membership): readonly Member[] {
-  const { confState, addresses } = membership
+  const { confState, addresses, names } = membership
   return memberIds(confState).map((id) => ({
     id,
-    name: nameOf(membership, id),
+    name: names.get(id) ?? String(id),
     address: addresses.get(id) ?? null,
     role: confState.learners.includes(id) ? 'learner' : 'voter',
   }))
-}
-
-function nameOf({ names }: Membership, id: NodeId): string {
-  return names.get(id) ?? String(id)
 }
 
 export function findMember(membership: Membership, name: string): Member | undefined {

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import { patience, Service } from '../../test/service.ts'
+import { pollOptions, Service } from '../../test/service.ts'
 import type { Lock } from '../lock-table.ts'
 
 test('grants a lock to one client at a time while every member is killed in turn', async () => {
@@ -34,7 +34,7 @@ test('grants a lock to one client at a time while every member is killed in turn
       lines.filter((line) => line.includes(message)).map((line) => JSON.parse(line) as { term: number }),
     )
   const { body: short } = await acquire('short', 'ann', 50)
-  await expect.poll(() => logs('a lock expired'), patience).toMatchObject([{ lock: short }])
+  await expect.poll(() => logs('a lock expired'), pollOptions).toMatchObject([{ lock: short }])
   expect(await b.request('/locks/short')).toMatchObject({ status: 404 })
   const terms = logs('started the expiry job').map(({ term }) => term)
   expect(terms.length).toBeGreaterThan(1)
@@ -43,7 +43,7 @@ test('grants a lock to one client at a time while every member is killed in turn
 
   await Promise.all([b.kill(), c.kill()])
   await expect
-    .poll(() => a.request('/health/ready'), patience)
+    .poll(() => a.request('/health/ready'), pollOptions)
     .toEqual({ status: 503, body: { health: 'no-quorum', leader: null } })
   expect((await fetch(`${a.url}/health/live`)).status).toBe(200)
   expect(await a.kill('SIGTERM')).toBe(0)
