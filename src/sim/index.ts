@@ -13,9 +13,8 @@ export {
   type SimulationSummary,
 } from './full-stack/simulate.ts'
 export type { SequentialModel, SimulatedClient, WorkloadRandom } from './full-stack/application.ts'
-export type { CallCounts } from './full-stack/clients.ts'
 export { type FaultKind, faultKinds, type MachineKind } from './full-stack/config.ts'
 export type { SimulatedDisk } from './full-stack/database.ts'
-export type { Invariant } from './full-stack/world.ts'
+export type { CallCounts, Invariant } from './full-stack/world.ts'
 export type { RaftInvariant } from './checkers/context.ts'
 export { SimulatedFileSystem, type SimulatedFileSystemOptions } from './env/file-system.ts'

@@ -2,6 +2,7 @@
 
 import * as fullStackConfig from '../../src/sim/full-stack/config.ts'
 import { builtInApplication } from '../../src/sim/full-stack/counters.ts'
+import { requiredCoverage as nodeCoverage } from '../../src/sim/full-stack/nodes/scenario.ts'
 import * as fullStack from '../../src/sim/full-stack/run.ts'
 import { randomConfig } from '../../src/sim/raw-node/config.ts'
 import { requiredCoverage } from '../../src/sim/raw-node/coverage.ts'
@@ -34,7 +35,7 @@ interface Simulator {
 export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
   'full-stack': {
     faultKinds: fullStackConfig.faultKinds,
-    requiredCoverage: fullStack.requiredCoverage,
+    requiredCoverage: nodeCoverage,
     async run(seed, seconds, machine) {
       const chosen = fullStackConfig.randomConfig(seed)
       const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }

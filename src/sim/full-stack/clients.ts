@@ -4,24 +4,35 @@ import { describeCause } from '../../core/errors.ts'
 import type { RequestId } from '../../node/envelope.ts'
 import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../node/errors.ts'
 import type { CallOptions } from '../../node/options.ts'
-import type { ProposeOptions } from '../../node/raft-node.ts'
+import type { ProposeOptions, RaftNode } from '../../node/raft-node.ts'
 import type { Session } from '../../node/session.ts'
 import type { Rng } from '../env/rng.ts'
 import { wallEpoch } from '../env/virtual-clock.ts'
+import type { Application } from './application.ts'
 import type { CommandLog, TaggedCommand } from './command-log.ts'
 import type { History } from './history.ts'
-import type { Hosts, RunningProcess } from './host.ts'
-import { probe } from './replica.ts'
+import type { Process } from './process.ts'
+import { type ObservedMachine, probe, type TaggedQuery } from './observed-machine.ts'
 import type { World } from './world.ts'
 
-/** The number of calls of the workload by outcome. */
-export interface CallCounts {
-  succeeded: number
-  /** Commands for which `apply` threw a `CommandRejectedError`. */
-  rejected: number
-  refused: number
-  /** Proposals whose outcome is unknown. */
-  unknown: number
+export type SimulatedNode = RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>
+
+/** A running node that clients may call. */
+export interface Target extends Pick<Process, 'number' | 'clock' | 'call'> {
+  readonly node: SimulatedNode
+  readonly machine: ObservedMachine
+  /** `null` until the node takes part in a cluster. */
+  readonly history: History | null
+}
+
+/** The nodes of one cluster or one group. */
+interface Service {
+  readonly world: World
+  readonly app: Application
+  readonly histories: readonly History[]
+  readonly running: readonly Target[]
+  /** The nodes that consider themselves leaders. */
+  readonly leaders: readonly Target[]
 }
 
 /** The session of a client that numbers its own requests, and may send them to any node. */
@@ -38,7 +49,7 @@ interface RemoteSession {
 interface Client {
   readonly rng: Rng
   remote?: RemoteSession
-  local?: { readonly process: RunningProcess; readonly session: Session<TaggedCommand, unknown> }
+  local?: { readonly target: Target; readonly session: Session<TaggedCommand, unknown> }
 }
 
 /** One call of the workload. It stays with one cluster, so that it reads its own writes. */
@@ -56,16 +67,15 @@ interface Proposal {
 }
 
 export class Clients {
-  readonly counts: CallCounts = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
-  readonly #hosts: Hosts
+  readonly #service: Service
   readonly #world: World
   #nextCommandId = 1
   #isStopped = false
   #turns = 0
 
-  constructor(hosts: Hosts) {
-    this.#hosts = hosts
-    this.#world = hosts.world
+  constructor(service: Service) {
+    this.#service = service
+    this.#world = service.world
   }
 
   start(): void {
@@ -98,17 +108,17 @@ export class Clients {
       this.#turns++
       const count = (error?: unknown): void => {
         this.#turns--
-        if (error instanceof CommandRejectedError) this.counts.rejected++
-        else if (error instanceof RefusedError) this.counts.refused++
-        else if (error instanceof OutcomeUnknownError) this.counts.unknown++
-        else if (error === undefined) this.counts.succeeded++
+        if (error instanceof CommandRejectedError) this.#world.calls.rejected++
+        else if (error instanceof RefusedError) this.#world.calls.refused++
+        else if (error instanceof OutcomeUnknownError) this.#world.calls.unknown++
+        else if (error === undefined) this.#world.calls.succeeded++
       }
       call.then(() => count(), count)
       return call
     }
     this.#turns++
     try {
-      await this.#hosts.app.workload({
+      await this.#service.app.workload({
         propose: (command) => handled(this.#propose(turn, command)),
         read: (query) => handled(this.#read(turn, query)),
         sleep: (ms) => this.#world.sleep(ms),
@@ -122,42 +132,44 @@ export class Clients {
   }
 
   async #propose(turn: Turn, value: unknown): Promise<unknown> {
-    const command = { id: this.#nextCommandId++, bytes: this.#hosts.app.codecs.command.encode(value).slice() }
+    const command = {
+      id: this.#nextCommandId++,
+      bytes: this.#service.app.codecs.command.encode(value).slice(),
+    }
     const proposal = { turn, command, floors: this.#floors(), startedAt: this.#world.time.now }
-    const process = this.#pickProcess(turn)
-    const choice = process.history === null ? -1 : turn.client.rng.below(8)
+    const target = this.#pickTarget(turn)
+    const choice = target.history === null ? -1 : turn.client.rng.below(8)
     let outcome: unknown
     try {
-      if (choice === 0) outcome = await this.#proposeInSession(proposal, process)
-      else if (choice === 1 || choice === 2) outcome = await this.#proposeWithRequestId(proposal, process)
-      else if (choice === 3 || choice === 4) outcome = await this.#proposeWithKey(proposal, process)
-      else
-        outcome = await this.#attempt(proposal, process, (options) => process.node.propose(command, options))
+      if (choice === 0) outcome = await this.#proposeInSession(proposal, target)
+      else if (choice === 1 || choice === 2) outcome = await this.#proposeWithRequestId(proposal, target)
+      else if (choice === 3 || choice === 4) outcome = await this.#proposeWithKey(proposal, target)
+      else outcome = await this.#attempt(proposal, target, (options) => target.node.propose(command, options))
     } catch (error) {
-      if (error instanceof RefusedError) this.#refused(process, command, error)
+      if (error instanceof RefusedError) this.#refused(target, command, error)
       throw error
     }
     if (outcome instanceof CommandRejectedError) throw outcome
     return outcome
   }
 
-  async #proposeInSession(proposal: Proposal, process: RunningProcess): Promise<unknown> {
+  async #proposeInSession(proposal: Proposal, target: Target): Promise<unknown> {
     const { turn, command } = proposal
     let { local } = turn.client
-    if (local?.process !== process) {
+    if (local?.target !== target) {
       const old = local
       if (old !== undefined)
-        this.#callInBackground(old.process, 'close() of a session', (options) => old.session.close(options))
+        this.#callInBackground(old.target, 'close() of a session', (options) => old.session.close(options))
       delete turn.client.local
-      local = { process, session: await this.#openSession(turn, process) }
+      local = { target, session: await this.#openSession(turn, target) }
       turn.client.local = local
     }
     const { session } = local
     const { timeoutMs } = this.#world.config.node
-    return this.#attempt(proposal, process, (options) => session.propose(command, { ...options, timeoutMs }))
+    return this.#attempt(proposal, target, (options) => session.propose(command, { ...options, timeoutMs }))
   }
 
-  async #proposeWithRequestId(proposal: Proposal, first: RunningProcess): Promise<unknown> {
+  async #proposeWithRequestId(proposal: Proposal, first: Target): Promise<unknown> {
     const { turn, command } = proposal
     const { client } = turn
     let session = client.remote
@@ -184,7 +196,7 @@ export class Clients {
     }
   }
 
-  async #proposeWithKey(proposal: Proposal, first: RunningProcess): Promise<unknown> {
+  async #proposeWithKey(proposal: Proposal, first: Target): Promise<unknown> {
     const idempotencyKey = `key-${proposal.command.id}`
     const outcome = await this.#retry(proposal, first, () => ({ idempotencyKey }))
     if (proposal.turn.client.rng.below(8) > 0) return outcome
@@ -204,11 +216,7 @@ export class Clients {
   }
 
   /** Proposes a command to several nodes of a cluster, sometimes even after it has succeeded. */
-  async #retry(
-    proposal: Proposal,
-    { history }: RunningProcess,
-    identify: () => ProposeOptions,
-  ): Promise<unknown> {
+  async #retry(proposal: Proposal, { history }: Target, identify: () => ProposeOptions): Promise<unknown> {
     const { turn, command } = proposal
     const { rng } = turn.client
     let success: { readonly outcome: unknown } | null = null
@@ -217,11 +225,11 @@ export class Clients {
     const attempts = rng.pick([1, 4])
     for (let attempt = 0; attempt < attempts && (success === null || rng.below(4) === 0); attempt++) {
       if (attempt > 0) await this.#world.sleep(rng.exponential(rng.pick([50, 50, 500])))
-      const process = this.#pick(rng, (candidate) => candidate.history === history)
-      if (process === undefined) continue
+      const target = this.#pick(rng, (candidate) => candidate.history === history)
+      if (target === undefined) continue
       try {
-        const outcome = await this.#attempt(proposal, process, (options) =>
-          process.node.propose(command, { ...options, ...identify() }),
+        const outcome = await this.#attempt(proposal, target, (options) =>
+          target.node.propose(command, { ...options, ...identify() }),
         )
         if (unknown !== null) this.#world.cover('retry after an unknown outcome')
         if (success?.outcome instanceof CommandRejectedError)
@@ -234,7 +242,7 @@ export class Clients {
         if (error.reason === 'idempotency-key-reused')
           this.#world.violated(
             'AtMostOnce',
-            `node ${process.number} did not recognize a retry: ${error.message}`,
+            `node ${target.number} did not recognize a retry: ${error.message}`,
           )
       }
     }
@@ -242,17 +250,13 @@ export class Clients {
     throw unknown ?? refusal
   }
 
-  #openSession(turn: Turn, process: RunningProcess): Promise<Session<TaggedCommand, unknown>> {
-    return this.#call(turn, process, 'openSession()', (options) => process.node.openSession(options))
+  #openSession(turn: Turn, target: Target): Promise<Session<TaggedCommand, unknown>> {
+    return this.#call(turn, target, 'openSession()', (options) => target.node.openSession(options))
   }
 
-  #callInBackground(
-    process: RunningProcess,
-    name: string,
-    call: (options: CallOptions) => Promise<unknown>,
-  ): void {
+  #callInBackground(target: Target, name: string, call: (options: CallOptions) => Promise<unknown>): void {
     const timeoutMs = this.#world.config.node.timeoutMs as number
-    process
+    target
       .call(name, timeoutMs, () => call({ timeoutMs }))
       .catch(
         (error: unknown) =>
@@ -263,21 +267,21 @@ export class Clients {
   /** Checks one attempt, and returns the result of the command or its `CommandRejectedError`. */
   #attempt(
     { turn, command, floors, startedAt }: Proposal,
-    process: RunningProcess,
+    target: Target,
     propose: (options: CallOptions) => Promise<{ readonly result: unknown }>,
   ): Promise<unknown> {
-    const { number, host, replica, clock } = process
+    const { number, machine, clock } = target
     const world = this.#world
-    return this.#call(turn, process, `propose() of command #${command.id}`, async (options) => {
+    return this.#call(turn, target, `propose() of command #${command.id}`, async (options) => {
       const { result } = await propose(options).catch((error: unknown) => {
         if (error instanceof CommandRejectedError) return { result: error }
         if (error instanceof OutcomeUnknownError && error.reason === 'session-expired')
           world.violated('AtMostOnce', `node ${number} has lost an open session: ${error.message}`)
         throw error
       })
-      const { commands } = host.history as History
+      const { commands } = target.history as History
       if (
-        replica.committedPosition < commands.proposed(number, command.id, result, floors.get(commands) ?? 0)
+        machine.committedPosition < commands.proposed(number, command.id, result, floors.get(commands) ?? 0)
       )
         world.violated(
           'ReadYourWrites',
@@ -295,67 +299,67 @@ export class Clients {
   /** Reads from every node, at a time when a stale read is likely. */
   probeAllNodes(rng: Rng): void {
     const { leases } = this.#world.config.node
-    for (const process of this.#hosts.running) {
-      if (process.history === null) continue
+    for (const target of this.#service.running) {
+      if (target.history === null) continue
       const consistency = rng.below(4) === 0 ? 'local' : leases === true ? 'lease' : 'linearizable'
       const query = { query: probe, floors: consistency === 'local' ? new Map() : this.#floors() }
-      this.#callInBackground(process, 'read()', () => process.node.read(query, { consistency }))
+      this.#callInBackground(target, 'read()', () => target.node.read(query, { consistency }))
     }
   }
 
-  #refused({ host }: RunningProcess, { id }: TaggedCommand, { message }: RefusedError): void {
+  #refused({ history }: Target, { id }: TaggedCommand, { message }: RefusedError): void {
     // A node that has no cluster yet may join any of them.
-    for (const { commands } of host.history === null ? this.#hosts.histories : [host.history])
+    for (const { commands } of history === null ? this.#service.histories : [history])
       commands.refused(id, message)
   }
 
   async #read(turn: Turn, query: unknown): Promise<unknown> {
-    const process = this.#pickProcess(turn)
+    const target = this.#pickTarget(turn)
     const consistency =
       this.#world.config.node.leases === true && turn.client.rng.below(4) > 0 ? 'lease' : 'linearizable'
     const tagged = { query, floors: this.#floors() }
-    return this.#call(turn, process, 'read()', (options) =>
-      process.node.read(tagged, { ...options, consistency }),
+    return this.#call(turn, target, 'read()', (options) =>
+      target.node.read(tagged, { ...options, consistency }),
     )
   }
 
-  /** Makes a call in a process, and sometimes aborts it. */
+  /** Makes a call on a node, and sometimes aborts it. */
   async #call<T>(
     turn: Turn,
-    process: RunningProcess,
+    target: Target,
     name: string,
     call: (options: CallOptions) => Promise<T>,
   ): Promise<T> {
-    const { clock } = process
+    const { clock } = target
     const { rng } = turn.client
     const controller = rng.below(20) === 0 ? new AbortController() : null
     if (controller !== null) clock.setTimer(rng.exponential(10), () => controller.abort())
     try {
-      const value = await process.call(name, this.#world.config.node.timeoutMs as number, () =>
+      const value = await target.call(name, this.#world.config.node.timeoutMs as number, () =>
         call({ signal: controller?.signal }),
       )
-      turn.history ??= process.history
+      turn.history ??= target.history
       return value
     } catch (error) {
-      this.#world.log(() => `${name} on node ${process.number} failed: ${describeCause(error)}`)
+      this.#world.log(() => `${name} on node ${target.number} failed: ${describeCause(error)}`)
       throw error
     }
   }
 
-  #pickProcess(turn: Turn): RunningProcess {
-    const process = this.#pick(turn.client.rng, ({ history }) => history === (turn.history ?? history))
-    if (process === undefined) throw new RefusedError('stopped', 'No node is running')
-    return process
+  #pickTarget(turn: Turn): Target {
+    const target = this.#pick(turn.client.rng, ({ history }) => history === (turn.history ?? history))
+    if (target === undefined) throw new RefusedError('stopped', 'No node is running')
+    return target
   }
 
   /** Prefers leaders, since a deposed one is the most likely to give a wrong response. */
-  #pick(rng: Rng, isEligible: (process: RunningProcess) => boolean): RunningProcess | undefined {
-    const leaders = rng.below(3) === 0 ? this.#hosts.leaders.filter(isEligible) : []
-    return rng.pick(leaders.length > 0 ? leaders : this.#hosts.running.filter(isEligible))
+  #pick(rng: Rng, isEligible: (target: Target) => boolean): Target | undefined {
+    const leaders = rng.below(3) === 0 ? this.#service.leaders.filter(isEligible) : []
+    return rng.pick(leaders.length > 0 ? leaders : this.#service.running.filter(isEligible))
   }
 
   #floors(): ReadonlyMap<CommandLog, number> {
-    return new Map(this.#hosts.histories.map(({ commands }) => [commands, commands.observed]))
+    return new Map(this.#service.histories.map(({ commands }) => [commands, commands.observed]))
   }
 }
 

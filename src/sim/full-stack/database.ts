@@ -1,4 +1,4 @@
-/** The part of a host's disk that belongs to an on-disk state machine. */
+/** The part of a computer's disk that belongs to an on-disk state machine. */
 
 import type { LogIndex } from '../../core/types.ts'
 import type { Rng } from '../env/rng.ts'

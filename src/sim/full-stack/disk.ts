@@ -1,46 +1,45 @@
-/** A node's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
+/** A computer's disk: a simulated file system with latency and faults, and the checks of what the WAL recovers from it. */
 
-import { isRaftError } from '../../core/errors.ts'
+import { describeCause, isRaftError } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
-import { type Cluster, readMetadata } from '../../node/identity.ts'
+import { readMetadata } from '../../node/identity.ts'
 import type { FileCall } from '../../storage/fs/file-system.ts'
-import { type WalOptions, WalStorage } from '../../storage/wal/wal-storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import type { WalOptions } from '../../storage/wal/wal-storage.ts'
 import type { LogImage } from '../checkers/context.ts'
 import { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
-import { Database } from './database.ts'
+import type { Database } from './database.ts'
 import { toRandom, type World } from './world.ts'
 
 /** A fault that may legitimately stop a process, or keep it from starting. */
-export type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE'
+type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE'
 
 /** The process that uses a disk. */
-interface DiskUser {
+export interface DiskUser {
   readonly clock: VirtualClock
-  /** Cuts the power in an event of its own. */
-  readonly losePower: () => void
+  killSoon(how: 'powerLoss', what: string): void
+}
+
+interface Wal {
+  readonly torn: unknown
+  close(): Promise<void>
 }
 
 const sectorSize = 512
 
-export class Disk {
+export abstract class Disk<W extends Wal = Wal> {
   readonly files: SimulatedFileSystem
-  database: Database = new Database()
   /** The faults that the current process has been exposed to. */
   readonly exposedTo: Set<DiskFault> = new Set()
-  readonly #world: World
-  readonly #host: number
+  protected readonly world: World
+  protected readonly computer: number
   readonly #rng: Rng
   /** `null` while no process is running. Calls then complete at once and do not fail. */
   #user: DiskUser | null = null
   /** The latest storage. After a crash it still holds exactly the writes that it has acknowledged. */
-  #storage: WalStorage | null = null
-  /** The latest metadata that was parsed. */
-  #identity: { readonly bytes: Uint8Array | null; readonly cluster: Cluster | null } = {
-    bytes: null,
-    cluster: null,
-  }
+  protected storage: W | null = null
   #stalledUntil = 0
   #noDescriptorsUntil = 0
   /** The path of each descriptor that has been read from and is still open. */
@@ -48,10 +47,10 @@ export class Disk {
   /** The flipped bit of each corrupted snapshot file. */
   readonly #corrupted = new Map<string, number>()
 
-  constructor(world: World, host: number) {
-    this.#world = world
-    this.#host = host
-    this.#rng = world.rng.fork('disk', host)
+  constructor(world: World, computer: number) {
+    this.world = world
+    this.computer = computer
+    this.#rng = world.rng.fork('disk', computer)
     this.files = new SimulatedFileSystem({
       random: toRandom(this.#rng.fork('survival')),
       schedule: (call, run) => this.#schedule(call, run),
@@ -62,33 +61,35 @@ export class Disk {
     }
   }
 
-  /** The stored cluster identity. */
-  get cluster(): Cluster | null {
-    const bytes = this.#storage?.metadata() ?? null
-    if (bytes !== this.#identity.bytes)
-      this.#identity = { bytes, cluster: readMetadata({ metadata: () => bytes }, {})?.cluster ?? null }
-    return this.#identity.cluster
-  }
-
-  /** The writes that the storage has acknowledged, or `null` if it has never been opened. */
-  get image(): LogImage | null {
-    return this.#storage && imageOf(this.#storage)
-  }
-
   get snapshotFiles(): readonly string[] {
     return this.files.paths().filter((path) => path.includes('.snapshot'))
   }
 
   /** Opens the WAL for a process, or for a tool if `user` is `null`, and checks that no acknowledged write is lost. */
-  async open(user: DiskUser | null): Promise<WalStorage> {
+  async open(user: DiskUser | null): Promise<W> {
     this.#user = user
     this.exposedTo.clear()
     if (this.files.capacity < Infinity) this.exposedTo.add('ENOSPC')
-    const storage = await WalStorage.open(this.#walOptions(this.files))
-    if (storage.torn !== null) this.#world.cover('torn write dropped')
+    const storage = await this.openWal(this.#walOptions(this.files))
+    if (storage.torn !== null) this.world.cover('torn write dropped')
     this.#checkRecovered(storage, 'a restart')
-    this.#storage = storage
+    this.storage = storage
     return storage
+  }
+
+  async close(): Promise<void> {
+    await this.storage?.close()
+  }
+
+  /** Returns whether an injected fault justifies a storage error. It restores the snapshots if they were corrupt. */
+  explains(error: unknown, isStarting: boolean): boolean {
+    const { exposedTo } = this
+    const code = isRaftError(error) ? error.code : null
+    return (
+      (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(describeCause(error)) && this.#repairSnapshots()) ||
+      (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
+      (code === 'ERR_WAL_FAILED' && (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && isStarting)))
+    )
   }
 
   /** Ends the use by a process. */
@@ -96,22 +97,21 @@ export class Disk {
     this.#user = null
     this.#readers.clear()
     this.files[how]()
-    if (how === 'powerLoss') this.database.powerLoss(this.#rng)
+    if (how === 'powerLoss') for (const database of this.databases) database.powerLoss(this.#rng)
   }
 
   wipe(): void {
     this.files.wipe()
-    this.database = new Database()
-    this.#storage = null
+    this.storage = null
     this.#corrupted.clear()
   }
 
   stall(ms: number): void {
-    this.#stalledUntil = this.#world.time.scheduler.now + ms * 1000
+    this.#stalledUntil = this.world.time.scheduler.now + ms * 1000
   }
 
   exhaustDescriptors(ms: number): void {
-    this.#noDescriptorsUntil = this.#world.time.now + ms
+    this.#noDescriptorsUntil = this.world.time.now + ms
   }
 
   fill(freeBytes: number): void {
@@ -138,7 +138,7 @@ export class Disk {
   }
 
   /** Undoes `corruptSnapshots`, as if the files were restored from a backup. Returns false if none was corrupt. */
-  repairSnapshots(): boolean {
+  #repairSnapshots(): boolean {
     const paths = this.snapshotFiles.filter((path) => this.#corrupted.has(path))
     for (const path of paths) {
       const bit = this.#corrupted.get(path) as number
@@ -151,7 +151,7 @@ export class Disk {
   }
 
   /** Flips a bit in a copy of the log, which must then either fail to open or have every acknowledged write. */
-  checkCorruptedLog(rng: Rng): void {
+  async checkCorruptedLog(rng: Rng): Promise<void> {
     const copy = this.files.durableCopy()
     const segments = copy.paths().filter((path) => path.endsWith('.wal'))
     const path = rng.below(2) === 0 ? segments.at(-1) : rng.pick(segments)
@@ -162,9 +162,9 @@ export class Disk {
     // Damage to the last record is the hardest to tell from a torn write.
     const offset = used - 1 - rng.below(rng.below(2) === 0 ? used : Math.min(used, 40))
     copy.flipBit(path, 8 * offset + rng.below(8))
-    let storage: WalStorage
+    let storage: W
     try {
-      storage = WalStorage.openSync(this.#walOptions(copy))
+      storage = await this.openWal(this.#walOptions(copy))
     } catch (error) {
       if (isRaftError(error) && error.code.startsWith('ERR_WAL_')) return
       throw error
@@ -172,23 +172,30 @@ export class Disk {
     this.#checkRecovered(storage, `a bit flip at byte ${offset} of ${path}`)
   }
 
-  /** Checks that the log retains every entry that the database may lose. An empty snapshot only marks a compaction. */
-  readonly checkCompaction = (): void => {
-    const snapshot = this.#storage?.snapshot()
-    const { syncedIndex } = this.database
+  /** Checks that a log retains every entry that its database may lose. An empty snapshot only marks a compaction. */
+  protected checkRetention(log: AsyncStorage, { syncedIndex }: Database): void {
+    const snapshot = log.snapshot()
     if (typeof snapshot === 'object' && snapshot.data.length === 0 && snapshot.index > syncedIndex)
-      this.#world.violated(
+      this.world.violated(
         'DurableState',
-        `node ${this.#host} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
+        `node ${this.computer} compacted its log up to index ${snapshot.index}, but has synced its database only up to ${syncedIndex}`,
       )
   }
 
-  #checkRecovered(storage: WalStorage, event: string): void {
-    const loss = this.#storage && findLoss(this.#storage, storage)
+  /** The databases of the state machines. */
+  protected abstract get databases(): Iterable<Database>
+
+  protected abstract openWal(options: WalOptions): Promise<W>
+
+  /** Names an acknowledged write that a recovered storage lacks. */
+  protected abstract findLoss(acknowledged: W, recovered: W): string | null
+
+  #checkRecovered(storage: W, event: string): void {
+    const loss = this.storage && this.findLoss(this.storage, storage)
     if (loss !== null)
-      this.#world.violated(
+      this.world.violated(
         'StorageDurability',
-        `after ${event}, the storage of node ${this.#host} has lost ${loss}`,
+        `after ${event}, the storage of node ${this.computer} has lost ${loss}`,
       )
   }
 
@@ -196,24 +203,25 @@ export class Disk {
     return {
       directory: '/data',
       cluster: 'simulated',
-      node: `host-${this.#host}`,
-      segmentSize: this.#world.config.segmentSize,
-      cacheSize: this.#world.config.cacheSize,
+      node: `host-${this.computer}`,
+      segmentSize: this.world.config.segmentSize,
+      cacheSize: this.world.config.cacheSize,
       fileSystem,
       random: toRandom(this.#rng.fork('names', this.#rng.next())),
-      onWarning: ({ message }) => this.#world.log(() => `node ${this.#host}: ${message}`),
+      onWarning: ({ message }) => this.world.log(() => `node ${this.computer}: ${message}`),
     }
   }
 
   #schedule({ op }: FileCall, run: () => void): void {
     const user = this.#user
     if (user === null) return queueMicrotask(run)
-    const { faults, config, time } = this.#world
+    const { faults, config, time } = this.world
     const rng = this.#rng
     const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'
     let delay = rng.exponential(isSync ? config.syncMs * 1000 : 50)
-    if (isSync && faults.shouldInject('slowDisk', rng, this.#host)) delay *= 50
-    if (faults.shouldInject('powerLossInIo', rng, this.#host)) user.losePower()
+    if (isSync && faults.shouldInject('slowDisk', rng, this.computer)) delay *= 50
+    if (faults.shouldInject('powerLossInIo', rng, this.computer))
+      user.killSoon('powerLoss', 'loses power during I/O')
     user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
   }
 
@@ -221,22 +229,25 @@ export class Disk {
     if (call.op === 'read') this.#readers.set(call.file, path)
     else if (call.op === 'close') this.#readers.delete(call.file)
     else if (call.op === 'remove' && [...this.#readers.values()].includes(path))
-      this.#world.violated('StorageDurability', `node ${this.#host} deleted ${path} while it was being read`)
+      this.world.violated(
+        'StorageDurability',
+        `node ${this.computer} deleted ${path} while it was being read`,
+      )
   }
 
   #fault(call: FileCall): string | number | undefined {
     if (this.#user === null) return undefined
-    const { faults, time } = this.#world
+    const { faults, time } = this.world
     const { op } = call
     let code: DiskFault | undefined
     if (op === 'open' || op === 'readFile' || op === 'list') {
-      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.#host))
+      if (time.now < this.#noDescriptorsUntil || faults.shouldInject('failedOpen', this.#rng, this.computer))
         code = 'EMFILE'
     } else if (op === 'write' || op === 'sync' || op === 'syncDirectory') {
-      if (faults.shouldInject('failedSync', this.#rng, this.#host)) {
-        this.#world.note(`node ${this.#host}: ${op} fails with EIO`)
+      if (faults.shouldInject('failedSync', this.#rng, this.computer)) {
+        this.world.note(`node ${this.computer}: ${op} fails with EIO`)
         code = 'EIO'
-      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.#host)) {
+      } else if (op === 'write' && faults.shouldInject('shortWrite', this.#rng, this.computer)) {
         // The kernel ends a partial write at a block boundary. The WAL treats a half-written sector as corruption.
         const toBoundary = sectorSize - (call.position % sectorSize)
         return Math.min(call.bytes.length, toBoundary + sectorSize * this.#rng.below(2))
@@ -247,7 +258,7 @@ export class Disk {
   }
 }
 
-function imageOf(storage: WalStorage): LogImage {
+export function imageOf(storage: AsyncStorage): LogImage {
   return {
     get hardState() {
       return storage.hardState()
@@ -268,8 +279,8 @@ function imageOf(storage: WalStorage): LogImage {
   }
 }
 
-/** Names an acknowledged write that a recovered storage lacks. It may also have writes that were in flight. */
-function findLoss(acknowledged: WalStorage, recovered: WalStorage): string | null {
+/** Names an acknowledged write that a recovered log lacks. It may also have writes that were in flight. */
+export function findLoss(acknowledged: AsyncStorage, recovered: AsyncStorage): string | null {
   const [before, after] = [imageOf(acknowledged), imageOf(recovered)]
   const { term = 0, vote = null } = before.hardState ?? {}
   if ((after.hardState?.term ?? 0) < term) return `term ${term}`

@@ -1,6 +1,7 @@
 /** The checkers of one cluster. Wiped disks and recovery create separate clusters within a run, each with its own history. */
 
 import { isMember, memberIds } from '../../core/conf-state.ts'
+import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Cluster } from '../../node/identity.ts'
 import type { ClusterContext, LogImage } from '../checkers/context.ts'
@@ -70,6 +71,14 @@ export class History {
       this.#ledger.commit(term, term)
     }
     this.commands.inherit(parent.commands, ({ index, term }) => index <= lastIndex && log.holds(index, term))
+  }
+
+  /** Checks a trace event of a node that runs on the computer `number`. */
+  traced(event: TraceEvent, number: number): void {
+    if (event.type === 'leaderElected') this.#world.log(() => `node ${number} leads term ${event.term}`)
+    this.logs.traced(event)
+    if (event.type === 'committed' && this.logs.node(event.node)?.role === 'leader')
+      this.durability.committed(event.node, event.to)
   }
 
   /** Records or compares the configuration that a node has applied at `index`. */

@@ -1,27 +1,25 @@
 /** Runs a `whileLeader` task on a node, and checks when it starts and ends. */
 
-import type { NodeId, Term } from '../../core/types.ts'
+import type { Term } from '../../core/types.ts'
 import type { RaftNode } from '../../node/raft-node.ts'
 import type { History } from './history.ts'
 import type { World } from './world.ts'
 
-/** The process in which the task runs. */
-interface Owner {
-  readonly id: NodeId
-  readonly number: number
-  readonly node: Pick<RaftNode<never, never>, 'whileLeader' | 'leader' | 'status'>
-  readonly host: { readonly history: History | null }
-}
+type Node = Pick<RaftNode<never, never>, 'id' | 'whileLeader' | 'leader' | 'status'>
 
 export class LeaderTask {
   readonly #world: World
-  readonly #process: Owner
+  readonly #computer: number
+  readonly #node: Node
+  readonly #history: () => History
   #current: { readonly term: Term; readonly signal: AbortSignal } | null = null
 
-  constructor(world: World, process: Owner) {
+  constructor(world: World, computer: number, node: Node, history: () => History) {
     this.#world = world
-    this.#process = process
-    process.node.whileLeader(({ term, signal }) => this.#started(term, signal))
+    this.#computer = computer
+    this.#node = node
+    this.#history = history
+    node.whileLeader(({ term, signal }) => this.#started(term, signal))
   }
 
   get isRunning(): boolean {
@@ -31,21 +29,19 @@ export class LeaderTask {
   /** Checks that the task runs only while the node reports that it leads the task's term. */
   readonly check = (): void => {
     if (!this.isRunning) return
-    const { id, node } = this.#process
-    if (node.leader !== id)
+    if (this.#node.leader !== this.#node.id)
       this.#violated(`is not aborted, although the node no longer leads term ${this.#current?.term}`)
   }
 
   #started(term: Term, signal: AbortSignal): void {
-    const { id, node, host } = this.#process
-    const history = host.history as History
+    const history = this.#history()
     if (this.isRunning) this.#violated(`started in term ${term}, before the previous one was aborted`)
     // A task starts again in the same term after a leadership transfer has failed.
     if ((history.leaderTasks.get(term) ?? this) !== this)
       this.#violated(`shares term ${term} with another task`)
     history.leaderTasks.set(term, this)
-    const status = node.status()
-    if (status.leader !== id || status.term !== term)
+    const status = this.#node.status()
+    if (status.leader !== status.id || status.term !== term)
       this.#violated(`started in term ${term}, which the node does not lead`)
     // The leader's own first entry follows all entries that earlier leaders can have committed (§5.4.2).
     if (history.committedTerm(status.applied) !== term)
@@ -55,6 +51,6 @@ export class LeaderTask {
   }
 
   #violated(problem: string): never {
-    this.#world.violated('LeaderTask', `the whileLeader task of node ${this.#process.number} ${problem}`)
+    this.#world.violated('LeaderTask', `the whileLeader task of node ${this.#computer} ${problem}`)
   }
 }

@@ -4,8 +4,17 @@ import { partition, partitionStyles } from '../env/partitions.ts'
 import type { Rng } from '../env/rng.ts'
 import type { Clients } from './clients.ts'
 import type { FaultKind } from './config.ts'
-import type { Host, Hosts } from './host.ts'
-import type { PacketType } from './transport.ts'
+import type { Computer } from './computer.ts'
+import type { PacketType, Wire } from './transport.ts'
+import type { World } from './world.ts'
+
+interface Deployment {
+  readonly world: World
+  readonly wire: Wire
+  readonly all: readonly Computer[]
+  /** The nodes that consider themselves leaders. */
+  readonly leaders: readonly { readonly computer: Computer }[]
+}
 
 const filteredTypes: readonly PacketType[] = [
   'MsgApp',
@@ -20,44 +29,51 @@ const filteredTypes: readonly PacketType[] = [
 
 /** Calls each function at the random intervals of its fault kind, until the fault phase ends. */
 export function injectRepeatedly(
-  { world }: Hosts,
+  world: World,
   injectors: Readonly<Partial<Record<FaultKind, (rng: Rng) => void>>>,
 ): void {
   for (const [kind, inject] of Object.entries(injectors))
     world.faults.repeat(kind as FaultKind, world.time.scheduler, world.rng.fork(kind), inject)
 }
 
-export function startNemesis(hosts: Hosts, clients: Clients): void {
-  const { world } = hosts
-  const { network, filters } = hosts.wire
+export function startNemesis(
+  deployment: Deployment,
+  clients: Pick<Clients, 'burst' | 'probeAllNodes'>,
+): void {
+  const { world } = deployment
+  const { network, filters } = deployment.wire
   const { electionTimeoutMs } = world.config.node
-  const pickHost = (rng: Rng): Host => {
-    const leaders = rng.below(3) === 0 ? hosts.leaders : []
-    return leaders.length > 0 ? rng.pick(leaders).host : rng.pick(hosts.all)
+  const pickComputer = (rng: Rng): Computer => {
+    const leaders = rng.below(3) === 0 ? deployment.leaders : []
+    return leaders.length > 0 ? rng.pick(leaders).computer : rng.pick(deployment.all)
   }
-  /** Returns an injector for a fault that affects one host for a random time. */
+  /** Returns an injector for a fault that affects one computer for a random time. */
   const lasting =
-    (what: string, meanMs: number, inject: (host: Host, ms: number, rng: Rng) => void) =>
+    (what: string, meanMs: number, inject: (computer: Computer, ms: number, rng: Rng) => void) =>
     (rng: Rng): void => {
-      const [host, ms] = [pickHost(rng), rng.exponential(meanMs)]
-      world.note(`node ${host.number} ${what} for ${ms} ms`)
-      inject(host, ms, rng)
+      const [computer, ms] = [pickComputer(rng), rng.exponential(meanMs)]
+      world.note(`node ${computer.number} ${what} for ${ms} ms`)
+      inject(computer, ms, rng)
     }
   const kill = (how: 'crash' | 'powerLoss', what: string) => (rng: Rng) => {
     const choice = rng.below(8)
-    for (const host of choice === 0 ? hosts.all : choice === 1 ? rng.subset(hosts.all) : [pickHost(rng)]) {
-      if (host.isOff) continue
-      world.note(`node ${host.number} ${what}`)
-      host.kill(how)
+    for (const computer of choice === 0
+      ? deployment.all
+      : choice === 1
+        ? rng.subset(deployment.all)
+        : [pickComputer(rng)]) {
+      if (computer.isOff) continue
+      world.note(`node ${computer.number} ${what}`)
+      computer.kill(how)
     }
   }
   let partitions = 0
 
-  injectRepeatedly(hosts, {
+  injectRepeatedly(world, {
     partition(rng) {
       const style = rng.pick(partitionStyles)
-      const numbers = hosts.all.map(({ number }) => number)
-      const cut = partition(style, numbers, hosts.leaders[0]?.number ?? 1, rng)
+      const numbers = deployment.all.map(({ number }) => number)
+      const cut = partition(style, numbers, deployment.leaders[0]?.computer.number ?? 1, rng)
       const ms = rng.exponential(5 * electionTimeoutMs)
       const current = ++partitions
       world.note(`partition (${style}) for ${ms} ms: ${cut.map((link) => link.join('→')).join(' ')}`)
@@ -68,7 +84,7 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
     },
     filter(rng) {
       const [{ number }, type, ms] = [
-        pickHost(rng),
+        pickComputer(rng),
         rng.pick(filteredTypes),
         rng.exponential(5 * electionTimeoutMs),
       ]
@@ -77,22 +93,22 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       world.after(ms, () => filters.delete(number))
     },
     clog: lasting('receives messages late', 3 * electionTimeoutMs, ({ number }, ms, rng) => {
-      for (const from of rng.below(2) === 0 ? hosts.all : [pickHost(rng)])
+      for (const from of rng.below(2) === 0 ? deployment.all : [pickComputer(rng)])
         network.clog(from.number, number, ms * 1000)
     }),
     powerLoss: kill('powerLoss', 'loses power'),
     crash: kill('crash', 'crashes'),
     restart(rng) {
-      const { running } = pickHost(rng)
-      if (running === null) return
-      world.note(`node ${running.number} stops and restarts`)
-      world.spawn(running.stop(rng.below(3) > 0))
+      const { process } = pickComputer(rng)
+      if (!process?.service) return
+      world.note(`node ${process.number} stops and restarts`)
+      world.spawn(process.stop(rng.below(3) > 0))
     },
     pause: lasting('is paused', 3 * electionTimeoutMs, ({ process }, ms) => process?.clock.pause(ms)),
     // A leader that misses the election of its successor has only its own clock to tell that its lease has expired.
     pausedLeader(rng) {
-      const [leader] = hosts.leaders
-      if (leader === undefined) return
+      const leader = deployment.leaders[0]?.computer.process
+      if (!leader) return
       const ms = rng.between(3, 5) * electionTimeoutMs
       world.note(`leader ${leader.number} is paused and disconnected for ${ms} ms`)
       leader.clock.pause(ms)
@@ -102,7 +118,7 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
       world.after(ms, () => network.isolate(leader.number, false))
     },
     clockJump(rng) {
-      const { number, process } = pickHost(rng)
+      const { number, process } = pickComputer(rng)
       if (process === null) return
       process.clock.wallOffsetMs = rng.between(-100, 100) * rng.pick([1, 30, 3_000])
       world.note(`the wall clock of node ${number} is now off by ${process.clock.wallOffsetMs} ms`)
@@ -114,12 +130,12 @@ export function startNemesis(hosts: Hosts, clients: Clients): void {
     }),
     noDescriptors: lasting('cannot open files', 1_500, ({ disk }, ms) => disk.exhaustDescriptors(ms)),
     corruptSnapshot(rng) {
-      const { running } = pickHost(rng)
-      if (running === null) return
-      world.note(`a bit flips in the snapshot of node ${running.number}`)
-      running.host.disk.corruptSnapshots(rng)
+      const { process, disk } = pickComputer(rng)
+      if (!process?.service) return
+      world.note(`a bit flips in the snapshot of node ${process.number}`)
+      disk.corruptSnapshots(rng)
     },
-    corruptLog: (rng) => pickHost(rng).disk.checkCorruptedLog(rng),
+    corruptLog: (rng) => world.spawn(pickComputer(rng).disk.checkCorruptedLog(rng)),
     burst(rng) {
       const count = rng.between(20, 80)
       world.note(`${count} clients call at once`)

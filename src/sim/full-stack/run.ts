@@ -2,44 +2,9 @@
 
 import { type Reduction, Shrinker } from '../shrinker.ts'
 import type { Application } from './application.ts'
-import { type CallCounts, Clients } from './clients.ts'
 import { type Config, type FaultKind, faultSpecs } from './config.ts'
-import { Healing } from './healing.ts'
-import { Hosts } from './host.ts'
-import { startNemesis } from './nemesis.ts'
-import { Operator } from './operator.ts'
-import { type Failure, World } from './world.ts'
-
-/** Situations that a large batch of runs must reach. */
-export const requiredCoverage: readonly string[] = [
-  'backup verified',
-  'checksum computed',
-  'cluster mismatch reported',
-  'conflict truncated',
-  'database resumed',
-  'fatal: WalError ERR_WAL_CORRUPT',
-  'fatal: WalError ERR_WAL_FAILED',
-  'fatal: WalError ERR_WAL_FULL',
-  'fatal: WipedNodeError ERR_LOG_LOST',
-  'forged input from a removed node',
-  'idempotency key reused',
-  'leader task started',
-  'leadership transferred',
-  'lost member replaced',
-  'membership changed: add',
-  'membership changed: promote',
-  'membership changed: remove',
-  'membership changed: replace',
-  'name in use',
-  'node learned of its removal',
-  'node moved',
-  'rejection repeated for a retry',
-  'retry after an unknown outcome',
-  'separate cluster founded',
-  'snapshot installed',
-  'torn write dropped',
-  'wiped node is a member under its name',
-]
+import { nodeScenario } from './nodes/scenario.ts'
+import { type CallCounts, type Failure, World } from './world.ts'
 
 export interface RunResult {
   readonly config: Config
@@ -65,19 +30,12 @@ export async function run(
   log: ((line: string) => void) | null = null,
 ): Promise<RunResult> {
   const world = new World(config, excludedFaults, log)
-  const hosts = new Hosts(world, app)
-  const clients = new Clients(hosts)
-  const operator = new Operator(hosts)
+  const scenario = nodeScenario(world, app)
   await world.run(async () => {
-    operator.start()
-    clients.start()
-    startNemesis(hosts, clients)
-    await world.sleep(config.faultPhaseMs)
-    await new Healing(hosts, operator, clients).run()
-    operator.checkRefusals()
-    for (const { commands } of hosts.histories) await commands.checkModel()
+    await scenario.run()
+    for (const { commands } of scenario.histories()) await commands.checkModel()
   })
-  for (const { process } of hosts.all) process?.replica.discard()
+  scenario.discard()
   const { failure, hash, time, faults, coverage, timeline } = world
   return {
     config,
@@ -86,8 +44,8 @@ export async function run(
     hash,
     simulatedMs: Math.floor(time.now),
     steps: time.scheduler.steps,
-    commits: hosts.histories.reduce((sum, { committed }) => sum + committed, 0),
-    calls: clients.counts,
+    commits: scenario.histories().reduce((sum, { committed }) => sum + committed, 0),
+    calls: world.calls,
     faults: faults.counts,
     coverage,
     timeline,

@@ -6,7 +6,6 @@ import { type Codecs, resolveCodecs } from '../../node/options.ts'
 import type { StateMachine } from '../../node/state-machine.ts'
 import { mix } from '../env/rng.ts'
 import type { Application, SequentialModel, SimulatedClient } from './application.ts'
-import type { CallCounts } from './clients.ts'
 import {
   type Config,
   type FaultKind,
@@ -18,7 +17,7 @@ import {
 import { builtInApplication } from './counters.ts'
 import type { SimulatedDisk } from './database.ts'
 import { run, type RunResult, shrink } from './run.ts'
-import type { Failure, Invariant } from './world.ts'
+import type { CallCounts, Failure, Invariant } from './world.ts'
 
 /** The options of {@link simulate} that select the runs. */
 export interface RunOptions {

@@ -13,7 +13,7 @@ export type PacketType = TransportMessage['type'] | 'request' | 'response'
 
 interface Packet {
   readonly type: PacketType
-  /** The number of the receiving host. */
+  /** The number of the receiving computer. */
   readonly to: number
   /** Called for each copy that arrives. */
   readonly arrive: () => void
@@ -23,11 +23,11 @@ interface Packet {
 
 export const firstPort = 7000
 
-export function formatAddress(host: number, port: number = firstPort): string {
-  return `host-${host}:${port}`
+export function formatAddress(computer: number, port: number = firstPort): string {
+  return `host-${computer}:${port}`
 }
 
-function hostOf(address: string): number {
+function computerOf(address: string): number {
   return Number.parseInt(address.slice('host-'.length), 10)
 }
 
@@ -36,7 +36,7 @@ export class Wire {
   readonly network: Network<Packet>
   /** The running transports by address. */
   readonly listeners: Map<string, SimulatedTransport> = new Map()
-  /** The type of packet that each host currently neither sends nor receives. */
+  /** The type of packet that each computer currently neither sends nor receives. */
   readonly filters: Map<number, PacketType> = new Map()
 
   constructor({ time, config, faults }: World) {
@@ -51,14 +51,19 @@ export class Wire {
 }
 
 /** The process that owns a transport. */
-export interface Endpoint {
-  /** The number of the host. */
+interface Endpoint {
+  /** The number of the computer. */
   readonly number: number
   readonly address: string
   /** The name that peers authenticate, if the node has one. */
   readonly name: string | undefined
   readonly clock: VirtualClock
   readonly rng: Rng
+  readonly observer: MessageObserver | null
+}
+
+/** Checks the Raft messages of a node. */
+export interface MessageObserver {
   /** Returns a value that identifies the node's cluster, or `null` if it has none. */
   readonly history: object | null
   /** Reports the id with which the transport starts. */
@@ -97,7 +102,7 @@ export class SimulatedTransport implements Transport {
     this.#id = self
     this.handler = handler
     this.#wire.listeners.set(this.#endpoint.address, this)
-    this.#endpoint.identified(self)
+    this.#endpoint.observer?.identified(self)
     return Promise.resolve()
   }
 
@@ -106,21 +111,23 @@ export class SimulatedTransport implements Transport {
   }
 
   send(messages: readonly TransportMessage[]): void {
-    const { number, history } = this.#endpoint
+    const { number, observer } = this.#endpoint
+    const history = observer?.history
     for (const message of messages) {
       const { type, to } = message
-      this.#endpoint.sent(message)
+      observer?.sent(message)
       this.fingerprint = message.fingerprint
       const bytes = encodeMessage(message)
       const address = this.#addressOf(to)
       const lost = (): void => this.#maybeReport(() => this.handler?.unreachable(to))
       const deliver = (peer: SimulatedTransport): void => {
         const copy = decodeMessage(bytes)
-        if (peer.#endpoint.history !== history) peer.#endpoint.mustIgnore(copy, 'ClusterIsolation')
+        const receiver = peer.#endpoint.observer
+        if (receiver?.history !== history) receiver?.mustIgnore(copy, 'ClusterIsolation')
         peer.handler?.receive(copy)
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, bytes, { type, to: hostOf(address), lost, arrive })
+      this.#transmit(number, bytes, { type, to: computerOf(address), lost, arrive })
     }
   }
 
@@ -143,7 +150,7 @@ export class SimulatedTransport implements Transport {
     return Promise.resolve()
   }
 
-  /** Like TCP, falls back to the address that a peer has advertised. Nothing listens on host 0. */
+  /** Like TCP, falls back to the address that a peer has advertised. Nothing listens on computer 0. */
   #addressOf(id: NodeId): string {
     if (this.#endpoint.name === undefined) return formatAddress(id)
     const candidates = [this.#configured.get(id), this.#advertised.get(id)].filter((one) => one !== undefined)
@@ -166,11 +173,12 @@ export class SimulatedTransport implements Transport {
     handle: (handler: TransportHandler) => Promise<Uint8Array> | undefined,
   ): Promise<Uint8Array> {
     const { number, clock } = this.#endpoint
-    const host = hostOf(address)
+    const computer = computerOf(address)
     return new Promise((resolve, reject) => {
       const fail = (message: string, mayHaveArrived = true): void =>
         reject(Object.assign(new Error(message), { mayHaveArrived }))
-      const canConnect = this.#listener(address, to) !== undefined && this.#wire.network.isOpen(number, host)
+      const canConnect =
+        this.#listener(address, to) !== undefined && this.#wire.network.isOpen(number, computer)
       if (!canConnect && this.#rng.below(2) === 0)
         return clock.schedule(this.#rng.exponential(5_000), () => fail('the connection was refused', false))
       // RaftNode uses a new signal for each request, so the listener need not be removed.
@@ -178,7 +186,7 @@ export class SimulatedTransport implements Transport {
       const lost = (): void => this.#maybeReport(() => fail('the connection was reset'))
       const respond = (response: Uint8Array): void => {
         const arrive = (): void => clock.dispatch(() => resolve(response))
-        this.#transmit(host, response, { type: 'response', to: number, lost, arrive })
+        this.#transmit(computer, response, { type: 'response', to: number, lost, arrive })
       }
       let isDelivered = false
       const deliver = (peer: SimulatedTransport): void => {
@@ -188,7 +196,7 @@ export class SimulatedTransport implements Transport {
         handle(peer.handler)?.then((response) => (peer.handler === null ? lost() : respond(response)), lost)
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)
-      this.#transmit(number, request, { type: 'request', to: host, lost, arrive })
+      this.#transmit(number, request, { type: 'request', to: computer, lost, arrive })
     })
   }
 

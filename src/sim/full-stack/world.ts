@@ -31,6 +31,16 @@ export type Invariant =
   | 'Liveness'
   | 'UnexpectedError'
 
+/** The number of calls of the workload by outcome. */
+export interface CallCounts {
+  succeeded: number
+  /** Commands for which `apply` threw a `CommandRejectedError`. */
+  rejected: number
+  refused: number
+  /** Proposals whose outcome is unknown. */
+  unknown: number
+}
+
 export interface Failure {
   readonly invariant: Invariant
   readonly message: string
@@ -49,6 +59,7 @@ export class World {
   readonly time: VirtualTime = new VirtualTime()
   readonly rng: Rng
   readonly faults: FaultInjector<FaultKind>
+  readonly calls: CallCounts = { succeeded: 0, rejected: 0, refused: 0, unknown: 0 }
   /** How often each noteworthy situation occurred. */
   readonly coverage: Map<string, number> = new Map()
   /** Faults and operator actions, for the report of a failure. */

@@ -1,19 +1,19 @@
 /** Takes online backups, and verifies each one by starting a node from it. */
 
-import { describeCause } from '../../core/errors.ts'
-import { RaftNode } from '../../node/raft-node.ts'
-import { restoreBackup } from '../../recovery/restore.ts'
-import type { Transport } from '../../transport/transport.ts'
-import type { Rng } from '../env/rng.ts'
-import { Disk } from './disk.ts'
-import type { History } from './history.ts'
-import type { Hosts, RunningProcess } from './host.ts'
-import { Replica, taggedCodec } from './replica.ts'
-import { toRandom } from './world.ts'
+import { describeCause } from '../../../core/errors.ts'
+import { RaftNode } from '../../../node/raft-node.ts'
+import { restoreBackup } from '../../../recovery/restore.ts'
+import type { Transport } from '../../../transport/transport.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { History } from '../history.ts'
+import type { NodeDeployment, RunningProcess } from './deployment.ts'
+import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
+import { NodeDisk } from './disk.ts'
+import { toRandom } from '../world.ts'
 
 const timeoutMs = 3_000
-/** The number of the temporary host in messages. */
-const scratchHost = 0
+/** The number of the temporary computer in messages. */
+const scratchComputer = 0
 
 const noPeers: Transport = {
   start: () => Promise.resolve(),
@@ -23,8 +23,12 @@ const noPeers: Transport = {
 }
 
 /** Reads a backup slowly, and sometimes abandons it. A complete one must include every call that preceded it. */
-export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rng): Promise<void> {
-  const { world } = hosts
+export async function checkBackup(
+  deployment: NodeDeployment,
+  process: RunningProcess,
+  rng: Rng,
+): Promise<void> {
+  const { world } = deployment
   const { commands } = process.history as History
   const floor = commands.observed
   const chunks: Uint8Array[] = []
@@ -43,15 +47,15 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
     }
   } catch (error) {
     // The node stores a backup in a snapshot file first.
-    if (process.host.disk.exposedTo.size === 0 && world.config.faults.corruptSnapshot === 0) throw error
+    if (process.computer.disk.exposedTo.size === 0 && world.config.faults.corruptSnapshot === 0) throw error
     return
   }
 
   const clock = world.time.createClock()
   const random = toRandom(rng.fork('restore'))
-  const disk = new Disk(world, scratchHost)
-  const owner = { number: scratchHost, clock, rng, database: disk.database, commands: () => commands }
-  const replica = new Replica(world, hosts.app, owner)
+  const disk = new NodeDisk(world, scratchComputer)
+  const owner = { number: scratchComputer, clock, rng, database: disk.database, commands: () => commands }
+  const machine = new ObservedMachine(world, deployment.app, owner)
   try {
     const storage = await disk.open(null)
     await restoreBackup(storage, { id: 1, backup: chunks, random, clock })
@@ -60,21 +64,21 @@ export async function checkBackup(hosts: Hosts, process: RunningProcess, rng: Rn
       clock,
       random,
       storage,
-      stateMachine: replica.stateMachine,
+      stateMachine: machine.stateMachine,
       transport: noPeers,
-      codecs: { command: taggedCodec, result: hosts.app.codecs.result },
+      codecs: { command: taggedCodec, result: deployment.app.codecs.result },
       logger: false,
     })
-    // The replica has compared the restored state with the state of the cluster at the same position.
+    // The observed machine has compared the restored state with the state of the cluster at the same position.
     await node.barrier()
     await node.stop()
   } catch (error) {
     const problem = `the backup of node ${process.number} cannot be restored: ${describeCause(error)}`
     world.violated('Backup', problem, error)
   } finally {
-    replica.discard()
+    machine.discard()
   }
-  if (replica.committedPosition < floor)
+  if (machine.committedPosition < floor)
     world.violated(
       'Backup',
       `the backup of node ${process.number} lacks a command that completed before it began`,

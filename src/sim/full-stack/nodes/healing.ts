@@ -1,28 +1,28 @@
 /** The liveness checks that follow the fault phase. */
 
-import { isJoint, memberIds } from '../../core/conf-state.ts'
-import type { NodeId } from '../../core/types.ts'
-import { IncompleteChangeError } from '../../node/errors.ts'
-import type { Member, MembershipChange } from '../../node/membership.ts'
-import { type Clients, isCallFailure } from './clients.ts'
-import { haveSameOrigin, type History } from './history.ts'
-import type { Host, Hosts, RunningProcess } from './host.ts'
+import { isJoint, memberIds } from '../../../core/conf-state.ts'
+import type { NodeId } from '../../../core/types.ts'
+import { IncompleteChangeError } from '../../../node/errors.ts'
+import type { Member, MembershipChange } from '../../../node/membership.ts'
+import { type Clients, isCallFailure } from '../clients.ts'
+import { haveSameOrigin, type History } from '../history.ts'
+import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
-import type { World } from './world.ts'
+import type { World } from '../world.ts'
 
 /** The simulated time within which a healed cluster must complete each step. */
 const limitMs = 30_000
 const timeoutMs = 2_000
 
 export class Healing {
-  readonly #hosts: Hosts
+  readonly #deployment: NodeDeployment
   readonly #world: World
   readonly #operator: Operator
   readonly #clients: Clients
 
-  constructor(hosts: Hosts, operator: Operator, clients: Clients) {
-    this.#hosts = hosts
-    this.#world = hosts.world
+  constructor(deployment: NodeDeployment, operator: Operator, clients: Clients) {
+    this.#deployment = deployment
+    this.#world = deployment.world
     this.#operator = operator
     this.#clients = clients
   }
@@ -46,7 +46,7 @@ export class Healing {
     if (world.config.isNamed) await this.#checkNameInUse(history)
     await this.#checkSnapshotFiles(history)
     world.note('all nodes lose power')
-    for (const host of this.#hosts.all) host.kill('powerLoss')
+    for (const computer of this.#deployment.all) computer.kill('powerLoss')
     await this.#converge(history)
     if (world.config.isNamed) await this.#checkRolesAndAddresses(history)
     // These calls reveal state that the snapshots have lost, even if it is in private fields.
@@ -59,26 +59,26 @@ export class Healing {
   }
 
   async #stopAll(): Promise<void> {
-    const { all, running } = this.#hosts
-    for (const host of all) host.isOff = true
+    const { all, running } = this.#deployment
+    for (const computer of all) computer.isOff = true
     await Promise.all(running.map((process) => process.stop(false)))
     await this.#world.sleep(5)
   }
 
   /** Checks that the term and vote survive the deletion of old segments. With peers, a later write could hide their loss. */
-  async #compactAlone(host: Host): Promise<void> {
-    this.#world.note(`node ${host.number} starts alone, takes a snapshot and stops`)
-    host.isOff = false
-    host.start()
-    if (!(await this.#world.waitFor(() => host.running !== null, limitMs)))
-      this.#failLiveness(`node ${host.number} does not start`)
+  async #compactAlone(computer: NodeComputer): Promise<void> {
+    this.#world.note(`node ${computer.number} starts alone, takes a snapshot and stops`)
+    computer.isOff = false
+    computer.start()
+    if (!(await this.#world.waitFor(() => computer.running !== null, limitMs)))
+      this.#failLiveness(`node ${computer.number} does not start`)
     await this.#world.sleep(20)
-    await this.#checkSnapshotFilesOf(host)
+    await this.#checkSnapshotFilesOf(computer)
     await this.#stopAll()
     // Each open copies the last record to a new segment, so it takes several rounds to delete every earlier write.
     for (let round = 0; round < 3; round++) {
-      const storage = await host.disk.open(null)
-      const index = host.disk.image?.snapshot?.index ?? 0
+      const storage = await computer.disk.open(null)
+      const index = computer.disk.image?.snapshot?.index ?? 0
       if (index >= storage.firstIndex()) storage.compact(index)
       await storage.writeMetadata(storage.metadata() as Uint8Array)
       await storage.close()
@@ -88,39 +88,43 @@ export class Healing {
   #stopFaults(): void {
     this.#world.note('fault injection ends, and the final checks begin')
     this.#world.faults.stop()
-    this.#hosts.wire.network.heal()
-    this.#hosts.wire.filters.clear()
-    for (const host of this.#hosts.all) {
-      host.disk.heal()
-      host.process?.clock.setRate(1)
-      if (host.history === null && host.founders !== null && host.founders !== this.#operator.founders) {
-        this.#world.note(`the operator corrects the founders of node ${host.number}`)
-        host.founders = this.#operator.founders
-        host.kill('crash')
+    this.#deployment.wire.network.heal()
+    this.#deployment.wire.filters.clear()
+    for (const computer of this.#deployment.all) {
+      computer.disk.heal()
+      computer.process?.clock.setRate(1)
+      if (
+        computer.history === null &&
+        computer.founders !== null &&
+        computer.founders !== this.#operator.founders
+      ) {
+        this.#world.note(`the operator corrects the founders of node ${computer.number}`)
+        computer.founders = this.#operator.founders
+        computer.kill('crash')
       }
-      host.start()
+      computer.start()
     }
   }
 
   /** Returns a cluster that commits entries. If operator mistakes have left no cluster with a quorum, recovers one. */
   async #findWorkingCluster(): Promise<History | null> {
-    const { all, histories } = this.#hosts
+    const { all, histories } = this.#deployment
     let working: History | null = null
     const commits = async (): Promise<boolean> => {
-      for (const leader of this.#hosts.leaders.toReversed())
+      for (const leader of this.#deployment.leaders.toReversed())
         if (await this.#probe(leader, 'openSession')) working ??= leader.history
       return working !== null
     }
     const expectsQuorum = (): boolean =>
-      !this.#hosts.hasOperatorMistake || histories.some((one) => this.#hasQuorum(one))
+      !this.#deployment.hasOperatorMistake || histories.some((one) => this.#hasQuorum(one))
     if (await this.#retry(commits, 3_000)) return working
     if (await this.#retry(async () => !expectsQuorum() || commits(), limitMs)) {
       if (await commits()) return working
     } else this.#failLiveness('no leader commits entries')
-    const lastIndex = ({ disk }: Host): number => disk.image?.last.index ?? 0
-    for (const host of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
-      if (!(await this.#operator.recover(host))) continue
-      host.start()
+    const lastIndex = ({ disk }: NodeComputer): number => disk.image?.last.index ?? 0
+    for (const computer of all.toSorted((a, b) => lastIndex(b) - lastIndex(a))) {
+      if (!(await this.#operator.recover(computer))) continue
+      computer.start()
       if (await this.#retry(commits, limitMs)) return working
       this.#failLiveness('the recovered cluster commits no entries')
     }
@@ -140,17 +144,18 @@ export class Healing {
 
   /** Returns whether a mistake may keep a node from taking part in a cluster. */
   #isLost(id: NodeId, history: History): boolean {
-    const host = this.#hosts.find(id, history)
-    if (host === undefined) return true
-    const { cluster } = host.disk
-    if (host.isOff || (host.wasWiped && cluster === null)) return true
+    const computer = this.#deployment.find(id, history)
+    if (computer === undefined) return true
+    const { cluster } = computer.disk
+    if (computer.isOff || (computer.wasWiped && cluster === null)) return true
     if (cluster === null)
       return (
-        this.#hosts.histories.length > 1 || history.cluster.founders.length !== this.#operator.founders.length
+        this.#deployment.histories.length > 1 ||
+        history.cluster.founders.length !== this.#operator.founders.length
       )
     return (
-      host.history !== history ||
-      this.#hosts.all.some(
+      computer.history !== history ||
+      this.#deployment.all.some(
         ({ history: other, disk }) => other === history && !haveSameOrigin(cluster, disk.cluster ?? cluster),
       )
     )
@@ -159,7 +164,7 @@ export class Healing {
   /** A node of another cluster must have another id, and must report the conflict if it contacts this one. */
   async #checkOtherClusters(history: History): Promise<void> {
     const isOurs = ({ id, address }: Member): boolean => {
-      const running = this.#hosts.find(id, history)?.running
+      const running = this.#deployment.find(id, history)?.running
       return running?.history === history && (running.name === undefined || running.address === address)
     }
     const isSilent = ({ id, node, history: own, hasReportedMismatch }: RunningProcess): boolean => {
@@ -167,10 +172,10 @@ export class Healing {
       const { state, leader } = node.status()
       return state === 'running' && (leader ?? id) === id && node.members().some(isOurs)
     }
-    if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isSilent), limitMs)))
+    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isSilent), limitMs)))
       this.#failLiveness('a node of another cluster does not report the mismatch')
     const owners = new Map<string | null, History>()
-    for (const { node, history: own } of this.#hosts.running) {
+    for (const { node, history: own } of this.#deployment.running) {
       if (own === null) continue
       const { clusterId } = node.status()
       if ((owners.get(clusterId) ?? own) !== own)
@@ -193,36 +198,36 @@ export class Healing {
     const rng = this.#world.rng.fork('corruption')
     if (rng.below(2) === 0) return
     this.#world.note('a bit flips in the snapshot of the leader')
-    for (const { host } of this.#hosts.leaders) host.disk.corruptSnapshots(rng)
+    for (const { computer } of this.#deployment.leaders) computer.disk.corruptSnapshots(rng)
     await this.#addNode(history)
   }
 
   async #addNode(history: History): Promise<void> {
-    const host = this.#hosts.add(null)
-    host.contacts = this.#membersOf(history)
-    host.start()
-    if (host.name === undefined) await this.#change(history, { add: host.number })
+    const computer = this.#deployment.add(null)
+    computer.contacts = this.#membersOf(history)
+    computer.start()
+    if (computer.name === undefined) await this.#change(history, { add: computer.number })
     else await this.#awaitJoins(history)
   }
 
   /** Every named node without a cluster must join on its own, in place of a member with its name if it was wiped. */
   async #awaitJoins(history: History): Promise<void> {
-    const { all, histories } = this.#hosts
-    const hasJoined = ({ disk, running }: Host): boolean =>
+    const { all, histories } = this.#deployment
+    const hasJoined = ({ disk, running }: NodeComputer): boolean =>
       disk.cluster !== null || running?.node.health() === 'removed'
-    const joining = all.filter((host) => !host.isOff && !hasJoined(host))
-    for (const host of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
-      this.#world.note(`the operator points node ${host.number} at the working cluster`)
-      Object.assign(host, { founders: null, contacts: this.#membersOf(history) })
-      host.kill('crash')
+    const joining = all.filter((computer) => !computer.isOff && !hasJoined(computer))
+    for (const computer of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
+      this.#world.note(`the operator points node ${computer.number} at the working cluster`)
+      Object.assign(computer, { founders: null, contacts: this.#membersOf(history) })
+      computer.kill('crash')
     }
     if (!(await this.#world.waitFor(() => joining.every(hasJoined), limitMs)))
-      this.#failLiveness(`node ${joining.find((host) => !hasJoined(host))?.number} does not join`)
+      this.#failLiveness(`node ${joining.find((computer) => !hasJoined(computer))?.number} does not join`)
   }
 
   /** A named node must record its address, and promote itself unless it is meant to stay a learner. */
   async #checkRolesAndAddresses(history: History): Promise<void> {
-    const isPending = ({ id, running, address, role }: Host): boolean => {
+    const isPending = ({ id, running, address, role }: NodeComputer): boolean => {
       const member = running?.node.members().find((candidate) => candidate.id === id)
       return member?.address !== address || (role === 'voter' && member.role !== role)
     }
@@ -238,35 +243,38 @@ export class Healing {
     if (rng.below(3) > 0) return
     const contacts = this.#membersOf(history)
     const { name, id } = rng.pick(contacts)
-    const host = Object.assign(this.#hosts.add(null), { name, contacts })
-    this.#world.note(`node ${host.number} starts with the name ${name}`)
-    host.start()
-    const isRefused = (): boolean => host.joinError?.reason === 'name-in-use'
-    const hasJoined = (): boolean => history.removedAt.has(id as NodeId) || host.disk.cluster !== null
+    const computer = Object.assign(this.#deployment.add(null), { name, contacts })
+    this.#world.note(`node ${computer.number} starts with the name ${name}`)
+    computer.start()
+    const isRefused = (): boolean => computer.joinError?.reason === 'name-in-use'
+    const hasJoined = (): boolean => history.removedAt.has(id as NodeId) || computer.disk.cluster !== null
     if (!(await this.#world.waitFor(() => isRefused() || hasJoined(), limitMs)))
       this.#failLiveness('a node with the name of a running member is not refused')
     if (hasJoined())
-      this.#world.violated('ConfigAgreement', `node ${host.number} has displaced the running member ${name}`)
+      this.#world.violated(
+        'ConfigAgreement',
+        `node ${computer.number} has displaced the running member ${name}`,
+      )
     this.#world.cover('name in use')
-    host.isOff = true
-    host.kill('crash')
+    computer.isOff = true
+    computer.kill('crash')
   }
 
-  #membersOf(history: History): readonly Host[] {
-    return this.#hosts.all.filter(
-      (host) => host.history === history && history.members.includes(host.id ?? 0),
+  #membersOf(history: History): readonly NodeComputer[] {
+    return this.#deployment.all.filter(
+      (computer) => computer.history === history && history.members.includes(computer.id ?? 0),
     )
   }
 
   #isFollowing(id: NodeId, history: History): boolean {
-    const running = this.#hosts.find(id, history)?.running
+    const running = this.#deployment.find(id, history)?.running
     return running?.history === history && running.node.leader !== null
   }
 
   async #change(history: History, change: MembershipChange): Promise<void> {
     this.#world.note(`the operator repairs the cluster with ${JSON.stringify(change)}`)
     const attempt = async (): Promise<boolean> => {
-      const leader = this.#hosts.leaders.find((process) => process.history === history)
+      const leader = this.#deployment.leaders.find((process) => process.history === history)
       return (
         leader !== undefined &&
         succeeds(leader, 'changeMembership', () => leader.node.changeMembership(change, { timeoutMs }))
@@ -279,7 +287,7 @@ export class Healing {
   /** Waits until every member serves a write and a read. */
   async #converge(history: History): Promise<void> {
     const serves = async (id: NodeId): Promise<boolean> => {
-      const running = this.#hosts.find(id, history)?.running
+      const running = this.#deployment.find(id, history)?.running
       if (running?.history !== history) return false
       const canWrite = this.#world.config.node.forward === true || running.node.leader === id
       if (canWrite && !(await this.#probe(running, 'openSession'))) return false
@@ -295,7 +303,7 @@ export class Healing {
   async #checkLeaderTask(history: History): Promise<void> {
     const runsTask = (leader: RunningProcess): boolean =>
       leader.history === history && leader.task?.isRunning === true
-    if (!(await this.#world.waitFor(() => this.#hosts.leaders.some(runsTask), limitMs)))
+    if (!(await this.#world.waitFor(() => this.#deployment.leaders.some(runsTask), limitMs)))
       this.#failLiveness('the leader does not start its whileLeader task')
   }
 
@@ -306,16 +314,16 @@ export class Healing {
       const { state, confState } = node.status()
       return state !== 'removed' && memberIds(confState).some((peer) => history.members.includes(peer))
     }
-    if (!(await this.#world.waitFor(() => !this.#hosts.running.some(isUnaware), limitMs)))
+    if (!(await this.#world.waitFor(() => !this.#deployment.running.some(isUnaware), limitMs)))
       this.#failLiveness('a removed node does not learn of its removal')
   }
 
   async #checkSnapshotFiles(history: History): Promise<void> {
-    await Promise.all(this.#membersOf(history).map((host) => this.#checkSnapshotFilesOf(host)))
+    await Promise.all(this.#membersOf(history).map((computer) => this.#checkSnapshotFilesOf(computer)))
   }
 
   /** After a new snapshot, no other snapshot file may remain. */
-  async #checkSnapshotFilesOf({ number, running, disk }: Host): Promise<void> {
+  async #checkSnapshotFilesOf({ number, running, disk }: NodeComputer): Promise<void> {
     if (running === null) return
     await running.call('snapshot()', limitMs, () => running.node.snapshot())
     if (await this.#world.waitFor(() => disk.snapshotFiles.length <= 1, limitMs)) return
@@ -339,7 +347,7 @@ export class Healing {
   }
 
   #failLiveness(problem: string): never {
-    const { all, histories } = this.#hosts
+    const { all, histories } = this.#deployment
     const lines = all.map(({ number, running, history }) => {
       if (running === null) return `node ${number}: down`
       const { id, state, role, term, leader, lastIndex, commit, applied, confState } = running.node.status()

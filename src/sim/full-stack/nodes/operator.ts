@@ -1,31 +1,31 @@
 /** The operator's actions and mistakes during the fault phase. */
 
-import { isMember, memberIds } from '../../core/conf-state.ts'
-import { describeCause, isRaftError } from '../../core/errors.ts'
-import type { PeerMessage } from '../../core/messages.ts'
-import type { NodeId } from '../../core/types.ts'
-import { decodeText } from '../../codec/bytes.ts'
-import { encodeEnvelope } from '../../node/envelope.ts'
-import { IncompleteChangeError, RefusedError } from '../../node/errors.ts'
-import type { MembershipChange } from '../../node/membership.ts'
-import { encodeRequest, type RpcRequest } from '../../node/rpc.ts'
-import { recoverCluster } from '../../recovery/recover.ts'
-import type { LogImage } from '../checkers/context.ts'
-import type { Rng } from '../env/rng.ts'
+import { isMember, memberIds } from '../../../core/conf-state.ts'
+import { describeCause, isRaftError } from '../../../core/errors.ts'
+import type { PeerMessage } from '../../../core/messages.ts'
+import type { NodeId } from '../../../core/types.ts'
+import { decodeText } from '../../../codec/bytes.ts'
+import { encodeEnvelope } from '../../../node/envelope.ts'
+import { IncompleteChangeError, RefusedError } from '../../../node/errors.ts'
+import type { MembershipChange } from '../../../node/membership.ts'
+import { encodeRequest, type RpcRequest } from '../../../node/rpc.ts'
+import { recoverCluster } from '../../../recovery/recover.ts'
+import type { LogImage } from '../../checkers/context.ts'
+import type { Rng } from '../../env/rng.ts'
 import { checkBackup } from './backups.ts'
-import { isCallFailure } from './clients.ts'
-import { describe } from './describe.ts'
-import type { History } from './history.ts'
-import type { Host, Hosts, RunningProcess } from './host.ts'
-import { injectRepeatedly } from './nemesis.ts'
-import { toRandom, type World } from './world.ts'
+import { isCallFailure } from '../clients.ts'
+import { describe } from '../describe.ts'
+import type { History } from '../history.ts'
+import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
+import { injectRepeatedly } from '../nemesis.ts'
+import { toRandom, type World } from '../world.ts'
 
-/** The operator adds no further hosts during the fault phase. */
-const maxHosts = 8
+/** The operator adds no further computers during the fault phase. */
+const maxComputers = 8
 const timeoutMs = 3_000
 
 export class Operator {
-  readonly #hosts: Hosts
+  readonly #deployment: NodeDeployment
   readonly #world: World
   /** The ids whose addition was refused, which must therefore never become members. */
   readonly #refusedIds = new Map<NodeId, History>()
@@ -34,22 +34,22 @@ export class Operator {
   /** The number of calls that have not settled. */
   pendingCalls = 0
 
-  constructor(hosts: Hosts) {
-    this.#hosts = hosts
-    this.#world = hosts.world
-    this.founders = Array.from({ length: hosts.world.config.voters }, (_, i) => i + 1)
+  constructor(deployment: NodeDeployment) {
+    this.#deployment = deployment
+    this.#world = deployment.world
+    this.founders = Array.from({ length: deployment.world.config.voters }, (_, i) => i + 1)
   }
 
   start(): void {
     this.#startFounders()
-    injectRepeatedly(this.#hosts, {
+    injectRepeatedly(this.#world, {
       membership: (rng) => this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng)),
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
       snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
-      backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#hosts, process, rng)),
+      backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng)),
       move: (rng) => this.#move(rng),
       wipe: (rng) => this.#wipe(rng),
-      recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#hosts.all))),
+      recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
     })
   }
@@ -64,16 +64,16 @@ export class Operator {
         )
   }
 
-  /** Makes a host the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
-  async recover(host: Host): Promise<boolean> {
-    const { number, disk, history: parent } = host
-    if (parent === null || host.isOff) return false
-    host.kill('crash')
+  /** Makes a computer the only voter of a new cluster, and leaves the old members running. Returns false if it is not eligible. */
+  async recover(computer: NodeComputer): Promise<boolean> {
+    const { number, disk, history: parent } = computer
+    if (parent === null || computer.isOff) return false
+    computer.kill('crash')
     disk.heal()
     const storage = await disk.open(null)
     const image = disk.image as LogImage
     const lastIndex = image.last.index
-    const random = toRandom(this.#world.rng.fork('recovery', number, this.#hosts.histories.length))
+    const random = toRandom(this.#world.rng.fork('recovery', number, this.#deployment.histories.length))
     try {
       await recoverCluster(storage, { acceptDataLoss: true, random })
     } catch (error) {
@@ -84,11 +84,11 @@ export class Operator {
       await storage.close()
     }
     this.#world.note(`the operator recovers a cluster from node ${number}`)
-    this.#hosts.hasOperatorMistake = true
-    host.leaveHistory()
-    if (host.history === parent)
+    this.#deployment.hasOperatorMistake = true
+    computer.leaveHistory()
+    if (computer.history === parent)
       this.#world.violated('ClusterIsolation', `recovery kept the identity of node ${number}`)
-    host.history?.inherit(parent, image, lastIndex)
+    computer.history?.inherit(parent, image, lastIndex)
     return true
   }
 
@@ -97,44 +97,44 @@ export class Operator {
     const { founders } = this
     for (const number of founders) {
       const rng = world.rng.fork('founder', number)
-      const host = this.#hosts.add(founders)
-      // Named founders that disagree would derive the same id for different hosts.
+      const computer = this.#deployment.add(founders)
+      // Named founders that disagree would derive the same id for different computers.
       if (
         founders.length > 1 &&
         !world.config.isNamed &&
         world.faults.shouldInject('wrongBootstrap', rng, number)
       ) {
         const omitted = rng.pick(founders.filter((other) => other !== number))
-        host.founders = founders.filter((other) => other !== omitted)
-        world.note(`node ${number} is configured with the founders ${host.founders.join(', ')}`)
-        this.#hosts.hasOperatorMistake = true
+        computer.founders = founders.filter((other) => other !== omitted)
+        world.note(`node ${number} is configured with the founders ${computer.founders.join(', ')}`)
+        this.#deployment.hasOperatorMistake = true
       }
       const meanMs = world.faults.rate('lateFounder')
       const delay = meanMs > 0 && rng.below(3) === 0 ? rng.exponential(meanMs) : 0
       if (delay > 0) world.note(`node ${number} starts ${delay} ms late`)
-      world.after(delay, () => host.start())
+      world.after(delay, () => computer.start())
     }
   }
 
   /** Restarts one named node or all of them at new addresses. */
   #move(rng: Rng): void {
-    const { all } = this.#hosts
+    const { all } = this.#deployment
     // The addresses of the founders are part of the `members` option, on which they must agree.
     if (
       !this.#world.config.isNamed ||
       all.some(({ founders, history }) => founders !== null && history === null)
     )
       return
-    for (const host of rng.below(8) === 0 ? all : [rng.pick(all)]) {
-      host.port++
-      this.#world.note(`node ${host.number} restarts at ${host.address}`)
+    for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
+      computer.port++
+      this.#world.note(`node ${computer.number} restarts at ${computer.address}`)
       this.#world.cover('node moved')
-      host.kill('crash')
+      computer.kill('crash')
     }
   }
 
   #onAnyNode(rng: Rng, action: (process: RunningProcess) => Promise<void>): void {
-    const candidates = this.#hosts.running.filter(({ history }) => history !== null)
+    const candidates = this.#deployment.running.filter(({ history }) => history !== null)
     if (candidates.length === 0) return
     const process = rng.pick(candidates)
     const run = async (): Promise<void> => {
@@ -158,8 +158,8 @@ export class Operator {
     const members = memberIds(confState)
     if (members.length === 0) return
     const choice = rng.below(8)
-    const isAddition = (choice < 3 || members.length < 3) && this.#hosts.all.length < maxHosts
-    const added = isAddition ? this.#hosts.add(null) : null
+    const isAddition = (choice < 3 || members.length < 3) && this.#deployment.all.length < maxComputers
+    const added = isAddition ? this.#deployment.add(null) : null
     if (added?.name !== undefined) {
       added.role = choice === 1 ? 'learner' : 'voter'
       this.#world.note(`node ${added.number} starts and joins as a ${added.role}`)
@@ -191,7 +191,7 @@ export class Operator {
   }
 
   async #transfer(process: RunningProcess, rng: Rng): Promise<void> {
-    const { name, number } = rng.pick(this.#hosts.all)
+    const { name, number } = rng.pick(this.#deployment.all)
     const target = rng.below(3) === 0 ? undefined : (name ?? number)
     this.#world.note(
       `the operator asks node ${process.number} to transfer leadership to ${target ?? 'any node'}`,
@@ -207,33 +207,33 @@ export class Operator {
     try {
       await process.call('snapshot()', timeoutMs, () => process.node.snapshot({ timeoutMs }))
     } catch (error) {
-      if (process.host.disk.exposedTo.size === 0) throw error
+      if (process.computer.disk.exposedTo.size === 0) throw error
     }
   }
 
   /** Wipes one disk or a majority, and restarts the nodes with the same configuration. */
   #wipe(rng: Rng): void {
-    const { all } = this.#hosts
+    const { all } = this.#deployment
     const { history } = rng.pick(all)
-    const peers = all.filter((host) => host.history === history)
+    const peers = all.filter((computer) => computer.history === history)
     // A founder's loss cannot be detected by a node that has never heard of its storage.
     if (history === null || new Set(peers.map(({ disk }) => describe(disk.cluster?.founders))).size > 1)
       return
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
-    this.#hosts.hasOperatorMistake = true
+    this.#deployment.hasOperatorMistake = true
     for (let i = 0; i < count; i++) {
-      const host = peers[(first + i) % peers.length] as Host
-      this.#world.note(`the operator wipes the disk of node ${host.number}`)
-      host.kill('crash')
-      host.leaveHistory()
-      host.disk.wipe()
-      host.wasWiped = true
+      const computer = peers[(first + i) % peers.length] as NodeComputer
+      this.#world.note(`the operator wipes the disk of node ${computer.number}`)
+      computer.kill('crash')
+      computer.leaveHistory()
+      computer.disk.wipe()
+      computer.wasWiped = true
     }
     if (rng.below(3) === 0) return
     // Without the survivors, a wiped majority founds a new cluster.
-    const { network } = this.#hosts.wire
-    const survivors = peers.filter((host) => host.history !== null).map(({ number }) => number)
+    const { network } = this.#deployment.wire
+    const survivors = peers.filter((computer) => computer.history !== null).map(({ number }) => number)
     const ms = rng.between(1_000, 4_000)
     this.#world.note(`nodes [${survivors.join()}] are unreachable for ${ms} ms`)
     for (const number of survivors) network.isolate(number, true)
@@ -242,7 +242,7 @@ export class Operator {
 
   /** Sends forged input in the name of a removed node, to a node that has applied the removal. */
   #forge(rng: Rng): void {
-    const { leaders, running } = this.#hosts
+    const { leaders, running } = this.#deployment
     const candidates = rng.below(2) === 0 ? leaders : running
     const target = candidates.length === 0 ? null : rng.pick(candidates)
     const handler = target?.transport.handler ?? null

@@ -43,7 +43,7 @@ export const taggedCodec: Codec<TaggedCommand> = {
 type Wrapper = StateMachine<TaggedCommand, unknown, TaggedQuery, unknown>
 type Transactions = Omit<AnyDurableStateMachine, keyof StateMachine>
 
-/** The process in which a replica runs. */
+/** The process in which the state machine runs. */
 interface Owner {
   readonly number: number
   readonly clock: VirtualClock
@@ -58,7 +58,7 @@ interface Owner {
 /** The record in which a database stores `position`, next to the records of the node. */
 const positionKey = 'simulator'
 
-export class Replica {
+export class ObservedMachine {
   /** Has the same optional methods as the application's state machine. */
   readonly stateMachine: Wrapper
   readonly #world: World

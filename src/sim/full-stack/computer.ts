@@ -1,0 +1,53 @@
+/** The computers of a run. Each has a disk, and a supervisor that restarts its process. */
+
+import type { Rng } from '../env/rng.ts'
+import type { Disk } from './disk.ts'
+import type { Process } from './process.ts'
+import { firstPort, formatAddress } from './transport.ts'
+import type { World } from './world.ts'
+
+export abstract class Computer<P extends Process = Process> {
+  /** Identifies the computer on the network and in messages. An unnamed node has it as its id. */
+  readonly number: number
+  abstract readonly disk: Disk
+  readonly #world: World
+  readonly #rng: Rng
+  /** The name of its node or host. */
+  name: string | undefined
+  port: number = firstPort
+  process: P | null = null
+  /** Whether the supervisor has given up on this computer, or the operator has turned it off. */
+  isOff = false
+  wasWiped = false
+  #starts = 0
+
+  constructor(world: World, number: number, name: string | undefined) {
+    this.number = number
+    this.name = name
+    this.#world = world
+    this.#rng = world.rng.fork('host', number)
+  }
+
+  get address(): string {
+    return formatAddress(this.number, this.port)
+  }
+
+  start(): void {
+    if (this.process !== null || this.isOff) return
+    this.process = this.createProcess(this.#rng.fork('process', ++this.#starts))
+    this.#world.spawn(this.process.start())
+  }
+
+  /** Ends the process at once, and schedules a restart. */
+  kill(how: 'crash' | 'powerLoss'): void {
+    const { process } = this
+    this.process = null
+    process?.exited()
+    this.disk.release(how)
+    if (process === null) return
+    const isQuick = this.#rng.below(3) === 0 || !this.#world.faults.isActive
+    this.#world.after(isQuick ? 5 : this.#rng.exponential(500), () => this.start())
+  }
+
+  protected abstract createProcess(rng: Rng): P
+}

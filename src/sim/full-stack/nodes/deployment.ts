@@ -1,0 +1,345 @@
+/** One cluster of single `RaftNode`s, one on each computer. */
+
+import { emptyConfState } from '../../../core/conf-state.ts'
+import { isRaftError } from '../../../core/errors.ts'
+import { invariants } from '../../../core/invariants.ts'
+import type { NodeId } from '../../../core/types.ts'
+import { JoinError, WipedNodeError } from '../../../node/errors.ts'
+import type { Cluster } from '../../../node/identity.ts'
+import type { RaftNodeOptions } from '../../../node/options.ts'
+import { RaftNode } from '../../../node/raft-node.ts'
+import type { WalStorage } from '../../../storage/wal/wal-storage.ts'
+import type { TransportMessage } from '../../../transport/transport.ts'
+import type { LogImage } from '../../checkers/context.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { Application } from '../application.ts'
+import type { SimulatedNode } from '../clients.ts'
+import { CommandLog } from '../command-log.ts'
+import { Computer } from '../computer.ts'
+import { haveSameOrigin, History } from '../history.ts'
+import { LeaderTask } from '../leader-task.ts'
+import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
+import { Process } from '../process.ts'
+import { type MessageObserver, Wire } from '../transport.ts'
+import { type Invariant, toRandom, type World } from '../world.ts'
+import { NodeDisk } from './disk.ts'
+
+/** A process whose node has started. */
+export type RunningProcess = NodeProcess & { readonly node: SimulatedNode }
+
+export class NodeDeployment {
+  readonly world: World
+  readonly app: Application
+  readonly wire: Wire
+  readonly all: NodeComputer[] = []
+  readonly histories: History[] = []
+  hasOperatorMistake = false
+  /** Compares the initial states of nodes that have no cluster yet. */
+  readonly initialStates: CommandLog
+
+  constructor(world: World, app: Application) {
+    this.world = world
+    this.app = app
+    this.wire = new Wire(world)
+    this.initialStates = new CommandLog(world, app)
+  }
+
+  get running(): readonly RunningProcess[] {
+    return this.all.flatMap(({ running }) => running ?? [])
+  }
+
+  /** The processes that consider themselves leaders. */
+  get leaders(): readonly RunningProcess[] {
+    return this.running.filter(({ id, node }) => node.leader === id)
+  }
+
+  /** Returns the computer whose node has or last had this id, preferably in `history`. */
+  find(id: NodeId, history: History): NodeComputer | undefined {
+    const computers = this.all.filter((computer) => computer.id === id)
+    return computers.find((computer) => computer.history === history) ?? computers[0]
+  }
+
+  /** Adds a computer with an empty disk. */
+  add(founders: readonly number[] | null): NodeComputer {
+    const computer = new NodeComputer(this, this.all.length + 1, founders)
+    this.all.push(computer)
+    return computer
+  }
+
+  /** Returns the history that a stored identity belongs to, which is a new one if it conflicts with all others. */
+  historyOf(cluster: Cluster): History {
+    let history = this.histories.findLast((known) => haveSameOrigin(known.cluster, cluster))
+    if (history === undefined) {
+      history = new History(this.world, this.app, cluster)
+      if (this.histories.push(history) > 1) this.world.cover('separate cluster founded')
+    }
+    return history
+  }
+}
+
+export class NodeComputer extends Computer<NodeProcess> {
+  readonly disk: NodeDisk
+  readonly #deployment: NodeDeployment
+  /** The id that the node had at its latest start. A named node has none before its first one. */
+  id: NodeId | null
+  role: 'voter' | 'learner' = 'voter'
+  /** The computers in the `bootstrap` or `members` option. */
+  founders: readonly number[] | null
+  /** The computers in the `join` option, or `null` for all. */
+  contacts: readonly NodeComputer[] | null = null
+  /** The latest failure to join, until the node has started. */
+  joinError: JoinError | null = null
+  /** The process that sent each read context. */
+  readonly readContexts: Map<string, NodeProcess> = new Map()
+  #history: History | null = null
+
+  constructor(deployment: NodeDeployment, number: number, founders: readonly number[] | null) {
+    const { world } = deployment
+    const { isNamed } = world.config
+    super(world, number, isNamed ? `node-${number}` : undefined)
+    this.id = isNamed ? null : number
+    this.founders = founders
+    this.disk = new NodeDisk(world, number)
+    world.observers.add(this.disk.checkCompaction)
+    this.#deployment = deployment
+  }
+
+  /** The options that place the node in a cluster, with the current addresses of the other computers. */
+  get placement(): Pick<
+    RaftNodeOptions<never, never, never, never>,
+    'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
+  > {
+    const { name, role, founders, contacts } = this
+    const { all } = this.#deployment
+    if (name === undefined)
+      return { id: this.number, bootstrap: founders === null ? undefined : { voters: founders } }
+    // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
+    if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
+    const members = all.filter(({ number }) => founders?.includes(number))
+    return {
+      name,
+      role,
+      members: Object.fromEntries(members.map((computer) => [computer.name as string, computer.address])),
+      join: (contacts ?? all).filter((computer) => computer !== this).map(({ address }) => address),
+    }
+  }
+
+  get running(): RunningProcess | null {
+    return this.process?.node ? (this.process as RunningProcess) : null
+  }
+
+  /** The history of the cluster that the disk belongs to. */
+  get history(): History | null {
+    if (this.#history !== null) return this.#history
+    const { cluster } = this.disk
+    this.#history = cluster && this.#deployment.historyOf(cluster)
+    return this.#history
+  }
+
+  /** Detaches a stopped computer from its history, because its disk is about to be wiped or recovered. */
+  leaveHistory(): void {
+    this.#history = null
+  }
+
+  protected createProcess(rng: Rng): NodeProcess {
+    return new NodeProcess(this.#deployment, this, rng)
+  }
+}
+
+export class NodeProcess extends Process implements MessageObserver {
+  override readonly observer: MessageObserver = this
+  readonly computer: NodeComputer
+  readonly machine: ObservedMachine
+  readonly #deployment: NodeDeployment
+  readonly #forbidden = new WeakMap<object, Invariant>()
+  /** 0 until the transport has started. */
+  id: NodeId = 0
+  node: SimulatedNode | null = null
+  task: LeaderTask | null = null
+  /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
+  history: History | null = null
+  #storage: WalStorage | null = null
+  hasReportedMismatch = false
+
+  constructor(deployment: NodeDeployment, computer: NodeComputer, rng: Rng) {
+    const { world, app, wire } = deployment
+    super(world, wire, computer, rng)
+    this.computer = computer
+    this.#deployment = deployment
+    this.machine = new ObservedMachine(world, app, {
+      number: computer.number,
+      clock: this.clock,
+      rng,
+      database: computer.disk.database,
+      commands: () => computer.history?.commands ?? deployment.initialStates,
+      duringRestore: () => {
+        if (world.faults.shouldInject('crashInRestore', rng, computer.number))
+          this.killSoon('crash', 'crashes during a restore')
+      },
+    })
+  }
+
+  get service(): SimulatedNode | null {
+    return this.node
+  }
+
+  async start(): Promise<void> {
+    const { number, computer, clock, world } = this
+    let node: SimulatedNode
+    try {
+      this.#storage = await computer.disk.open(this)
+      computer.history?.storages.set(computer.id ?? 0, computer.disk.image as LogImage)
+      node = await RaftNode.start({
+        ...world.config.node,
+        ...computer.placement,
+        clock,
+        stateMachine: this.machine.stateMachine,
+        storage: this.#storage,
+        transport: this.transport,
+        codecs: { command: taggedCodec, result: this.#deployment.app.codecs.result },
+        random: toRandom(this.rng.fork('node')),
+        raft: {
+          ...world.config.node.raft,
+          invariants,
+          trace: (event) => this.history?.traced(event, number),
+        },
+        logger: this.logger,
+      })
+    } catch (error) {
+      return this.failed(error)
+    }
+    this.node = node
+    computer.joinError = null
+    world.log(() => `node ${number} has started${this.name === undefined ? '' : ` with the id ${node.id}`}`)
+    this.#listen(node)
+    this.task = new LeaderTask(world, number, node, () => computer.history as History)
+    world.observers.add(this.task.check)
+    await node.stopped.catch((error: unknown) => this.failed(error))
+  }
+
+  override exited(): void {
+    super.exited()
+    this.world.observers.delete(this.#awaitCluster)
+    if (this.task !== null) this.world.observers.delete(this.task.check)
+    this.machine.discard()
+    this.history?.logs.stopped(this.id)
+  }
+
+  identified(id: NodeId): void {
+    this.id = id
+    this.computer.id = id
+    this.world.observers.add(this.#awaitCluster)
+  }
+
+  sent(message: TransportMessage): void {
+    this.history?.durability.sent(this.id, message)
+    if (message.type !== 'MsgReadIndex' || message.from !== this.id) return
+    // A response may be delayed across a restart, and would then confirm a later read with the same context.
+    const context = message.context.join()
+    if ((this.computer.readContexts.get(context) ?? this) !== this)
+      this.world.violated(
+        'Linearizability',
+        `node ${this.number} reused a read context from before its restart`,
+      )
+    this.computer.readContexts.set(context, this)
+  }
+
+  /** Fails the run if the node passes this message to its core. */
+  mustIgnore(message: TransportMessage, invariant: Invariant): void {
+    this.#forbidden.set(message, invariant)
+  }
+
+  protected override failed(error: unknown): void {
+    super.failed(error)
+    if (error instanceof JoinError) this.computer.joinError = error
+    // A named node rejoins at its next start.
+    if (error instanceof WipedNodeError && this.name === undefined) this.computer.isOff = true
+    if (isRaftError(error) && error.code === 'ERR_WAL_FAILED' && this.node !== null && !this.isStopping)
+      this.#checkFailStop()
+  }
+
+  protected override isExpected(error: unknown): boolean {
+    const { histories } = this.#deployment
+    return error instanceof WipedNodeError
+      ? this.computer.wasWiped ||
+          histories.length > 1 ||
+          histories.some(({ removedAt }) => removedAt.has(this.id))
+      : error instanceof JoinError || super.isExpected(error)
+  }
+
+  protected reportsLeader(): boolean {
+    const { node } = this
+    return node !== null && (node.leader !== null || node.status().role === 'leader')
+  }
+
+  /** Attaches the checkers as soon as the node takes part in a cluster, before it handles its first event. */
+  readonly #awaitCluster = (): void => {
+    const { id, computer } = this
+    if (computer.history === null) return
+    // A node that is joining has an empty log, and may take part before `start` resolves.
+    const status = this.node?.status() ?? { state: 'running', confState: emptyConfState, applied: 0 }
+    if (status.state === 'starting' || status.state === 'stopped') return
+    const image = computer.disk.image as LogImage
+    this.world.observers.delete(this.#awaitCluster)
+    this.history = computer.history
+    this.history.storages.set(id, image)
+    this.history.logs.started(id, image, status.confState, status.applied)
+  }
+
+  #listen(node: SimulatedNode): void {
+    const { id } = this
+    const world = this.world
+    node.on('messageReceived', ({ message }) => {
+      const invariant = this.#forbidden.get(message)
+      if (invariant === undefined) return
+      const sender = invariant === 'ClusterIsolation' ? 'of another cluster' : 'which it knows as removed'
+      world.violated(
+        invariant,
+        `node ${this.number} accepted a ${message.type} from node ${message.from}, ${sender}`,
+      )
+    })
+    node.on('membershipChanged', ({ index, confState }) => {
+      world.log(
+        () => `node ${this.number} applied the configuration ${JSON.stringify(confState)} at index ${index}`,
+      )
+      this.computer.history?.configured(id, index, confState)
+    })
+    node.on('removed', () => {
+      world.cover('node learned of its removal')
+      if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(id)))
+        world.after(0, () => this.#checkRemoval())
+    })
+    node.on('clusterMismatch', ({ message }) => {
+      world.cover('cluster mismatch reported')
+      this.hasReportedMismatch = true
+      if (!this.#deployment.hasOperatorMistake)
+        world.violated(
+          'UnexpectedError',
+          `node ${this.number} reported a mismatch without an operator mistake: ${message}`,
+        )
+    })
+    node.on('stateMismatch', ({ index }) => {
+      const problem = `node ${this.number} found that the checksums of two replicas differ at index ${index}`
+      world.violated('DeterministicApply', problem)
+    })
+    node.on('snapshotInstalled', () => world.cover('snapshot installed'))
+  }
+
+  #checkRemoval(): void {
+    if (
+      this.#deployment.histories.length === 1 &&
+      this.#deployment.histories[0]?.removedAt.has(this.id) !== true
+    )
+      this.world.violated('ConfigAgreement', `node ${this.number} reported its removal, but was not removed`)
+  }
+
+  #checkFailStop(): void {
+    const write = this.#storage?.write({ hardState: null, entries: [], snapshot: null, mustSync: false })
+    const accepted = (): never =>
+      this.world.violated(
+        'StorageDurability',
+        `the WAL of node ${this.number} accepted a write after an I/O error`,
+      )
+    this.world.spawn(Promise.resolve(write).then(accepted, () => {}))
+  }
+}

@@ -1,0 +1,61 @@
+/** Runs one cluster of single nodes. */
+
+import type { Application } from '../application.ts'
+import { Clients } from '../clients.ts'
+import { startNemesis } from '../nemesis.ts'
+import type { Scenario } from '../scenario.ts'
+import type { World } from '../world.ts'
+import { NodeDeployment } from './deployment.ts'
+import { Healing } from './healing.ts'
+import { Operator } from './operator.ts'
+
+/** Situations that a large batch of runs must reach. */
+export const requiredCoverage: readonly string[] = [
+  'backup verified',
+  'checksum computed',
+  'cluster mismatch reported',
+  'conflict truncated',
+  'database resumed',
+  'fatal: WalError ERR_WAL_CORRUPT',
+  'fatal: WalError ERR_WAL_FAILED',
+  'fatal: WalError ERR_WAL_FULL',
+  'fatal: WipedNodeError ERR_LOG_LOST',
+  'forged input from a removed node',
+  'idempotency key reused',
+  'leader task started',
+  'leadership transferred',
+  'lost member replaced',
+  'membership changed: add',
+  'membership changed: promote',
+  'membership changed: remove',
+  'membership changed: replace',
+  'name in use',
+  'node learned of its removal',
+  'node moved',
+  'rejection repeated for a retry',
+  'retry after an unknown outcome',
+  'separate cluster founded',
+  'snapshot installed',
+  'torn write dropped',
+  'wiped node is a member under its name',
+]
+
+export function nodeScenario(world: World, app: Application): Scenario {
+  const deployment = new NodeDeployment(world, app)
+  const clients = new Clients(deployment)
+  const operator = new Operator(deployment)
+  return {
+    async run() {
+      operator.start()
+      clients.start()
+      startNemesis(deployment, clients)
+      await world.sleep(world.config.faultPhaseMs)
+      await new Healing(deployment, operator, clients).run()
+      operator.checkRefusals()
+    },
+    histories: () => deployment.histories,
+    discard() {
+      for (const { process } of deployment.all) process?.machine.discard()
+    },
+  }
+}

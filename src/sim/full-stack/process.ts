@@ -1,0 +1,168 @@
+/** One execution of a node or a host, from opening the storage until it exits. */
+
+import { describeCause, isRaftError } from '../../core/errors.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/errors.ts'
+import type { Logger } from '../../node/logger.ts'
+import type { StopOptions } from '../../node/raft-node.ts'
+import type { Rng } from '../env/rng.ts'
+import type { VirtualClock } from '../env/virtual-clock.ts'
+import type { Disk, DiskUser } from './disk.ts'
+import { type MessageObserver, SimulatedTransport, type Wire } from './transport.ts'
+import type { World } from './world.ts'
+
+/** The computer that runs a process. */
+interface Supervisor {
+  readonly number: number
+  readonly name: string | undefined
+  readonly address: string
+  readonly disk: Disk
+  readonly process: Process | null
+  kill(how: 'crash' | 'powerLoss'): void
+}
+
+export abstract class Process implements DiskUser {
+  readonly number: number
+  readonly name: string | undefined
+  readonly address: string
+  readonly clock: VirtualClock
+  readonly rng: Rng
+  readonly transport: SimulatedTransport
+  readonly observer: MessageObserver | null = null
+  protected readonly world: World
+  protected readonly logger: Logger
+  readonly #computer: Supervisor
+  /** The calls that have not settled, each with a function that fails it when the process exits. */
+  readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
+  protected isStopping = false
+
+  constructor(world: World, wire: Wire, computer: Supervisor, rng: Rng) {
+    const log = (_: object, message: string): void => world.log(() => `node ${this.number}: ${message}`)
+    this.number = computer.number
+    this.name = computer.name
+    this.address = computer.address
+    this.rng = rng
+    this.world = world
+    this.logger = { info: log, warn: log, error: log }
+    this.#computer = computer
+    this.clock = world.time.createClock()
+    this.clock.setRate(1 + (world.faults.rate('skew') * rng.between(-100, 100)) / 10_000)
+    if (world.faults.rate('skew') > 0) this.clock.wallOffsetMs = rng.between(-2_000, 2_000)
+    this.transport = new SimulatedTransport(world, wire, this)
+  }
+
+  /** The node or the host, once it has started. */
+  abstract get service(): { stop(options: StopOptions): Promise<void> } | null
+
+  abstract start(): Promise<void>
+
+  /**
+   * Makes a call in this process, and checks that it settles within its timeout. If the process exits first, the caller sees an unknown outcome, as it
+   * would over a broken connection.
+   */
+  call<T>(name: string, timeoutMs: number, start: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = {
+        name,
+        isStarted: false,
+        abandon: () => reject(new OutcomeUnknownError(`Node ${this.number} crashed`)),
+      }
+      if (this.#computer.process !== this) return call.abandon()
+      this.#calls.add(call)
+      // A call to a paused process waits like any other input.
+      this.clock.defer(() => {
+        call.isStarted = true
+        // The second timer gives a process that was paused past the deadline time to notice it.
+        let cancel = this.clock.setTimer(timeoutMs, () => {
+          cancel = this.clock.setTimer(1_000, () =>
+            this.#neverSettled(name, `after its timeout of ${timeoutMs} ms`),
+          )
+        })
+        const onSettled = (): void => {
+          cancel()
+          this.#calls.delete(call)
+        }
+        start().finally(onSettled).then(resolve, reject)
+      })
+    })
+  }
+
+  /** Stops the service, closes the storage and exits. */
+  async stop(transfer: boolean): Promise<void> {
+    const { service } = this
+    const { disk } = this.#computer
+    if (service === null || this.isStopping) return
+    this.isStopping = true
+    try {
+      await this.call('stop()', 3_000, () =>
+        service.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),
+      )
+      await this.call('close() of the storage', 60_000, () => disk.close())
+      const { openFiles } = disk.files
+      if (openFiles > 0)
+        this.world.violated('BoundedResources', `node ${this.number} left ${openFiles} files open`)
+      this.exit()
+    } catch (error) {
+      if (this.#computer.process !== this) return
+      if (error instanceof ShutdownTimeoutError) this.exit()
+      else this.failed(error)
+    }
+  }
+
+  /** Called when the process has ended, for any reason. */
+  exited(): void {
+    this.clock.crash()
+    void this.transport.stop()
+    for (const { abandon } of this.#calls) abandon()
+  }
+
+  /** Ends the process in an event of its own. */
+  killSoon(how: 'crash' | 'powerLoss', what: string): void {
+    this.world.after(0, () => {
+      if (this.#computer.process !== this) return
+      this.world.note(`node ${this.number} ${what}`)
+      this.#computer.kill(how)
+    })
+  }
+
+  /** Handles an error that stopped the service or kept it from starting. Only an injected fault may cause one. */
+  protected failed(error: unknown): void {
+    const message = describeCause(error)
+    const code = isRaftError(error) ? error.code : null
+    if (code === 'ERR_STATE_MISMATCH') {
+      const problem = `the database of node ${this.number} does not match its log; check that sync() makes all commits durable`
+      this.world.violated('DurableState', `${problem}: ${message}`, error)
+    }
+    if (!this.isExpected(error)) {
+      const what = this.service === null ? 'cannot start' : 'stopped'
+      this.world.violated('UnexpectedError', `node ${this.number} ${what}: ${message}`, error)
+    }
+    this.world.cover(`fatal: ${(error as Error).name} ${code}`)
+    this.world.log(() => `node ${this.number} exits: ${message}`)
+    this.exit()
+  }
+
+  /** Returns whether an injected fault justifies a fatal error. */
+  protected isExpected(error: unknown): boolean {
+    return this.#computer.disk.explains(error, this.service === null)
+  }
+
+  /** Exits after the service has stopped. */
+  protected exit(): void {
+    this.clock.setTimer(1, () => {
+      const pending = [...this.#calls].find(
+        ({ name, isStarted }) => isStarted && !/^(stop|close)\(/.test(name),
+      )
+      if (pending !== undefined) this.#neverSettled(pending.name, 'after the node has stopped')
+      if (this.reportsLeader())
+        this.world.violated('ElectionSafety', `node ${this.number} has stopped, but still reports a leader`)
+      this.#computer.kill('crash')
+    })
+  }
+
+  /** Returns whether a node in this process knows a leader or acts as one. */
+  protected abstract reportsLeader(): boolean
+
+  #neverSettled(name: string, when: string): never {
+    this.world.violated('RequestCompletion', `${name} on node ${this.number} is still pending ${when}`)
+  }
+}
