@@ -1,6 +1,7 @@
 /**
- * Raft consensus. {@link RaftNode} replicates a state machine over a storage and a transport. {@link RawNode} is the
- * synchronous core, for applications that manage timers and I/O themselves.
+ * Raft consensus. {@link RaftNode} replicates a state machine over a storage and a transport, and
+ * {@link RaftHost} runs many such groups in one process. {@link RawNode} is the synchronous core, for applications that
+ * manage timers and I/O themselves.
  *
  * @module quorate
  */
@@ -39,7 +40,7 @@ export type {
 
 export type { Compacted, LogReader, StoredConfState, Unavailable } from './core/log/log-reader.ts'
 export { checkedEntrySize as entrySize, checkedPayloadSize as payloadSize } from './core/validate.ts'
-export type { AsyncStorage, Storage, WriteBatch } from './storage/storage.ts'
+export type { AsyncStorage, SharedStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'
 export {
@@ -49,8 +50,8 @@ export {
   type ProposeOptions,
   RaftNode,
   type ReadOptions,
-  type StopOptions,
 } from './node/raft-node.ts'
+export type { StopOptions } from './node/call-options.ts'
 export type {
   CallOptions,
   Codecs,
@@ -83,6 +84,18 @@ export {
   WipedNodeError,
   ShutdownTimeoutError,
 } from './node/errors.ts'
+export {
+  type CreateGroupOptions,
+  type GroupInfo,
+  type HostMetrics,
+  type MoveOptions,
+  RaftHost,
+  type ReplicaInfo,
+} from './host/raft-host.ts'
+export type { RaftHostOptions } from './host/options.ts'
+export type { HostPeerMetrics } from './host/link.ts'
+export { GroupError } from './host/errors.ts'
+export { MemSharedStorage } from './host/mem-shared-storage.ts'
 export { bytesCodec, jsonCodec } from './node/codecs.ts'
 export type {
   ApplyContext,

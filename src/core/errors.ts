@@ -33,6 +33,7 @@ export type RaftErrorCode =
   | 'ERR_COMMAND_REJECTED'
   | 'ERR_JOIN'
   | 'ERR_BACKUP'
+  | 'ERR_GROUP'
   | 'ERR_SIMULATION'
   | 'ERR_RESULT_CODEC'
   | 'ERR_TRANSPORT_LISTEN'

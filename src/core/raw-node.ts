@@ -361,6 +361,16 @@ export class RawNode {
     this.#run(() => forgetLeader(this.#raft))
   }
 
+  /**
+   * Makes a leader give up its read lease until a quorum has acknowledged a later heartbeat. The lease is measured in
+   * ticks, so call this after a period in which the node was not ticked, as in a quiesced group (thesis §6.4.1).
+   */
+  releaseLease(): void {
+    this.#run(() => {
+      if (this.#raft.role.name === 'leader') this.#raft.role.reads.releaseLease()
+    })
+  }
+
   /** Reports that a message to `id` could not be delivered. A leader falls back to probing that follower. */
   reportUnreachable(id: NodeId): void {
     this.#run(() => {

@@ -179,8 +179,10 @@ export class Admin {
     if (target === id) return id
     if (target !== null && !driver.membership.confState.voters.includes(target))
       throw this.#refusal('invalid-transferee', `Node ${target} is not a voter`)
-    const transferee = await driver.race(driver.findTransferee(target), context, (cancellation) =>
-      refusalError('No voter has confirmed that it can take over', cancellation),
+    const transferee = await driver.race(
+      driver.findTransferee(target === null ? null : [target]),
+      context,
+      (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
     )
     this.#assertLeader()
     if (transferee === null)

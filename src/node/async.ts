@@ -17,7 +17,7 @@ export function deferred<T = void>(): Deferred<T> {
 }
 
 /** `Promise.try`, which Node 20 lacks. */
-export function promiseTry<T>(operation: () => T | Promise<T>): Promise<T> {
+export function promiseTry<T>(operation: () => T | PromiseLike<T>): Promise<T> {
   return new Promise((resolve) => {
     resolve(operation())
   })

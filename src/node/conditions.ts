@@ -14,6 +14,10 @@ export class Conditions {
     this.#clock = clock
   }
 
+  get size(): number {
+    return this.#checks.size
+  }
+
   /** Resolves once `condition` holds or {@link Conditions.close} is called. Rejects if `condition` throws. */
   when(condition: () => boolean): Promise<void> {
     const { promise, resolve, reject } = deferred()

@@ -7,11 +7,10 @@
 
 import { isJoint, isMember, memberIds } from '../core/conf-state.ts'
 import { describeCause, isRaftError, MessageError } from '../core/errors.ts'
-import type { MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
+import type { MsgHeartbeat, MsgSnap, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
 import { RawNode } from '../core/raw-node.ts'
 import type { Status } from '../core/status.ts'
 import type { EntryId, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
-import type { TransportHandler, TransportMessage } from '../transport/transport.ts'
 import { type Applied, type AppliedBatch, Applier } from './applier.ts'
 import { deferred, promiseTry, settlesWithin } from './async.ts'
 import { Checksums } from './checksums.ts'
@@ -29,7 +28,7 @@ import {
 import { EventQueue } from './events.ts'
 import { type Cluster, formatClusterId, type Hello, Identity } from './identity.ts'
 import { type LeaderTask, LeaderTasks } from './leader-tasks.ts'
-import { createLog, type Log } from './logger.ts'
+import type { Log } from './logger.ts'
 import { initialMembership, type Membership } from './membership.ts'
 import type { Metrics } from './metrics.ts'
 import { type Health, Monitor } from './monitor.ts'
@@ -37,6 +36,7 @@ import type { ResolvedNodeOptions } from './options.ts'
 import { Outbox } from './outbox.ts'
 import { Peers } from './peers.ts'
 import { Proposals, type Submission } from './proposals.ts'
+import { Quiescence, type ReplicaHandler, type ReplicaMessage } from './quiescence.ts'
 import { Reads, type ReadTarget } from './reads.ts'
 import { RpcClient, type SnapshotRequest } from './rpc.ts'
 import { type SendResult, SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts'
@@ -62,6 +62,8 @@ export interface NodeStatus extends Status {
   readonly state: 'starting' | 'running' | 'removed' | 'stopped'
   /** The unique id of the cluster. It is final once an entry has been committed. `null` while starting and in a mixed cluster. */
   readonly clusterId: string | null
+  /** Whether the node has stopped its timers and heartbeats until it has work. Only the replicas of a host do that. */
+  readonly isQuiesced: boolean
 }
 
 const maxBatchBytes = 4 * 1024 * 1024
@@ -87,12 +89,14 @@ export class Driver {
   readonly #checksums: Checksums
   readonly #leaderTasks: LeaderTasks
   readonly #monitor: Monitor
+  readonly #quiescence: Quiescence
   /** Replaced once, when the state has been loaded. */
   #raw: RawNode
 
   // Lifecycle.
   #lifecycle: 'opening' | 'running' | 'draining' | 'stopped' = 'opening'
   #participation: 'waiting' | 'joining' | 'active' = 'waiting'
+  #failure: Error | null = null
   #isRemoved = false
   #hasCaughtUp = false
   /** Aborts the node's own requests when it starts to drain. */
@@ -107,11 +111,9 @@ export class Driver {
   #lastWrite: Promise<void> = Promise.resolve()
 
   // Scheduling.
-  #cancelTimer = (): void => {}
+  #isTicking = false
   #lastTickAt = 0
   #isScheduled = false
-  /** The time left for commands and queries in this turn of the event loop. */
-  #budgetMs = timeSliceMs
   /** Whether a mass timeout continues in the next turn of the event loop. */
   #isExpiring = false
 
@@ -121,6 +123,8 @@ export class Driver {
   #leader: NodeId | null = null
   /** Without a leader, the time at which the node next asks its peers whether it is still a member. */
   #pollPeersAt = -Infinity
+  /** The time at which the first founder of a new group next campaigns. */
+  #campaignAt = Infinity
   #isYieldingLeadership = false
   /** The latest identity conflict, which explains timeouts until a leader is known. */
   #conflict: string | null = null
@@ -132,11 +136,14 @@ export class Driver {
   readonly #outgoingSnapshots = new Map<NodeId, MsgSnap>()
 
   private constructor(options: ResolvedNodeOptions, identity: Identity) {
-    const { id, clock, random, transport } = options
+    const { id, clock, random, transport, group, resources } = options
     const incarnation = randomId(random)
     this.options = options
     this.#identity = identity
-    this.log = createLog(options.name ?? String(id), clock, options.logger)
+    this.log =
+      group === null
+        ? resources.log
+        : (level, message, fields) => resources.log(level, message, { group, ...fields })
     this.events = new EventQueue(id, clock, (error) => {
       this.log('error', `a listener threw: ${describeCause(error)}`, { err: error })
     })
@@ -152,8 +159,9 @@ export class Driver {
     this.#snapshotSender = new SnapshotSender(options, this.#snapshotter.store, this.rpc)
     this.#snapshotReceiver = new SnapshotReceiver(options, this.#snapshotter.store)
     this.#checksums = new Checksums(options)
-    this.#leaderTasks = new LeaderTasks(options, this.log)
+    this.#leaderTasks = new LeaderTasks(options, this.log, () => this.wake())
     this.#monitor = new Monitor(options, this.peers, this.log)
+    this.#quiescence = new Quiescence(options, this.peers)
     this.#raw = this.#createRawNode(undefined)
     this.#lastStatus = this.#raw.status()
   }
@@ -176,17 +184,23 @@ export class Driver {
   }
 
   /** Starts the transport and the timer. */
-  async start(requests: Required<Pick<TransportHandler, 'handleRequest' | 'describe'>>): Promise<void> {
-    const { id, clock, transport } = this.options
-    await transport.start(id, {
+  async start(requests: Pick<ReplicaHandler, 'handleRequest' | 'describe'>): Promise<void> {
+    const { id, clock, transport, quiesceAfterMs, resources } = this.options
+    const handler: ReplicaHandler = {
       ...requests,
       receive: (message) => this.#handle(() => this.#receive(message)),
       unreachable: (peer) => this.#handle(() => this.#raw.reportUnreachable(peer)),
       snapshotSent: (peer, outcome) => this.#handle(() => this.#raw.reportSnapshot(peer, outcome)),
-    })
+      peerInterrupted: (peer) => this.#peerInterrupted(peer),
+    }
+    await transport.start(id, handler)
     this.#lifecycle = 'running'
     this.#lastTickAt = clock.now()
-    this.#startTimer()
+    // A host restarts thousands of replicas at once.
+    if (quiesceAfterMs !== Infinity && this.#participation === 'active') {
+      this.#quiescence.quiesce()
+      resources.scheduler.pace(this.#resume)
+    }
     this.wake()
   }
 
@@ -229,6 +243,15 @@ export class Driver {
     return this.#stopped.promise
   }
 
+  /** The error that has stopped the node, if any. */
+  get failure(): Error | null {
+    return this.#failure
+  }
+
+  get isQuiesced(): boolean {
+    return this.#quiescence.isQuiesced && !this.#isStopped()
+  }
+
   /** Whether the node accepts new requests. */
   get isServing(): boolean {
     return this.#lifecycle === 'running' && !this.#isRemoved
@@ -244,6 +267,7 @@ export class Driver {
       ...(isActive && !this.#isStopped() ? this.#raw.status() : this.#lastStatus),
       confIndex: this.membership.confIndex,
       state,
+      isQuiesced: this.isQuiesced,
       clusterId: cluster === null ? null : formatClusterId(cluster),
     }
   }
@@ -258,7 +282,8 @@ export class Driver {
 
   metrics(): Metrics {
     const { id: self, role, term, commit, lastIndex, progress } = this.status()
-    const { leaderChanges, snapshotsInstalled, commitLatency, applyLatency } = this.#monitor
+    const { leaderChanges, snapshotsInstalled } = this.#monitor
+    const { latencies } = this.options
     return {
       isLeader: role === 'leader',
       hasLeader: this.activeLeader !== null,
@@ -268,9 +293,9 @@ export class Driver {
       leaderChanges,
       snapshotsInstalled,
       stateMismatches: this.#checksums.mismatches,
-      fsync: this.#writes.latency.summary(),
-      commit: commitLatency.summary(),
-      apply: applyLatency.summary(),
+      fsync: latencies.fsync.summary(),
+      commit: latencies.commit.summary(),
+      apply: latencies.apply.summary(),
       pendingProposals: this.#proposals.size,
       pendingReads: this.#reads.size,
       pendingWrites: this.#writes.inFlight,
@@ -305,7 +330,13 @@ export class Driver {
 
   /** Resolves after `ms` milliseconds, or when the node stops. */
   sleep(ms: number): Promise<void> {
+    this.#startTicking()
     return this.#conditions.sleep(ms)
+  }
+
+  #when(condition: () => boolean): Promise<void> {
+    this.#startTicking()
+    return this.#conditions.when(condition)
   }
 
   /** Registers a task, and returns a function that cancels it. */
@@ -319,12 +350,13 @@ export class Driver {
     const { clock } = this.options
     const deadline = clock.now() + timeoutMs
     this.#leaderTasks.close()
-    await this.#conditions.when(() => this.#leaderTasks.isIdle || clock.now() >= deadline)
+    await this.#when(() => this.#leaderTasks.isIdle || clock.now() >= deadline)
   }
 
   /** Replicates an operation, and resolves when this node has applied it. */
   propose(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
     this.assertServing()
+    this.#recordActivity()
     this.wake()
     return this.#proposals.add(operation, context)
   }
@@ -352,6 +384,7 @@ export class Driver {
     context: RequestContext,
     toError: (cancellation: Cancellation) => Error,
   ): Promise<T> {
+    this.#startTicking()
     return this.#waiters.race(context, promise, toError)
   }
 
@@ -362,7 +395,7 @@ export class Driver {
     toError: (cancellation: Cancellation) => Error,
   ): Promise<void> {
     let isSettled = false
-    const met = this.#conditions.when(() => isSettled || condition())
+    const met = this.#when(() => isSettled || condition())
     return this.#waiters.race(context, met, toError).finally(() => (isSettled = true))
   }
 
@@ -376,7 +409,7 @@ export class Driver {
         (cancellation) => refusalError('Another snapshot is in progress', cancellation),
       )
       if (!this.#canTakeSnapshot() || index <= (this.#snapshotter.latest?.index ?? 0)) continue
-      const result = await this.#waiters.race(context, this.#takeSnapshot(), (cancellation) =>
+      const result = await this.race(this.#takeSnapshot(), context, (cancellation) =>
         unknownOutcomeError('A snapshot was started', cancellation),
       )
       if ('error' in result) throw result.error
@@ -414,11 +447,12 @@ export class Driver {
    * Returns the first voter that confirms that it has applied as much as this leader and could take over, or `null`. A
    * matching log is not enough: the voter may be restoring a snapshot or shutting down (thesis §3.10).
    */
-  async findTransferee(target: NodeId | null): Promise<NodeId | null> {
+  async findTransferee(targets: readonly NodeId[] | null): Promise<NodeId | null> {
     const { id: self, electionTimeoutMs, mixedCluster } = this.options
+    this.#recordActivity()
     const { confState, progress } = this.#raw.status()
     const candidates = progress
-      .filter(({ id }) => id !== self && id === (target ?? id) && confState.voters.includes(id))
+      .filter(({ id }) => id !== self && (targets?.includes(id) ?? true) && confState.voters.includes(id))
       .toSorted((a, b) => b.match - a.match)
     // Other implementations do not support the request.
     if (mixedCluster) return candidates.find(({ id }) => this.peers.isActive(id))?.id ?? null
@@ -443,11 +477,13 @@ export class Driver {
   wake(): void {
     if (this.#isScheduled || !this.#isStarted()) return
     this.#isScheduled = true
-    this.options.clock.defer(() => {
-      this.#isScheduled = false
-      this.#budgetMs = timeSliceMs
-      this.#process()
-    })
+    this.#startTicking()
+    this.options.resources.scheduler.defer(this.#runPass)
+  }
+
+  readonly #runPass = (): void => {
+    this.#isScheduled = false
+    this.#process()
   }
 
   /**
@@ -459,7 +495,7 @@ export class Driver {
     const deadline = clock.now() + drainMs
     if (this.#lifecycle === 'running') this.#lifecycle = 'draining'
     this.#draining.abort()
-    await this.#conditions.when(() => this.#waiters.size === 0 || clock.now() >= deadline)
+    await this.#when(() => this.#waiters.size === 0 || clock.now() >= deadline)
     if (!this.#isStopped()) this.#handle(() => this.#transmit(this.#outbox.takeDelayed()))
     this.#shutDown({ reason: 'stopped', message: 'the node stopped' })
     // After a failure, `stopped` has been rejected by then.
@@ -470,6 +506,7 @@ export class Driver {
 
   /** @throws RefusedError unless the peer is part of this node's cluster */
   authorize(peer: NodeId, fingerprint: unknown): void {
+    this.#recordActivity()
     if (this.#isStarted() && this.#isSameCluster(peer, fingerprint)) return
     this.greet(peer)
     if (this.membership.removed.has(peer))
@@ -480,6 +517,9 @@ export class Driver {
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
     if (!this.#isStarted() || this.options.mixedCluster)
       throw new RefusedError('stopped', `Node ${this.options.id} does not accept identity checks`)
+    // A peer without a leader sends a hello, and needs a quiesced leader to resume its heartbeats.
+    this.#recordActivity()
+    this.#quiescence.recordContact()
     await this.#spawn(this.#receiveHello(peer, hello))
     return this.#identity.hello(peer, this.membership)
   }
@@ -499,8 +539,10 @@ export class Driver {
   }
 
   async handleReadyToLead(index: LogIndex): Promise<void> {
-    const { id, electionTimeoutMs } = this.options
+    const { id, electionTimeoutMs, resources } = this.options
     await this.barrier(index, this.context(2 * electionTimeoutMs))
+    if (resources.isDraining)
+      throw new RefusedError('invalid-transferee', `The host of node ${id} is draining`)
     this.assertServing()
     if (this.#writes.snapshots.length > 0 || (this.#writes.age ?? 0) >= electionTimeoutMs)
       throw new RefusedError('invalid-transferee', `Node ${id} is waiting for its storage`)
@@ -550,6 +592,9 @@ export class Driver {
         if (this.membership.removed.has(this.options.id)) this.markRemoved()
       } else this.#tryToJoin()
       this.#runTimeSlice()
+      // A replica of a host does not confirm this with a read, which would resume every group at startup.
+      if (!this.#hasCaughtUp && this.options.group !== null && this.#leader !== null)
+        this.#hasCaughtUp = this.#applier.term >= this.#lastStatus.term && !this.#applier.hasBacklog
       if (!this.#leaderTasks.isEmpty) this.#leaderTasks.update(this.#establishedTerm())
       if (this.#canTakeSnapshot() && this.#snapshotter.isDue) void this.#takeSnapshot()
       this.#conditions.evaluate()
@@ -573,6 +618,7 @@ export class Driver {
 
   #setLeader(leader: NodeId | null): void {
     this.#lastStatus = this.#raw.status()
+    if (leader === this.options.id) this.#recordActivity()
     this.#monitor.setLeader(this.#leader, leader, this.#lastStatus.term)
     if (leader === this.#leader) return
     this.#leader = leader
@@ -619,9 +665,10 @@ export class Driver {
 
   /** Applies entries and runs queries for a limited time, so that a backlog starves neither heartbeats nor the host. */
   #runTimeSlice(): void {
-    if (this.#budgetMs <= 0) return this.wake()
-    const { clock } = this.options
+    const { clock, resources } = this.options
     const applier = this.#applier
+    if (!applier.hasBacklog && this.#waiters.size === 0) return
+    if (resources.scheduler.budgetMs <= 0) return this.wake()
     const start = clock.now()
     const batch = applier.applyBatch()
     if (batch instanceof Promise) void this.#spawn(batch.then(() => this.#process()))
@@ -630,7 +677,7 @@ export class Driver {
     // A stream of overlapping queries must not keep entries from being applied.
     const canRead = applier.isReadable && !(applier.hasRunningQueries && isWriterWaiting)
     const hasServedReads = !canRead || this.#reads.execute(applier.index, clock.now() + timeSliceMs)
-    this.#budgetMs -= clock.now() - start
+    resources.scheduler.budgetMs -= clock.now() - start
     const isUnblocked = batch !== null && (this.#proposals.queued > 0 || isWriterWaiting)
     if ((applier.isWritable && (applier.hasBacklog || isUnblocked)) || !hasServedReads) this.wake()
   }
@@ -649,7 +696,7 @@ export class Driver {
     this.#raw.step({ type: 'MsgStorageApplyResp', from: 'ApplyThread', to: id, entries })
     this.#proposals.applied(completions, term)
     this.#snapshotter.recordApplied(entries.length, bytes)
-    this.#monitor.applyLatency.record(clock.now() - batch.startedAt)
+    this.options.latencies.apply.record(clock.now() - batch.startedAt)
     for (const report of batch.checksumReports) this.#compareChecksum(report)
     if (batch.needsChecksum && this.#checksums.requested(index)) void this.#spawn(this.#reportChecksum(index))
     this.events.enqueue('applied', { index })
@@ -766,6 +813,7 @@ export class Driver {
 
   #read<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
     this.assertServing()
+    if (typeof target !== 'number') this.#recordActivity()
     this.wake()
     return this.#reads.add(target, context, query)
   }
@@ -778,15 +826,19 @@ export class Driver {
 
   // Messages.
 
-  #receive(message: TransportMessage): void {
+  #receive(message: ReplicaMessage): void {
     const { type, from, fingerprint } = message
     // In these types `from` is the originator, which the transport has not authenticated.
     const isRelayed = type === 'MsgProp' || type === 'MsgReadIndex' || type === 'MsgTransferLeader'
     if (!this.#isSameCluster(from, fingerprint)) return isRelayed ? undefined : this.greet(from)
     if (isRelayed && !isMember(this.membership.confState, from)) return
     if (!this.#isAcceptable(message)) return
+    const { quiesce = false } = message
+    if (!quiesce && (type !== 'MsgHeartbeatResp' || this.isQuiesced)) this.#recordActivity()
     this.peers.recordMessage(from)
     this.#step(message)
+    if (type === 'MsgHeartbeatResp') this.#quiescence.recordResponse(message)
+    else if (quiesce && type === 'MsgHeartbeat') this.#quiesceAsFollower(message)
   }
 
   #isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
@@ -834,13 +886,15 @@ export class Driver {
     const fingerprint = mixedCluster ? null : this.#identity.fingerprint
     // If a leader with a stalled disk could not transfer leadership, its silence lets the followers elect another.
     const isSilent = this.#leader === id && (this.#writes.age ?? 0) >= 2 * diskStallTimeoutMs
-    const outgoing: TransportMessage[] = []
+    const outgoing: ReplicaMessage[] = []
     for (const message of messages) {
       // The core waits for the outcome of each MsgSnap, so those are never dropped.
       if (isSilent && message.type !== 'MsgSnap') continue
       this.events.enqueue('messageSent', { message })
+      if (message.type !== 'MsgHeartbeat' && message.type !== 'MsgHeartbeatResp') this.#recordActivity()
       if (fingerprint === null) outgoing.push(message)
       else if (message.type === 'MsgSnap') void this.#spawn(this.#sendSnapshot(message))
+      else if (this.#quiescence.isFlagged(message)) outgoing.push({ ...message, fingerprint, quiesce: true })
       else outgoing.push({ ...message, fingerprint })
     }
     if (outgoing.length > 0) transport.send(outgoing)
@@ -918,7 +972,9 @@ export class Driver {
     // A sole voter has no other candidate to wait for.
     if (!isJoint(confState) && confState.voters.every((voter) => voter === id) && confState.voters.length > 0)
       this.#raw.campaign()
+    else if (this.options.group !== null && voters?.[0]?.id === id) this.#campaignAt = -Infinity
     this.#participation = 'active'
+    this.#recordActivity()
     this.#conflict = null
     this.wake()
   }
@@ -958,14 +1014,15 @@ export class Driver {
 
   #canTakeSnapshot(): boolean {
     const isBusy = this.#isTakingSnapshot || this.#applier.isBusy || this.#writes.snapshots.length > 0
-    return !isBusy && this.#participation === 'active' && !this.#isStopped()
+    const hasSlot = this.options.resources.snapshots.taking.isAvailable
+    return !isBusy && hasSlot && this.#participation === 'active' && !this.#isStopped()
   }
 
   /** Runs an operation that captures the state, which only one may do at a time. Call it only if a snapshot can be taken. */
   #exclusively<T>(operation: () => Promise<T>): Promise<T> {
     this.#isTakingSnapshot = true
     this.wake()
-    const result = operation().finally(() => {
+    const result = this.options.resources.snapshots.taking.run(operation).finally(() => {
       this.#isTakingSnapshot = false
       this.wake()
     })
@@ -1031,7 +1088,8 @@ export class Driver {
 
   async #sendSnapshot(message: MsgSnap): Promise<void> {
     const { to, term } = message
-    const { clock, electionTimeoutMs } = this.options
+    const { clock, electionTimeoutMs, resources } = this.options
+    const slots = resources.snapshots.sending
     const isNeeded = (): boolean => {
       if (this.#isStopped() || this.#outgoingSnapshots.get(to) !== message) return false
       const { term: currentTerm, progress } = this.#raw.status()
@@ -1041,15 +1099,17 @@ export class Driver {
     const startedAt = clock.now()
     const peer = this.peers.nameOf(to)
     let snapshot = message.snapshot
-    let result: SendResult = { type: 'cancelled' }
+    let result = { type: 'cancelled' } as SendResult
     try {
-      const readable = await this.#readableSnapshot(snapshot, isNeeded)
-      if (readable !== null) {
+      while (!slots.isAvailable && isNeeded()) await this.#when(() => slots.isAvailable || !isNeeded())
+      await slots.run(async () => {
+        const readable = await this.#readableSnapshot(snapshot, isNeeded)
+        if (readable === null) return
         snapshot = readable
         result = await this.#snapshotSender.send({ ...message, snapshot }, (ms) =>
           this.sleep(ms).then(isNeeded),
         )
-      }
+      })
     } catch (error) {
       result = { type: 'failed', error }
     }
@@ -1087,7 +1147,7 @@ export class Driver {
       const readable = snapshotter.readable(snapshot)
       if (readable !== null) return readable
       if (canCopy()) await this.#exclusively(async () => snapshotter.setCopy(await snapshotter.takeCopy()))
-      else await this.#conditions.when(() => canCopy() || !isNeeded())
+      else await this.#when(() => canCopy() || !isNeeded())
       if (!isNeeded()) return null
     }
   }
@@ -1102,7 +1162,7 @@ export class Driver {
           isRaftError(error) && error.code !== 'ERR_WAL_FULL' && error.code !== 'ERR_WAL_FAILED'
         if (isPermanent || !this.#isStarted()) throw error
         this.log('warn', `could not ${description}; retrying: ${describeCause(error)}`, { err: error })
-        await this.#conditions.sleep(this.options.electionTimeoutMs)
+        await this.sleep(this.options.electionTimeoutMs)
         if (this.#isStopped()) throw error
       }
     }
@@ -1114,20 +1174,38 @@ export class Driver {
     return Math.round(this.options.clock.now() - start)
   }
 
-  #startTimer(): void {
-    this.#cancelTimer = this.options.clock.setTimer(this.options.tickMs, () => {
-      this.#startTimer()
-      try {
-        this.#runPeriodicWork()
-      } catch (error) {
-        this.fail(error)
-      }
-      this.#process()
-    })
+  #startTicking(): void {
+    if (this.#isTicking || !this.#isStarted()) return
+    this.#isTicking = true
+    this.options.resources.scheduler.add(this.#tick)
+  }
+
+  readonly #tick = (): void => {
+    try {
+      this.#runPeriodicWork()
+    } catch (error) {
+      this.fail(error)
+    }
+    this.#process()
+    if (!this.isQuiesced || this.#hasDeadlines()) return
+    this.#isTicking = false
+    this.options.resources.scheduler.remove(this.#tick)
+  }
+
+  /** Returns whether anything besides the core is waiting for time to pass. */
+  #hasDeadlines(): boolean {
+    return (
+      this.#isScheduled ||
+      this.#waiters.size + this.#conditions.size + this.rpc.size > 0 ||
+      this.#snapshotReceiver.isActive ||
+      this.#snapshotter.isDue ||
+      this.#leaderTasks.isRestartPending
+    )
   }
 
   /** Ticks for the time that has passed. It precedes all input, so that a paused leader knows that its lease has expired. */
   #runOverdueTicks(): void {
+    if (this.isQuiesced) return
     const { id, clock, tickMs, raft } = this.options
     const overdue = Math.floor((clock.now() - this.#lastTickAt) / tickMs)
     if (overdue <= 0) return
@@ -1145,6 +1223,9 @@ export class Driver {
     if (!this.#isExpiring) this.#expireRequests()
     this.rpc.expire(now)
     this.#snapshotReceiver.expire(now)
+    if (this.options.quiesceAfterMs !== Infinity && !this.isQuiesced) this.#tryToQuiesce()
+    if (this.isQuiesced) return
+    if (now >= this.#campaignAt) this.#campaignFirst()
     if (this.#participation === 'active' && !this.#isRemoved) this.#monitor.check(this.activeLeader)
     if (this.#leader === id) {
       if (this.#checksums.takeDue()) this.#proposeInBackground({ type: 'requestChecksums' })
@@ -1158,6 +1239,14 @@ export class Driver {
       this.#pollPeersAt = now + 2 * electionTimeoutMs
       for (const peer of memberIds(this.membership.confState)) this.greet(peer)
     }
+  }
+
+  /** Saves a new group an election timeout. The other founders may not have started yet, so the pre-vote is repeated. */
+  #campaignFirst(): void {
+    const { clock, heartbeatIntervalMs } = this.options
+    const isFirstTerm = this.#raw.status().term === 1
+    this.#campaignAt = isFirstTerm ? clock.now() + heartbeatIntervalMs : Infinity
+    if (isFirstTerm) this.#raw.campaign()
   }
 
   #expireRequests(): void {
@@ -1181,8 +1270,70 @@ export class Driver {
       this.#raw.transferLeadership(target)
       this.wake()
     }
-    await this.#conditions.sleep(electionTimeoutMs)
+    await this.sleep(electionTimeoutMs)
     this.#isYieldingLeadership = false
+  }
+
+  // Quiescence.
+
+  #needsLeader(): boolean {
+    return this.#proposals.size > 0 || this.#reads.needsLeader
+  }
+
+  #tryToQuiesce(): void {
+    const quiescence = this.#quiescence
+    const isIdle = quiescence.tick()
+    if (this.#needsLeader() || this.#writes.inFlight > 0) return
+    if (this.#leader === this.options.id) {
+      // A membership change or a transfer may be waiting for an inactive follower.
+      const isBusy = this.#conditions.size + this.#outgoingSnapshots.size > 0
+      if (isIdle && !isBusy && quiescence.updateLeader(this.#raw.status())) quiescence.quiesce()
+    } else if (this.#participation === 'waiting') {
+      // A new replica waits for the leader to add it.
+      if (isIdle && this.#identity.contacts().length === 0) quiescence.quiesce()
+    } else if (this.#monitor.hasNoQuorum && quiescence.isIsolated(this.membership.confState)) {
+      // No election can succeed until a peer returns, which resumes this replica.
+      quiescence.quiesce()
+    }
+  }
+
+  #quiesceAsFollower({ from, term, commit }: MsgHeartbeat): void {
+    // The response may extend the leader's lease, so earlier time must not count toward an election.
+    this.#lastTickAt = this.options.clock.now()
+    const status = this.#raw.status()
+    const isCurrent = status.leader === from && status.term === term && status.lastIndex === commit
+    if (isCurrent && !this.#needsLeader()) this.#quiescence.quiesce()
+    else this.#recordActivity()
+  }
+
+  #peerInterrupted(peer: NodeId): void {
+    this.peers.forget(peer)
+    this.#quiescence.recordContact()
+    if (!this.isQuiesced) return
+    const isUnaffected =
+      this.#leader === this.options.id
+        ? this.#quiescence.hasActiveQuorum(this.membership.confState)
+        : this.activeLeader !== null
+    if (!isUnaffected) this.options.resources.scheduler.pace(this.#resume)
+  }
+
+  readonly #resume = (): void => this.#handle(() => this.#recordActivity())
+
+  /** Postpones quiescence, or ends it. */
+  #recordActivity(): void {
+    const { isQuiesced } = this
+    this.#quiescence.recordActivity()
+    if (!isQuiesced) return
+    const { clock, tickMs, raft, resources } = this.options
+    resources.scheduler.remove(this.#resume)
+    this.#startTicking()
+    this.#raw.releaseLease()
+    const missedTicks = Math.floor((clock.now() - this.#lastTickAt) / tickMs)
+    this.#lastTickAt = clock.now()
+    if (this.activeLeader !== null || this.#participation !== 'active') return
+    // The leader's silence counts toward the election timeout, except for the time that it needs to resume if it is alive.
+    const limit = raft.electionTick - 2 * raft.heartbeatTick
+    for (let count = Math.min(missedTicks, limit); count > 0; count--) this.#raw.tick()
   }
 
   // Failure and shutdown.
@@ -1217,6 +1368,7 @@ export class Driver {
   fail(thrown: unknown): void {
     if (this.#isStopped()) return
     const error = isRaftError(thrown) ? thrown : new Error(describeCause(thrown), { cause: thrown })
+    this.#failure = error
     this.log('error', `the node has stopped: ${error.message}`, { err: error })
     this.#shutDown({ reason: 'stopped', message: `the node stopped: ${withoutFix(error)}`, cause: error })
     this.events.enqueue('fatal', { error })
@@ -1239,7 +1391,7 @@ export class Driver {
 
   #shutDown(cancellation: Cancellation): void {
     if (this.#isStopped()) return
-    const { clock, transport } = this.options
+    const { clock, transport, resources } = this.options
     let last = this.#lastStatus
     try {
       last = this.status()
@@ -1249,7 +1401,8 @@ export class Driver {
     this.#lastStatus = { ...last, role: 'follower', leader: null, votes: [], progress: [], transferee: null }
     this.#lifecycle = 'stopped'
     this.#leader = null
-    this.#cancelTimer()
+    resources.scheduler.remove(this.#tick)
+    resources.scheduler.remove(this.#resume)
     this.#leaderTasks.close()
     this.#snapshotter.stop()
     this.#waiters.close(cancellation)

@@ -13,7 +13,7 @@ export type RefusalReason =
   | 'no-leader'
   /** This node is not the leader and does not forward requests. */
   | 'not-leader'
-  /** `maxPendingEntries` or `maxPendingBytes` is reached. */
+  /** `maxPendingEntries`, `maxPendingBytes` or a host's `maxHostPendingBytes` is reached. */
   | 'overloaded'
   /** A leadership transfer is in progress. */
   | 'transferring'

@@ -30,10 +30,13 @@ export class LeaderTasks {
   readonly #options: ResolvedNodeOptions
   readonly #log: Log
   readonly #registrations = new Set<Registration>()
+  readonly #onRunEnded: () => void
   #running = 0
+  #isRestartPending = false
   #isClosed = false
 
-  constructor(options: ResolvedNodeOptions, log: Log) {
+  constructor(options: ResolvedNodeOptions, log: Log, onRunEnded: () => void) {
+    this.#onRunEnded = onRunEnded
     this.#options = options
     this.#log = log
   }
@@ -45,6 +48,11 @@ export class LeaderTasks {
   /** Whether the promises of all runs have settled. */
   get isIdle(): boolean {
     return this.#running === 0
+  }
+
+  /** Whether a task that has failed is waiting to be restarted. */
+  get isRestartPending(): boolean {
+    return this.#isRestartPending && !this.isEmpty
   }
 
   /** Returns a function that aborts the task and removes it. */
@@ -59,12 +67,14 @@ export class LeaderTasks {
 
   /** Starts and aborts tasks. `term` is the term in which this node is the established leader, or `null`. */
   update(term: Term | null): void {
+    this.#isRestartPending = false
     for (const registration of this.#registrations) {
       if (registration.run?.term === term) continue
       abort(registration)
       // Runs of one task never overlap, and an abort listener may have removed it.
       if (term === null || registration.isRunning || !this.#registrations.has(registration)) continue
       if (this.#options.clock.now() >= registration.startAt) void this.#run(registration, term)
+      else this.#isRestartPending = true
     }
   }
 
@@ -94,6 +104,7 @@ export class LeaderTasks {
     } finally {
       registration.isRunning = false
       this.#running--
+      this.#onRunEnded()
     }
   }
 }

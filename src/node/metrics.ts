@@ -9,7 +9,7 @@ export interface Latency {
   readonly count: number
   /** Their total duration in milliseconds. */
   readonly sumMs: number
-  /** The median of the last 1,024 operations in milliseconds, or 0 if there was none. */
+  /** The median of the last 1,024 operations (32 for one replica of a host) in milliseconds, or 0 if there was none. */
   readonly p50Ms: number
   /** The 99th percentile of the same operations. */
   readonly p99Ms: number
@@ -57,16 +57,21 @@ export interface Metrics {
   readonly followers: readonly FollowerMetrics[]
 }
 
-const windowSize = 1024
-
 export class LatencyRecorder {
+  readonly #total: LatencyRecorder | null
   readonly #recent: number[] = []
   #count = 0
   #sumMs = 0
 
+  /** @param total - also receives each duration. This recorder then keeps only a few, because a host has thousands */
+  constructor(total: LatencyRecorder | null = null) {
+    this.#total = total
+  }
+
   record(ms: number): void {
-    this.#recent[this.#count++ % windowSize] = ms
+    this.#recent[this.#count++ % (this.#total === null ? 1024 : 32)] = ms
     this.#sumMs += ms
+    this.#total?.record(ms)
   }
 
   summary(): Latency {
@@ -76,13 +81,25 @@ export class LatencyRecorder {
   }
 }
 
+export type Latencies = Readonly<Record<'fsync' | 'commit' | 'apply', LatencyRecorder>>
+
+/** @param total - the recorders of the host, which also receive each duration */
+export function createLatencies(total?: Latencies): Latencies {
+  return {
+    fsync: new LatencyRecorder(total?.fsync),
+    commit: new LatencyRecorder(total?.commit),
+    apply: new LatencyRecorder(total?.apply),
+  }
+}
+
 /** Measures how long a leader's entries take to commit. */
-export class CommitLatency extends LatencyRecorder {
+export class CommitLatency {
+  readonly #recorder: LatencyRecorder
   readonly #clock: Clock
   #uncommitted: { readonly index: LogIndex; readonly appendedAt: number }[] = []
 
-  constructor(clock: Clock) {
-    super()
+  constructor(clock: Clock, recorder: LatencyRecorder) {
+    this.#recorder = recorder
     this.#clock = clock
   }
 
@@ -93,7 +110,7 @@ export class CommitLatency extends LatencyRecorder {
 
   committed(index: LogIndex): void {
     for (let batch; (batch = this.#uncommitted[0]) !== undefined && batch.index <= index;) {
-      this.record(this.#clock.now() - batch.appendedAt)
+      this.#recorder.record(this.#clock.now() - batch.appendedAt)
       this.#uncommitted.shift()
     }
   }

@@ -4,7 +4,7 @@ import { memberIds } from '../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../core/types.ts'
 import type { Log } from './logger.ts'
 import { emptyMembership, type Membership, membersOf } from './membership.ts'
-import { CommitLatency, LatencyRecorder } from './metrics.ts'
+import { CommitLatency } from './metrics.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 import type { Peers } from './peers.ts'
 
@@ -28,7 +28,6 @@ const noQuorumTimeouts = 5
 
 export class Monitor {
   readonly commitLatency: CommitLatency
-  readonly applyLatency: LatencyRecorder = new LatencyRecorder()
   leaderChanges = 0
   snapshotsInstalled = 0
   readonly #options: ResolvedNodeOptions
@@ -47,7 +46,7 @@ export class Monitor {
   readonly #lost = new Set<NodeId>()
 
   constructor(options: ResolvedNodeOptions, peers: Peers, log: Log) {
-    this.commitLatency = new CommitLatency(options.clock)
+    this.commitLatency = new CommitLatency(options.clock, options.latencies.commit)
     this.#options = options
     this.#peers = peers
     this.#replayedUpTo = options.storage.hardState()?.commit ?? 0

@@ -19,8 +19,11 @@ import type { Transport } from '../transport/transport.ts'
 import { promiseTry } from './async.ts'
 import { type Clock, systemClock, systemRandom } from './clock.ts'
 import { jsonCodec } from './codecs.ts'
-import type { Logger } from './logger.ts'
+import { createLog, type Logger } from './logger.ts'
 import { type InitialVoter, isAddresses, isMemberName } from './membership.ts'
+import { createLatencies, type Latencies } from './metrics.ts'
+import { createResources, type Resources } from './resources.ts'
+import { Scheduler } from './scheduler.ts'
 import {
   type AnyStateMachine,
   type Codec,
@@ -262,14 +265,22 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
-  readonly logger: Logger | false | undefined
+  /** The name of the group if the node is a replica on a host, otherwise `null`. */
+  readonly group: string | null
+  /** `Infinity` unless the node is a replica on a host, which detects the failures of its peers. */
+  readonly quiesceAfterMs: number
+  readonly resources: Resources
+  readonly latencies: Latencies
   readonly stateMachine: AnyStateMachine
   readonly storage: AsyncStorage
   /** The `bootstrap` or `members` option, sorted by id. */
   readonly founders: readonly InitialVoter[] | null
   readonly codecs: Codecs<unknown, unknown>
   readonly snapshots: Defined<SnapshotPolicy>
-  readonly raft: Omit<RaftOptions, 'id' | 'storage'> & { readonly electionTick: number }
+  readonly raft: Omit<RaftOptions, 'id' | 'storage'> & {
+    readonly electionTick: number
+    readonly heartbeatTick: number
+  }
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
@@ -362,11 +373,16 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     )
   const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
   const raft = resolveRaftOptions(options.raft, maxMessageBytes)
+  const placement = name === null ? resolveId(input) : resolveName(name, input)
+  const log = createLog(name ?? String(placement.id), options.clock, options.logger ?? undefined)
   return {
     ...options,
+    ...placement,
     storage: toAsyncStorage(options.storage),
-    ...(name === null ? resolveId(input) : resolveName(name, input)),
-    logger: options.logger ?? undefined,
+    group: null,
+    quiesceAfterMs: Infinity,
+    resources: createResources(new Scheduler(options.clock, tickMs), log),
+    latencies: createLatencies(),
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     diskStallTimeoutMs,
@@ -398,7 +414,7 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
   }
 }
 
-function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
+export function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])

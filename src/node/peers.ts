@@ -20,6 +20,8 @@ export class Peers {
   readonly #addedAt = new Map<NodeId, number>()
   /** The earliest time for the next hello to each peer. */
   readonly #nextHelloAt = new Map<NodeId, number>()
+  /** The time at which this node quiesced. From then on, a peer's silence does not count against it. */
+  #pausedAt: number | null = null
 
   constructor(options: ResolvedNodeOptions, rpc: RpcClient, log: Log) {
     this.#options = options
@@ -60,7 +62,22 @@ export class Peers {
   }
 
   recordMessage(peer: NodeId): void {
-    this.#seenAt.set(peer, this.#options.clock.now())
+    this.#seenAt.set(peer, this.#now())
+  }
+
+  /** Makes a peer inactive until its next message. */
+  forget(peer: NodeId): void {
+    this.#seenAt.delete(peer)
+  }
+
+  pause(): void {
+    this.#pausedAt = this.#now()
+  }
+
+  resume(): void {
+    const pauseMs = this.#options.clock.now() - this.#now()
+    for (const [peer, time] of this.#seenAt) this.#seenAt.set(peer, time + pauseMs)
+    this.#pausedAt = null
   }
 
   /** Returns the time of the last message from the peer, or `-Infinity`. */
@@ -70,8 +87,7 @@ export class Peers {
 
   /** Returns whether a message from the peer arrived within two election timeouts. */
   isActive(peer: NodeId): boolean {
-    const { clock, electionTimeoutMs } = this.#options
-    return clock.now() - this.lastSeen(peer) < 2 * electionTimeoutMs
+    return this.#now() - this.lastSeen(peer) < 2 * this.#options.electionTimeoutMs
   }
 
   /** Returns whether the peer became a member within two election timeouts. */
@@ -95,5 +111,9 @@ export class Peers {
       .catch(() => null)
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
     return response
+  }
+
+  #now(): number {
+    return this.#pausedAt ?? this.#options.clock.now()
   }
 }

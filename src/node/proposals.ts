@@ -85,7 +85,7 @@ export class Proposals {
    * @throws RefusedError if too many proposals are pending
    */
   add(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
-    const { maxPendingEntries, maxPendingBytes } = this.#options
+    const { maxPendingEntries, maxPendingBytes, resources } = this.#options
     const id = this.#nextId++
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
     const { size } = this.#pending
@@ -93,6 +93,11 @@ export class Proposals {
       throw new RefusedError(
         'overloaded',
         `Cannot accept the proposal: ${size} proposals of ${this.#pendingBytes} bytes are pending`,
+      )
+    if (!resources.pendingBytes.reserve(this.#pendingBytes, data.length))
+      throw new RefusedError(
+        'overloaded',
+        `Cannot accept the proposal: the host has ${resources.pendingBytes.total} bytes of pending proposals, ${this.#pendingBytes} of them in this group`,
       )
     return new Promise((resolve, reject) => {
       const proposal: Proposal = {
@@ -237,6 +242,7 @@ export class Proposals {
   #settle(proposal: Proposal, outcome: Completion['outcome']): void {
     proposal.submission = null
     this.#pending.delete(proposal.id)
+    this.#options.resources.pendingBytes.release(this.#pendingBytes, proposal.data.length)
     this.#pendingBytes -= proposal.data.length
     this.#queue.delete(proposal)
     this.#waiters.delete(proposal)

@@ -4,15 +4,21 @@
 
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
-import { assertInteger, assertPositive, checkId, checkInteger, isBytes } from '../core/validate.ts'
+import { assertInteger, checkId, checkInteger, isBytes } from '../core/validate.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
-import { Admin } from './admin.ts'
+import type { Admin } from './admin.ts'
 import type { Applied } from './applier.ts'
 import { encodeBackup } from './backup-format.ts'
-import { defaultWriteTimeoutMs, Driver, type NodeStatus } from './driver.ts'
+import {
+  beginRequest,
+  callOptionNames,
+  checkSignal,
+  resolveStopOptions,
+  type StopOptions,
+} from './call-options.ts'
+import type { Driver, NodeStatus } from './driver.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import type { EventStream, Listener, NodeEvents } from './events.ts'
-import { assignId, completeStartup, describeCluster, joinCluster, watchPeers } from './join.ts'
 import type { LeaderTask } from './leader-tasks.ts'
 import {
   addressesOf,
@@ -28,9 +34,9 @@ import type { Metrics } from './metrics.ts'
 import type { Health } from './monitor.ts'
 import { assertKnownOptions, type CallOptions, type RaftNodeOptions, resolveNodeOptions } from './options.ts'
 import type { ReadTarget } from './reads.ts'
-import { serveRequest } from './rpc-server.ts'
 import { type Session, SessionClient } from './session.ts'
-import { abortCancellation, refusalError, type RequestContext } from './waiters.ts'
+import { type NodeParts, startMember } from './start.ts'
+import type { RequestContext } from './waiters.ts'
 
 /** The consistency level of a read. */
 export type Consistency =
@@ -64,25 +70,6 @@ export interface ChangeOptions extends CallOptions {
   readonly expectedConfIndex?: LogIndex | null | undefined
 }
 
-/** Options of {@link RaftNode.stop}. */
-export interface StopOptions {
-  /**
-   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout.
-   * @defaultValue true
-   */
-  readonly transfer?: boolean | undefined
-  /**
-   * Timeout in milliseconds, applied in turn to `whileLeader` tasks, the transfer and pending requests. 0 skips them.
-   * @defaultValue 1,000
-   */
-  readonly timeoutMs?: number | undefined
-  /**
-   * Timeout in milliseconds for storage writes and state machine calls in flight. May be `Infinity`.
-   * @defaultValue 10,000
-   */
-  readonly writeTimeoutMs?: number | undefined
-}
-
 /** Options of {@link RaftNode.events}. */
 export interface EventOptions {
   /**
@@ -111,7 +98,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   readonly #driver: Driver
   readonly #admin: Admin
 
-  private constructor(driver: Driver, admin: Admin) {
+  private constructor({ driver, admin }: NodeParts) {
     this.#driver = driver
     this.#admin = admin
   }
@@ -129,37 +116,14 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   static async start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-    const resolved = await assignId(resolveNodeOptions(options))
-    const isNew = resolved.storage.lastIndex() === 0
-    let hasStarted = false
-    const driver = await Driver.open({
-      ...resolved,
-      onStopped: () => (hasStarted ? resolved.onStopped() : undefined),
-    })
-    const admin = new Admin(driver)
-    await driver.start({
-      handleRequest: (peer, request, peerName) => serveRequest(driver, admin, peer, request, peerName),
-      describe: () => describeCluster(driver),
-    })
-    if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
-      await joinCluster(driver).catch(async (error: unknown) => {
-        await driver.stop(0, defaultWriteTimeoutMs)
-        // A fatal error is the cause of any other.
-        await driver.stopped
-        throw error
-      })
-    hasStarted = true
-    void completeStartup(driver, admin)
-    if (resolved.name !== null) void watchPeers(driver)
-    // An empty list of peers may come from a missing environment variable or DNS record.
-    if (
-      isNew &&
-      resolved.seeds.length === 0 &&
-      (options.join ?? options.members) !== undefined &&
-      !Object.hasOwn(options.members ?? {}, resolved.name ?? '')
-    )
-      driver.log('warn', 'founded a cluster alone, because `members` and `join` list no peers')
-    return new RaftNode(driver, admin)
+    return new RaftNode(await startMember(resolveNodeOptions(options), options))
+  }
+
+  /** @internal */
+  static fromParts<Command, Result, Query, QueryResult>(
+    parts: NodeParts,
+  ): RaftNode<Command, Result, Query, QueryResult> {
+    return new RaftNode(parts)
   }
 
   /** The name of this node, or its id as a string if it has none. */
@@ -267,6 +231,13 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = noOptions): Promise<ConfState> {
     const context = this.#begin(options, [...callOptionNames, 'expectedConfIndex'])
+    const { group } = this.#driver.options
+    if (group !== null)
+      throw argumentError(
+        `Cannot change the membership of group ${group} directly, because its hosts manage it`,
+        'Call `moveReplica` or `setReplicas` on a host',
+        change,
+      )
     const { expectedConfIndex = null } = options
     if (expectedConfIndex !== null) assertInteger('expectedConfIndex', expectedConfIndex, 0)
     const advice = 'Pass { add }, { promote }, { update, address }, { remove } or { replace }'
@@ -398,11 +369,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The node is stopped regardless.
    */
   async stop(options: StopOptions = noOptions): Promise<void> {
-    assertKnownOptions('options', options, ['transfer', 'timeoutMs', 'writeTimeoutMs'])
-    const { transfer = true, timeoutMs = 1000, writeTimeoutMs = defaultWriteTimeoutMs } = options
-    if (typeof transfer !== 'boolean') throw new OptionsError('transfer', 'true or false', transfer)
-    if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
-    assertPositive('writeTimeoutMs', writeTimeoutMs)
+    const { transfer, timeoutMs, writeTimeoutMs } = resolveStopOptions(options, 1000)
     const driver = this.#driver
     await driver.stopLeaderTasks(timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
@@ -416,20 +383,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     return this.stop()
   }
 
-  /** Validates the options of a call, and throws RefusedError if the call cannot be served. */
   #begin(
     options: CallOptions,
     names: readonly string[] = callOptionNames,
-    defaultTimeoutMs = this.#driver.options.timeoutMs,
+    defaultTimeoutMs?: number,
   ): RequestContext {
-    assertKnownOptions('options', options, names)
-    const { timeoutMs = defaultTimeoutMs } = options
-    assertPositive('timeoutMs', timeoutMs)
-    const signal = checkSignal(options.signal)
-    if (signal?.aborted === true)
-      throw refusalError('The request was not submitted', abortCancellation(signal))
-    this.#driver.assertServing()
-    return this.#driver.context(timeoutMs, signal)
+    return beginRequest(this.#driver, options, names, defaultTimeoutMs)
   }
 
   #encode(command: Command): Uint8Array {
@@ -452,15 +411,8 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
 }
 
 const noOptions = {}
-const callOptionNames = ['signal', 'timeoutMs']
 const proposeOptions = ['signal', 'timeoutMs', 'idempotencyKey', 'requestId']
 const readOptions = ['signal', 'timeoutMs', 'consistency']
-
-function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
-  if (signal === undefined) return null
-  if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
-  throw new OptionsError('signal', 'an AbortSignal', signal)
-}
 
 function checkRequestId(requestId: RequestId): RequestId {
   assertKnownOptions('requestId', requestId, ['session', 'sequence', 'acknowledged'])

@@ -55,6 +55,11 @@ export class Reads {
     return groups.reduce((sum, { size }) => sum + size, 0)
   }
 
+  /** Whether any read is waiting for the leader. */
+  get needsLeader(): boolean {
+    return this.#rounds.size + this.#queued.linearizable.size + this.#queued.lease.size > 0
+  }
+
   /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
   add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
     return new Promise((resolve, reject) => {

@@ -229,6 +229,11 @@ export class RpcClient {
     return decodeResponse(this.#nameOf(peer), request.type, response) as RpcResponses[Request['type']]
   }
 
+  /** The number of requests in flight. */
+  get size(): number {
+    return this.#inFlight.size
+  }
+
   expire(now: number): void {
     this.#inFlight.expire(now)
   }

@@ -118,9 +118,13 @@ export class SnapshotReceiver {
     this.#store = store
   }
 
+  get isActive(): boolean {
+    return this.#transfer !== null
+  }
+
   /**
    * Writes one part. Resolves with the reference after the last part, and with `null` after the others.
-   * @throws RefusedError if the request does not continue the current transfer
+   * @throws RefusedError if the request does not continue the current transfer, or the host is receiving too many
    */
   async receive(
     peer: NodeId,
@@ -157,10 +161,13 @@ export class SnapshotReceiver {
   }
 
   #begin(peer: NodeId, id: number, term: Term): void {
+    const slots = this.#options.resources.snapshots.receiving
+    if (!slots.isAvailable && !this.isActive)
+      throw new RefusedError('overloaded', `The host is receiving ${slots.used} other snapshots`)
     const discarded = this.stop()
     const transfer: IncomingTransfer = { peer, id, term, offset: 0, expiresAt: Infinity, next: deferred() }
     this.#transfer = transfer
-    this.#saved = discarded.then(() => this.#store.save(this.#chunks(transfer)))
+    this.#saved = slots.run(() => discarded.then(() => this.#store.save(this.#chunks(transfer))))
   }
 
   #abort(): void {

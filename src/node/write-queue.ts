@@ -3,7 +3,6 @@
 import { payloadsSize } from '../core/entry-size.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../core/messages.ts'
 import type { Snapshot } from '../core/types.ts'
-import { LatencyRecorder } from './metrics.ts'
 import type { ResolvedNodeOptions } from './options.ts'
 
 /** A durable write that has not been acknowledged to the core. */
@@ -14,8 +13,6 @@ interface DurableWrite {
 }
 
 export class WriteQueue {
-  /** The durations of the writes that required an fsync. */
-  readonly latency: LatencyRecorder = new LatencyRecorder()
   readonly #options: ResolvedNodeOptions
   /** The start times of the writes in flight. */
   readonly #startTimes: number[] = []
@@ -54,7 +51,7 @@ export class WriteQueue {
 
   /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
   async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
-    const { id, clock, storage } = this.#options
+    const { id, clock, storage, latencies } = this.#options
     const { snapshot, entries, responses } = write
     if (snapshot !== null) this.#snapshots.push(snapshot)
     if (this.#snapshots.length > 0) {
@@ -64,7 +61,7 @@ export class WriteQueue {
     this.#startTimes.push(clock.now())
     await storage.write(write)
     const startTime = this.#startTimes.shift() as number
-    if (write.mustSync) this.latency.record(clock.now() - startTime)
+    if (write.mustSync) latencies.fsync.record(clock.now() - startTime)
     const local: Message[] = []
     const remote: PeerMessage[] = []
     for (const response of responses) {

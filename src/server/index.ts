@@ -1,6 +1,7 @@
 /**
  * Runs a durable cluster member in a Node.js process: {@link openNode} combines a `RaftNode`, a write-ahead log and a TCP
- * transport. The other functions work on the directory of a stopped member.
+ * transport, and {@link openHost} does the same for many groups. The other functions work on the directory of a stopped
+ * node.
  *
  * @module quorate/node
  */

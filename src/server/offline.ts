@@ -6,7 +6,7 @@ import { OptionsError } from '../core/errors.ts'
 import type { ConfState } from '../core/types.ts'
 import { assertKnownOptions } from '../node/options.ts'
 import * as recovery from '../recovery/index.ts'
-import type { WalStorage } from '../storage/wal/wal-storage.ts'
+import { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
 
 /**
@@ -85,7 +85,7 @@ async function withStorage<Value>(
       options.directory,
       `${walOptions.directory} does not exist`,
     )
-  const storage = await openStorage(walOptions)
+  const storage = await openStorage((options) => WalStorage.open(options), walOptions)
   try {
     return await action(storage)
   } finally {

@@ -92,7 +92,7 @@ export interface SharedStorage {
    */
   log(name: string): AsyncStorage
   /**
-   * Deletes a log and its snapshots, and resolves when that is durable. Later writes through the old object are rejected.
+   * Deletes a log and its snapshots, and resolves when that is durable. The old object must no longer be used.
    * Does nothing if there is no such log.
    */
   deleteLog(name: string): Promise<void>

@@ -65,8 +65,10 @@ export interface Transport {
    * the request never reached the handler and never will; the caller can then retry it safely.
    * @param signal - Cancels the request, and replaces any timeout of the transport. The caller may reuse the
    * signal, so stop listening to it once the promise settles.
+   * @param isUrgent - Marks a small request that should not wait behind large ones. `RaftHost` sends heartbeats and votes
+   * this way. A transport may ignore it.
    */
-  request?(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>
+  request?(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent?: boolean): Promise<Uint8Array>
   /**
    * Asks the node at `address` to describe its cluster, and resolves with the result of that node's
    * {@link TransportHandler.describe}. It works before `start`, and is authenticated like any connection.

@@ -76,6 +76,11 @@ export class ReadOnly {
     if (this.#roundSentAt.at(-1)?.tick !== tick) this.#roundSentAt.push({ round: this.#round, tick })
   }
 
+  /** Discards the rounds sent so far as a basis for a lease. */
+  releaseLease(): void {
+    this.#roundSentAt.length = 0
+  }
+
   /** Records that `from` has acknowledged `round`, which implies all earlier rounds. */
   acknowledge(from: NodeId, round: number): void {
     if (round > this.acknowledgedRound(from)) this.#acks.set(from, round)

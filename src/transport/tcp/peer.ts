@@ -11,8 +11,8 @@ import { Stream } from './stream.ts'
 const maxControlBytes = 64 * 1024
 
 /**
- * All outbound traffic to one peer. Heartbeats and votes use the control stream, entries and requests use the
- * bulk stream, and MsgSnap uses the snapshot stream.
+ * All outbound traffic to one peer. Heartbeats, votes and urgent requests use the control stream, entries and other
+ * requests use the bulk stream, and MsgSnap uses the snapshot stream.
  */
 export class Peer {
   readonly id: NodeId
@@ -83,8 +83,8 @@ export class Peer {
     if (!target.send(FrameType.message, payload)) this.#stats.dropped++
   }
 
-  request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    return this.#bulk.request(request, signal)
+  request(request: Uint8Array, signal: AbortSignal | undefined, isUrgent: boolean): Promise<Uint8Array> {
+    return (isUrgent ? this.#control : this.#bulk).request(request, signal)
   }
 
   /** Drops all connections after an address change. */
@@ -109,7 +109,7 @@ export class Peer {
       receivedMessages,
       receivedBytes,
       droppedMessages: dropped,
-      pendingRequests: this.#bulk.pendingRequests,
+      pendingRequests: this.#control.pendingRequests + this.#bulk.pendingRequests,
       rttMs: this.#control.rttMs ?? this.#bulk.rttMs,
       lastError: this.#lastError?.message ?? null,
     }

@@ -125,12 +125,12 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Sends a request, at most once, and resolves with the response.
+   * Sends a request, at most once, and resolves with the response. An urgent one uses the connection for heartbeats.
    * @throws TransportError (`ERR_TRANSPORT_REQUEST_FAILED`) if the peer is unreachable, its handler fails or
    * the request times out; see `mayHaveArrived`
    * @throws the abort reason of `signal`
    */
-  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     if (this.#state !== 'running') return Promise.reject(notRunningError('The transport is not running'))
     const { maxMessageBytes } = this.#context.options
     if (request.length > maxMessageBytes)
@@ -143,7 +143,7 @@ export class TcpTransport implements Transport {
       )
     if (to === this.#context.self)
       return Promise.reject(requestError(`Node ${to} cannot send a request to itself`, false))
-    return this.#peerFor(to).request(request, signal)
+    return this.#peerFor(to).request(request, signal, isUrgent)
   }
 
   /**

@@ -1,0 +1,131 @@
+/** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
+
+import { decodeText, encodeText } from '../codec/bytes.ts'
+import type { Driver } from '../node/driver.ts'
+import { findMember, membersOf } from '../node/membership.ts'
+import type { Resources } from '../node/resources.ts'
+import { type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
+import type { Multiplexer } from './multiplexer.ts'
+import { forEachConcurrently, type Replicas } from './replicas.ts'
+
+/** The groups that a host leads, each with the hosts that could take over. */
+export interface LeaderReport {
+  readonly host: string
+  readonly isDraining: boolean
+  readonly groups: readonly (readonly [group: string, candidates: readonly string[]])[]
+}
+
+export interface Transfer {
+  readonly group: string
+  readonly from: string
+  readonly to: string
+}
+
+/** A host responds with its report, after it has carried out the transfers. */
+interface Request {
+  readonly transfers: readonly Transfer[]
+  readonly timeoutMs: number
+}
+
+const maxConcurrentTransfers = 64
+/** A transfer may fail, or an election may intervene. */
+const maxRounds = 3
+
+export class Balancer {
+  readonly #catalog: Driver
+  readonly #replicas: Replicas
+  readonly #multiplexer: Multiplexer
+  readonly #resources: Resources
+
+  constructor(catalog: Driver, replicas: Replicas, multiplexer: Multiplexer, resources: Resources) {
+    this.#catalog = catalog
+    this.#replicas = replicas
+    this.#multiplexer = multiplexer
+    this.#resources = resources
+  }
+
+  /**
+   * Transfers leaderships until they are even, and returns the reports of the reachable hosts.
+   * @param source - the only host that gives up leaderships, or `null` for all
+   */
+  async balance(source: string | null, context: RequestContext): Promise<readonly LeaderReport[]> {
+    let reports = await this.#exchange([], context)
+    for (let round = 0; round < maxRounds; round++) {
+      const transfers = planTransfers(reports).filter(({ from }) => from === (source ?? from))
+      if (transfers.length === 0) break
+      await this.#exchange(transfers, context)
+      reports = await this.#exchange([], context)
+    }
+    return reports
+  }
+
+  async serve(bytes: Uint8Array): Promise<Uint8Array> {
+    const { transfers, timeoutMs } = JSON.parse(decodeText(bytes)) as Request
+    return encodeText(JSON.stringify(await this.#execute(transfers, this.#catalog.context(timeoutMs))))
+  }
+
+  /** Sends each reachable host its transfers, and returns the reports of those that respond. */
+  async #exchange(transfers: readonly Transfer[], context: RequestContext): Promise<readonly LeaderReport[]> {
+    const catalog = this.#catalog
+    const { name: self, clock, electionTimeoutMs } = catalog.options
+    const remainingMs = Math.min(Math.max(1, context.deadline - clock.now()), 1e9)
+    const ask = async (host: string): Promise<LeaderReport> => {
+      const own = transfers.filter(({ from }) => from === host)
+      if (host === self) return this.#execute(own, context)
+      const timeoutMs = own.length > 0 ? remainingMs : Math.min(remainingMs / 2, electionTimeoutMs)
+      const controller = new AbortController()
+      const cancel = clock.setTimer(timeoutMs, () => controller.abort())
+      const request = encodeText(JSON.stringify({ transfers: own, timeoutMs } satisfies Request))
+      const response = await this.#multiplexer.requestHost(host, request, controller.signal).finally(cancel)
+      return JSON.parse(decodeText(response)) as LeaderReport
+    }
+    const hosts = membersOf(catalog.membership).filter(({ name }) => this.#multiplexer.isReachable(name))
+    const results = await catalog.race(
+      Promise.allSettled(hosts.map(({ name }) => ask(name))),
+      context,
+      (cancellation) => unknownOutcomeError('Leadership transfers were started', cancellation),
+    )
+    return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
+  }
+
+  async #execute(transfers: readonly Transfer[], context: RequestContext): Promise<LeaderReport> {
+    const { name, clock } = this.#catalog.options
+    await forEachConcurrently(transfers, maxConcurrentTransfers, async ({ group, to }) => {
+      const running = this.#replicas.all.get(group)?.running ?? null
+      if (running === null || clock.now() >= context.deadline || context.signal?.aborted === true) return
+      const target = findMember(running.driver.membership, to)
+      // The next round plans another transfer.
+      if (target !== undefined) await running.admin.transferAsLeader(target.id, context).catch(() => {})
+    })
+    const groups: LeaderReport['groups'][number][] = []
+    for (const { group, id: self, running } of this.#replicas.all.values()) {
+      if (running?.driver.leader !== self) continue
+      const { membership, peers } = running.driver
+      const voters = membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
+      groups.push([group, voters.map((id) => peers.nameOf(id))])
+    }
+    return { host: name as string, isDraining: this.#resources.isDraining, groups }
+  }
+}
+
+/** Moves one leadership at a time to its least loaded candidate, for as long as that reduces a difference. */
+export function planTransfers(reports: readonly LeaderReport[]): readonly Transfer[] {
+  const loads = new Map(
+    reports.map(({ host, isDraining, groups }) => [host, isDraining ? Infinity : groups.length]),
+  )
+  const loadOf = (host: string): number => loads.get(host) ?? Infinity
+  const placements = reports.flatMap(({ host, groups }) =>
+    groups.map(([group, candidates]) => ({ group, from: host, to: host, hosts: [host, ...candidates] })),
+  )
+  for (let isImproving = true; isImproving;) {
+    isImproving = false
+    for (const placement of placements) {
+      const best = placement.hosts.reduce((a, b) => (loadOf(b) < loadOf(a) ? b : a))
+      if (!(loadOf(best) + 1 < loadOf(placement.to))) continue
+      loads.set(best, loadOf(best) + 1).set(placement.to, loadOf(placement.to) - 1)
+      placement.to = best
+      isImproving = true
+    }
+  }
+  return placements.flatMap(({ group, from, to }) => (from === to ? [] : [{ group, from, to }]))
+}

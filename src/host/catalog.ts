@@ -1,0 +1,250 @@
+/**
+ * The replicated list of groups and their replicas (docs/internals/adr/0019-hosts-and-the-catalog.md).
+ *
+ * A replica's id is never reused, and its state only advances: `joining`, `active`, `leaving`, absent. A host with an
+ * outdated copy of the catalog may therefore act late, but never undoes a later decision.
+ */
+
+import { decodeText, encodeText } from '../codec/bytes.ts'
+import type { NodeId } from '../core/types.ts'
+import type { StateMachine } from '../node/state-machine.ts'
+import { GroupError } from './errors.ts'
+
+/** A member of the catalog's own group. A host that returns without its data has the same name and a new id. */
+export interface HostRef {
+  readonly name: string
+  readonly id: NodeId
+}
+
+export interface Replica {
+  readonly id: NodeId
+  readonly host: HostRef
+  readonly state: 'joining' | 'active' | 'leaving'
+}
+
+export interface Group {
+  readonly name: string
+  /** The id of the first founder. The ids of the others follow it. */
+  readonly id: NodeId
+  /** The names of the founders' hosts. */
+  readonly founders: readonly string[]
+  readonly replicas: readonly Replica[]
+  /** The names of the hosts that should have a replica. Each has one that is not leaving. */
+  readonly target: readonly string[]
+  /** Increases with each change. */
+  readonly version: number
+}
+
+export type CatalogCommand =
+  | {
+      readonly type: 'create'
+      readonly group: string
+      readonly hosts: readonly HostRef[]
+      readonly reuseName: boolean
+    }
+  | { readonly type: 'delete'; readonly group: string }
+  | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
+  | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
+  /** Replaces the replicas that a host has lost along with its data. */
+  | { readonly type: 'reclaim'; readonly host: HostRef }
+  /** Records that all joining replicas are voters, so that those outside the target may leave. */
+  | { readonly type: 'joined'; readonly group: string; readonly id: NodeId; readonly version: number }
+  /** Records that leaving replicas are no longer members, so that their hosts may delete them. */
+  | { readonly type: 'left'; readonly group: string; readonly replicas: readonly NodeId[] }
+
+/** The arguments of a {@link GroupError}. */
+export type Refusal = readonly [reason: GroupError['reason'], problem: string, fix: string]
+
+/** Replica ids follow those of the hosts, so that an id in a log message or a trace identifies one node. */
+const firstReplicaId = 1e9 + 1
+
+export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
+  /** The groups that have changed. The reader clears it. */
+  readonly changed: Set<string> = new Set()
+  /** The groups whose replicas differ from their target. */
+  readonly moving: Set<string> = new Set()
+  #groups = new Map<string, Group>()
+  #deleted = new Set<string>()
+  #nextId = firstReplicaId
+
+  get groups(): ReadonlyMap<string, Group> {
+    return this.#groups
+  }
+
+  /** Returns whether this copy of the catalog is recent enough to have assigned a replica id. */
+  hasAssigned(id: NodeId): boolean {
+    return id < this.#nextId
+  }
+
+  /** Returns the refusal for a name that no group has. */
+  missing(name: string): Refusal {
+    return this.#deleted.has(name)
+      ? [
+          'deleted',
+          `Group ${name} was deleted`,
+          'Pass `reuseName: true` to `createGroup` to create an empty group with this name',
+        ]
+      : ['unknown', `Group ${name} does not exist`, 'Create it with `createGroup`']
+  }
+
+  apply(command: CatalogCommand): Refusal | null {
+    if (command.type === 'create') return this.#create(command.group, command.hosts, command.reuseName)
+    if (command.type === 'reclaim') return this.#reclaim(command.host)
+    const group = this.#groups.get(command.group)
+    if (group === undefined) return this.missing(command.group)
+    switch (command.type) {
+      case 'delete':
+        this.#groups.delete(group.name)
+        this.#deleted.add(group.name)
+        this.#recordChange(group.name)
+        return null
+      case 'place':
+        return this.#place(group, command.hosts)
+      case 'move':
+        return this.#move(group, command.from, command.to)
+      case 'joined':
+        if (command.id !== group.id || command.version !== group.version) return null
+        return this.#update(
+          group,
+          group.replicas.map((replica) =>
+            withState(
+              replica,
+              replica.state !== 'leaving' && group.target.includes(replica.host.name) ? 'active' : 'leaving',
+            ),
+          ),
+        )
+      case 'left':
+        return this.#update(
+          group,
+          group.replicas.filter(({ id }) => !command.replicas.includes(id)),
+        )
+    }
+  }
+
+  snapshot(): Uint8Array {
+    const state = { nextId: this.#nextId, groups: [...this.#groups.values()], deleted: [...this.#deleted] }
+    return encodeText(JSON.stringify(state))
+  }
+
+  restore(bytes: Uint8Array): void {
+    const state = JSON.parse(decodeText(bytes)) as { nextId: number; groups: Group[]; deleted: string[] }
+    const names = [...this.#groups.keys(), ...state.groups.map(({ name }) => name), ...state.deleted]
+    this.#groups = new Map(state.groups.map((group) => [group.name, group]))
+    this.#deleted = new Set(state.deleted)
+    this.#nextId = state.nextId
+    for (const name of names) this.#recordChange(name)
+  }
+
+  #create(name: string, hosts: readonly HostRef[], reuseName: boolean): Refusal | null {
+    if (this.#groups.has(name))
+      return ['exists', `Group ${name} already exists`, 'Choose another name, or pass `ifNotExists: true`']
+    // A late retry of the request that created a group must not replace the deleted one with an empty one.
+    if (this.#deleted.has(name) && !reuseName) return this.missing(name)
+    this.#deleted.delete(name)
+    // The first founder campaigns first, so rotating the order spreads the leaders.
+    const offset = this.#groups.size % hosts.length
+    const ordered = [...hosts.slice(offset), ...hosts.slice(0, offset)]
+    const founders = ordered.map((host) => host.name)
+    const group = { name, id: this.#nextId, founders, replicas: [], target: founders, version: 0 }
+    return this.#update(
+      group,
+      ordered.map((host) => this.#newReplica(host, 'active')),
+    )
+  }
+
+  #move(group: Group, from: string, to: HostRef): Refusal | null {
+    const { name, target } = group
+    const [hasSource, hasDestination] = [target.includes(from), target.includes(to.name)]
+    // The request may be a retry.
+    if (!hasSource && hasDestination) return null
+    if (!hasSource)
+      return [
+        'not-hosted',
+        `Cannot move group ${name} from host ${from}: its hosts are ${target.join(', ')}`,
+        'Check `from`',
+      ]
+    if (hasDestination)
+      return [
+        'host-in-use',
+        `Cannot move group ${name} to host ${to.name}, which already has a replica`,
+        'Choose another host',
+      ]
+    const kept = group.replicas.filter(
+      ({ host, state }) => state !== 'leaving' && host.name !== from && target.includes(host.name),
+    )
+    return this.#place(group, [...kept.map(({ host }) => host), to])
+  }
+
+  #place(group: Group, hosts: readonly HostRef[]): Refusal | null {
+    const target = hosts.map(({ name }) => name)
+    const added = hosts.filter(
+      ({ name }) => !group.replicas.some(({ host, state }) => host.name === name && state !== 'leaving'),
+    )
+    // A host has at most one replica of a group.
+    const busy = added.find(({ id }) => group.replicas.some(({ host }) => host.id === id))
+    if (busy !== undefined)
+      return [
+        'moving',
+        `Host ${busy.name} is still giving up its replica of group ${group.name}`,
+        'Retry when that move is complete',
+      ]
+    const replicas = group.replicas.map((replica) =>
+      replica.state === 'joining' && !target.includes(replica.host.name)
+        ? withState(replica, 'leaving')
+        : replica,
+    )
+    return this.#update({ ...group, target }, [
+      ...replicas,
+      ...added.map((host) => this.#newReplica(host, 'joining')),
+    ])
+  }
+
+  #reclaim(host: HostRef): null {
+    for (const group of this.#groups.values()) {
+      if (!group.replicas.some((replica) => isLost(replica, host))) continue
+      const replicas = group.replicas.map((replica) =>
+        isLost(replica, host) ? withState(replica, 'leaving') : replica,
+      )
+      if (group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))
+      this.#update(group, replicas)
+    }
+    return null
+  }
+
+  #newReplica(host: HostRef, state: Replica['state']): Replica {
+    return { id: this.#nextId++, host, state }
+  }
+
+  #update(group: Group, replicas: readonly Replica[]): null {
+    this.#groups.set(group.name, { ...group, replicas, version: group.version + 1 })
+    this.#recordChange(group.name)
+    return null
+  }
+
+  #recordChange(name: string): void {
+    const group = this.#groups.get(name)
+    this.changed.add(name)
+    const isSettled = ({ host, state }: Replica): boolean =>
+      state === 'active' && group?.target.includes(host.name) === true
+    if (group === undefined || group.replicas.every(isSettled)) this.moving.delete(name)
+    else this.moving.add(name)
+  }
+}
+
+/** Returns whether a replica was on an earlier host with the same name, and has yet to be replaced. */
+export function isLost({ host, state }: Replica, current: HostRef): boolean {
+  return host.name === current.name && host.id !== current.id && state !== 'leaving'
+}
+
+/** Returns the names of the hosts that serve a group, in order. */
+export function activeHosts({ replicas }: Group): readonly string[] {
+  return replicas.flatMap(({ host, state }) => (state === 'active' ? [host.name] : [])).sort()
+}
+
+export function refusalToError([reason, problem, fix]: Refusal): GroupError {
+  return new GroupError(reason, problem, fix)
+}
+
+function withState(replica: Replica, state: Replica['state']): Replica {
+  return { ...replica, state }
+}

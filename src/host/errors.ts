@@ -1,0 +1,42 @@
+import { RaftError } from '../core/errors.ts'
+
+/** A request about a group or a host was refused, and had no effect (`ERR_GROUP`). */
+export class GroupError extends RaftError {
+  static override readonly name = 'GroupError'
+  /**
+   * - `exists`: a group has this name already.
+   * - `deleted`: the group was deleted.
+   * - `unknown`: no group has had this name.
+   * - `not-hosted`: the host has no replica of the group. {@link GroupError.hosts} lists those that do.
+   * - `stopped`: this host's replica was stopped or has failed. The failure is the `cause`.
+   * - `no-state-machine`: the `stateMachine` function returned `undefined` or threw. The replica's data is kept.
+   * - `unknown-host`: a host is not a member of the cluster.
+   * - `moving`: the host is still giving up an earlier replica of the group.
+   * - `host-in-use`: the host has a replica that the request requires it not to have.
+   */
+  readonly reason:
+    | 'exists'
+    | 'deleted'
+    | 'unknown'
+    | 'not-hosted'
+    | 'stopped'
+    | 'no-state-machine'
+    | 'unknown-host'
+    | 'moving'
+    | 'host-in-use'
+  /** For `not-hosted` and `stopped`, the other hosts that have a replica of the group. Otherwise empty. */
+  readonly hosts: readonly string[]
+  /** The request was not applied and never will be. */
+  readonly applied = 'no'
+
+  constructor(
+    reason: GroupError['reason'],
+    problem: string,
+    fix: string,
+    details: { readonly hosts?: readonly string[]; readonly cause?: unknown } = {},
+  ) {
+    super('ERR_GROUP', problem, fix, reason, details.cause)
+    this.reason = reason
+    this.hosts = details.hosts ?? []
+  }
+}

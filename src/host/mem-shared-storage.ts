@@ -1,0 +1,36 @@
+import { toAsyncStorage } from '../node/options.ts'
+import { MemStorage } from '../storage/mem-storage.ts'
+import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
+
+/**
+ * Keeps the logs of a `RaftHost` in memory, for tests and examples. Pass the same object again to restart a host.
+ *
+ * @example
+ * ```ts
+ * const transport = new MemTransport(network, { address: 'a' })
+ * const host = await RaftHost.start({ name: 'a', storage: new MemSharedStorage(), transport, stateMachine })
+ * ```
+ */
+export class MemSharedStorage implements SharedStorage {
+  readonly #logs = new Map<string, AsyncStorage>()
+
+  /** See {@link SharedStorage.logs}. */
+  logs(): readonly string[] {
+    const isWritten = (log: AsyncStorage): boolean =>
+      log.metadata() !== null || log.hardState() !== null || log.lastIndex() > 0
+    return [...this.#logs].flatMap(([name, log]) => (isWritten(log) ? [name] : []))
+  }
+
+  /** See {@link SharedStorage.log}. */
+  log(name: string): AsyncStorage {
+    let log = this.#logs.get(name)
+    if (log === undefined) this.#logs.set(name, (log = toAsyncStorage(new MemStorage())))
+    return log
+  }
+
+  /** See {@link SharedStorage.deleteLog}. */
+  deleteLog(name: string): Promise<void> {
+    this.#logs.delete(name)
+    return Promise.resolve()
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Makes the membership of each group that this host leads match the catalog, one step at a time (thesis §4.2).
+ *
+ * All progress is recorded in the catalog or in the group, so any later leader continues the move.
+ */
+
+import type { Driver } from '../node/driver.ts'
+import { withoutFix } from '../node/errors.ts'
+import type { RequestContext } from '../node/waiters.ts'
+import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
+import type { Multiplexer } from './multiplexer.ts'
+import type { Replicas, RunningReplica } from './replicas.ts'
+
+const maxConcurrentSteps = 16
+/** A step that takes this many election timeouts gives its turn to another group. A snapshot transfer continues. */
+const stepTimeouts = 10
+
+export interface CatalogClient {
+  readonly driver: Driver
+  readonly catalog: Catalog
+  propose(command: CatalogCommand, context: RequestContext): Promise<void>
+}
+
+export class Mover {
+  readonly #client: CatalogClient
+  readonly #replicas: Replicas
+  readonly #multiplexer: Multiplexer
+  /** The steps in progress, with the record that each is based on. */
+  readonly #steps = new Map<string, { group: Group | undefined; readonly controller: AbortController }>()
+  readonly #retryAt = new Map<string, number>()
+
+  constructor(client: CatalogClient, replicas: Replicas, multiplexer: Multiplexer) {
+    this.#client = client
+    this.#replicas = replicas
+    this.#multiplexer = multiplexer
+  }
+
+  /** Cancels the steps that the catalog has made obsolete, and starts new ones. */
+  tick(): void {
+    const { catalog, driver } = this.#client
+    const now = driver.options.clock.now()
+    for (const [name, { group, controller }] of this.#steps)
+      if (group !== undefined && group !== catalog.groups.get(name)) controller.abort()
+    for (const [name, time] of this.#retryAt) if (time <= now) this.#retryAt.delete(name)
+    for (const name of catalog.moving) {
+      if (this.#steps.size >= maxConcurrentSteps) return
+      const running = this.#replicas.all.get(name)?.running ?? null
+      if (running === null || running.driver.leader !== running.node.id) continue
+      if (
+        !this.#steps.has(name) &&
+        !this.#retryAt.has(name) &&
+        this.#canAdvance(catalog.groups.get(name) as Group)
+      )
+        void this.#run(name, running)
+    }
+  }
+
+  /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
+  #canAdvance(group: Group): boolean {
+    return (
+      inState(group, 'leaving').length > 0 ||
+      inState(group, 'joining').every(({ host }) => this.#multiplexer.isReachable(host.name))
+    )
+  }
+
+  async #run(name: string, replica: RunningReplica): Promise<void> {
+    const { catalog, driver: catalogDriver } = this.#client
+    const { driver, node } = replica
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = driver.options
+    const startedAt = clock.now()
+    const controller = new AbortController()
+    const step = { group: undefined as Group | undefined, controller }
+    const context = driver.context(stepTimeouts * electionTimeoutMs, controller.signal)
+    // Only within one term is the record certain to be as recent as any that an earlier leader has acted on.
+    const abort = (): void => controller.abort()
+    node.on('termChanged', abort)
+    this.#steps.set(name, step)
+    try {
+      await catalogDriver.barrier('linearizable', context)
+      const group = catalog.groups.get(name)
+      if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
+      step.group = group
+      if (inState(group, 'leaving').length > 0) await this.#removeLeaving(group, replica, context)
+      else await this.#addJoining(group, replica, context)
+    } catch (error) {
+      if (controller.signal.aborted) return
+      // A group whose steps time out must leave turns for the others.
+      const elapsedMs = clock.now() - startedAt
+      this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, elapsedMs))
+      if (driver.leader === node.id)
+        driver.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
+    } finally {
+      node.off('termChanged', abort)
+      this.#steps.delete(name)
+    }
+  }
+
+  async #addJoining(group: Group, { admin }: RunningReplica, context: RequestContext): Promise<void> {
+    for (const { id, host } of inState(group, 'joining'))
+      await admin.changeAsLeader({ add: id, name: host.name, address: host.name }, null, context)
+    await this.#client.propose(
+      { type: 'joined', group: group.name, id: group.id, version: group.version },
+      context,
+    )
+  }
+
+  async #removeLeaving(
+    group: Group,
+    { driver, admin }: RunningReplica,
+    context: RequestContext,
+  ): Promise<void> {
+    const { id: self, electionTimeoutMs } = driver.options
+    const leaving = inState(group, 'leaving').map(({ id }) => id)
+    // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
+    if (leaving.includes(self)) {
+      const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
+      return void (await admin.transferAsLeader(await driver.findTransferee(staying), context))
+    }
+    // An earlier step may have timed out after appending a change that adds one of these replicas.
+    await driver.barrier(driver.status().lastIndex, context)
+    for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
+    // A follower that has not applied the removal may still need the vote of a replica that is about to be deleted.
+    const request = { type: 'readyToLead', index: driver.applied.index } as const
+    const followers = driver.membership.confState.voters.filter(
+      (id) => id !== self && driver.peers.isActive(id),
+    )
+    await Promise.allSettled(followers.map((id) => driver.rpc.request(id, request, 2 * electionTimeoutMs)))
+    await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)
+  }
+}
+
+function inState({ replicas }: Group, state: Replica['state']): readonly Replica[] {
+  return replicas.filter((replica) => replica.state === state)
+}

@@ -1,0 +1,347 @@
+/**
+ * Shares one transport among the catalog and all replicas of a host (docs/reference/transport.md#hosts).
+ *
+ * The catalog's node owns the transport: its id is the host's id, and its membership provides the addresses. The traffic of
+ * groups travels in requests. A replica id is unique across groups, so it also identifies the group.
+ */
+
+import { ByteReader, ByteWriter } from '../codec/bytes.ts'
+import { MessageCodec } from '../codec/message-codec.ts'
+import type { NodeId } from '../core/types.ts'
+import { promiseTry } from '../node/async.ts'
+import { randomId } from '../node/clock.ts'
+import type { Driver } from '../node/driver.ts'
+import { RefusedError } from '../node/errors.ts'
+import { type Membership, membersOf } from '../node/membership.ts'
+import type { ResolvedNodeOptions } from '../node/options.ts'
+import type { ReplicaHandler, ReplicaMessage } from '../node/quiescence.ts'
+import { encodeErrorResponse } from '../node/rpc.ts'
+import type { Transport, TransportHandler } from '../transport/transport.ts'
+import { type HostPeerMetrics, itemType, Link } from './link.ts'
+
+/** The first byte of a request. */
+const requestType = { catalog: 0, batch: 1, replica: 2, host: 3 } as const
+
+/** An upper bound of what the multiplexer adds to a request. */
+const maxHeaderBytes = 64
+
+/** A started replica. */
+interface Endpoint {
+  readonly handler: ReplicaHandler
+  /** The name of each peer's host. */
+  readonly routes: Map<NodeId, string>
+}
+
+export class Multiplexer {
+  /** Counter: the messages and requests for a replica that is not running here. */
+  undeliverable = 0
+  readonly #options: ResolvedNodeOptions
+  readonly #transport: Transport
+  readonly #batchBytes: number
+  readonly #codec = new MessageCodec()
+  readonly #endpoints = new Map<NodeId, Endpoint>()
+  readonly #links = new Map<string, Link>()
+  #catalog: Driver | null = null
+  #serveHost: (request: Uint8Array) => Promise<Uint8Array> = () => Promise.reject(new Error('not started'))
+  #hosts: { readonly membership: Membership | null; readonly ids: Map<string, NodeId> } = {
+    membership: null,
+    ids: new Map(),
+  }
+
+  /** @param options - of the catalog's node, with the host's transport */
+  constructor(options: ResolvedNodeOptions) {
+    this.#options = options
+    this.#transport = options.transport
+    this.#batchBytes = Math.min(256 * 1024, Math.floor(options.maxMessageBytes / 8))
+  }
+
+  /** The limit for one message or request of a node. It may be added to a batch that is almost full. */
+  get maxMessageBytes(): number {
+    return this.#options.maxMessageBytes - this.#batchBytes - maxHeaderBytes
+  }
+
+  /** Returns the transport for the catalog's node. Stopping it stops the host's transport. */
+  catalogTransport(): Transport {
+    const transport = this.#transport
+    return {
+      discover: (address, signal) => transport.discover?.(address, signal) as Promise<Uint8Array>,
+      setPeer: (id, address, name) => transport.setPeer?.(id, address, name),
+      validateAddress: (id, address) => transport.validateAddress?.(id, address),
+      releasePeer: (id) => transport.releasePeer?.(id),
+      get advertisedAddress() {
+        return transport.advertisedAddress ?? null
+      },
+      start: (self, handler) =>
+        transport.start(self, {
+          ...handler,
+          handleRequest: (peer, request, peerName) =>
+            promiseTry(() => this.#serve(handler, peer, request, peerName)),
+        }),
+      send: (messages) => transport.send(messages),
+      request: (to, request, signal) =>
+        this.#request(
+          to,
+          new ByteWriter(1 + request.length).byte(requestType.catalog).raw(request).view(),
+          signal,
+        ),
+      stop: () => transport.stop(),
+    }
+  }
+
+  /** Starts to carry the traffic of groups. */
+  start(catalog: Driver, serveHost: (request: Uint8Array) => Promise<Uint8Array>): void {
+    this.#catalog = catalog
+    this.#serveHost = serveHost
+    this.#options.resources.scheduler.add(this.#tick)
+  }
+
+  stop(): void {
+    this.#catalog = null
+    this.#options.resources.scheduler.remove(this.#tick)
+    for (const link of this.#links.values()) link.close()
+  }
+
+  /** Returns the transport for a replica. A peer's address is the name of its host. */
+  replicaTransport(self: NodeId): Transport {
+    return new ReplicaTransport(this, self)
+  }
+
+  /** Returns whether a host responds. One that has not been contacted yet is presumed to. */
+  isReachable(host: string): boolean {
+    return host === this.#options.name || this.#link(host)?.isUp === true
+  }
+
+  /** Sends a request to another host itself. */
+  requestHost(host: string, request: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
+    return promiseTry(() =>
+      this.#requestByName(host, this.#header(requestType.host, request.length).raw(request).view(), signal),
+    )
+  }
+
+  metrics(): readonly HostPeerMetrics[] {
+    return Array.from(this.#links, ([name, link]) => link.metrics(name)).sort((a, b) =>
+      a.name < b.name ? -1 : 1,
+    )
+  }
+
+  // For ReplicaTransport.
+
+  attach(id: NodeId, endpoint: Endpoint): void {
+    this.#endpoints.set(id, endpoint)
+  }
+
+  /** Tells the peers that a replica has stopped, which they would not notice while they are quiesced. */
+  detach(id: NodeId): void {
+    const routes = this.#endpoints.get(id)?.routes ?? []
+    this.#endpoints.delete(id)
+    for (const [peer, host] of routes)
+      this.#link(host)?.sendUrgent(itemType.stopped, new ByteWriter(16).uvarint(id).uvarint(peer).view())
+  }
+
+  send(from: NodeId, host: string | undefined, message: ReplicaMessage): void {
+    const link = host === undefined ? null : this.#link(host)
+    if (link === null) return
+    const { type, to, quiesce } = message
+    const bytes = this.#codec.encode(message)
+    if (type !== 'MsgApp')
+      return link.sendUrgent(quiesce === true ? itemType.quiesce : itemType.message, bytes)
+    link.sendBulk({ from, bytes, fail: () => this.#endpoints.get(from)?.handler.unreachable(to) })
+  }
+
+  request(
+    from: NodeId,
+    to: NodeId,
+    host: string | undefined,
+    request: Uint8Array,
+    signal?: AbortSignal,
+  ): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const fail = (): void =>
+        reject(undelivered(`host ${host ?? 'unknown'} is unreachable or its queue is full`))
+      const link = host === undefined ? null : this.#link(host)
+      if (link === null || host === undefined) return fail()
+      const bytes = this.#header(requestType.replica, request.length)
+        .uvarint(from)
+        .uvarint(to)
+        .raw(request)
+        .view()
+      const send = (): Promise<void> =>
+        promiseTry(() => this.#requestByName(host, bytes, signal)).then(resolve, reject)
+      link.sendBulk({ from, bytes, send, fail })
+    })
+  }
+
+  // Outbound.
+
+  readonly #tick = (): void => {
+    const ids = this.#hostIds()
+    for (const [name, link] of this.#links) {
+      link.tick()
+      if (ids.has(name) || link.isUp) continue
+      link.close()
+      this.#links.delete(name)
+    }
+  }
+
+  #link(host: string): Link | null {
+    let link = this.#links.get(host)
+    if (link !== undefined) return link
+    if (this.#catalog === null || host === this.#options.name || !this.#hostIds().has(host)) return null
+    const { random, raft, resources } = this.#options
+    let wasUp = true
+    link = new Link({
+      send: (body, signal, isUrgent) =>
+        this.#requestByName(
+          host,
+          this.#header(requestType.batch, body.length).raw(body).view(),
+          signal,
+          isUrgent,
+        ),
+      onInterrupted: () => {
+        const isUp = link?.isUp === true
+        if (isUp !== wasUp)
+          resources.log(isUp ? 'info' : 'warn', `${isUp ? 'regained' : 'lost'} contact with host ${host}`, {
+            peer: host,
+          })
+        wasUp = isUp
+        for (const { handler, routes } of this.#endpoints.values())
+          for (const [peer, route] of routes) if (route === host) handler.peerInterrupted(peer)
+      },
+      initialEpoch: randomId(random),
+      timeoutTicks: raft.electionTick,
+      batchBytes: this.#batchBytes,
+    })
+    this.#links.set(host, link)
+    return link
+  }
+
+  /** Returns the ids of the hosts by name. */
+  #hostIds(): ReadonlyMap<string, NodeId> {
+    const membership = this.#catalog?.membership ?? null
+    if (membership !== this.#hosts.membership) {
+      const members = membership === null ? [] : membersOf(membership)
+      this.#hosts = { membership, ids: new Map(members.map(({ name, id }) => [name, id])) }
+    }
+    return this.#hosts.ids
+  }
+
+  /** Another cluster assigns the same replica ids, so each request names its cluster. */
+  #header(type: number, bodyLength: number): ByteWriter {
+    return new ByteWriter(maxHeaderBytes + bodyLength).byte(type).uvarint(this.#catalog?.cluster?.id ?? 0)
+  }
+
+  #requestByName(
+    host: string,
+    request: Uint8Array,
+    signal?: AbortSignal,
+    isUrgent = false,
+  ): Promise<Uint8Array> {
+    const id = this.#hostIds().get(host)
+    if (id === undefined) throw undelivered(`host ${host} is not a member`)
+    return this.#request(id, request, signal, isUrgent)
+  }
+
+  #request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
+    return this.#transport.request?.(to, request, signal, isUrgent) as Promise<Uint8Array>
+  }
+
+  // Inbound.
+
+  #serve(
+    catalog: TransportHandler,
+    peer: NodeId,
+    request: Uint8Array,
+    peerName?: string,
+  ): Uint8Array | Promise<Uint8Array> {
+    const reader = new ByteReader(request, RangeError)
+    const type = reader.byte()
+    if (type === requestType.catalog)
+      return catalog.handleRequest?.(peer, reader.rest(), peerName) as Promise<Uint8Array>
+    // A request of a single node starts with the length of its header.
+    if (type > requestType.host)
+      return encodeErrorResponse(
+        new RefusedError(
+          'invalid-conf-change',
+          `${this.#options.name} is a RaftHost, which a single node cannot join`,
+        ),
+      )
+    const host = this.#catalog?.membership.names.get(peer)
+    const link =
+      host === undefined || reader.uvarint() !== this.#catalog?.cluster?.id ? null : this.#link(host)
+    if (link === null || host === undefined)
+      throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
+    if (type === requestType.batch) return this.#receiveBatch(host, link, reader)
+    if (type === requestType.host) return this.#serveHost(reader.rest())
+    const [from, to] = [reader.uvarint(), reader.uvarint()]
+    return (
+      this.#endpoint(to, from, host)?.handleRequest(from, reader.rest()) ??
+      encodeErrorResponse(
+        new RefusedError('stopped', `Host ${this.#options.name} is not running replica ${to}`),
+      )
+    )
+  }
+
+  #receiveBatch(host: string, link: Link, reader: ByteReader): Uint8Array {
+    const { response, isCurrent } = link.receive(reader)
+    while (!reader.isAtEnd) {
+      const type = reader.byte()
+      const bytes = reader.bytes()
+      if (type === itemType.stopped) {
+        const ids = new ByteReader(bytes, RangeError)
+        const [from, to] = [ids.uvarint(), ids.uvarint()]
+        this.#endpoints.get(to)?.handler.peerInterrupted(from)
+        continue
+      }
+      const message = this.#codec.decode(bytes)
+      // In a forwarded read, `from` is the originator, which may be on another host.
+      const handler = this.#endpoint(message.to, message.type === 'MsgReadIndex' ? null : message.from, host)
+      handler?.receive(type === itemType.quiesce && isCurrent ? { ...message, quiesce: true } : message)
+    }
+    return response
+  }
+
+  /** Returns the handler of a replica, which learns the sender's host. A replica that is behind may not know its leader. */
+  #endpoint(to: NodeId, from: NodeId | null, host: string): ReplicaHandler | undefined {
+    const endpoint = this.#endpoints.get(to)
+    if (endpoint === undefined) this.undeliverable++
+    else if (from !== null && !endpoint.routes.has(from)) endpoint.routes.set(from, host)
+    return endpoint?.handler
+  }
+}
+
+class ReplicaTransport implements Transport {
+  readonly #multiplexer: Multiplexer
+  readonly #self: NodeId
+  readonly #routes = new Map<NodeId, string>()
+
+  constructor(multiplexer: Multiplexer, self: NodeId) {
+    this.#multiplexer = multiplexer
+    this.#self = self
+  }
+
+  start(self: NodeId, handler: TransportHandler): Promise<void> {
+    this.#multiplexer.attach(self, { handler: handler as ReplicaHandler, routes: this.#routes })
+    return Promise.resolve()
+  }
+
+  send(messages: readonly ReplicaMessage[]): void {
+    for (const message of messages) this.#multiplexer.send(this.#self, this.#routes.get(message.to), message)
+  }
+
+  request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
+    return this.#multiplexer.request(this.#self, to, this.#routes.get(to), request, signal)
+  }
+
+  setPeer(id: NodeId, host: string): void {
+    this.#routes.set(id, host)
+  }
+
+  stop(): Promise<void> {
+    this.#multiplexer.detach(this.#self)
+    return Promise.resolve()
+  }
+}
+
+function undelivered(problem: string): Error {
+  return Object.assign(new Error(problem), { mayHaveArrived: false })
+}

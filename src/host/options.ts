@@ -1,0 +1,188 @@
+/** Options of RaftHost, with their defaults and validation. */
+
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import type { NodeId } from '../core/types.ts'
+import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
+import {
+  assertKnownOptions,
+  nodeOptionNames,
+  type RaftNodeOptions,
+  type ResolvedNodeOptions,
+  resolveNodeOptions,
+} from '../node/options.ts'
+import type { RaftNode } from '../node/raft-node.ts'
+import { createResources } from '../node/resources.ts'
+import type { Awaitable, DurableStateMachine, StateMachine } from '../node/state-machine.ts'
+import { MemStorage } from '../storage/mem-storage.ts'
+import type { SharedStorage } from '../storage/storage.ts'
+import { Catalog } from './catalog.ts'
+
+/**
+ * Options of {@link RaftHost.start}. `members`, `join`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
+ * they do for a named node. The remaining options of `RaftNode.start` apply to every replica, except that the `snapshots`
+ * policy defaults to every 2,000 entries with 200 trailing ones.
+ */
+export interface RaftHostOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
+  RaftNodeOptions<Command, Result, Query, QueryResult>,
+  'id' | 'bootstrap' | 'mixedCluster' | 'name' | 'storage' | 'stateMachine'
+> {
+  /** The name of this host, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. */
+  readonly name: string
+  /** Stores the logs of the catalog and of all replicas. Use `MemSharedStorage` only in tests. */
+  readonly storage: SharedStorage
+  /**
+   * Creates the state machine of a replica, each time that the replica starts. It must have the same initial state on all
+   * hosts. If the function returns `undefined` or throws, the replica does not start, and its data is kept.
+   *
+   * `replicaId` is never reused, so it distinguishes the files of an on-disk state machine from those of an earlier
+   * replica of a group with the same name.
+   */
+  readonly stateMachine: (
+    group: string,
+    replicaId: NodeId,
+  ) => Awaitable<
+    | StateMachine<Command, Result, Query, QueryResult>
+    | DurableStateMachine<Command, Result, Query, QueryResult>
+    | undefined
+  >
+  /** Called each time that a replica has started, for example to add listeners or a `whileLeader` task. */
+  readonly onReplicaStarted?:
+    | ((group: string, node: RaftNode<Command, Result, Query, QueryResult>) => void)
+    | undefined
+  /** Called once for each state machine that was created, when it is no longer in use. Close its database here. */
+  readonly onReplicaStopped?: ((group: string, replicaId: NodeId) => Awaitable<void>) | undefined
+  /**
+   * Called before the log of a stopped replica is deleted, because the group was deleted or has moved. Delete its database
+   * here. It is called again after a crash, or after `startGroup` if it throws.
+   */
+  readonly onReplicaDeleted?: ((group: string, replicaId: NodeId) => Awaitable<void>) | undefined
+  /**
+   * The time without requests after which a group stops its timers and heartbeats, in milliseconds. `Infinity` disables
+   * quiescence.
+   * @defaultValue three times `heartbeatIntervalMs`
+   */
+  readonly quiesceAfterMs?: number | undefined
+  /**
+   * Maximum number of snapshots that the host takes at once. The same number may be sent, and received.
+   * @defaultValue 4
+   */
+  readonly maxConcurrentSnapshots?: number | undefined
+  /**
+   * Maximum size in bytes of the pending proposals of all groups together. Half of it is reserved for groups that use less
+   * than an equal share. Further proposals are refused with `overloaded`.
+   * @defaultValue 256 MiB
+   */
+  readonly maxHostPendingBytes?: number | undefined
+}
+
+export type AnyHostOptions = RaftHostOptions<unknown, unknown, unknown, unknown>
+
+const callbackNames = [
+  'stateMachine',
+  'onReplicaStarted',
+  'onReplicaStopped',
+  'onReplicaDeleted',
+  'onStopped',
+] as const
+
+export function hostOptionNames(): readonly string[] {
+  const inherited = nodeOptionNames().filter((name) => !['id', 'bootstrap', 'mixedCluster'].includes(name))
+  return [
+    ...new Set([
+      ...inherited,
+      ...callbackNames,
+      'quiesceAfterMs',
+      'maxConcurrentSnapshots',
+      'maxHostPendingBytes',
+    ]),
+  ]
+}
+
+export interface ResolvedHostOptions {
+  /** For the catalog's node, except its storage and its state machine. */
+  readonly catalog: ResolvedNodeOptions
+  /** For each replica, except its identity, its storage, its transport and its state machine. */
+  readonly replica: ResolvedNodeOptions
+}
+
+/** Applies defaults and validates the options. Throws {@link OptionsError}. */
+export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
+  if (!isObject(input))
+    throw new OptionsError(
+      'options',
+      'an object',
+      input,
+      'Pass at least { name, storage, transport, stateMachine }',
+    )
+  assertKnownOptions('options', input, hostOptionNames())
+  const {
+    storage,
+    stateMachine: _stateMachine,
+    onReplicaStarted: _onReplicaStarted,
+    onReplicaStopped: _onReplicaStopped,
+    onReplicaDeleted: _onReplicaDeleted,
+    onStopped: _onStopped,
+    quiesceAfterMs,
+    maxConcurrentSnapshots = 4,
+    maxHostPendingBytes = 256 * 2 ** 20,
+    snapshots = {},
+    raft = {},
+    ...shared
+  } = input
+  if (typeof input.name !== 'string') throw new OptionsError('name', 'a string', input.name)
+  assertMethods('storage', storage, ['logs', 'log', 'deleteLog'])
+  if (typeof input.stateMachine !== 'function')
+    throw new OptionsError(
+      'stateMachine',
+      'a function that creates the state machine of a group',
+      input.stateMachine,
+    )
+  for (const option of callbackNames)
+    if (input[option] !== undefined && typeof input[option] !== 'function')
+      throw new OptionsError(option, 'a function', input[option])
+  if (quiesceAfterMs !== undefined) assertPositive('quiesceAfterMs', quiesceAfterMs)
+  assertInteger('maxConcurrentSnapshots', maxConcurrentSnapshots, 1)
+  assertInteger('maxHostPendingBytes', maxHostPendingBytes, 1)
+
+  const placeholders = { storage: new MemStorage(), stateMachine: new Catalog() }
+  const replica = resolveNodeOptions({
+    ...shared,
+    ...placeholders,
+    // The retained entries of thousands of groups add up, on disk and in the time to restart.
+    snapshots: isObject(snapshots) ? { everyEntries: 2000, trailingEntries: 200, ...snapshots } : snapshots,
+    // Smaller messages let the groups take turns more often.
+    raft: isObject(raft) ? { maxSizePerMsg: 256 * 1024, ...raft } : raft,
+  })
+  const { name, members, join, role, joinTimeoutMs, transport, logger, clock, random, timeoutMs } = shared
+  const { heartbeatIntervalMs, electionTimeoutMs, maxCommandBytes, resources } = replica
+  const catalog = resolveNodeOptions({
+    ...placeholders,
+    ...{ name, members, join, role, joinTimeoutMs, transport, logger, clock, random, timeoutMs },
+    ...{ heartbeatIntervalMs, electionTimeoutMs },
+    maxCommandBytes,
+  })
+  return {
+    catalog: { ...catalog, resources },
+    replica: {
+      ...replica,
+      seeds: [],
+      quiesceAfterMs: quiesceAfterMs ?? 3 * heartbeatIntervalMs,
+      resources: createResources(
+        resources.scheduler,
+        resources.log,
+        maxHostPendingBytes,
+        maxConcurrentSnapshots,
+      ),
+    },
+  }
+}
+
+/** @throws UsageError unless `name` is a group name. Applications use it in file names, so it must not be a path. */
+export function checkGroupName(name: unknown): void {
+  if (typeof name !== 'string' || !/^\w[\w.-]{0,127}$/.test(name))
+    throw argumentError(
+      `Invalid group name ${describeValue(name)}`,
+      'Use 1 to 128 letters, digits, "_", "." or "-", not starting with "." or "-"',
+      name,
+    )
+}

@@ -1,0 +1,690 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/** The public API for many Raft groups in one process. */
+
+import { argumentError, OptionsError } from '../core/errors.ts'
+import type { NodeId } from '../core/types.ts'
+import { deferred, promiseTry } from '../node/async.ts'
+import { beginRequest, callOptionNames, resolveStopOptions, type StopOptions } from '../node/call-options.ts'
+import type { Driver } from '../node/driver.ts'
+import { OutcomeUnknownError, withoutFix } from '../node/errors.ts'
+import { findMember, type Member, membersOf } from '../node/membership.ts'
+import type { Latency } from '../node/metrics.ts'
+import type { Health } from '../node/monitor.ts'
+import type { CallOptions, ResolvedNodeOptions } from '../node/options.ts'
+import type { RaftNode } from '../node/raft-node.ts'
+import { type NodeParts, startMember } from '../node/start.ts'
+import { refusalError, type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
+import { Balancer } from './balancer.ts'
+import {
+  activeHosts,
+  Catalog,
+  type CatalogCommand,
+  type Group,
+  type HostRef,
+  isLost,
+  type Refusal,
+  refusalToError,
+} from './catalog.ts'
+import { GroupError } from './errors.ts'
+import type { HostPeerMetrics } from './link.ts'
+import { Mover } from './mover.ts'
+import { Multiplexer } from './multiplexer.ts'
+import { type AnyHostOptions, checkGroupName, type RaftHostOptions, resolveHostOptions } from './options.ts'
+import { findReplica, Replicas } from './replicas.ts'
+
+/** A group, as recorded in the catalog. */
+export interface GroupInfo {
+  readonly name: string
+  /** The hosts whose replicas serve requests, in order of name. */
+  readonly hosts: readonly string[]
+  /** The hosts that will have the replicas once a move is complete. Equal to `hosts` otherwise. */
+  readonly target: readonly string[]
+  /** Whether replicas are being added or removed. */
+  readonly isMoving: boolean
+}
+
+/** A replica on this host. */
+export interface ReplicaInfo<Node> {
+  readonly group: string
+  /** The replica's node id. No other replica of any group ever has it. */
+  readonly id: NodeId
+  /** A replica that is `stopped` or `failed` keeps its data, and starts again with `startGroup` or with the host. */
+  readonly state: 'starting' | 'running' | 'stopped' | 'failed'
+  /** `null` unless the replica is running. */
+  readonly node: Node | null
+  /** `null` unless the replica has failed. */
+  readonly error: Error | null
+}
+
+/** Options of {@link RaftHost.createGroup}. */
+export interface CreateGroupOptions extends CallOptions {
+  /**
+   * The names of the hosts that get a replica. A majority of them must be running before the group can elect a leader.
+   * @defaultValue this host and the two that follow it in order of name, or all hosts if there are fewer
+   */
+  readonly hosts?: readonly string[] | undefined
+  /**
+   * Whether to succeed, without any change, if the group exists.
+   * @defaultValue false
+   */
+  readonly ifNotExists?: boolean | undefined
+  /**
+   * Whether to accept the name of a deleted group. The new group is empty, and shares nothing with the old one.
+   * @defaultValue false
+   */
+  readonly reuseName?: boolean | undefined
+}
+
+/** Options of {@link RaftHost.moveReplica}. */
+export interface MoveOptions extends CallOptions {
+  /** The host that gives up its replica. It may be down. */
+  readonly from: string
+  /** The host that gets a replica. */
+  readonly to: string
+}
+
+/** The result of {@link RaftHost.metrics}. Its size does not depend on the number of groups. */
+export interface HostMetrics {
+  /** The groups in the cluster. */
+  readonly groups: number
+  /** The groups in the cluster whose replicas are being added or removed. */
+  readonly moving: number
+  /** The replicas on this host, in any state. */
+  readonly replicas: number
+  /** The replicas that lead their group. */
+  readonly leaders: number
+  /** The replicas that have stopped their timers and heartbeats. */
+  readonly quiesced: number
+  /** The running replicas that are not in contact with a leader. */
+  readonly leaderless: number
+  /** The replicas that have stopped because of an error. Any value above 0 needs attention. */
+  readonly failed: number
+  /** The size of the proposals that are not applied yet, which `maxHostPendingBytes` limits. */
+  readonly pendingBytes: number
+  /** The snapshots in progress, each of which `maxConcurrentSnapshots` limits. */
+  readonly snapshots: { readonly taking: number; readonly sending: number; readonly receiving: number }
+  /** Counter: the messages that were dropped because their replica is deleted, stopped or not yet created on this host. */
+  readonly undeliverableMessages: number
+  /** {@link Metrics.fsync} over all replicas. */
+  readonly fsync: Latency
+  /** {@link Metrics.commit} over all replicas. */
+  readonly commit: Latency
+  /** {@link Metrics.apply} over all replicas. */
+  readonly apply: Latency
+  /** The hosts that this one has exchanged messages with, in order of name. */
+  readonly peers: readonly HostPeerMetrics[]
+}
+
+export const catalogLog = '.catalog'
+const defaultReplicas = 3
+const maxChangesPerTick = 100
+/** A move copies the state of a group, which may be large. */
+const defaultMoveTimeoutMs = 600_000
+const defaultBalanceTimeoutMs = 60_000
+
+/**
+ * Runs the replicas of any number of Raft groups on one storage, one transport and one timer. Each replica is a
+ * {@link RaftNode}. In Node.js, `openHost` from `quorate/node` starts a host on disk and TCP.
+ *
+ * The hosts replicate a catalog of the groups, so a group is created, moved or deleted with one call on any host. Those
+ * calls need a quorum of the hosts, and fail like {@link RaftNode.propose}. Requests to a group need only that group's quorum.
+ *
+ * @example
+ * ```ts
+ * const host = await RaftHost.start({ name: 'app-0', members, storage, transport, stateMachine: () => new Room() })
+ * await host.createGroup('lobby', { ifNotExists: true })
+ * const lobby = await host.group('lobby')
+ * await lobby.propose({ say: 'hello' })
+ * await host.stop()
+ * ```
+ */
+export class RaftHost<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
+  readonly #options: ResolvedNodeOptions
+  readonly #onStopped: AnyHostOptions['onStopped']
+  readonly #catalog: Catalog
+  /** The catalog's node. */
+  readonly #member: NodeParts
+  readonly #driver: Driver
+  readonly #multiplexer: Multiplexer
+  readonly #replicas: Replicas
+  readonly #mover: Mover
+  readonly #balancer: Balancer
+  readonly #stopped = deferred()
+  #stopping: Promise<void> | null = null
+  #hasStarted = false
+  #isCatalogCurrent = false
+  #isReclaiming = false
+
+  private constructor(
+    input: AnyHostOptions,
+    options: ResolvedNodeOptions,
+    catalog: Catalog,
+    member: NodeParts,
+    multiplexer: Multiplexer,
+  ) {
+    const { driver } = member
+    this.#options = options
+    this.#onStopped = input.onStopped
+    this.#catalog = catalog
+    this.#member = member
+    this.#driver = driver
+    this.#multiplexer = multiplexer
+    this.#replicas = new Replicas(input, options, catalog, multiplexer, (error) => driver.fail(error))
+    const propose = (command: CatalogCommand, context: RequestContext): Promise<void> =>
+      this.#propose(command, context)
+    this.#mover = new Mover({ driver, catalog, propose }, this.#replicas, multiplexer)
+    this.#balancer = new Balancer(driver, this.#replicas, multiplexer, options.resources)
+  }
+
+  /**
+   * Starts a host and its stored replicas. A new host founds or joins its cluster as {@link RaftNode.start} does, and
+   * fails in the same ways. A replica that cannot start does not prevent the others: it is logged, and listed as `failed`
+   * by {@link RaftHost.replicas}.
+   */
+  static async start<Command, Result, Query = void, QueryResult = never>(
+    options: RaftHostOptions<Command, Result, Query, QueryResult>,
+  ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
+    const input = options as AnyHostOptions
+    const resolved = resolveHostOptions(input)
+    const multiplexer = new Multiplexer(resolved.catalog)
+    const { maxMessageBytes } = multiplexer
+    if (resolved.replica.maxCommandBytes + 2048 > maxMessageBytes)
+      throw new OptionsError(
+        'maxCommandBytes',
+        `less than ${maxMessageBytes - 2048}, to fit in a batch`,
+        resolved.replica.maxCommandBytes,
+      )
+    const catalog = new Catalog()
+    const member = await startMember(
+      {
+        ...resolved.catalog,
+        maxMessageBytes,
+        stateMachine: catalog,
+        storage: input.storage.log(catalogLog),
+        transport: multiplexer.catalogTransport(),
+      },
+      input,
+    )
+    const host = new RaftHost<Command, Result, Query, QueryResult>(
+      input,
+      { ...resolved.replica, maxMessageBytes },
+      catalog,
+      member,
+      multiplexer,
+    )
+    await host.#start()
+    return host
+  }
+
+  /** The name of this host. */
+  get name(): string {
+    return this.#options.name as string
+  }
+
+  /** Resolves after {@link RaftHost.stop}. Rejects if the storage fails, for example on a full disk, which stops the host. */
+  get stopped(): Promise<void> {
+    return this.#stopped.promise
+  }
+
+  /**
+   * Creates a group. Resolves once the catalog has recorded it; requests wait for its first leader.
+   * @param name - 1 to 128 letters, digits, `_`, `.` or `-`, not starting with `.` or `-`
+   * @throws GroupError (`exists`, `deleted`, `unknown-host`)
+   * @throws UsageError if the name is invalid
+   */
+  async createGroup(name: string, options: CreateGroupOptions = {}): Promise<GroupInfo> {
+    checkGroupName(name)
+    const context = beginRequest(this.#driver, options, [
+      ...callOptionNames,
+      'hosts',
+      'ifNotExists',
+      'reuseName',
+    ])
+    const { ifNotExists = false, reuseName = false } = options
+    for (const [option, value] of Object.entries({ ifNotExists, reuseName }))
+      if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
+    if (options.hosts !== undefined) checkHostNames(options.hosts)
+    await this.#driver.barrier('linearizable', context)
+    if (!ifNotExists || !this.#catalog.groups.has(name)) {
+      const hosts = (options.hosts ?? this.#defaultHosts()).map((host) => this.#findHost(host))
+      await this.#propose({ type: 'create', group: name, hosts, reuseName }, context).catch(
+        (error: unknown) => {
+          if (!(ifNotExists && error instanceof GroupError && error.reason === 'exists')) throw error
+        },
+      )
+    }
+    return this.#describe(this.#findGroup(name))
+  }
+
+  /**
+   * Deletes a group and its data. Resolves once the catalog has recorded that and this host has stopped its replica. Each
+   * other host does the same when it learns of it; until then, a majority of them can still serve requests. Deleting a
+   * deleted group succeeds.
+   * @throws GroupError (`unknown`)
+   */
+  async deleteGroup(name: string, options: CallOptions = {}): Promise<void> {
+    checkGroupName(name)
+    const context = beginRequest(this.#driver, options)
+    await this.#propose({ type: 'delete', group: name }, context).catch((error: unknown) => {
+      if (!(error instanceof GroupError && error.reason === 'deleted')) throw error
+    })
+    await this.#driver.race(this.#replicas.synchronize(name), context, (cancellation) =>
+      unknownOutcomeError(`Group ${name} is deleted, and its replica was told to stop`, cancellation),
+    )
+  }
+
+  /** Returns all groups of the cluster in order of creation, from this host's copy of the catalog, which may lag. */
+  groups(): readonly GroupInfo[] {
+    return Array.from(this.#catalog.groups.values(), (group) => this.#describe(group))
+  }
+
+  /**
+   * Returns this host's replica of a group. It resolves at once if the replica is running, so call it for each request
+   * rather than keeping the node, which stops when the replica moves.
+   * @throws GroupError (`unknown`, `deleted`, `not-hosted`, `stopped`)
+   * @throws RefusedError if the host has stopped, or does not know the group and cannot reach a quorum of the catalog
+   */
+  async group(
+    name: string,
+    options: CallOptions = {},
+  ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
+    const serving = this.#servingNode(name)
+    if (serving !== null) return serving
+    checkGroupName(name)
+    const driver = this.#driver
+    const context = beginRequest(driver, options)
+    // The group may have been created or moved here just now, through another host.
+    const isExpected = this.#catalog.groups.get(name)?.target.includes(this.name) ?? true
+    const hasStopped = ['stopped', 'failed'].includes(this.#replicas.all.get(name)?.state ?? '')
+    if (isExpected && !hasStopped) {
+      await driver.barrier('linearizable', context)
+      this.#markCatalogCurrent()
+      await driver.race(this.#replicas.synchronize(name), context, (cancellation) =>
+        refusalError(`The replica of group ${name} has not started`, cancellation),
+      )
+    }
+    const node = this.#servingNode(name)
+    if (node !== null) return node
+    driver.assertServing()
+    throw this.#unavailable(name)
+  }
+
+  /** Returns the replicas on this host. */
+  replicas(): readonly ReplicaInfo<RaftNode<Command, Result, Query, QueryResult>>[] {
+    return Array.from(this.#replicas.all.values(), ({ group, id, state, running, error }) => {
+      const node = (running?.node ?? null) as RaftNode<Command, Result, Query, QueryResult> | null
+      return { group, id, state, node, error }
+    })
+  }
+
+  /**
+   * Stops this host's replica of a group, like {@link RaftNode.stop}. Its data is kept, and the other replicas continue.
+   * @throws GroupError (`unknown`, `deleted`, `not-hosted`)
+   */
+  async stopGroup(name: string, options: StopOptions = {}): Promise<void> {
+    const resolved = resolveStopOptions(options, 1000)
+    await this.#findLocalReplica(name)
+    await this.#replicas.stop(name, (node) => node.stop(resolved))
+  }
+
+  /**
+   * Starts this host's replica of a group with a new state machine, if it was stopped or has failed.
+   * @throws GroupError (`unknown`, `deleted`, `not-hosted`)
+   * @throws the error that prevents the replica from starting
+   */
+  async startGroup(name: string): Promise<void> {
+    await this.#findLocalReplica(name)
+    await this.#replicas.restart(name)
+    const error = this.#replicas.all.get(name)?.error ?? null
+    if (error !== null) throw error
+  }
+
+  /**
+   * Moves a replica to another host. The new replica catches up and becomes a voter before the old one is removed and
+   * deleted, so the group stays available. Repeating a move that is complete or in progress succeeds. See
+   * {@link RaftHost.setReplicas} for timeouts.
+   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `not-hosted`, `host-in-use`, `moving`)
+   */
+  async moveReplica(name: string, options: MoveOptions): Promise<GroupInfo> {
+    checkGroupName(name)
+    const context = beginRequest(
+      this.#driver,
+      options,
+      [...callOptionNames, 'from', 'to'],
+      defaultMoveTimeoutMs,
+    )
+    const { from, to } = options
+    checkHostNames([from, to])
+    await this.#driver.barrier('linearizable', context)
+    // Otherwise a misspelled `from` could pass for a move that is complete.
+    if (!this.#findGroup(name).target.includes(from)) this.#findHost(from)
+    return this.#move({ type: 'move', group: name, from, to: this.#findHost(to) }, context)
+  }
+
+  /**
+   * Adds and removes replicas until exactly `hosts` have one. It needs a quorum of the group, and replaces the target of a
+   * move in progress, so passing the earlier hosts cancels that move.
+   *
+   * The timeout is 10 minutes by default. Once the catalog has recorded the target, the move continues after a timeout, an
+   * abort or a crash of any host.
+   * @throws GroupError (`unknown`, `deleted`, `unknown-host`, `moving`)
+   * @throws OutcomeUnknownError if the move is not complete in time, or another request has changed the target
+   */
+  async setReplicas(name: string, hosts: readonly string[], options: CallOptions = {}): Promise<GroupInfo> {
+    checkGroupName(name)
+    checkHostNames(hosts)
+    const context = beginRequest(this.#driver, options, callOptionNames, defaultMoveTimeoutMs)
+    await this.#driver.barrier('linearizable', context)
+    return this.#move(
+      { type: 'place', group: name, hosts: hosts.map((host) => this.#findHost(host)) },
+      context,
+    )
+  }
+
+  /**
+   * Transfers leaderships until the reachable hosts lead about equally many groups, as far as their replicas allow. A
+   * draining host gets none. The timeout is one minute by default.
+   * @returns the number of groups that each reachable host leads
+   */
+  async balanceLeaders(options: CallOptions = {}): Promise<Readonly<Record<string, number>>> {
+    const context = beginRequest(this.#driver, options, callOptionNames, defaultBalanceTimeoutMs)
+    const reports = await this.#balancer.balance(null, context)
+    return Object.fromEntries(reports.map(({ host, groups }) => [host, groups.length]))
+  }
+
+  /**
+   * Transfers this host's leaderships to the other hosts, and refuses transfers to it until it is restarted. Its replicas
+   * keep serving requests and voting, and may still win an election. {@link RaftHost.stop} calls it. The timeout is one
+   * minute by default.
+   * @returns the groups that it still leads, because no other replica could take over
+   */
+  async drain(options: CallOptions = {}): Promise<readonly string[]> {
+    const context = beginRequest(this.#driver, options, callOptionNames, defaultBalanceTimeoutMs)
+    this.#options.resources.isDraining = true
+    const reports = await this.#balancer.balance(this.name, context)
+    return reports.find(({ host }) => host === this.name)?.groups.map(([group]) => group) ?? []
+  }
+
+  /**
+   * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first.
+   * @throws GroupError (`unknown-host`, `host-in-use`)
+   */
+  async removeHost(name: string, options: CallOptions = {}): Promise<void> {
+    const context = beginRequest(this.#driver, options)
+    await this.#driver.barrier('linearizable', context)
+    const { id } = this.#findHost(name)
+    const groups = [...this.#catalog.groups.values()].filter(({ replicas }) =>
+      replicas.some(({ host }) => host.name === name),
+    )
+    if (groups.length > 0)
+      throw new GroupError(
+        'host-in-use',
+        `Cannot remove host ${name}, which has replicas of ${groups.length} groups, such as ${groups[0]?.name}`,
+        'Move them with `moveReplica` first',
+      )
+    await this.#member.admin.changeMembership({ remove: id }, null, context)
+  }
+
+  /** Returns the hosts of the cluster. Their `role` is that in the catalog's group. */
+  hosts(): readonly Member[] {
+    return membersOf(this.#driver.membership)
+  }
+
+  /** Returns the health of this host's copy of the catalog. Each replica has its own {@link RaftNode.health}. */
+  health(): Health {
+    return this.#stopping === null ? this.#driver.health() : 'stopped'
+  }
+
+  /** Returns totals over all replicas. It does not resume quiesced groups. */
+  metrics(): HostMetrics {
+    const counts = { leaders: 0, quiesced: 0, leaderless: 0, failed: 0 }
+    for (const { id, state, running } of this.#replicas.all.values()) {
+      if (state === 'failed') counts.failed++
+      if (running === null) continue
+      const { activeLeader, isQuiesced } = running.driver
+      if (activeLeader === id) counts.leaders++
+      if (activeLeader === null) counts.leaderless++
+      if (isQuiesced) counts.quiesced++
+    }
+    const { resources, latencies } = this.#options
+    const { taking, sending, receiving } = resources.snapshots
+    return {
+      groups: this.#catalog.groups.size,
+      moving: this.#catalog.moving.size,
+      replicas: this.#replicas.all.size,
+      ...counts,
+      pendingBytes: resources.pendingBytes.total,
+      snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
+      undeliverableMessages: this.#multiplexer.undeliverable,
+      fsync: latencies.fsync.summary(),
+      commit: latencies.commit.summary(),
+      apply: latencies.apply.summary(),
+      peers: this.#multiplexer.metrics(),
+    }
+  }
+
+  /**
+   * Drains the host unless `transfer` is false, then stops all replicas and the transport. A host from `openHost` also
+   * closes its storage; otherwise the caller does.
+   * @throws ShutdownTimeoutError if a write exceeds `writeTimeoutMs`. The host is stopped regardless.
+   */
+  async stop(options: StopOptions = {}): Promise<void> {
+    const resolved = resolveStopOptions(options, 5000)
+    await (this.#stopping ??= this.#stop(resolved))
+  }
+
+  /** Calls {@link RaftHost.stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  async #start(): Promise<void> {
+    const driver = this.#driver
+    const stopAfterFailure = (): void => void this.stop({ transfer: false, timeoutMs: 0 }).catch(() => {})
+    driver.events.listen('on', 'fatal', stopAfterFailure)
+    if (driver.failure === null) {
+      this.#multiplexer.start(driver, (request) => this.#balancer.serve(request))
+      await this.#replicas.open()
+    }
+    if (driver.failure !== null) {
+      stopAfterFailure()
+      return this.stopped
+    }
+    this.#hasStarted = true
+    this.#options.resources.scheduler.add(this.#tick)
+    void this.#catchUp()
+  }
+
+  async #stop({ transfer, timeoutMs, writeTimeoutMs }: ReturnType<typeof resolveStopOptions>): Promise<void> {
+    const { driver, admin } = this.#member
+    const errors: unknown[] = []
+    const attempt = (operation: () => unknown): Promise<unknown> =>
+      promiseTry(operation).catch((error: unknown) => errors.push(error))
+    if (transfer && timeoutMs > 0 && driver.isServing) {
+      const context = driver.context(timeoutMs)
+      // If no other host can take over, the remaining ones hold ordinary elections.
+      await this.drain({ timeoutMs }).catch(() => {})
+      if (driver.leader === driver.options.id) await admin.transferAsLeader(null, context).catch(() => {})
+    }
+    this.#options.resources.scheduler.remove(this.#tick)
+    await attempt(() =>
+      this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs })),
+    )
+    await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))
+    this.#multiplexer.stop()
+    if (this.#hasStarted) await attempt(() => this.#onStopped?.())
+    if (driver.failure === null) this.#stopped.resolve()
+    else this.#stopped.reject(driver.failure)
+    if (errors.length > 0) throw errors[0]
+  }
+
+  /** Waits until the catalog has everything that was committed before this host started. */
+  async #catchUp(): Promise<void> {
+    const driver = this.#driver
+    const { electionTimeoutMs } = this.#options
+    while (driver.isServing && !this.#isCatalogCurrent)
+      await driver.barrier('linearizable', driver.backgroundContext(5 * electionTimeoutMs)).then(
+        () => this.#markCatalogCurrent(),
+        () => {},
+      )
+  }
+
+  #markCatalogCurrent(): void {
+    if (this.#isCatalogCurrent) return
+    this.#isCatalogCurrent = true
+    this.#replicas.setCatalogCurrent(this.#driver.options.id)
+    for (const name of [...this.#catalog.groups.keys(), ...this.#replicas.all.keys()])
+      this.#catalog.changed.add(name)
+  }
+
+  readonly #tick = (): void => {
+    if (!this.#isCatalogCurrent || !this.#driver.isServing) return
+    const { changed, groups } = this.#catalog
+    const self = { name: this.name, id: this.#driver.options.id }
+    let count = 0
+    for (const name of changed) {
+      // A host that has lost its data finds thousands of changes at once.
+      if (count++ === maxChangesPerTick) break
+      if (groups.get(name)?.replicas.some((replica) => isLost(replica, self)) === true) {
+        if (!this.#isReclaiming) void this.#reclaim(self)
+        break
+      }
+      changed.delete(name)
+      void this.#replicas.synchronize(name)
+    }
+    this.#mover.tick()
+  }
+
+  /** Has the replicas of an earlier host with this name replaced. After a failure, the next tick repeats it. */
+  async #reclaim(host: HostRef): Promise<void> {
+    const driver = this.#driver
+    this.#isReclaiming = true
+    driver.log('warn', 'this host has lost its data; copying its replicas from the other hosts')
+    await this.#propose({ type: 'reclaim', host }, driver.backgroundContext(driver.options.timeoutMs)).catch(
+      () => {},
+    )
+    this.#isReclaiming = false
+  }
+
+  async #propose(command: CatalogCommand, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const bytes = driver.options.codecs.command.encode(command)
+    const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
+    const refusal = (await driver.propose(operation, context)).result as Refusal | null
+    if (refusal !== null) throw refusalToError(refusal)
+  }
+
+  /** Records a new target, and waits until the replicas match it. */
+  async #move(
+    command: Extract<CatalogCommand, { type: 'place' | 'move' }>,
+    context: RequestContext,
+  ): Promise<GroupInfo> {
+    const { group: name } = command
+    await this.#propose(command, context)
+    await this.#driver.until(
+      () => !this.#catalog.moving.has(name),
+      context,
+      (cancellation) =>
+        unknownOutcomeError(`The move of group ${name} was started and continues`, cancellation),
+    )
+    const info = this.#describe(this.#findGroup(name))
+    const { hosts } = info
+    const isReached =
+      command.type === 'move'
+        ? hosts.includes(command.to.name) && !hosts.includes(command.from)
+        : hosts.length === command.hosts.length && command.hosts.every((host) => hosts.includes(host.name))
+    if (isReached) return info
+    throw new OutcomeUnknownError(`Another request has moved group ${name} to hosts ${hosts.join(', ')}`)
+  }
+
+  /** Returns the node of a running replica, unless the catalog says that it is still joining or already leaving. */
+  #servingNode(name: string): RaftNode<Command, Result, Query, QueryResult> | null {
+    const replica = this.#replicas.all.get(name)
+    if (replica?.running?.driver.isServing !== true) return null
+    const isActive = findReplica(this.#catalog.groups.get(name), replica.id)?.state === 'active'
+    // After a restart, the catalog may have yet to replay the creation or the move.
+    const isServing = isActive || !this.#catalog.hasAssigned(replica.id) || !this.#isCatalogCurrent
+    return isServing ? (replica.running.node as RaftNode<Command, Result, Query, QueryResult>) : null
+  }
+
+  /** Returns the error for a group that this host cannot serve. */
+  #unavailable(name: string): GroupError {
+    const group = this.#catalog.groups.get(name)
+    const replica = this.#replicas.all.get(name)
+    const hosts = group === undefined ? [] : activeHosts(group).filter((host) => host !== this.name)
+    const fix =
+      hosts.length > 0 ? `Send the request to one of ${hosts.join(', ')}` : 'No other host has a replica'
+    const isListed =
+      replica !== undefined &&
+      (findReplica(group, replica.id)?.state === 'active' || !this.#catalog.hasAssigned(replica.id))
+    if (isListed) {
+      const cause = replica.error ?? replica.running?.driver.failure ?? undefined
+      const state = cause === undefined ? 'is stopped' : `has failed: ${withoutFix(cause)}`
+      return new GroupError(
+        'stopped',
+        `The replica of group ${name} on host ${this.name} ${state}`,
+        `${fix}, or call \`startGroup\``,
+        { hosts, cause },
+      )
+    }
+    if (group === undefined) return refusalToError(this.#catalog.missing(name))
+    return new GroupError('not-hosted', `Host ${this.name} does not serve group ${name}`, fix, { hosts })
+  }
+
+  /** @throws GroupError unless this host has a replica of the group, in any state */
+  async #findLocalReplica(name: string): Promise<void> {
+    checkGroupName(name)
+    this.#driver.assertServing()
+    if (!this.#replicas.all.has(name))
+      await this.group(name).catch((error: unknown) => {
+        if (!this.#replicas.all.has(name)) throw error
+      })
+  }
+
+  #findGroup(name: string): Group {
+    const group = this.#catalog.groups.get(name)
+    if (group === undefined) throw refusalToError(this.#catalog.missing(name))
+    return group
+  }
+
+  #findHost(name: string): HostRef {
+    const member = findMember(this.#driver.membership, name)
+    if (member !== undefined) return { name, id: member.id }
+    const names = this.hosts().map((host) => host.name)
+    throw new GroupError(
+      'unknown-host',
+      `No host is named ${JSON.stringify(name)}`,
+      `Pass one of ${names.join(', ')}`,
+    )
+  }
+
+  #defaultHosts(): readonly string[] {
+    const names = this.hosts()
+      .map(({ name }) => name)
+      .sort()
+    const index = names.indexOf(this.name)
+    return [...names.slice(index), ...names.slice(0, index)].slice(0, defaultReplicas)
+  }
+
+  #describe(group: Group): GroupInfo {
+    const { name, target } = group
+    return {
+      name,
+      hosts: activeHosts(group),
+      target: target.toSorted(),
+      isMoving: this.#catalog.moving.has(name),
+    }
+  }
+}
+
+function checkHostNames(hosts: readonly string[]): void {
+  const names: unknown = hosts
+  const isValid = Array.isArray(names) && names.length > 0 && names.every((name) => typeof name === 'string')
+  if (!isValid || new Set(hosts).size < hosts.length)
+    throw argumentError(
+      `Expected one or more distinct host names, got ${JSON.stringify(hosts)}`,
+      'See `hosts()`',
+      hosts,
+    )
+}

@@ -1,0 +1,266 @@
+/** The replicas on this host. Starts, stops and deletes them, to match the catalog and the operator's requests. */
+
+import { describeCause, isRaftError } from '../core/errors.ts'
+import type { NodeId } from '../core/types.ts'
+import { promiseTry } from '../node/async.ts'
+import type { Driver } from '../node/driver.ts'
+import { readMetadata } from '../node/identity.ts'
+import { createLatencies } from '../node/metrics.ts'
+import { assertStateMachine, type ResolvedNodeOptions } from '../node/options.ts'
+import { RaftNode } from '../node/raft-node.ts'
+import { type NodeParts, startReplica } from '../node/start.ts'
+import type { AnyStateMachine } from '../node/state-machine.ts'
+import type { Catalog, Group, Replica } from './catalog.ts'
+import { GroupError } from './errors.ts'
+import type { Multiplexer } from './multiplexer.ts'
+import type { AnyHostOptions } from './options.ts'
+
+export type AnyNode = RaftNode<unknown, unknown, unknown, unknown>
+
+export interface RunningReplica extends NodeParts {
+  readonly node: AnyNode
+}
+
+export interface LocalReplica {
+  readonly group: string
+  readonly id: NodeId
+  /** A replica is `starting` until its state is loaded, or until the catalog provides the founders of a new group. */
+  state: 'starting' | 'running' | 'stopped' | 'failed'
+  running: RunningReplica | null
+  error: Error | null
+}
+
+export class Replicas {
+  readonly #callbacks: AnyHostOptions
+  readonly #options: ResolvedNodeOptions
+  readonly #catalog: Catalog
+  readonly #multiplexer: Multiplexer
+  readonly #onStorageFailure: (error: Error) => void
+  readonly #replicas = new Map<string, LocalReplica>()
+  /** The last queued operation on each group. */
+  readonly #operations = new Map<string, Promise<void>>()
+  /** This host's id, once its copy of the catalog is at least as recent as any that it has acted on before a restart. */
+  #hostId: NodeId | null = null
+  #isClosed = false
+
+  constructor(
+    callbacks: AnyHostOptions,
+    options: ResolvedNodeOptions,
+    catalog: Catalog,
+    multiplexer: Multiplexer,
+    onStorageFailure: (error: Error) => void,
+  ) {
+    this.#callbacks = callbacks
+    this.#options = options
+    this.#catalog = catalog
+    this.#multiplexer = multiplexer
+    this.#onStorageFailure = onStorageFailure
+  }
+
+  get all(): ReadonlyMap<string, Readonly<LocalReplica>> {
+    return this.#replicas
+  }
+
+  /** Starts the stored replicas. It needs no quorum of the catalog. */
+  async open(): Promise<void> {
+    for (const log of this.#callbacks.storage.logs()) {
+      const [group, id] = log.split('@') as [string, string?]
+      if (id !== undefined) this.#add(group, Number(id))
+    }
+    // All hosts resume their replicas in this order, so that the members of a group are awake at the same time.
+    const replicas = [...this.#replicas.values()].sort((a, b) => a.id - b.id)
+    await forEachConcurrently(replicas, 32, ({ group }) => this.synchronize(group))
+  }
+
+  /**
+   * Allows new replicas to be created. While the catalog is replaying its log, it lists replicas that have since been
+   * deleted, and recreating one would make it forget its votes (thesis §3.8).
+   */
+  setCatalogCurrent(hostId: NodeId): void {
+    this.#hostId = hostId
+  }
+
+  /** Creates, starts or deletes the replica of a group, as the catalog requires. */
+  synchronize(name: string): Promise<void> {
+    return this.#enqueue(name, () => this.#synchronize(name))
+  }
+
+  /** Starts a replica that was stopped or has failed. */
+  restart(name: string): Promise<void> {
+    return this.#enqueue(name, async () => {
+      const replica = this.#replicas.get(name)
+      // A replica that is stopping must first release its storage.
+      if (replica?.running?.driver.health() === 'stopped') await replica.running.node.stopped.catch(() => {})
+      if (replica?.running === null) Object.assign(replica, { state: 'starting', error: null })
+      await this.#synchronize(name)
+    })
+  }
+
+  /** Stops a replica, and keeps it stopped until `restart`. */
+  stop(name: string, stopNode: (node: AnyNode) => Promise<void>): Promise<void> {
+    return this.#enqueue(name, async () => {
+      const replica = this.#replicas.get(name)
+      if (replica?.state === 'starting') replica.state = 'stopped'
+      if (replica !== undefined && replica.running !== null) await stopNode(replica.running.node)
+    })
+  }
+
+  /** Stops all replicas, and starts no more. Rejects with the first error. */
+  async close(stopNode: (node: AnyNode) => Promise<void>): Promise<void> {
+    this.#isClosed = true
+    const names = new Set([...this.#replicas.keys(), ...this.#operations.keys()])
+    const results = await Promise.allSettled(Array.from(names, (name) => this.stop(name, stopNode)))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+
+  /** Runs the operations on one group in order. Those on different groups do not wait for each other. */
+  #enqueue(name: string, operation: () => Promise<void>): Promise<void> {
+    const result = (this.#operations.get(name) ?? Promise.resolve()).then(operation)
+    const settled = (): void => {
+      if (this.#operations.get(name) === last) this.#operations.delete(name)
+    }
+    const last = result.then(settled, settled)
+    this.#operations.set(name, last)
+    return result
+  }
+
+  async #synchronize(name: string): Promise<void> {
+    let replica = this.#replicas.get(name)
+    try {
+      if (replica !== undefined && !this.#isClosed && this.#isObsolete(replica)) {
+        await this.#delete(replica)
+        replica = undefined
+      }
+      if (this.#isClosed) return
+      const group = this.#catalog.groups.get(name)
+      const assigned = group?.replicas.find(
+        ({ host, state }) => host.id === this.#hostId && state !== 'leaving',
+      )
+      if (replica === undefined && assigned !== undefined) replica = this.#add(name, assigned.id)
+      if (replica?.state === 'starting') await this.#start(replica, group)
+    } catch (error) {
+      if (replica === undefined) throw error
+      const failure = isRaftError(error) ? error : new Error(describeCause(error), { cause: error })
+      this.#options.resources.log('error', failure.message, { group: name, err: failure })
+      this.#failed(replica, failure)
+    }
+  }
+
+  #add(group: string, id: NodeId): LocalReplica {
+    const replica: LocalReplica = { group, id, state: 'starting', running: null, error: null }
+    this.#replicas.set(group, replica)
+    return replica
+  }
+
+  #isObsolete({ group, id }: LocalReplica): boolean {
+    return this.#catalog.hasAssigned(id) && findReplica(this.#catalog.groups.get(group), id) === undefined
+  }
+
+  async #start(replica: LocalReplica, record: Group | undefined): Promise<void> {
+    const { group, id } = replica
+    const options = this.#options
+    const storage = this.#callbacks.storage.log(logName(replica))
+    const isListed = record !== undefined && findReplica(record, id) !== undefined
+    const hasCluster = (readMetadata(storage, {})?.cluster ?? null) !== null
+    if (!hasCluster && !isListed) return
+    const isFounder = !hasCluster && isListed && id < record.id + record.founders.length
+    const stateMachine = await this.#createStateMachine(replica)
+    const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))
+    let parts: NodeParts
+    try {
+      assertStateMachine(stateMachine, false)
+      parts = await startReplica({
+        ...options,
+        id,
+        group,
+        founders: isFounder
+          ? record.founders.map((name, i) => ({ id: record.id + i, name, address: name }))
+          : null,
+        storage,
+        stateMachine,
+        transport: this.#multiplexer.replicaTransport(id),
+        latencies: createLatencies(options.latencies),
+        onStopped: () => this.#stopped(replica, parts.driver, release),
+      })
+    } catch (error) {
+      await release().catch(() => {})
+      throw error
+    }
+    const node: AnyNode = RaftNode.fromParts(parts)
+    replica.running = { ...parts, node }
+    replica.state = 'running'
+    try {
+      this.#callbacks.onReplicaStarted?.(group, node)
+    } catch (error) {
+      parts.driver.fail(error)
+    }
+  }
+
+  async #createStateMachine({ group, id }: LocalReplica): Promise<AnyStateMachine> {
+    const problem = `Cannot start the replica of group ${group}, because the \`stateMachine\` function`
+    const fix = 'Its data is kept; correct the function and call `startGroup`, or delete the group'
+    const stateMachine = await promiseTry(() => this.#callbacks.stateMachine(group, id)).catch(
+      (cause: unknown) => {
+        throw new GroupError('no-state-machine', `${problem} threw: ${describeCause(cause)}`, fix, { cause })
+      },
+    )
+    if (stateMachine === undefined)
+      throw new GroupError('no-state-machine', `${problem} does not know it`, fix)
+    return stateMachine
+  }
+
+  /** Runs when a node no longer uses its storage or its state machine. */
+  async #stopped(replica: LocalReplica, driver: Driver, release: () => Promise<void>): Promise<void> {
+    await release().catch((err: unknown) =>
+      driver.log('error', `onReplicaStopped threw: ${describeCause(err)}`, { err }),
+    )
+    replica.running = null
+    replica.state = 'stopped'
+    if (driver.failure !== null) this.#failed(replica, driver.failure)
+  }
+
+  #failed(replica: LocalReplica, error: Error): void {
+    replica.state = 'failed'
+    replica.error = error
+    if (isStorageFailure(error)) this.#onStorageFailure(error)
+  }
+
+  async #delete(replica: LocalReplica): Promise<void> {
+    const { group, id, running } = replica
+    await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
+    await this.#callbacks.onReplicaDeleted?.(group, id)
+    await this.#callbacks.storage.deleteLog(logName(replica))
+    this.#replicas.delete(group)
+    this.#options.resources.log('info', 'deleted the replica on this host', { group, id })
+  }
+}
+
+export function findReplica(group: Group | undefined, id: NodeId): Replica | undefined {
+  return group?.replicas.find((replica) => replica.id === id)
+}
+
+/** Runs `operation` on all items, at most `limit` at a time. */
+export async function forEachConcurrently<T>(
+  items: readonly T[],
+  limit: number,
+  operation: (item: T) => Promise<unknown>,
+): Promise<void> {
+  const iterator = items.values()
+  const work = async (): Promise<void> => {
+    for (const item of iterator) await operation(item)
+  }
+  await Promise.all(Array.from({ length: Math.min(limit, items.length) }, work))
+}
+
+function logName({ group, id }: LocalReplica): string {
+  return `${group}@${id}`
+}
+
+/** Returns whether the shared storage can no longer be written, which affects every group. */
+function isStorageFailure(error: unknown): boolean {
+  // An error of a state machine may wrap that of a log of its own.
+  if (!isRaftError(error) || error.code === 'ERR_STATE_MACHINE') return false
+  return (
+    ['ERR_WAL_FULL', 'ERR_WAL_FAILED', 'ERR_WAL_LOCKED'].includes(error.code) || isStorageFailure(error.cause)
+  )
+}

@@ -1,0 +1,79 @@
+/** Runs any number of drivers on one timer and one deferred callback. */
+
+import { type Clock, timeSliceMs } from './clock.ts'
+
+/** The largest number of tickers at which paced callbacks still run at full speed. */
+const maxTickers = 1000
+/** The paced callbacks per tick. The minimum guarantees progress on a host whose groups are all busy. */
+const pacing = { min: 4, max: 100 }
+
+export class Scheduler {
+  /** The time left for commands and queries in this turn of the event loop, for all drivers together. */
+  budgetMs: number = timeSliceMs
+  readonly #clock: Clock
+  readonly #tickMs: number
+  readonly #tickers = new Set<() => void>()
+  readonly #paced = new Set<() => void>()
+  #deferred: (() => void)[] = []
+  #cancelTimer: (() => void) | null = null
+
+  constructor(clock: Clock, tickMs: number) {
+    this.#clock = clock
+    this.#tickMs = tickMs
+  }
+
+  /** Invokes `callback` after the other input of this turn of the event loop. Callbacks run in order, within the budget. */
+  defer(callback: () => void): void {
+    if (this.#deferred.push(callback) === 1) this.#clock.defer(this.#runDeferred)
+  }
+
+  /** Invokes `ticker` at each tick until it is removed. */
+  add(ticker: () => void): void {
+    this.#tickers.add(ticker)
+    this.#updateTimer()
+  }
+
+  /** Invokes `callback` once at a later tick. A limited number run per tick, so that elections do not all start at once. */
+  pace(callback: () => void): void {
+    this.#paced.add(callback)
+    this.#updateTimer()
+  }
+
+  /** Removes a ticker or a paced callback. */
+  remove(callback: () => void): void {
+    if (this.#tickers.delete(callback) || this.#paced.delete(callback)) this.#updateTimer()
+  }
+
+  readonly #runDeferred = (): void => {
+    const callbacks = this.#deferred
+    this.#deferred = []
+    this.budgetMs = timeSliceMs
+    let next = 0
+    while (next < callbacks.length && this.budgetMs > 0) callbacks[next++]?.()
+    if (next === callbacks.length) return
+    if (this.#deferred.length === 0) this.#clock.defer(this.#runDeferred)
+    // The remaining callbacks precede those of the drivers that have used up the budget.
+    this.#deferred = callbacks.slice(next).concat(this.#deferred)
+  }
+
+  readonly #tick = (): void => {
+    this.#cancelTimer = null
+    this.#updateTimer()
+    let count = Math.max(pacing.min, Math.min(pacing.max, maxTickers - this.#tickers.size))
+    for (const callback of this.#paced) {
+      if (count-- === 0) break
+      this.remove(callback)
+      callback()
+    }
+    for (const ticker of this.#tickers) ticker()
+  }
+
+  #updateTimer(): void {
+    if (this.#tickers.size + this.#paced.size > 0)
+      this.#cancelTimer ??= this.#clock.setTimer(this.#tickMs, this.#tick)
+    else {
+      this.#cancelTimer?.()
+      this.#cancelTimer = null
+    }
+  }
+}

@@ -1,0 +1,56 @@
+/** Starts the parts of a node. */
+
+import { Admin } from './admin.ts'
+import { defaultWriteTimeoutMs, Driver } from './driver.ts'
+import { assignId, completeStartup, describeCluster, joinCluster, watchPeers } from './join.ts'
+import type { RaftNodeOptions, ResolvedNodeOptions } from './options.ts'
+import { serveRequest } from './rpc-server.ts'
+
+export interface NodeParts {
+  readonly driver: Driver
+  readonly admin: Admin
+}
+
+/** Starts a node that has its id, and that another node adds to the membership unless it is a founder. */
+export async function startReplica(options: ResolvedNodeOptions): Promise<NodeParts> {
+  const driver = await Driver.open(options)
+  const admin = new Admin(driver)
+  await driver.start({
+    handleRequest: (peer, request, peerName) => serveRequest(driver, admin, peer, request, peerName),
+    describe: () => describeCluster(driver),
+  })
+  return { driver, admin }
+}
+
+/** Starts a node that founds or joins its cluster by itself. See `RaftNode.start`. */
+export async function startMember(
+  options: ResolvedNodeOptions,
+  { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
+): Promise<NodeParts> {
+  const resolved = await assignId(options)
+  const isNew = resolved.storage.lastIndex() === 0
+  let hasStarted = false
+  const { driver, admin } = await startReplica({
+    ...resolved,
+    onStopped: () => (hasStarted ? resolved.onStopped() : undefined),
+  })
+  if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
+    await joinCluster(driver).catch(async (error: unknown) => {
+      await driver.stop(0, defaultWriteTimeoutMs)
+      // A fatal error is the cause of any other.
+      await driver.stopped
+      throw error
+    })
+  hasStarted = true
+  void completeStartup(driver, admin)
+  if (resolved.name !== null) void watchPeers(driver)
+  // An empty list of peers may come from a missing environment variable or DNS record.
+  if (
+    isNew &&
+    resolved.seeds.length === 0 &&
+    (join ?? members) !== undefined &&
+    !Object.hasOwn(members ?? {}, resolved.name ?? '')
+  )
+    driver.log('warn', 'founded a cluster alone, because `members` and `join` list no peers')
+  return { driver, admin }
+}

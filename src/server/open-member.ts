@@ -1,0 +1,142 @@
+/** Opens the log and the transport of a node or a host, and closes them when it stops or fails to start. */
+
+import { existsSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
+import { OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
+import { memberIds } from '../core/conf-state.ts'
+import { isObject } from '../core/validate.ts'
+import { systemClock } from '../node/clock.ts'
+import { isEmpty } from '../node/identity.ts'
+import { finalConfState } from '../node/join.ts'
+import { createLog } from '../node/logger.ts'
+import type { RaftNodeOptions } from '../node/options.ts'
+import type { AsyncStorage } from '../storage/storage.ts'
+import type { WalOptions, WalStorage } from '../storage/wal/index.ts'
+import { TcpTransport } from '../transport/tcp/tcp-transport.ts'
+import type { Transport } from '../transport/transport.ts'
+import {
+  type DirectoryOptions,
+  directoryOptionNames,
+  openStorage,
+  toWalOptions,
+  withAdvanced,
+} from './directory.ts'
+import { type NetworkOptions, networkOptionNames, resolveAddresses } from './network.ts'
+import { TlsLoader } from './tls-files.ts'
+
+type MemberOptions = DirectoryOptions &
+  NetworkOptions &
+  Pick<RaftNodeOptions<never, never, never, never>, 'logger' | 'clock' | 'onStopped'>
+
+/** The options for `start`, except the storage. */
+type StartOptions<Options> = Omit<
+  Options,
+  'directory' | 'cluster' | 'wal' | Exclude<keyof NetworkOptions, 'members' | 'join'>
+> & {
+  readonly transport: Transport
+}
+
+/** What differs between a node and a host. */
+interface MemberKind<Options, Storage, Member> {
+  readonly optionNames: readonly string[]
+  validate(options: StartOptions<Options>): void
+  readonly openStorage: (options: WalOptions) => Promise<Storage>
+  /** Returns the log that records the members of the cluster. */
+  membershipLog(storage: Storage): AsyncStorage
+  start(options: StartOptions<Options>, storage: Storage): Promise<Member>
+}
+
+const excluded = new Set(['id', 'bootstrap', 'storage', 'transport', 'mixedCluster', 'name'])
+
+export async function openMember<
+  Options extends MemberOptions,
+  Storage extends Pick<WalStorage, 'torn' | 'close'>,
+  Member,
+>(options: Options, kind: MemberKind<Options, Storage, Member>): Promise<Member> {
+  const optionNames = [
+    ...directoryOptionNames,
+    ...networkOptionNames,
+    ...kind.optionNames.filter((name) => !excluded.has(name)),
+  ]
+  if (!isObject(options))
+    throw new OptionsError('options', 'an object', options, 'Pass at least { name, directory, stateMachine }')
+  // The value is omitted because the option may be a misspelled `secret`.
+  for (const option in options)
+    if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
+  const { directory, cluster, wal, listen, advertise, secret, tls, insecure, tcp = {}, ...rest } = options
+  const { name, members, join, logger, clock = systemClock, onStopped } = options
+  const walOptions = toWalOptions({ name, directory, cluster, wal })
+  const log = createLog(name, clock, logger)
+  const addresses = resolveAddresses(name, { listen, advertise, members, join, secret, tls, insecure })
+  const advertisedPort = addresses.advertise?.port
+  if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
+    log(
+      'warn',
+      `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
+    )
+  const tlsLoader = tls === undefined ? null : new TlsLoader(tls, walOptions.cluster, name)
+  const transport = new TcpTransport(
+    withAdvanced('tcp', tcp, {
+      ...addresses,
+      cluster: walOptions.cluster,
+      name,
+      secret,
+      insecure,
+      tls: await tlsLoader?.load(),
+      onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
+    }),
+  )
+  // Invalid options must not leave a directory behind.
+  const startOptions = { ...rest, transport } as StartOptions<Options>
+  kind.validate(startOptions)
+
+  const isNew = !existsSync(walOptions.directory)
+  const storage = await openStorage(kind.openStorage, {
+    ...walOptions,
+    onWarning: (err) => void log('warn', err.message, { err }),
+  })
+  if (storage.torn !== null)
+    log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
+  const membershipLog = kind.membershipLog(storage)
+  const closing = new AbortController()
+  void tlsLoader?.watch((credentials) => transport.setTls(credentials), log, closing.signal)
+  const close = async (): Promise<void> => {
+    closing.abort()
+    await transport.stop()
+    await storage.close()
+  }
+  try {
+    // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
+    if (
+      listen === undefined &&
+      addresses.advertise === undefined &&
+      memberIds(finalConfState(membershipLog)).length > 1
+    )
+      throw new OptionsError(
+        'listen',
+        'set on a member of a cluster with peers',
+        undefined,
+        'Pass `listen` or `members`, as at the previous start',
+      )
+    const closeAndNotify = async (): Promise<void> => {
+      try {
+        await close()
+      } finally {
+        await onStopped?.()
+      }
+    }
+    return await kind.start({ ...startOptions, onStopped: closeAndNotify }, storage)
+  } catch (error) {
+    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. A founder
+    // keeps its metadata, which its peers may have seen.
+    const isFounder = members !== undefined && Object.hasOwn(members, name)
+    const isUnused = isEmpty(membershipLog) && (!isFounder || membershipLog.metadata() === null)
+    try {
+      await close()
+      if (isNew && isUnused) await rm(walOptions.directory, { recursive: true })
+    } catch (err) {
+      log('warn', 'cannot clean up after the failed start', { err })
+    }
+    throw error
+  }
+}

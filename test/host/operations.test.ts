@@ -1,0 +1,124 @@
+import { MemSharedStorage } from 'quorate'
+import { describe, expect } from 'vitest'
+import { groupNames, hostTest } from '../support/host-cluster.ts'
+
+describe('moving replicas', () => {
+  for (const from of ['a', 'b'])
+    hostTest(`moves the ${from === 'a' ? 'leader' : 'follower'} under load, and back`, async (cluster) => {
+      const [, , c] = await cluster.found(['g'])
+      const d = await cluster.start('d')
+      const node = await c.group('g')
+      let isWriting = true as boolean
+      const written: number[] = []
+      const writing = (async () => {
+        while (isWriting)
+          written.push((await node.propose(written.length + 1, { timeoutMs: 500 })).result as number)
+      })()
+      const expected = ['a', 'b', 'c', 'd'].filter((name) => name !== from)
+      expect(await d.moveReplica('g', { from, to: 'd' })).toMatchObject({ hosts: expected, isMoving: false })
+      await d.moveReplica('g', { from, to: 'd' })
+      expect(
+        node
+          .members()
+          .map(({ name }) => name)
+          .sort(),
+      ).toEqual(expected)
+      await cluster.until(() => cluster.machine(from).storage.logs().length === 1)
+      await d.moveReplica('g', { from: 'd', to: from })
+      isWriting = false
+      await writing
+      await cluster.quiesced()
+      expect(cluster.replicas('g')).toHaveLength(3)
+      for (const replica of cluster.replicas('g')) expect(await replica.read(null)).toEqual(written)
+    })
+
+  hostTest('moves a sole replica, and changes the number of replicas', async (cluster) => {
+    const [a, b, c] = await cluster.found()
+    await a.createGroup('g', { hosts: ['a'] })
+    await (await a.group('g')).propose('x')
+    await a.moveReplica('g', { from: 'a', to: 'b' })
+    expect(await (await b.group('g')).read(null)).toEqual(['x'])
+    await a.setReplicas('g', ['a', 'b', 'c'])
+    await a.setReplicas('g', ['c'])
+    expect(await (await c.group('g')).read(null)).toEqual(['x'])
+  })
+
+  hostTest('replaces a dead host', async (cluster) => {
+    const [, b] = await cluster.found(groupNames(3))
+    await cluster.start('d')
+    cluster.crash('a')
+    await expect(b.removeHost('a')).rejects.toMatchObject({ reason: 'host-in-use' })
+    await Promise.all(groupNames(3).map((name) => b.moveReplica(name, { from: 'a', to: 'd' })))
+    await b.removeHost('a')
+    expect(b.hosts().map(({ name }) => name)).toEqual(['b', 'c', 'd'])
+    await cluster.quiesced()
+    expect(b.metrics().peers.map(({ name }) => name)).toEqual(['c', 'd'])
+  })
+
+  hostTest('a move to a host that is down waits, and can be cancelled', async (cluster) => {
+    const [a] = await cluster.found(['g0', 'g1'])
+    await cluster.start('d', { role: 'learner' })
+    cluster.crash('d')
+    for (const name of ['g0', 'g1'])
+      await expect(a.moveReplica(name, { from: 'a', to: 'd', timeoutMs: 3000 })).rejects.toMatchObject({
+        code: 'ERR_OUTCOME_UNKNOWN',
+      })
+    expect(await a.setReplicas('g0', ['a', 'b', 'c'])).toMatchObject({ isMoving: false })
+    expect((await a.group('g0')).members()).toHaveLength(3)
+    await cluster.start('d', { role: 'learner' })
+    await cluster.quiesced()
+    expect(a.groups().map(({ hosts }) => hosts.join(''))).toEqual(['abc', 'bcd'])
+  })
+
+  hostTest('rebuilds the replicas of a host that has lost its data', async (cluster) => {
+    const [, b] = await cluster.found(groupNames(4))
+    for (const name of groupNames(4)) await (await b.group(name)).propose(name)
+    cluster.crash('a')
+    cluster.machine('a').storage = new MemSharedStorage()
+    const a = await cluster.start('a')
+    await cluster.until(() => a.metrics().replicas === 4)
+    await cluster.quiesced()
+    cluster.crash('b')
+    for (const name of groupNames(4)) expect(await (await a.group(name)).read(null)).toEqual([name])
+  })
+
+  hostTest('rejects invalid moves and direct membership changes', async (cluster) => {
+    const [a] = await cluster.found()
+    await a.createGroup('g', { hosts: ['a'] })
+    await a.createGroup('h')
+    await expect(a.moveReplica('g', { from: 'b', to: 'c' })).rejects.toMatchObject({ reason: 'not-hosted' })
+    await expect(a.moveReplica('g', { from: 'z', to: 'a' })).rejects.toMatchObject({ reason: 'unknown-host' })
+    await expect(a.moveReplica('h', { from: 'a', to: 'b' })).rejects.toMatchObject({ reason: 'host-in-use' })
+    await expect(a.setReplicas('g', [])).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
+    await expect((await a.group('h')).changeMembership({ remove: 'b' })).rejects.toThrow(/setReplicas/)
+  })
+})
+
+describe('leaders', () => {
+  hostTest('drains a host, and balances the leaders after its restart', async (cluster) => {
+    const [a, b, c] = await cluster.found(groupNames(12))
+    await a.createGroup('sole', { hosts: ['a'] })
+    await (await a.group('sole')).waitForLeader()
+    expect(await a.drain()).toEqual(['sole'])
+    expect([b, c].map((host) => host.metrics().leaders)).toEqual([6, 6])
+    expect(await b.balanceLeaders()).toEqual({ a: 1, b: 6, c: 6 })
+    await a.deleteGroup('sole')
+    await a.stop()
+    await cluster.start('a')
+    await cluster.quiesced()
+    expect(await b.balanceLeaders()).toEqual({ a: 4, b: 4, c: 4 })
+  })
+
+  hostTest('stopping a host leaves no group without a leader', async (cluster) => {
+    const [a, b, c] = await cluster.found(groupNames(9))
+    await a.stop()
+    expect(b.metrics().leaders + c.metrics().leaders).toBe(9)
+  })
+
+  hostTest('balances among the reachable hosts', async (cluster) => {
+    const [, b] = await cluster.found(groupNames(12))
+    cluster.crash('a')
+    await cluster.sleep(5000)
+    expect(await b.balanceLeaders()).toEqual({ b: 6, c: 6 })
+  })
+})

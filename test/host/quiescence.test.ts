@@ -1,0 +1,137 @@
+import { describe, expect } from 'vitest'
+import type { TestNode } from '../support/driver-cluster.ts'
+import { groupNames, hostTest } from '../support/host-cluster.ts'
+
+describe('quiescence', () => {
+  hostTest('idle groups send nothing, and stay ready', async (cluster) => {
+    await cluster.found(groupNames(3))
+    const sent = cluster.sentMessages()
+    const ticks = () => cluster.replicas('g0').map((node) => node.status().electionElapsed)
+    const before = ticks()
+    await cluster.sleep(20_000)
+    expect(cluster.sentMessages()).toBe(sent)
+    expect(ticks()).toEqual(before)
+    expect(cluster.replicas('g0').map((node) => node.health())).toEqual(['ready', 'ready', 'ready'])
+    expect(
+      cluster
+        .leader('g0')
+        ?.metrics()
+        .followers.map(({ isActive }) => isActive),
+    ).toEqual([true, true])
+  })
+
+  hostTest(
+    'a request on any replica resumes the group without an election; a local read does not',
+    async (cluster) => {
+      await cluster.found(['g'])
+      const { term } = (cluster.leader('g') as TestNode).status()
+      for (const node of cluster.replicas('g')) {
+        for (const request of [() => node.propose('x'), () => node.read(null)]) {
+          await cluster.sleep(5000)
+          await node.read(null, { consistency: 'local' })
+          expect(node.status().isQuiesced).toBe(true)
+          const start = cluster.time.now
+          await request()
+          expect(cluster.time.now - start).toBeLessThan(20)
+        }
+      }
+      expect(cluster.leader('g')?.status().term).toBe(term)
+    },
+  )
+
+  hostTest('a wait on a quiesced replica times out', async (cluster) => {
+    await cluster.found(['g'])
+    for (const node of cluster.replicas('g'))
+      await expect(node.waitForApplied(99, { timeoutMs: 3000 })).rejects.toMatchObject({ reason: 'timeout' })
+  })
+
+  for (const fault of ['crash', 'partition'] as const)
+    hostTest(`a ${fault} of a host causes elections only in the groups that it led`, async (cluster) => {
+      const [a, b, c] = await cluster.found(groupNames(30))
+      const terms = () => groupNames(30).map((name) => cluster.leader(name)?.status().term)
+      const before = terms()
+      const wasLed = a.replicas().map(({ node }) => node?.leader === node?.id)
+      if (fault === 'crash') cluster.crash('a')
+      else cluster.network.isolate('a')
+      await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 30, 5000)
+      expect(terms().map((term, i) => term !== before[i])).toEqual(wasLed)
+      await cluster.until(() => b.metrics().quiesced + c.metrics().quiesced === 60)
+    })
+
+  hostTest(
+    'an isolated host steps down, stops campaigning, and catches up when it returns',
+    async (cluster) => {
+      const [a, b] = await cluster.found(groupNames(3))
+      let isLeading = false
+      ;(await a.group('g0')).whileLeader(({ signal }) => {
+        isLeading = true
+        signal.addEventListener('abort', () => (isLeading = false))
+      })
+      await cluster.until(() => isLeading)
+      cluster.network.isolate('a')
+      await cluster.until(() => !isLeading, 4000)
+      await cluster.sleep(15_000)
+      expect(a.metrics()).toMatchObject({ quiesced: 3, leaderless: 3 })
+      expect((await a.group('g0')).health()).toBe('no-quorum')
+      for (const name of groupNames(3)) await (await b.group(name)).propose('x')
+      await cluster.sleep(5000)
+      cluster.network.heal()
+      await cluster.quiesced()
+      for (const { node } of a.replicas())
+        expect(await node?.read(null, { consistency: 'local' })).toEqual(['x'])
+    },
+  )
+
+  hostTest('groups without a quorum elect leaders once it returns, without any request', async (cluster) => {
+    await cluster.found(groupNames(3))
+    for (const name of ['a', 'b', 'c']) cluster.network.isolate(name)
+    await cluster.sleep(20_000)
+    cluster.network.heal()
+    await cluster.quiesced()
+  })
+
+  hostTest('followers notice a leader whose host restarts at once', async (cluster) => {
+    await cluster.found(groupNames(3))
+    cluster.crash('a')
+    await cluster.start('a')
+    await cluster.quiesced()
+    expect(cluster.leader('g0')).toBeDefined()
+  })
+
+  hostTest('followers notice a leader that stops on a running host', async (cluster) => {
+    await cluster.found(['g'])
+    await cluster.leader('g')?.stop({ transfer: false })
+    await cluster.until(() => cluster.leader('g') !== undefined, 5000)
+  })
+
+  hostTest('a quiesced leader holds no lease', async (cluster) => {
+    cluster.options = { leases: true }
+    await cluster.found(['g'])
+    const leader = cluster.leader('g') as TestNode
+    await leader.read(null, { consistency: 'lease' })
+    await cluster.quiesced()
+    // A paused process does not notice the partition.
+    cluster.machine(leader.name).clock.pause(6000)
+    cluster.network.isolate(leader.name)
+    await cluster.until(() => cluster.leader('g') !== leader)
+    await cluster.leader('g')?.propose('x')
+    await expect(leader.read(null, { consistency: 'lease' })).rejects.toMatchObject({ reason: 'timeout' })
+  })
+
+  hostTest('restarts a failed leader task of a quiesced group', async (cluster) => {
+    await cluster.found(['g'])
+    let runs = 0
+    cluster.leader('g')?.whileLeader(async () => {
+      await cluster.sleep(2000)
+      if (++runs === 1) throw new Error('failed')
+    })
+    await cluster.until(() => runs === 2)
+  })
+
+  hostTest('can be disabled', async (cluster) => {
+    const host = await cluster.start('a', { members: undefined, quiesceAfterMs: Infinity })
+    await host.createGroup('g')
+    await cluster.sleep(5000)
+    expect(host.metrics()).toMatchObject({ leaders: 1, quiesced: 0 })
+  })
+})
