@@ -24,9 +24,9 @@ export interface Replica {
 
 export interface Group {
   readonly name: string
-  /** The id of the first founder. The ids of the others follow it. */
+  /** The id of the first replica. The ids of the other founders follow it. */
   readonly id: NodeId
-  /** The names of the founders' hosts. */
+  /** The names of the founders' hosts. A group that was restored from a backup has none. */
   readonly founders: readonly string[]
   readonly replicas: readonly Replica[]
   /** The names of the hosts that should have a replica. Each has one that is not leaving. */
@@ -41,8 +41,12 @@ export type CatalogCommand =
       readonly group: string
       readonly hosts: readonly HostRef[]
       readonly reuseName: boolean
+      /** Whether the first host restores a backup, from which the others then copy the state. */
+      readonly isRestored: boolean
     }
   | { readonly type: 'delete'; readonly group: string }
+  /** Deletes a group whose restore has failed, and leaves its name free. */
+  | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
   | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
   /** Replaces the replicas that a host has lost along with its data. */
@@ -88,16 +92,16 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
   }
 
   apply(command: CatalogCommand): Refusal | null {
-    if (command.type === 'create') return this.#create(command.group, command.hosts, command.reuseName)
+    if (command.type === 'create') return this.#create(command)
     if (command.type === 'reclaim') return this.#reclaim(command.host)
     const group = this.#groups.get(command.group)
     if (group === undefined) return this.missing(command.group)
     switch (command.type) {
       case 'delete':
-        this.#groups.delete(group.name)
         this.#deleted.add(group.name)
-        this.#recordChange(group.name)
-        return null
+        return this.#remove(group)
+      case 'abandon':
+        return command.id === group.id ? this.#remove(group) : null
       case 'place':
         return this.#place(group, command.hosts)
       case 'move':
@@ -135,21 +139,39 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     for (const name of names) this.#recordChange(name)
   }
 
-  #create(name: string, hosts: readonly HostRef[], reuseName: boolean): Refusal | null {
+  #create({
+    group: name,
+    hosts,
+    reuseName,
+    isRestored,
+  }: Extract<CatalogCommand, { type: 'create' }>): Refusal | null {
     if (this.#groups.has(name))
       return ['exists', `Group ${name} already exists`, 'Choose another name, or pass `ifNotExists: true`']
     // A late retry of the request that created a group must not replace the deleted one with an empty one.
     if (this.#deleted.has(name) && !reuseName) return this.missing(name)
     this.#deleted.delete(name)
     // The first founder campaigns first, so rotating the order spreads the leaders.
-    const offset = this.#groups.size % hosts.length
+    const offset = isRestored ? 0 : this.#groups.size % hosts.length
     const ordered = [...hosts.slice(offset), ...hosts.slice(0, offset)]
-    const founders = ordered.map((host) => host.name)
-    const group = { name, id: this.#nextId, founders, replicas: [], target: founders, version: 0 }
+    const target = ordered.map((host) => host.name)
+    const group = {
+      name,
+      id: this.#nextId,
+      founders: isRestored ? [] : target,
+      replicas: [],
+      target,
+      version: 0,
+    }
     return this.#update(
       group,
-      ordered.map((host) => this.#newReplica(host, 'active')),
+      ordered.map((host, i) => this.#newReplica(host, isRestored && i > 0 ? 'joining' : 'active')),
     )
+  }
+
+  #remove({ name }: Group): null {
+    this.#groups.delete(name)
+    this.#recordChange(name)
+    return null
   }
 
   #move(group: Group, from: string, to: HostRef): Refusal | null {

@@ -99,10 +99,10 @@ export class Link {
   /** Sends an item with the others of this turn of the event loop. Drops it while the peer is down. */
   sendUrgent(type: number, bytes: Uint8Array): void {
     if (!this.#isUp) return
-    const batch = (this.#urgent ??= this.#newBatch(512))
-    batch.byte(type).bytes(bytes)
+    this.#urgent ??= this.#newBatch(512)
+    this.#urgent.byte(type).bytes(bytes)
     this.#sent.sentMessages++
-    if (batch.length >= this.#options.batchBytes) this.#flushUrgent()
+    if (this.#urgent.length >= this.#options.batchBytes) this.#flushUrgent()
     else this.#scheduleFlush()
   }
 
@@ -192,9 +192,7 @@ export class Link {
     if (messages.length === 0) return
     const batch = this.#newBatch(size + 32, 0)
     for (const { bytes } of messages) batch.byte(itemType.message).bytes(bytes)
-    const sent = this.#transmit(batch, false).then((isDelivered) => {
-      if (!isDelivered) for (const message of messages) message.fail()
-    })
+    const sent = this.#transmit(batch, false).then((isDelivered) => failAll(isDelivered ? [] : messages))
     void this.#occupyWindow(size, sent)
   }
 
@@ -271,8 +269,10 @@ export class Link {
 
   /** A transport must not call its handler from within `send`. */
   #failLater(items: readonly BulkItem[]): void {
-    void Promise.resolve().then(() => {
-      for (const item of items) item.fail()
-    })
+    void Promise.resolve(items).then(failAll)
   }
+}
+
+function failAll(items: readonly BulkItem[]): void {
+  for (const item of items) item.fail()
 }

@@ -97,7 +97,7 @@ export class Mover {
 
   async #addJoining(group: Group, { admin }: RunningReplica, context: RequestContext): Promise<void> {
     for (const { id, host } of inState(group, 'joining'))
-      await admin.changeAsLeader({ add: id, name: host.name, address: host.name }, null, context)
+      await admin.changeAsLeader({ add: id, name: host.name }, null, context)
     await this.#client.propose(
       { type: 'joined', group: group.name, id: group.id, version: group.version },
       context,

@@ -101,7 +101,7 @@ export class Multiplexer {
     for (const link of this.#links.values()) link.close()
   }
 
-  /** Returns the transport for a replica. A peer's address is the name of its host. */
+  /** Returns the transport for a replica. It takes the name of a peer's host as its address. */
   replicaTransport(self: NodeId): Transport {
     return new ReplicaTransport(this, self)
   }

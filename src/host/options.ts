@@ -153,13 +153,16 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     // Smaller messages let the groups take turns more often.
     raft: isObject(raft) ? { maxSizePerMsg: 256 * 1024, ...raft } : raft,
   })
-  const { name, members, join, role, joinTimeoutMs, transport, logger, clock, random, timeoutMs } = shared
-  const { heartbeatIntervalMs, electionTimeoutMs, maxCommandBytes, resources } = replica
+  const { heartbeatIntervalMs, resources } = replica
+  // These options are meant for the application's commands and state.
   const catalog = resolveNodeOptions({
+    ...shared,
     ...placeholders,
-    ...{ name, members, join, role, joinTimeoutMs, transport, logger, clock, random, timeoutMs },
-    ...{ heartbeatIntervalMs, electionTimeoutMs },
-    maxCommandBytes,
+    codecs: undefined,
+    leases: undefined,
+    forward: undefined,
+    maxPendingEntries: undefined,
+    maxPendingBytes: undefined,
   })
   return {
     catalog: { ...catalog, resources },

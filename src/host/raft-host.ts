@@ -74,6 +74,12 @@ export interface CreateGroupOptions extends CallOptions {
    * @defaultValue false
    */
   readonly reuseName?: boolean | undefined
+  /**
+   * The output of {@link RaftNode.backup}, as the initial state. This host restores it, so it must be among `hosts`; the
+   * others then copy the state, as in a move. If the restore fails, the group is not created. If this host crashes during
+   * it, delete the group and repeat the call. The timeout does not apply to reading the backup.
+   */
+  readonly backup?: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array | undefined
 }
 
 /** Options of {@link RaftHost.moveReplica}. */
@@ -232,6 +238,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @param name - 1 to 128 letters, digits, `_`, `.` or `-`, not starting with `.` or `-`
    * @throws GroupError (`exists`, `deleted`, `unknown-host`)
    * @throws UsageError if the name is invalid
+   * @throws BackupError if `backup` is truncated or corrupt
    */
   async createGroup(name: string, options: CreateGroupOptions = {}): Promise<GroupInfo> {
     checkGroupName(name)
@@ -240,20 +247,28 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       'hosts',
       'ifNotExists',
       'reuseName',
+      'backup',
     ])
-    const { ifNotExists = false, reuseName = false } = options
+    const { ifNotExists = false, reuseName = false, backup } = options
     for (const [option, value] of Object.entries({ ifNotExists, reuseName }))
       if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
     if (options.hosts !== undefined) checkHostNames(options.hosts)
     await this.#driver.barrier('linearizable', context)
-    if (!ifNotExists || !this.#catalog.groups.has(name)) {
-      const hosts = (options.hosts ?? this.#defaultHosts()).map((host) => this.#findHost(host))
-      await this.#propose({ type: 'create', group: name, hosts, reuseName }, context).catch(
-        (error: unknown) => {
-          if (!(ifNotExists && error instanceof GroupError && error.reason === 'exists')) throw error
-        },
-      )
+    if (ifNotExists && this.#catalog.groups.has(name)) return this.#describe(this.#findGroup(name))
+    const names = options.hosts ?? this.#defaultHosts()
+    const isRestored = backup !== undefined
+    if (isRestored && !names.includes(this.name))
+      throw new OptionsError('hosts', `a list that includes ${this.name}, which restores the backup`, names)
+    const hosts = (isRestored ? [...new Set([this.name, ...names])] : names).map((host) =>
+      this.#findHost(host),
+    )
+    try {
+      await this.#propose({ type: 'create', group: name, hosts, reuseName, isRestored }, context)
+    } catch (error) {
+      if (!(ifNotExists && error instanceof GroupError && error.reason === 'exists')) throw error
+      return this.#describe(this.#findGroup(name))
     }
+    if (isRestored) await this.#restore(this.#findGroup(name), backup)
     return this.#describe(this.#findGroup(name))
   }
 
@@ -573,6 +588,22 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
     const refusal = (await driver.propose(operation, context)).result as Refusal | null
     if (refusal !== null) throw refusalToError(refusal)
+  }
+
+  async #restore({ name, id }: Group, backup: NonNullable<CreateGroupOptions['backup']>): Promise<void> {
+    this.#markCatalogCurrent()
+    try {
+      await this.#replicas.restore(name, id, backup)
+    } catch (error) {
+      const context = this.#driver.context(this.#options.timeoutMs)
+      await this.#propose({ type: 'abandon', group: name, id }, context).catch((err: unknown) =>
+        this.#driver.log('error', `cannot undo the failed restore; delete the group: ${withoutFix(err)}`, {
+          group: name,
+          err,
+        }),
+      )
+      throw error
+    }
   }
 
   /** Records a new target, and waits until the replicas match it. */

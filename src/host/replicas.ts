@@ -4,12 +4,14 @@ import { describeCause, isRaftError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { promiseTry } from '../node/async.ts'
 import type { Driver } from '../node/driver.ts'
+import { RefusedError } from '../node/errors.ts'
 import { readMetadata } from '../node/identity.ts'
 import { createLatencies } from '../node/metrics.ts'
 import { assertStateMachine, type ResolvedNodeOptions } from '../node/options.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { type NodeParts, startReplica } from '../node/start.ts'
 import type { AnyStateMachine } from '../node/state-machine.ts'
+import { restoreBackup, type RestoreOptions } from '../recovery/restore.ts'
 import type { Catalog, Group, Replica } from './catalog.ts'
 import { GroupError } from './errors.ts'
 import type { Multiplexer } from './multiplexer.ts'
@@ -96,6 +98,27 @@ export class Replicas {
     })
   }
 
+  /** Fills the first replica of a group that has no founders, and starts it. */
+  restore(name: string, id: NodeId, backup: RestoreOptions['backup']): Promise<void> {
+    return this.#enqueue(name, async () => {
+      const { name: host, clock, random } = this.#options
+      await this.#synchronize(name)
+      const replica = this.#replicas.get(name)
+      if (replica?.id !== id || this.#isClosed)
+        throw new RefusedError(
+          'stopped',
+          `Cannot restore group ${name}: it was deleted, or the host has stopped`,
+        )
+      // The replica has been waiting for a leader to add it, and has no log.
+      await replica.running?.node.stop({ timeoutMs: 0 })
+      const storage = this.#callbacks.storage.log(logName(replica))
+      await restoreBackup(storage, { backup, id, name: host as string, clock, random })
+      Object.assign(replica, { state: 'starting', error: null })
+      await this.#synchronize(name)
+      if (replica.error !== null) throw replica.error
+    })
+  }
+
   /** Stops a replica, and keeps it stopped until `restart`. */
   stop(name: string, stopNode: (node: AnyNode) => Promise<void>): Promise<void> {
     return this.#enqueue(name, async () => {
@@ -174,7 +197,7 @@ export class Replicas {
         id,
         group,
         founders: isFounder
-          ? record.founders.map((name, i) => ({ id: record.id + i, name, address: name }))
+          ? record.founders.map((name, i) => ({ id: record.id + i, name, address: null }))
           : null,
         storage,
         stateMachine,

@@ -381,7 +381,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     storage: toAsyncStorage(options.storage),
     group: null,
     quiesceAfterMs: Infinity,
-    resources: createResources(new Scheduler(options.clock, tickMs), log),
+    resources: createResources(new Scheduler(options.clock, tickMs), log, Infinity, Infinity),
     latencies: createLatencies(),
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),

@@ -42,11 +42,13 @@ export class Peers {
 
   /** Passes addresses to the transport. Each is used until the membership records a new one. */
   introduce(members: readonly Member[]): void {
-    const { id: self, transport } = this.#options
+    const { id: self, group, transport } = this.#options
     for (const { id, name, address } of members) {
       this.#names.set(id, name)
+      // A replica is reached through its host, whose name it has.
+      const target = group === null ? address : name
       try {
-        if (id !== self && address !== null) transport.setPeer?.(id, address, name)
+        if (id !== self && target !== null) transport.setPeer?.(id, target, name)
       } catch (error) {
         // The address is in the log, so failing here would stop every node.
         this.#log('warn', `node ${name} has an invalid address "${address}": ${describeCause(error)}`, {

@@ -93,7 +93,8 @@ export class Quiescence {
       this.#followers = null
       return false
     }
-    const followers = (this.#followers ??= new Set())
+    const followers = this.#followers ?? new Set()
+    this.#followers = followers
     return active.every(({ id }) => followers.has(id)) && this.hasActiveQuorum(confState)
   }
 

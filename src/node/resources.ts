@@ -77,8 +77,8 @@ export interface Resources {
 export function createResources(
   scheduler: Scheduler,
   log: Log,
-  maxPendingBytes: number = Infinity,
-  maxSnapshots: number = Infinity,
+  maxPendingBytes: number,
+  maxSnapshots: number,
 ): Resources {
   return {
     scheduler,

@@ -85,7 +85,7 @@ async function withStorage<Value>(
       options.directory,
       `${walOptions.directory} does not exist`,
     )
-  const storage = await openStorage((options) => WalStorage.open(options), walOptions)
+  const storage = await openStorage((wal) => WalStorage.open(wal), walOptions)
   try {
     return await action(storage)
   } finally {

@@ -116,6 +116,31 @@ describe('creating and deleting groups', () => {
   })
 })
 
+describe('backups', () => {
+  hostTest(
+    'creates a group from a backup, and leaves the name free if the backup is corrupt',
+    async (cluster) => {
+      const [a, b] = await cluster.found(['g'])
+      const node = await a.group('g')
+      await node.propose('x')
+      const chunks: Uint8Array[] = []
+      for await (const chunk of node.backup()) chunks.push(chunk)
+      const backup = Buffer.concat(chunks)
+      await expect(b.createGroup('copy', { backup: backup.subarray(0, -1) })).rejects.toMatchObject({
+        code: 'ERR_BACKUP',
+      })
+      await expect(b.createGroup('copy', { backup, hosts: ['a'] })).rejects.toMatchObject({
+        code: 'ERR_INVALID_OPTION',
+      })
+      expect(await b.createGroup('copy', { backup })).toMatchObject({ hosts: ['b'], target: ['a', 'b', 'c'] })
+      await cluster.quiesced()
+      for (const name of ['a', 'b', 'c']) cluster.crash(name)
+      const [restarted] = await Promise.all([cluster.start('a'), cluster.start('b')])
+      expect(await (await restarted.group('copy')).read(null)).toEqual(['x'])
+    },
+  )
+})
+
 describe('stopping and restarting', () => {
   hostTest('reopens all groups after a restart of the cluster', async (cluster) => {
     const before = await cluster.found(groupNames(5))

@@ -8,10 +8,10 @@ describe('moving replicas', () => {
       const [, , c] = await cluster.found(['g'])
       const d = await cluster.start('d')
       const node = await c.group('g')
-      let isWriting = true as boolean
+      const stop = new AbortController()
       const written: number[] = []
       const writing = (async () => {
-        while (isWriting)
+        while (!stop.signal.aborted)
           written.push((await node.propose(written.length + 1, { timeoutMs: 500 })).result as number)
       })()
       const expected = ['a', 'b', 'c', 'd'].filter((name) => name !== from)
@@ -25,7 +25,7 @@ describe('moving replicas', () => {
       ).toEqual(expected)
       await cluster.until(() => cluster.machine(from).storage.logs().length === 1)
       await d.moveReplica('g', { from: 'd', to: from })
-      isWriting = false
+      stop.abort()
       await writing
       await cluster.quiesced()
       expect(cluster.replicas('g')).toHaveLength(3)
