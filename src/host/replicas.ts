@@ -5,7 +5,7 @@ import type { NodeId } from '../core/types.ts'
 import { promiseTry } from '../node/async.ts'
 import type { Driver } from '../node/driver.ts'
 import { RefusedError } from '../node/errors.ts'
-import { readMetadata } from '../node/identity.ts'
+import { Identity, markDeleted, readMetadata } from '../node/identity.ts'
 import { createLatencies } from '../node/metrics.ts'
 import { assertStateMachine, type ResolvedNodeOptions } from '../node/options.ts'
 import { RaftNode } from '../node/raft-node.ts'
@@ -175,7 +175,9 @@ export class Replicas {
     return replica
   }
 
-  #isObsolete({ group, id }: LocalReplica): boolean {
+  #isObsolete(replica: LocalReplica): boolean {
+    const { group, id } = replica
+    if (readMetadata(this.#callbacks.storage.log(logName(replica)), {})?.isDeleted === true) return true
     return this.#catalog.hasAssigned(id) && findReplica(this.#catalog.groups.get(group), id) === undefined
   }
 
@@ -187,6 +189,8 @@ export class Replicas {
     const hasCluster = (readMetadata(storage, {})?.cluster ?? null) !== null
     if (!hasCluster && !isListed) return
     const isFounder = !hasCluster && isListed && id < record.id + record.founders.length
+    // After a crash, only the log tells the host that there is a database to delete.
+    if (storage.metadata() === null) await Identity.open({ ...options, id, storage })
     const stateMachine = await this.#createStateMachine(replica)
     const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))
     let parts: NodeParts
@@ -251,6 +255,8 @@ export class Replicas {
   async #delete(replica: LocalReplica): Promise<void> {
     const { group, id, running } = replica
     await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
+    // After a crash the catalog may list the replica again, which must not start without its database.
+    await markDeleted(this.#callbacks.storage.log(logName(replica)))
     await this.#callbacks.onReplicaDeleted?.(group, id)
     await this.#callbacks.storage.deleteLog(logName(replica))
     this.#replicas.delete(group)

@@ -43,6 +43,8 @@ interface Metadata {
   readonly isRestoring?: boolean | undefined
   /** Whether the log starts from a backup, so that an empty log means an interrupted restore. */
   readonly isFromBackup?: boolean | undefined
+  /** Whether a host has begun to delete this replica, so that its database may be gone. */
+  readonly isDeleted?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
 }
@@ -345,6 +347,13 @@ export async function renewIdentity(
   const founders = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
   const cluster = { id: randomId(random), founders, initialState: null }
   await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
+}
+
+/** Records that a stopped replica is being deleted. */
+export async function markDeleted(storage: AsyncStorage): Promise<void> {
+  const metadata = readMetadata(storage, {})
+  if (metadata !== null && metadata.isDeleted !== true)
+    await writeMetadata(storage, { ...metadata, isDeleted: true })
 }
 
 /** @throws OptionsError if the storage belongs to another node */

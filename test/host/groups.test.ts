@@ -78,6 +78,35 @@ describe('creating and deleting groups', () => {
     await expect(c.group('g')).rejects.toMatchObject({ reason: 'deleted' })
   })
 
+  hostTest('does not start a replica whose database was deleted just before a crash', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    cluster.crash('c')
+    await cluster.start('c', { onReplicaDeleted: () => new Promise(() => cluster.crash('c')) })
+    await a.deleteGroup('g')
+    await cluster.until(() => cluster.machine('c').host === null)
+    cluster.network.isolate('c')
+    const calls: string[] = []
+    await cluster.start('c', {
+      stateMachine: () => void calls.push('opened'),
+      onReplicaDeleted: () => void calls.push('deleted'),
+    })
+    expect(calls).toEqual(['deleted'])
+    expect(cluster.machine('c').storage.logs()).toEqual(['.catalog'])
+  })
+
+  hostTest('deletes a database that was created just before a crash', async (cluster) => {
+    const [a] = await cluster.found()
+    cluster.crash('c')
+    await cluster.start('c', { stateMachine: () => new Promise(() => cluster.crash('c')) })
+    await a.createGroup('g')
+    await cluster.until(() => cluster.machine('c').host === null)
+    await a.deleteGroup('g')
+    const deleted: string[] = []
+    await cluster.start('c', { onReplicaDeleted: (group) => void deleted.push(group) })
+    await cluster.until(() => deleted.length > 0)
+    expect(deleted).toEqual(['g'])
+  })
+
   hostTest(
     'reuses a name only on request, and an old replica cannot affect the new group',
     async (cluster) => {
