@@ -44,14 +44,25 @@ export interface FileSnapshotStoreOptions {
   readonly random?: Random | undefined
 }
 
-type ResolvedOptions = {
+export type ResolvedOptions = {
   readonly [Name in keyof FileSnapshotStoreOptions]-?: NonNullable<FileSnapshotStoreOptions[Name]>
 }
 
 export const defaultChunkSize: ByteCount = 256 * 1024
 
-const snapshotPattern = /^[0-9a-f]{32}\.snapshot$/
-const tempPattern = /^[0-9a-f]{32}\.snapshot\.tmp$/
+const filePattern = /^(\d+-)?([0-9a-f]{32}\.snapshot)(\.tmp)?$/
+
+/** Deletes the unfinished files in a directory, and returns the names of the snapshots, without their prefix, by prefix. */
+export function* listSnapshots(directory: string): Steps<Map<string, string[]>> {
+  const snapshots = new Map<string, string[]>()
+  for (const file of yield* listDirectory(directory)) {
+    const [, prefix = '', name, suffix] = filePattern.exec(file) ?? []
+    if (name === undefined) continue
+    if (suffix !== undefined) yield* ignoreFailure({ op: 'remove', path: `${directory}/${file}` })
+    else if (snapshots.get(prefix)?.push(name) === undefined) snapshots.set(prefix, [name])
+  }
+  return snapshots
+}
 
 /**
  * A {@link SnapshotStore} with one file per snapshot. `WalStorage` has its own; open one to give a custom storage a
@@ -72,6 +83,8 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #options: ResolvedOptions
   /** `null` if the store shares the lock of a WAL. */
   readonly #lock: DirectoryLock | null
+  /** Starts each file name, so that the logs of a WAL can share a directory. */
+  readonly #prefix: string
   /** The names of the stored snapshots. */
   readonly #stored: Set<string>
   /** The names of the snapshots being saved. */
@@ -86,7 +99,13 @@ export class FileSnapshotStore implements SnapshotStore {
   #nextSequence = 0
   #closing: Promise<void> | null = null
 
-  private constructor(options: ResolvedOptions, lock: DirectoryLock | null, names: readonly string[]) {
+  private constructor(
+    options: ResolvedOptions,
+    lock: DirectoryLock | null,
+    prefix: string,
+    names: readonly string[],
+  ) {
+    this.#prefix = prefix
     this.#options = options
     this.#lock = lock
     this.#stored = new Set(names)
@@ -105,7 +124,8 @@ export class FileSnapshotStore implements SnapshotStore {
       await runAsync(fileSystem, makeDirectory(directory))
       lock = fileSystem.lock(directory)
       const locked = withLockCheck(fileSystem, directory, lock)
-      return await runAsync(locked, FileSnapshotStore.load({ ...resolved, fileSystem: locked }, lock))
+      const names = (await runAsync(locked, listSnapshots(directory))).get('') ?? []
+      return new FileSnapshotStore({ ...resolved, fileSystem: locked }, lock, '', names)
     } catch (error) {
       lock?.release()
       throw toWalError('Cannot open the snapshot store', error, directory)
@@ -113,15 +133,11 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /**
-   * Opens the store in an existing directory that is already locked.
+   * Returns the store of one log of a WAL, which holds the directory lock. See `listSnapshots` for the arguments.
    * @internal
    */
-  static *load(options: ResolvedOptions, lock: DirectoryLock | null): Steps<FileSnapshotStore> {
-    const names = yield* listDirectory(options.directory)
-    for (const name of names)
-      if (tempPattern.test(name)) yield* ignoreFailure({ op: 'remove', path: `${options.directory}/${name}` })
-    const stored = names.filter((name) => snapshotPattern.test(name))
-    return new FileSnapshotStore(options, lock, stored)
+  static forLog(options: ResolvedOptions, prefix: string, names: readonly string[]): FileSnapshotStore {
+    return new FileSnapshotStore(options, null, prefix, names)
   }
 
   /**
@@ -129,7 +145,16 @@ export class FileSnapshotStore implements SnapshotStore {
    * Unfinished saves and reads, and all later calls, fail with `ERR_WAL_CLOSED`.
    */
   close(): Promise<void> {
-    this.#closing ??= this.#close()
+    this.#closing ??= this.#close(false)
+    return this.#closing
+  }
+
+  /**
+   * Like `close`, but also deletes all snapshots. The next open of the WAL deletes those that cannot be deleted now.
+   * @internal
+   */
+  destroy(): Promise<void> {
+    this.#closing ??= this.#close(true)
     return this.#closing
   }
 
@@ -207,8 +232,12 @@ export class FileSnapshotStore implements SnapshotStore {
     }
   }
 
+  #path(name: string): string {
+    return `${this.#options.directory}/${this.#prefix}${name}`
+  }
+
   *#open(name: string, mode: OpenMode): Steps<FileHandle> {
-    const file = yield* openFile(`${this.#options.directory}/${name}`, mode)
+    const file = yield* openFile(this.#path(name), mode)
     this.#openFiles.add(file)
     return file
   }
@@ -221,7 +250,7 @@ export class FileSnapshotStore implements SnapshotStore {
     const { directory } = this.#options
     yield { op: 'sync', file }
     yield* this.#closeFile(file)
-    yield { op: 'rename', from: `${directory}/${name}.tmp`, to: `${directory}/${name}` }
+    yield { op: 'rename', from: this.#path(`${name}.tmp`), to: this.#path(name) }
     yield* syncDirectory(directory)
     this.#saving.delete(name)
     this.#stored.add(name)
@@ -234,7 +263,7 @@ export class FileSnapshotStore implements SnapshotStore {
     for (const name of new Set(this.#obsolete)) {
       if (this.#readers.has(name) || !this.#obsolete.delete(name)) continue
       try {
-        yield* removeIncrementally(this.#options.directory, name)
+        yield* removeIncrementally(this.#options.directory, this.#prefix + name)
       } catch (error) {
         this.#obsolete.add(name)
         errors.push(error)
@@ -257,10 +286,11 @@ export class FileSnapshotStore implements SnapshotStore {
     if (this.#closing === null) await this.#run('delete', '', this.#release([file]))
   }
 
-  async #close(): Promise<void> {
+  async #close(shouldDelete: boolean): Promise<void> {
     // An unfinished save or read may be waiting for its caller, so wait only for the calls in flight.
     await Promise.allSettled(this.#inFlight)
     for (const name of this.#saving) this.#obsolete.add(`${name}.tmp`).add(name)
+    if (shouldDelete) for (const name of this.#stored) this.#obsolete.add(name)
     this.#readers.clear()
     await runAsync(this.#options.fileSystem, this.#release([...this.#openFiles]))
     this.#lock?.release()
@@ -281,7 +311,7 @@ export class FileSnapshotStore implements SnapshotStore {
       if (code === 'ENOENT') throw this.#corrupt(name, 'The snapshot file is missing', error)
       if (code === 'EIO')
         throw this.#corrupt(name, `The snapshot is unreadable: ${describeCause(error)}`, error)
-      throw toWalError(`Cannot ${action} a snapshot`, error, `${this.#options.directory}/${name}`)
+      throw toWalError(`Cannot ${action} a snapshot`, error, this.#path(name))
     } finally {
       this.#inFlight.delete(result)
     }
@@ -294,13 +324,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   #corrupt(name: string, message: string, cause?: unknown): WalError {
     const fix = 'If the node cannot start without this snapshot, replace it with a member that has a new id'
-    return new WalError(
-      'ERR_WAL_CORRUPT',
-      message,
-      { file: `${this.#options.directory}/${name}` },
-      cause,
-      fix,
-    )
+    return new WalError('ERR_WAL_CORRUPT', message, { file: this.#path(name) }, cause, fix)
   }
 }
 

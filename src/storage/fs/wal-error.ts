@@ -27,16 +27,16 @@ const fixes: Readonly<Record<WalErrorCode, string>> = {
 }
 
 /**
- * An error from `WalStorage` or `FileSnapshotStore`:
+ * An error from `WalStorage`, `SharedWal` or `FileSnapshotStore`:
  *
  * - `ERR_WAL_CORRUPT`: durable data is damaged or missing. No files were changed.
- * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node.
+ * - `ERR_WAL_ID_MISMATCH`: the directory belongs to another cluster or node, or to a host instead of a node or vice versa.
  * - `ERR_WAL_VERSION`: the format version is not supported.
  * - `ERR_WAL_LOCKED`: the directory is already open, in this process or another.
  * - `ERR_WAL_FULL`: the disk is full and the call had no effect. The WAL can still write hard states to reserved space.
  * - `ERR_WAL_FAILED`: an I/O error occurred. After a failed write to the log, every later one fails with the same error.
  *   A failed open or snapshot store call may be retried.
- * - `ERR_WAL_CLOSED`: the storage is closed.
+ * - `ERR_WAL_CLOSED`: the storage is closed, or the log is deleted.
  */
 export class WalError extends RaftError {
   static override readonly name = 'WalError'

@@ -9,15 +9,22 @@ import { inspect } from './inspect.ts'
 import { nodeFileSystem } from '../fs/node-fs.ts'
 import { WalError } from '../fs/wal-error.ts'
 
-const usage = `Usage: quorate-wal inspect DIR [--records]
+const usage = `Usage: quorate-wal inspect DIR [--records] [--log NAME] [--all]
 
-Summarizes a write-ahead log and reports damage, without modifying it. --records also prints each record.
+Summarizes a write-ahead log and reports damage, without modifying it.
+
+  --records   Also print each record
+  --log NAME  Show only this log of a host. The name of a group selects its replica
+  --all       List all logs of a host instead of the 50 largest
+
 Exit status: 0 if the log is intact, 1 if it is damaged, 2 if it cannot be inspected.
 `
 
 function main(): number {
   const options = {
     records: { type: 'boolean', default: false },
+    log: { type: 'string' },
+    all: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h' },
   } as const
   const { values, positionals } = parseArgs({ options, allowPositionals: true })
@@ -28,10 +35,10 @@ function main(): number {
   const [command, directory, ...rest] = positionals
   if (command !== 'inspect' || directory === undefined || rest.length > 0)
     throw new Error('Expected the command inspect and one directory')
-  // `openNode` keeps its log in a subdirectory.
+  // `openNode` and `openHost` keep the log in a subdirectory.
   const { lines, isIntact } = runSync(
     nodeFileSystem,
-    inspect(existsSync(`${directory}/raft`) ? `${directory}/raft` : directory, values.records),
+    inspect(existsSync(`${directory}/raft`) ? `${directory}/raft` : directory, values),
   )
   process.stdout.write(`${lines.join('\n')}\n`)
   return isIntact ? 0 : 1

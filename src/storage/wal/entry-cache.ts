@@ -1,51 +1,52 @@
-/** The two caches of entries. They have separate limits, so reading old entries never evicts the newest ones. */
+/**
+ * The two caches of entries, which all logs of a WAL share. They have separate limits, so reading old entries never evicts
+ * the newest ones.
+ */
 
-import { EntryList } from '../../core/entry-list.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
-import type { Extent } from './entry-index.ts'
-import { readOperations } from './operations.ts'
-import type { RecordSpan } from './segment-scanner.ts'
+import type { FileSystem } from '../fs/file-system.ts'
+import { runSync, type Steps } from '../fs/steps.ts'
+import { toWalError } from '../fs/wal-error.ts'
+import type { Extent, ExtentList } from './extent-list.ts'
+import { type SegmentReader, wrapReadError } from './segment-reader.ts'
+import type { Segment, WalIndex } from './wal-index.ts'
 
 /** The approximate memory used by an entry object, its Uint8Array and its ArrayBuffer, without the data. */
 const entryOverhead = 256
 
-/** Consecutive entries that are evicted together. */
+/** Holds the newest entries of one log. */
+export interface Tail {
+  /** Drops the entries before `index`, except those that are not written yet. */
+  evictBefore(index: LogIndex): void
+}
+
+/** Entries that were added at about the same time, and are evicted together. */
 interface Chunk {
-  next: LogIndex
+  /** The index after the last of them in each log. */
+  readonly ends: Map<Tail, LogIndex>
   size: ByteCount
 }
 
-/** The newest entries of a log. They share their data with the writer, so caching them needs no copy. */
+const slabSize = 8192
+
+/** Limits the memory of all tails. Their entries usually share their data with the writer, so caching them needs no copy. */
 export class TailCache {
   readonly #maxSize: ByteCount
-  readonly #entries: EntryList
-  #chunks: Chunk[] = []
+  /** Oldest first. */
+  readonly #chunks: Chunk[] = []
   #size: ByteCount = 0
   /** The buffer of the latest entry. Consecutive entries are often views of one buffer, which counts once. */
   #lastBuffer: ArrayBufferLike | null = null
+  /** Holds small copies, because allocating a buffer for each costs more than the rest of a write. */
+  #slab = new ArrayBuffer(0)
+  #slabOffset = 0
 
-  constructor(maxSize: ByteCount, next: LogIndex) {
+  constructor(maxSize: ByteCount) {
     this.#maxSize = maxSize
-    this.#entries = new EntryList(next, 16_384)
   }
 
-  /** The cache holds all entries from this index on. */
-  get first(): LogIndex {
-    return this.#entries.first
-  }
-
-  /** See {@link EntryList.slice}. */
-  slice(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): Entry[] {
-    return this.#entries.slice(lo, hi, maxSize)
-  }
-
-  /** Adds one or more entries, which replace all entries from the first one's index on. */
-  append(entries: readonly Entry[]): void {
-    const list = this.#entries
-    const { index: from } = entries[0] as Entry
-    if (from < list.first) this.reset(from)
-    if (from < list.next) for (const chunk of this.#chunks) chunk.next = Math.min(chunk.next, from)
-    list.truncateFrom(from)
+  /** Counts one or more entries against the limit, and returns them or copies for the tail to hold. Call `evict` afterwards. */
+  admit(tail: Tail, entries: readonly Entry[]): readonly Entry[] {
     let dataSize = 0
     let bufferSize = 0
     for (const entry of entries) {
@@ -57,42 +58,54 @@ export class TailCache {
       this.#lastBuffer = buffer
     }
     // A view keeps its whole buffer alive. Small views of large buffers would leave room for only a few entries.
-    const shouldCopy = bufferSize > 4 * dataSize + 64 * 1024
+    const shouldCopy = bufferSize > 4 * (dataSize + entries.length * entryOverhead)
     if (shouldCopy) this.#lastBuffer = null
-    for (const entry of entries) list.push(shouldCopy ? copyEntry(entry) : entry)
-    this.#addSize((shouldCopy ? dataSize : bufferSize) + entries.length * entryOverhead)
+    const size = (shouldCopy ? dataSize : bufferSize) + entries.length * entryOverhead
+    this.track(tail, (entries.at(-1) as Entry).index + 1, size)
+    return shouldCopy ? entries.map((entry) => this.#copy(entry)) : entries
   }
 
-  /** Evicts the oldest entries until the cache is within its limit, but none from `firstPinned` on. */
-  evict(firstPinned: LogIndex): void {
-    while (this.#size > this.#maxSize && (this.#chunks[0] as Chunk).next <= firstPinned) {
-      const { next, size } = this.#chunks.shift() as Chunk
-      this.#size -= size
-      this.dropBefore(next)
+  /** Schedules the eviction of a tail's entries before `next`. */
+  track(tail: Tail, next: LogIndex, size: ByteCount = entryOverhead): void {
+    let chunk = this.#chunks.at(-1)
+    if (chunk === undefined || chunk.size >= this.#maxSize / 16) {
+      chunk = { ends: new Map(), size: 0 }
+      this.#chunks.push(chunk)
     }
-  }
-
-  dropBefore(index: LogIndex): void {
-    if (index > this.#entries.first) this.#entries.dropBefore(index)
-  }
-
-  /** Removes all entries. The next one appended has index `next`. */
-  reset(next: LogIndex): void {
-    this.#entries.reset(next)
-    this.#chunks = []
-    this.#size = 0
-    this.#lastBuffer = null
-  }
-
-  #addSize(size: ByteCount): void {
-    const { next } = this.#entries
-    const last = this.#chunks.at(-1)
+    chunk.ends.set(tail, next)
+    chunk.size += size
     this.#size += size
-    if (last === undefined || last.size + size > this.#maxSize / 16) this.#chunks.push({ next, size })
-    else {
-      last.next = next
-      last.size += size
+    // The next chunk outlives this one, so it must count the buffer again.
+    if (chunk.size >= this.#maxSize / 16) this.#lastBuffer = null
+  }
+
+  /** Evicts the oldest entries until the cache is within its limit. */
+  evict(): void {
+    while (this.#size > this.#maxSize) {
+      const { ends, size } = this.#chunks.shift() as Chunk
+      this.#size -= size
+      for (const [tail, next] of ends) tail.evictBefore(next)
     }
+  }
+
+  #copy(entry: Entry): Entry {
+    const bytes = bytesOf(entry)
+    if (bytes === null) return entry
+    const copy = this.#allocate(bytes.length)
+    copy.set(bytes)
+    if (entry.type === 'EntryNormal') return { ...entry, data: copy }
+    return { ...entry, change: { ...entry.change, context: copy } } as Entry
+  }
+
+  #allocate(length: number): Uint8Array {
+    if (length > slabSize / 8) return new Uint8Array(length)
+    if (this.#slabOffset + length >= this.#slab.byteLength) {
+      this.#slab = new ArrayBuffer(slabSize)
+      this.#slabOffset = 0
+    }
+    const bytes = new Uint8Array(this.#slab, this.#slabOffset, length)
+    this.#slabOffset += (length + 7) & ~7
+    return bytes
   }
 }
 
@@ -100,50 +113,138 @@ function bytesOf(entry: Entry): Uint8Array | null {
   return entry.type === 'EntryNormal' ? entry.data : (entry.change?.context ?? null)
 }
 
-function copyEntry(entry: Entry): Entry {
-  const bytes = bytesOf(entry)
-  if (bytes === null) return entry
-  const copy = new Uint8Array(bytes)
-  if (entry.type === 'EntryNormal') return { ...entry, data: copy }
-  return { ...entry, change: { ...entry.change, context: copy } } as Entry
+/** Consecutive entries of one log that were read together. */
+export interface Page {
+  readonly log: ExtentList
+  readonly first: LogIndex
+  readonly entries: readonly Entry[]
+  readonly size: ByteCount
 }
 
-/** The decoded entries of the most recently read extents. The latest one is kept even if it exceeds the limit. */
+/** A page holds up to this many bytes of extents, or one larger extent. One read covers no more than that. */
+const maxPageSize = 256 * 1024
+/** Reading this many bytes of other data costs about as much as another call. */
+const maxGap = 4096
+/** Enough for the state machine and several followers that read at different indexes. */
+const maxPagesPerLog = 8
+
+/** The entries to load for a cache miss. */
+export interface PageRequest {
+  readonly lo: LogIndex
+  readonly hi: LogIndex
+  readonly maxSize: ByteCount
+  /** Read-ahead stops at this index. */
+  readonly limit: LogIndex
+}
+
+/** The most recently read pages. The latest one is kept even if it exceeds the limit. */
 export class ReadCache {
   readonly #maxSize: ByteCount
-  readonly #read: (span: RecordSpan) => readonly Uint8Array[]
+  readonly #fileSystem: FileSystem
+  readonly #reader: SegmentReader
+  readonly #index: WalIndex
   /** Least recently used first. */
-  readonly #extents = new Map<Extent, { readonly entries: readonly Entry[]; readonly size: ByteCount }>()
+  readonly #pages = new Set<Page>()
+  /** In the same order. */
+  readonly #pagesByLog = new Map<ExtentList, Page[]>()
   #size: ByteCount = 0
 
-  /** @param read - returns the payloads of the records in a span */
-  constructor(maxSize: ByteCount, read: (span: RecordSpan) => readonly Uint8Array[]) {
+  constructor(maxSize: ByteCount, fileSystem: FileSystem, reader: SegmentReader, index: WalIndex) {
     this.#maxSize = maxSize
-    this.#read = read
+    this.#fileSystem = fileSystem
+    this.#reader = reader
+    this.#index = index
   }
 
-  /** Returns the entries of an extent, starting at `extent.first`. */
-  get(extent: Extent): readonly Entry[] {
-    const cached = this.#extents.get(extent) ?? this.#load(extent)
-    this.#extents.delete(extent)
-    for (const [oldest, { size }] of this.#extents) {
-      if (this.#size <= this.#maxSize) break
-      this.#extents.delete(oldest)
-      this.#size -= size
+  /**
+   * Returns a page that contains `request.lo`. Blocks to read it if it is not cached.
+   * @throws WalError if it is damaged or unreadable, or the WAL is closed
+   */
+  get(log: ExtentList, request: PageRequest): Page {
+    const { lo } = request
+    const cached = this.#pagesByLog
+      .get(log)
+      ?.find(({ first, entries }) => lo >= first && lo < first + entries.length)
+    if (cached !== undefined) this.#remove(cached)
+    const page = cached ?? this.#load(log, request)
+    const pages = this.#pagesByLog.get(log) ?? []
+    this.#pagesByLog.set(log, pages)
+    pages.push(page)
+    this.#pages.add(page)
+    this.#size += page.size
+    if (pages.length > maxPagesPerLog) this.#remove(pages[0] as Page)
+    for (const oldest of this.#pages) {
+      if (this.#size <= this.#maxSize || oldest === page) break
+      this.#remove(oldest)
     }
-    this.#extents.set(extent, cached)
-    return cached.entries
+    return page
   }
 
-  #load({ first, span }: Extent): { readonly entries: readonly Entry[]; readonly size: ByteCount } {
+  /** Removes the pages of a log whose entries are replaced. */
+  invalidate(log: ExtentList): void {
+    for (const page of this.#pagesByLog.get(log)?.slice() ?? []) this.#remove(page)
+  }
+
+  #remove(page: Page): void {
+    const pages = this.#pagesByLog.get(page.log) as Page[]
+    pages.splice(pages.indexOf(page), 1)
+    if (pages.length === 0) this.#pagesByLog.delete(page.log)
+    this.#pages.delete(page)
+    this.#size -= page.size
+  }
+
+  #load(log: ExtentList, request: PageRequest): Page {
+    const reads = planReads(log, request)
+    const buffer = new Uint8Array(reads.reduce((size, extents) => size + totalLength(extents), 0))
     const entries: Entry[] = []
-    for (const operation of this.#read(span).flatMap(readOperations)) {
-      if (operation.type === 'install') entries.length = 0
-      if (operation.type !== 'entries') continue
-      for (const entry of operation.entries) if (entry.index >= first) entries[entry.index - first] = entry
+    let filled = 0
+    for (const extents of reads) {
+      const { path } = this.#index.segments.get((extents[0] as Extent).sequence) as Segment
+      const part = buffer.subarray(filled, filled + totalLength(extents))
+      filled += part.length
+      this.#run(path, this.#reader.read(path, extents, part, entries))
     }
-    const size = span.end - span.offset + entries.length * entryOverhead
-    this.#size += size
-    return { entries, size }
+    const { index: first } = entries[0] as Entry
+    entries.length = Math.min(entries.length, request.limit - first)
+    return { log, first, entries, size: buffer.length + (entries.length + 1) * entryOverhead }
   }
+
+  #run(path: string, read: Steps): void {
+    try {
+      runSync(this.#fileSystem, wrapReadError(path, read))
+    } catch (error) {
+      throw toWalError('Cannot read entries', error, path)
+    }
+  }
+}
+
+/** Selects the extents of a page, grouped by read. Includes extents that were not requested if they need no further read. */
+function planReads(log: ExtentList, { lo, hi, maxSize, limit }: PageRequest): readonly (readonly Extent[])[] {
+  const start = log.find(lo)
+  const first = log.at(start)
+  let read = [first]
+  const reads = [read]
+  let size = first.length
+  for (let position = start + 1; position < log.length; position++) {
+    const extent = log.at(position)
+    if (extent.first >= limit || size + extent.length > maxPageSize) break
+    if (canExtend(read, extent)) read.push(extent)
+    else if (extent.first < hi && size <= maxSize) {
+      read = [extent]
+      reads.push(read)
+    } else break
+    size += extent.length
+  }
+  return reads
+}
+
+function canExtend(read: readonly Extent[], { sequence, offset, length }: Extent): boolean {
+  const last = read.at(-1) as Extent
+  const gap = offset - last.offset - last.length
+  const span = offset + length - (read[0] as Extent).offset
+  return sequence === last.sequence && gap >= 0 && gap <= maxGap && span <= maxPageSize
+}
+
+function totalLength(extents: readonly Extent[]): ByteCount {
+  return extents.reduce((size, { length }) => size + length, 0)
 }

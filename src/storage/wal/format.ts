@@ -17,7 +17,6 @@
  */
 
 import { crc32 } from 'node:zlib'
-import type { LogIndex } from '../../core/types.ts'
 import { type Steps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { WalError } from '../fs/wal-error.ts'
@@ -38,11 +37,15 @@ export interface RecordHeader {
   readonly checksum: number
 }
 
-/** A record's position in its file and in the checksum chain. */
-export interface RecordPosition {
+/** A position in the record chain. */
+export interface ChainPosition {
   readonly number: number
-  readonly offset: number
   readonly prevChecksum: number
+}
+
+/** A record's position in its file and in the checksum chain. */
+export interface RecordPosition extends ChainPosition {
+  readonly offset: number
   /** The segment header's checksum. */
   readonly seed: number
 }
@@ -52,8 +55,12 @@ export function recordSize(payloadLength: number): number {
   return (recordHeaderSize + payloadLength + 8) & ~7
 }
 
-/** Fills in the header and padding around a payload of `length` bytes, and returns the record's checksum. */
-export function finishRecord(bytes: Uint8Array, length: number, position: RecordPosition): number {
+/** Fills in the header and padding around a payload of `length` bytes, and masks the payload if necessary. */
+export function finishRecord(
+  bytes: Uint8Array,
+  length: number,
+  position: RecordPosition,
+): Pick<RecordHeader, 'checksum' | 'mask'> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   bytes.fill(padding, recordHeaderSize + length)
   view.setUint32(0, length, true)
@@ -66,7 +73,7 @@ export function finishRecord(bytes: Uint8Array, length: number, position: Record
   view.setUint32(24, crc32(payload), true)
   const checksum = crc32(bytes.subarray(0, 28), position.seed)
   view.setUint32(28, checksum, true)
-  return checksum
+  return { checksum, mask: view.getUint32(4, true) }
 }
 
 function setUint64(view: DataView, offset: number, value: number): void {
@@ -106,15 +113,14 @@ function zeroingMask(payload: Uint8Array, start: number, end: number): number | 
   return mask >>> 0
 }
 
-/** Restores the payload of a finished record, so that it can be finished again. */
-export function unmaskRecord(bytes: Uint8Array): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
-  const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + view.getUint32(0, true))
-  applyMask(payload, view.getUint32(4, true))
+/** Returns the mask of the part of a payload that starts at `offset`. */
+export function maskAt(mask: number, offset: number): number {
+  const shift = 8 * (offset & 3)
+  return ((mask >>> shift) | (mask << (32 - shift))) >>> 0
 }
 
 /** Masks or unmasks a payload in place. */
-function applyMask(payload: Uint8Array, mask: number): void {
+export function applyMask(payload: Uint8Array, mask: number): void {
   if (mask === 0) return
   const { length } = payload
   const view = new DataView(payload.buffer, payload.byteOffset, length)
@@ -192,19 +198,19 @@ export const segmentHeaderSize = 512
 
 const segmentMagic = 'QRTE-WAL'
 
-/** Identifies a log. Stored in the header of every file. */
-export interface LogIdentity {
+/** Identifies a WAL. Stored in the header of every file. */
+export interface WalIdentity {
   readonly cluster: string
   /** The member name, or the node id in decimal. */
   readonly node: string
-  /** 16 random hex digits chosen at creation. They distinguish the logs of one node before and after a wipe. */
-  readonly logId: string
+  /** 16 random hex digits chosen at creation. They distinguish the WALs of one node before and after a wipe. */
+  readonly walId: string
 }
 
 export interface SegmentHeader {
-  readonly identity: LogIdentity
+  readonly identity: WalIdentity
   readonly sequence: number
-  /** The number of the first record. Records from this number on in the previous segment are superseded. */
+  /** The number of the first record. */
   readonly firstNumber: number
   /** The checksum of the record before the first, or 0 if there is none. */
   readonly prevChecksum: number
@@ -212,24 +218,13 @@ export interface SegmentHeader {
   readonly size: number
 }
 
-/** Identifies a segment in the manifest and in its file name. */
-export interface SegmentName {
-  readonly sequence: number
-  /** The next log index when the segment was created. */
-  readonly firstIndex: LogIndex
-}
-
-/** Formats a number for a file name. */
-const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
-
-export function segmentFileName({ sequence, firstIndex }: SegmentName): string {
-  return `${hex16(sequence)}-${hex16(firstIndex)}.wal`
+export function segmentFileName(sequence: number): string {
+  return `${sequence.toString(16).padStart(16, '0')}.wal`
 }
 
 /** Returns the sequence number in a segment's file name, or `null` for any other name. */
 export function parseSequence(name: string): number | null {
-  const digits = /^([0-9a-f]{16})-[0-9a-f]{16}\.wal$/.exec(name)?.[1]
-  return digits === undefined ? null : Number.parseInt(digits, 16)
+  return /^[0-9a-f]{16}\.wal$/.test(name) ? Number.parseInt(name, 16) : null
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
@@ -300,32 +295,44 @@ function readHeader<Content>(
   return read(new ByteReader(bytes.subarray(12)))
 }
 
-function writeIdentity(writer: ByteWriter, { cluster, node, logId }: LogIdentity): void {
+function writeIdentity(writer: ByteWriter, { cluster, node, walId }: WalIdentity): void {
   writer.text(cluster)
   writer.text(node)
-  writer.text(logId)
+  writer.text(walId)
 }
 
-function readIdentity(reader: ByteReader): LogIdentity {
-  return { cluster: reader.text(), node: reader.text(), logId: reader.text() }
+function readIdentity(reader: ByteReader): WalIdentity {
+  return { cluster: reader.text(), node: reader.text(), walId: reader.text() }
 }
 
-export function isSameLog(a: LogIdentity, b: LogIdentity): boolean {
-  return a.cluster === b.cluster && a.node === b.node && a.logId === b.logId
+export function isSameWal(a: WalIdentity, b: WalIdentity): boolean {
+  return a.cluster === b.cluster && a.node === b.node && a.walId === b.walId
 }
 
 export const manifestFile = 'MANIFEST'
 
 const manifestMagic = 'QRTE-MAN'
 
+export interface ListedSegment {
+  readonly sequence: number
+  /** The checksum of the segment header. */
+  readonly seed: number
+  /** The position after the last record that counts, or `null` for the newest segment. */
+  readonly end: ChainPosition | null
+}
+
 /**
  * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a crash.
- * It is rewritten only when a segment is added, so it may still list compacted segments.
+ * It is rewritten only when a segment is added. Segments and logs that were deleted since are named in the newest segment.
  */
 export interface Manifest {
-  readonly identity: LogIdentity
+  readonly identity: WalIdentity
+  /** Whether the WAL holds named logs. */
+  readonly isShared: boolean
   /** Oldest first. */
-  readonly segments: readonly SegmentName[]
+  readonly segments: readonly ListedSegment[]
+  /** The numbers of the deleted logs that still have operations in a listed segment. */
+  readonly tombstones: readonly number[]
 }
 
 /** Replaces the manifest atomically. */
@@ -333,15 +340,18 @@ export function* writeManifest(directory: string, manifest: Manifest): Steps {
   yield* writeFileAtomic(directory, manifestFile, encodeManifest(manifest))
 }
 
-function encodeManifest({ identity, segments }: Manifest): Uint8Array {
+function encodeManifest({ identity, isShared, segments, tombstones }: Manifest): Uint8Array {
   const writer = new ByteWriter()
   beginHeader(writer, manifestMagic)
   writeIdentity(writer, identity)
+  writer.byte(isShared ? 1 : 0)
   writer.uvarint(segments.length)
-  for (const { sequence, firstIndex } of segments) {
-    writer.uvarint(sequence)
-    writer.uvarint(firstIndex)
+  for (const { sequence, seed, end } of segments) {
+    writer.uvarint(sequence).uvarint(seed)
+    if (end !== null) writer.uvarint(end.number).uvarint(end.prevChecksum)
   }
+  writer.uvarint(tombstones.length)
+  for (const log of tombstones) writer.uvarint(log)
   writer.reserve(4)
   return finishHeader(writer.view())
 }
@@ -350,9 +360,14 @@ function encodeManifest({ identity, segments }: Manifest): Uint8Array {
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
   return readHeader(bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)
-    const segments: SegmentName[] = []
-    for (let count = reader.uvarint(); count > 0; count--)
-      segments.push({ sequence: reader.uvarint(), firstIndex: reader.uvarint() })
-    return { identity, segments }
+    const isShared = reader.bool()
+    const segments: ListedSegment[] = []
+    for (let count = reader.uvarint(); count > 0; count--) {
+      const [sequence, seed] = [reader.uvarint(), reader.uvarint()]
+      const end = count === 1 ? null : { number: reader.uvarint(), prevChecksum: reader.uvarint() }
+      segments.push({ sequence, seed, end })
+    }
+    const tombstones = Array.from({ length: reader.uvarint() }, () => reader.uvarint())
+    return { identity, isShared, segments, tombstones }
   })
 }

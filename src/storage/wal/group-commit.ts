@@ -1,84 +1,64 @@
-/** Group commit. Async writes that arrive during a flush share the next record and fsync. Synchronous writes are flushed inline. */
+/**
+ * Group commit. Async writes that arrive during a flush share the next record and fsync, whatever their log. Synchronous
+ * writes are flushed inline.
+ */
 
 import { describeCause, UsageError } from '../../core/errors.ts'
-import type { Compacted, Unavailable } from '../../core/log/log-reader.ts'
-import type { EntryId, LogIndex, Term } from '../../core/types.ts'
+import type { EntryId } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { runAsync, runSync, type Steps } from '../fs/steps.ts'
-import type { WriteBatch } from '../storage.ts'
-import type { LogBounds } from '../validate.ts'
-import type { ByteWriter } from '../../codec/bytes.ts'
-import { type SegmentWriter, newRecordBuffer } from './segment-writer.ts'
-import { type LogState, type Operation, stateAfter, writeOperation } from './operations.ts'
-import { recordHeaderSize } from './format.ts'
-import type { RecordSpan } from './segment-scanner.ts'
-import type { StoredLog } from './stored-log.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
+import type { TailCache } from './entry-cache.ts'
+import { segmentFileName } from './format.ts'
+import { stateAfter } from './operations.ts'
+import type { SegmentWriter } from './segment-writer.ts'
+import type { StoredLog } from './stored-log.ts'
+import type { RecordLocation, Segment, WalIndex } from './wal-index.ts'
+import { type Change, WriteGroup, WriteQueue } from './write-queue.ts'
 
-/** Changes that need no fsync stay buffered until the next record, up to this many bytes. */
+/** Changes that need no fsync stay buffered until the next record, up to these limits. */
 const maxUnsyncedBytes = 2 ** 20
-/** A group stops accepting changes at this size, because a cache miss reads a whole record. A larger change gets its own. */
-const maxGroupBytes = 4 * 2 ** 20
-/** A new buffer is sized like the previous record plus this margin. */
-const bufferMargin = 512
-const maxReusedCapacity = maxGroupBytes
-
-/** The effect of one write call on `WalStorage`. */
-export interface Change {
-  readonly operations: readonly Operation[]
-  /** Used to validate later changes while this one is pending. */
-  readonly batch: Pick<WriteBatch, 'entries' | 'snapshot'> | null
-  /** Estimated size of the encoded operations in bytes. */
-  readonly size: number
-  readonly mustSync: boolean
-}
-
-/** A pending asynchronous change. */
-interface Waiter {
-  readonly change: Change
-  readonly resolve: () => void
-  readonly reject: (error: unknown) => void
-}
+const maxUnsyncedChanges = 4096
 
 export interface CommitContext {
   readonly fileSystem: FileSystem
   readonly segments: SegmentWriter
-  readonly log: StoredLog
+  readonly index: WalIndex
+  readonly tailCache: TailCache
   readonly directory: string
+  /** Whether a record may be written only to drop segments. It would make a synchronous write fail while it is in flight. */
+  readonly dropsInBackground: boolean
 }
 
-/** Orders the writes of one log, and deletes files in the background. */
+/** Orders the writes of all logs, and deletes segments in the background. */
 export class GroupCommitter {
   readonly #context: CommitContext
-  readonly #queue: WriteQueue
+  readonly #queue = new WriteQueue()
+  /** The number of changes that have neither completed nor been rejected. */
+  #waiting = 0
+  #isWriting = false
   #flushing: Promise<void> | null = null
+  /** The logs with a compaction that is not durable. It depends only on a durable snapshot, so the next record holds it. */
+  #compacted: Set<StoredLog> | null = null
+  /** Set if not even the reserve has room for a record that drops segments. */
+  #isDropBlocked = false
   /** Unreferenced files awaiting deletion. */
   readonly #pendingDelete: string[] = []
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** The bounds of the log including pending changes, for validating new ones. */
-  readonly bounds: LogBounds
+  /** Called after each asynchronous record. */
+  onWritten: (() => void) | null = null
 
   constructor(context: CommitContext) {
     this.#context = context
-    const queue = new WriteQueue(context.log.state)
-    this.#queue = queue
-    this.bounds = {
-      get snapshot() {
-        return queue.current.state.snapshot
-      },
-      get compacted() {
-        return queue.current.state.compacted
-      },
-      get lastIndex() {
-        return queue.current.state.lastIndex
-      },
-      term: (index) => queue.term(index) ?? context.log.term(index),
-    }
   }
 
-  /** @throws WalError if the log has failed or is closed */
+  get isOpen(): boolean {
+    return this.#failure === null && this.#closing === null
+  }
+
+  /** @throws WalError if the WAL has failed or is closed */
   checkOpen(): void {
     if (this.#failure !== null) throw this.#failure
     if (this.#closing !== null)
@@ -88,7 +68,7 @@ export class GroupCommitter {
   /** Like `checkOpen`, but also throws a UsageError while asynchronous writes are in flight. */
   checkIdle(): void {
     this.checkOpen()
-    if (this.#queue.isIdle) return
+    if (this.#waiting === 0 && !this.#isWriting) return
     throw new UsageError(
       'ERR_WAL_BUSY',
       'Cannot write synchronously while asynchronous writes are in flight',
@@ -98,36 +78,41 @@ export class GroupCommitter {
 
   /** Writes and applies a change. One that needs no fsync may only be buffered. */
   writeSync(change: Change): void {
-    const group = this.#queue.groupFor(change.size)
-    while (this.#queue.hasQueued) this.#commitSync()
-    group.add(change.operations)
-    if (change.mustSync || group.bytes.length > maxUnsyncedBytes) this.#commitSync(change)
-    else this.#applyUnsynced(change)
+    if (!this.#add(change)) return
+    while (this.#waiting > 0) this.#commitSync()
+    this.#dropSync()
   }
 
   /** Queues a change and resolves when it has been applied. */
   enqueue(change: Change): Promise<void> {
-    const group = this.#queue.groupFor(change.size)
-    group.add(change.operations)
-    const mustSync = change.mustSync || group.bytes.length > maxUnsyncedBytes
-    if (!mustSync && this.#queue.isIdle) {
-      this.#applyUnsynced(change)
-      return Promise.resolve()
-    }
-    if (mustSync) group.mustSync = true
+    if (!this.#add(change)) return Promise.resolve()
     return new Promise((resolve, reject) => {
-      group.waiters.push({ change, resolve, reject })
+      change.resolve = resolve
+      change.reject = reject
       // Flush without delay. Writes that arrive meanwhile form the next group.
-      this.#flushing ??= this.#flush()
+      this.flush()
     })
   }
 
+  /** Queues one or more relocations, and resolves when all are durable. */
+  relocate(changes: readonly Change[]): Promise<void> {
+    for (const change of changes.slice(0, -1)) this.#add(change)
+    return this.enqueue(changes.at(-1) as Change)
+  }
+
   /** Applies a compaction at once, and adds it to the next record. */
-  compact(upTo: EntryId): void {
-    const operations = [{ type: 'compact', upTo }] as const
-    this.#context.log.apply(operations)
-    this.#queue.current.add(operations)
-    if (this.#queue.isIdle) this.#queue.current.markApplied()
+  compact(log: StoredLog, upTo: EntryId): void {
+    const operation = { type: 'compact', upTo } as const
+    log.apply([operation])
+    log.pending.state = stateAfter(log.pending.state, operation)
+    this.#context.index.compact(log.indexed, upTo)
+    this.#compacted ??= new Set()
+    this.#compacted.add(log)
+  }
+
+  /** Starts writing if a change is waiting or a segment can be dropped. */
+  flush(): void {
+    if (this.#flushing === null && this.#hasWork()) this.#flushing = this.#flush()
   }
 
   /** Flushes pending changes and waits for deletions. */
@@ -139,97 +124,133 @@ export class GroupCommitter {
   async #close(): Promise<void> {
     if (this.#flushing !== null) await this.#flushing
     await this.#removing
-    if (this.#failure === null && !this.#queue.current.isEmpty) this.#commitSync()
+    if (this.#failure !== null) return
+    while (!this.#queue.isEmpty || this.#compacted !== null) this.#commitSync()
+    this.#dropSync()
   }
 
-  #applyUnsynced({ operations }: Change): void {
-    this.#context.log.apply(operations)
-    this.#queue.current.markApplied()
+  /** Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting change of its log. */
+  #add(change: Change): boolean {
+    const { pending } = change.log
+    const isNext = pending.visibleCount === pending.changes.length
+    // A follower submits an empty batch with every heartbeat response.
+    if (isNext && !change.mustSync && !change.needsState && change.operations.length === 0) return false
+    this.#queue.add(change)
+    this.#waiting++
+    const { bytes, changes } = this.#queue.current
+    if (bytes.length > maxUnsyncedBytes || changes.length > maxUnsyncedChanges) change.mustSync = true
+    if (change.mustSync || !isNext) return true
+    this.#complete(change)
+    this.#context.tailCache.evict()
+    return false
   }
 
-  /** Writes the oldest group. `change` is the part of it that is not applied yet. */
-  #commitSync(change?: Change): void {
-    const { fileSystem, segments, log } = this.#context
+  #complete(change: Change): void {
+    if (!change.isRelocation) {
+      change.log.apply(change.operations)
+      change.log.pending.visibleCount++
+    }
+    change.isApplied = true
+    this.#waiting--
+    change.resolve?.()
+  }
+
+  /** Writes the oldest group. */
+  #commitSync(): void {
+    const { fileSystem, segments } = this.#context
     const group = this.#queue.take()
     try {
-      const record = runSync(fileSystem, this.#commit(group))
-      if (change !== undefined) log.apply(change.operations)
-      this.#finish(group, record)
-      const names = segments.dropCompacted(group.state)
-      if (names.length > 0) runSync(fileSystem, segments.remove(names))
+      this.#finish(group, runSync(fileSystem, this.#commit(group)))
+      if (this.#pendingDelete.length > 0) runSync(fileSystem, segments.remove(this.#pendingDelete.splice(0)))
     } catch (error) {
       if (!isDiskFull(error)) throw this.#fail(error)
-      group.rollBack()
-      this.#queue.reset(group)
+      this.#requeue(group, error, () => true)
       throw error
     }
   }
 
-  async #flush(): Promise<void> {
-    while (this.#queue.mustSync() && this.#failure === null) {
-      const group = this.#queue.take()
-      this.#queue.inFlight = group
-      try {
-        await this.#write(group)
-      } catch (error) {
-        this.#abort(group, error)
-        break
-      }
-      if (!this.#queue.mustSync()) this.#completeUnsynced()
-      this.#startRemoving(group.state)
+  /** Drops the segments that the latest record has freed. */
+  #dropSync(): void {
+    try {
+      while (this.#canDrop()) this.#commitSync()
+    } catch (error) {
+      // The next record drops them.
+      if (!isDiskFull(error)) throw error
     }
-    if (this.#failure === null && !this.#queue.mustSync()) this.#completeUnsynced()
+  }
+
+  #canDrop(): boolean {
+    return !this.#isDropBlocked && this.#context.index.obsoleteSegments().length > 0
+  }
+
+  #hasWork(): boolean {
+    if (this.#failure !== null) return false
+    return this.#waiting > 0 || (this.#context.dropsInBackground && this.#closing === null && this.#canDrop())
+  }
+
+  async #flush(): Promise<void> {
+    do {
+      const group = this.#queue.take()
+      const wasRemoving = this.#removing !== null
+      this.#isWriting = true
+      try {
+        this.#finish(group, await runAsync(this.#context.fileSystem, this.#commit(group)))
+        this.#startRemoving()
+      } catch (error) {
+        if (isDiskFull(error)) await this.#handleFullDisk(group, error, wasRemoving)
+        else this.#reject(group.changes, this.#fail(error))
+      }
+      this.#isWriting = false
+      this.onWritten?.()
+    } while (this.#hasWork())
     this.#flushing = null
   }
 
-  async #write(group: WriteGroup): Promise<void> {
-    const { fileSystem } = this.#context
-    const removing = this.#removing
-    let record: RecordSpan | null
+  /** Writes a group atomically. Returns its record, or `null` if there is nothing to write. */
+  *#commit(group: WriteGroup): Steps<RecordLocation | null> {
+    const { index, segments } = this.#context
+    group.seal(index.active as Segment, this.#compacted, index.obsoleteSegments())
+    this.#compacted = null
+    if (group.placed.length === 0) return null
     try {
-      record = await runAsync(fileSystem, this.#commit(group))
+      return yield* segments.write(group)
     } catch (error) {
-      if (!isDiskFull(error) || removing === null) throw error
-      // Nothing was written. Deletions may free space, so retry once they finish.
-      await removing
-      record = await runAsync(fileSystem, this.#commit(group))
+      for (const log of group.compacted ?? []) (this.#compacted ??= new Set()).add(log)
+      throw error
     }
-    this.#queue.inFlight = null
-    this.#finish(group, record)
   }
 
-  #finish(group: WriteGroup, record: RecordSpan | null): void {
-    this.#complete(group)
-    if (record !== null) this.#context.log.markWritten(record)
+  #finish(group: WriteGroup, record: RecordLocation | null): void {
+    const { index, tailCache } = this.#context
+    if (record !== null) for (const placed of group.placed) index.apply(record, placed)
+    // A state in the record does not include the compactions made while it was in flight.
+    for (const log of this.#compacted ?? []) index.compact(log.indexed, log.compacted)
+    for (const segment of group.dropped) {
+      index.removeSegment(segment)
+      this.#pendingDelete.push(segmentFileName(segment.sequence))
+    }
+    this.#isDropBlocked = false
+    for (const change of group.changes) {
+      if (!change.isApplied) this.#complete(change)
+      else if (change.operations.some(({ type }) => type === 'entries')) change.log.unpin()
+      if (!change.isRelocation) change.log.pending.shift()
+    }
+    if (this.#failure === null) for (const { log } of group.changes) this.#completeUnsynced(log)
+    tailCache.evict()
     this.#queue.reuse(group)
   }
 
-  #complete(group: WriteGroup): void {
-    for (const { change, resolve } of group.waiters) {
-      this.#context.log.apply(change.operations)
-      resolve()
+  /** Completes the changes that need no fsync and only waited for earlier changes of their log. */
+  #completeUnsynced({ pending }: StoredLog): void {
+    while (pending.visibleCount < pending.changes.length) {
+      const change = pending.changes[pending.visibleCount] as Change
+      if (change.mustSync) return
+      this.#complete(change)
     }
-    group.waiters = []
   }
 
-  #completeUnsynced(): void {
-    this.#complete(this.#queue.current)
-    this.#queue.current.markApplied()
-  }
-
-  /** Starts deleting the segments that are obsolete in `state`. */
-  #startRemoving(state: LogState): void {
-    this.#pendingDelete.push(...this.#context.segments.dropCompacted(state))
+  #startRemoving(): void {
     if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
-  }
-
-  /** Writes a group atomically, and returns its record. */
-  *#commit(group: WriteGroup): Steps<RecordSpan | null> {
-    // A deletion may have failed while this group waited for it.
-    if (this.#failure !== null) throw this.#failure
-    // Skip empty records. A follower submits an empty batch with every heartbeat response.
-    if (group.bytes.length === recordHeaderSize) return null
-    return yield* this.#context.segments.write(group)
   }
 
   async #removePending(): Promise<void> {
@@ -242,17 +263,64 @@ export class GroupCommitter {
     this.#removing = null
   }
 
-  /** Rejects the group and all later changes, which depend on it. Fails the log unless the cause is a full disk. */
-  #abort(group: WriteGroup, error: unknown): void {
-    this.#queue.inFlight = null
-    const waiters = [...group.waiters, ...this.#queue.waiters]
-    const reason = isDiskFull(error) ? error : this.#fail(error)
-    group.rollBack()
-    this.#queue.reset(group)
-    // Keep the compaction: it depends only on a durable snapshot, and it frees space.
-    const { compacted } = this.#context.log
-    if (compacted.index > group.state.compacted.index) this.compact(compacted)
-    for (const { reject } of waiters) reject(reason)
+  /** Frees space or rejects some changes, so that each attempt to write the rest is more likely to succeed. */
+  async #handleFullDisk(group: WriteGroup, error: unknown, wasRemoving: boolean): Promise<void> {
+    const hasDropped = await this.#dropAlone()
+    await this.#removing
+    const waiting = group.changes.filter(({ isApplied }) => !isApplied)
+    if (this.#failure !== null) this.#reject(waiting, this.#failure)
+    else if (wasRemoving || hasDropped) this.#requeue(group, error, () => false)
+    else if (waiting.some(({ isRelocation }) => isRelocation)) this.#requeue(group, error, () => false)
+    else if (waiting.some(({ mayUseReserve }) => !mayUseReserve))
+      this.#requeue(group, error, ({ mayUseReserve }) => !mayUseReserve)
+    else this.#requeue(group, error, () => true)
+  }
+
+  /** Drops the obsolete segments with a record that fits in the reserve. Returns whether there were any. */
+  async #dropAlone(): Promise<boolean> {
+    if (this.#failure !== null || !this.#canDrop()) return false
+    const group = new WriteGroup()
+    try {
+      this.#finish(group, await runAsync(this.#context.fileSystem, this.#commit(group)))
+      this.#startRemoving()
+      return true
+    } catch (error) {
+      if (isDiskFull(error)) this.#isDropBlocked = true
+      else this.#fail(error)
+      return false
+    }
+  }
+
+  /**
+   * Rebuilds the queue after `group` ran out of space. Rejects the relocations, the waiting changes that `shouldReject`
+   * selects, and the later changes of their logs, which depend on them.
+   */
+  #requeue(group: WriteGroup, error: unknown, shouldReject: (change: Change) => boolean): void {
+    const changes = [...group.changes, ...this.#queue.drain()]
+    for (const { log } of changes) log.pending.reset()
+    const blocked = new Set<StoredLog>()
+    for (const change of changes) {
+      const { log, isApplied, isRelocation, isDeletion } = change
+      if (isApplied || !(isRelocation || shouldReject(change) || (blocked.has(log) && !isDeletion))) {
+        this.#queue.add(change)
+        continue
+      }
+      this.#reject([change], error)
+      if (!isRelocation) blocked.add(log)
+      if (!isDeletion) continue
+      // A new log may already have the same name, so the tombstone must precede its first record.
+      log.apply(change.operations)
+      change.isApplied = true
+      this.#queue.add(change)
+    }
+  }
+
+  #reject(changes: readonly Change[], error: unknown): void {
+    for (const change of changes) {
+      if (change.isApplied) continue
+      this.#waiting--
+      change.reject?.(error)
+    }
   }
 
   #fail(error: unknown): WalError {
@@ -260,166 +328,7 @@ export class GroupCommitter {
     const { directory } = this.#context
     const message = `Writing to the log failed: ${describeCause(error)}`
     this.#failure = new WalError('ERR_WAL_FAILED', message, { file: directory }, error)
-    const { waiters } = this.#queue
-    this.#queue.reset()
-    for (const { reject } of waiters) reject(this.#failure)
+    this.#reject(this.#queue.drain(), this.#failure)
     return this.#failure
-  }
-}
-
-/** The groups that are not durable yet. New changes go into the last one. */
-export class WriteQueue {
-  /** Groups that reached the size limit, oldest first. */
-  #full: WriteGroup[] = []
-  #current: WriteGroup
-  /** The group being written asynchronously. */
-  inFlight: WriteGroup | null = null
-  /** The buffer of a written group, kept for reuse. */
-  #spare: ByteWriter | null = null
-
-  constructor(state: LogState) {
-    this.#current = new WriteGroup(state)
-  }
-
-  /** The group that accepts new changes. */
-  get current(): WriteGroup {
-    return this.#current
-  }
-
-  /** Returns the group for a change of `size` bytes, starting a new one if necessary. */
-  groupFor(size: number): WriteGroup {
-    const length = this.#current.bytes.length
-    if (length > recordHeaderSize && length + size > maxGroupBytes) {
-      this.#full.push(this.#current)
-      this.#current = new WriteGroup(this.#current.state)
-    }
-    // Grow once instead of doubling repeatedly.
-    this.#current.bytes.grow(size)
-    return this.#current
-  }
-
-  mustSync(): boolean {
-    return this.#full.length > 0 || this.#current.mustSync
-  }
-
-  get isIdle(): boolean {
-    return this.inFlight === null && !this.hasQueued
-  }
-
-  get hasQueued(): boolean {
-    return this.#full.length > 0 || this.#current.waiters.length > 0
-  }
-
-  /** The waiters of all queued groups, oldest first. */
-  get waiters(): readonly Waiter[] {
-    if (this.#full.length === 0) return this.#current.waiters
-    return [...this.#full.flatMap(({ waiters }) => waiters), ...this.#current.waiters]
-  }
-
-  /** Returns the term at `index` according to pending changes, or `null` if they do not affect it. */
-  term(index: LogIndex): Term | Compacted | Unavailable | null {
-    if (index > this.#current.state.lastIndex) return 'unavailable'
-    return pendingTerm(this.waiters, index) ?? pendingTerm(this.inFlight?.waiters ?? [], index)
-  }
-
-  /** Removes and returns the oldest group. */
-  take(): WriteGroup {
-    const first = this.#full.shift()
-    if (first !== undefined) return first
-    const group = this.#current
-    this.#current = new WriteGroup(
-      group.state,
-      this.#spare ?? newRecordBuffer(group.bytes.length + bufferMargin),
-    )
-    this.#spare = null
-    return group
-  }
-
-  /** Keeps the buffer of a written group for the next one. */
-  reuse({ bytes }: WriteGroup): void {
-    if (bytes.capacity > maxReusedCapacity) return
-    bytes.clear(recordHeaderSize)
-    this.#spare = bytes
-  }
-
-  /** Drops all waiters and continues with `group` as the only group. */
-  reset(group: WriteGroup = this.#current): void {
-    this.#full = []
-    this.#current = group
-    group.waiters = []
-  }
-}
-
-/** Returns the term at `index` from the latest change that affects it. */
-function pendingTerm(waiters: readonly Waiter[], index: LogIndex): Term | Compacted | null {
-  for (let i = waiters.length - 1; i >= 0; i--) {
-    const batch = waiters[i]?.change.batch ?? null
-    if (batch === null) continue
-    const entry = batch.entries[index - (batch.entries[0]?.index ?? 0)]
-    if (entry !== undefined) return entry.term
-    if (batch.snapshot === null) continue
-    return index === batch.snapshot.index ? batch.snapshot.term : 'compacted'
-  }
-  return null
-}
-
-/** A node with a full disk must be able to vote, and to free space by recording a snapshot reference and compacting. */
-function mayUseReserve(operation: Operation): boolean {
-  if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
-  return operation.type === 'hardState' || operation.type === 'compact'
-}
-
-/** Changes that are written as one record and become durable together. */
-export class WriteGroup {
-  /** Space for the record header, followed by the encoded operations. */
-  readonly bytes: ByteWriter
-  readonly stateBefore: LogState
-  #state: LogState
-  #mayUseReserve = true
-  waiters: Waiter[] = []
-  mustSync = false
-  /** The prefix of the group that is already visible to reads, and so survives `rollBack`. */
-  #applied: { readonly length: number; readonly state: LogState; readonly mayUseReserve: boolean }
-
-  constructor(stateBefore: LogState, bytes: ByteWriter = newRecordBuffer()) {
-    this.bytes = bytes
-    this.stateBefore = stateBefore
-    this.#state = stateBefore
-    this.#applied = { length: this.bytes.length, state: stateBefore, mayUseReserve: true }
-  }
-
-  /** The log state after this group. */
-  get state(): LogState {
-    return this.#state
-  }
-
-  /** Whether the group may use the space that is reserved for a full disk. */
-  get mayUseReserve(): boolean {
-    return this.#mayUseReserve
-  }
-
-  get isEmpty(): boolean {
-    return this.#state === this.stateBefore
-  }
-
-  add(operations: readonly Operation[]): void {
-    for (const operation of operations) {
-      writeOperation(this.bytes, operation)
-      this.#state = stateAfter(this.#state, operation)
-      if (!mayUseReserve(operation)) this.#mayUseReserve = false
-    }
-  }
-
-  markApplied(): void {
-    this.#applied = { length: this.bytes.length, state: this.#state, mayUseReserve: this.#mayUseReserve }
-  }
-
-  /** Discards the changes added since `markApplied`. */
-  rollBack(): void {
-    this.bytes.clear(this.#applied.length)
-    this.#state = this.#applied.state
-    this.#mayUseReserve = this.#applied.mayUseReserve
-    this.waiters = []
-    this.mustSync = false
   }
 }

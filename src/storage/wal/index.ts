@@ -1,10 +1,12 @@
 /**
- * Durable storage for Node.js: a write-ahead log and a file store for large snapshots.
+ * Durable storage for Node.js: a write-ahead log for one or many Raft logs, and a file store for large snapshots.
  *
  * @module quorate/wal
  */
 
-export { type WalOptions, WalStorage } from './wal-storage.ts'
+export { WalStorage } from './wal-storage.ts'
+export { SharedWal, type WalStats } from './shared-wal.ts'
+export type { WalOptions } from './wal-options.ts'
 export { WalError, type WalErrorCode, type WalErrorLocation } from '../fs/wal-error.ts'
 export type { TornTail } from './recovery.ts'
 export type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from '../fs/file-system.ts'

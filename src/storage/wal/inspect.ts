@@ -3,9 +3,10 @@
 import { describeCause } from '../../core/errors.ts'
 import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
-import { type Operation, readOperations } from './operations.ts'
+import { type LogState, type Operation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
 import { readOutline, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
+import type { IndexedLog, WalIndex } from './wal-index.ts'
 import { WalError } from '../fs/wal-error.ts'
 
 export interface Inspection {
@@ -14,11 +15,22 @@ export interface Inspection {
   readonly isIntact: boolean
 }
 
-/** Inspects the log in `directory`, which may be in use. `showRecords` adds one line per record. */
-export function* inspect(directory: string, showRecords: boolean): Steps<Inspection> {
+export interface InspectOptions {
+  /** Adds one line per record. */
+  readonly records?: boolean | undefined
+  /** Limits the logs and records to the log with this name, or to the logs named `<log>@...`. */
+  readonly log?: string | undefined
+  /** Lists every log instead of the largest. */
+  readonly all?: boolean | undefined
+}
+
+const maxListedLogs = 50
+
+/** Inspects the WAL in `directory`, which may be in use. */
+export function* inspect(directory: string, options: InspectOptions = {}): Steps<Inspection> {
   for (let triesLeft = 20; ; triesLeft--) {
     const before = yield* fingerprint(directory)
-    const result = yield* inspectOnce(directory, showRecords)
+    const result = yield* inspectOnce(directory, options)
     // A running node adds and deletes segments, which can look like damage. Retry if the files changed.
     if (result.isIntact || triesLeft === 0) return result
     if (before === (yield* fingerprint(directory))) return result
@@ -35,7 +47,7 @@ function* fingerprint(directory: string): Steps<string> {
   }
 }
 
-function* inspectOnce(directory: string, showRecords: boolean): Steps<Inspection> {
+function* inspectOnce(directory: string, options: InspectOptions): Steps<Inspection> {
   const lines: string[] = []
   const names = yield* listDirectory(directory)
   if (!names.includes(manifestFile) && !names.some((name) => name.endsWith('.wal')))
@@ -43,10 +55,12 @@ function* inspectOnce(directory: string, showRecords: boolean): Steps<Inspection
   const manifest = yield* inspectManifest(directory, names, lines)
   // Without a manifest, fall back to the file names.
   const files =
-    manifest?.segments.map(segmentFileName) ?? names.filter((name) => parseSequence(name) !== null).toSorted()
-  for (const file of files) yield* inspectSegment(directory, file, showRecords, lines)
+    manifest?.segments.map(({ sequence }) => segmentFileName(sequence)) ??
+    names.filter((name) => parseSequence(name) !== null).toSorted()
+  const printer = options.records === true ? new RecordPrinter(options.log) : null
+  for (const file of files) yield* inspectSegment(directory, file, printer, lines)
   if (manifest === null) return { lines, isIntact: false }
-  const isIntact = yield* tryRecovery(directory, manifest, lines)
+  const isIntact = yield* tryRecovery(directory, manifest, options, lines)
   return { lines, isIntact }
 }
 
@@ -58,9 +72,11 @@ function* inspectManifest(
   try {
     const file = `${directory}/${manifestFile}`
     const manifest = decodeManifest(yield* readFile(file), file)
-    const { cluster, node, logId } = manifest.identity
-    lines.push(`log ${logId}, node ${node}, cluster ${JSON.stringify(cluster)}`)
-    const known = new Set(manifest.segments.map(segmentFileName))
+    const { cluster, node, walId } = manifest.identity
+    lines.push(
+      `${manifest.isShared ? 'shared log' : 'log'} ${walId}, node ${node}, cluster ${JSON.stringify(cluster)}`,
+    )
+    const known = new Set(manifest.segments.map(({ sequence }) => segmentFileName(sequence)))
     for (const name of names)
       if (name.endsWith('.wal') && !known.has(name)) lines.push(`${name}: not in the manifest`)
     return manifest
@@ -79,14 +95,19 @@ const tailDescriptions = {
   growing: 'more are being written',
 }
 
-function* inspectSegment(directory: string, file: string, showRecords: boolean, lines: string[]): Steps {
+function* inspectSegment(
+  directory: string,
+  file: string,
+  printer: RecordPrinter | null,
+  lines: string[],
+): Steps {
   try {
     const { span } = yield* readOutline(`${directory}/${file}`)
     const records: string[] = []
     yield* withFile(span.segment.path, function* (handle) {
       const scanner = new SegmentScanner(handle, span)
       for (let record = yield* scanner.read(); record !== null; record = yield* scanner.read())
-        if (showRecords) records.push(`  ${describeRecord(record)}`)
+        printer?.print(record, records)
       const { offset, next } = scanner
       const tail = tailDescriptions[yield* scanner.classifyTail()]
       lines.push(
@@ -96,27 +117,56 @@ function* inspectSegment(directory: string, file: string, showRecords: boolean, 
     for (const record of records) lines.push(record)
   } catch (error) {
     const isMissing = (error as { code?: unknown }).code === 'ENOENT'
-    lines.push(`${file}: ${isMissing ? 'missing (possibly compacted)' : `DAMAGED: ${describeCause(error)}`}`)
+    lines.push(`${file}: ${isMissing ? 'missing (possibly freed)' : `DAMAGED: ${describeCause(error)}`}`)
   }
 }
 
-function describeRecord({ span, payload }: ValidRecord): string {
-  const operations = readOperations(payload).map(describeOperation)
-  return `${span.number} at ${span.offset}, ${payload.length} bytes: ${operations.join(', ')}`
+function matches(name: string, filter: string | undefined): boolean {
+  return filter === undefined || name === filter || name.startsWith(`${filter}@`)
+}
+
+/** Describes records, and learns the names of the logs from them. */
+class RecordPrinter {
+  readonly #filter: string | undefined
+  readonly #names = new Map<number, string>()
+
+  constructor(filter: string | undefined) {
+    this.#filter = filter
+  }
+
+  print({ span, payload }: ValidRecord, lines: string[]): void {
+    const placed = readOperations(payload)
+    for (const { log, operation } of placed)
+      if (operation.type === 'state') this.#names.set(log, operation.name)
+    const operations = placed.flatMap(({ log, operation }) => {
+      // A log whose state has been relocated is known only by its number until then.
+      const name = log === 0 ? '' : (this.#names.get(log) ?? `#${log}`)
+      return matches(name, this.#filter)
+        ? [`${name === '' ? '' : `[${name}] `}${describeOperation(operation)}`]
+        : []
+    })
+    if (operations.length > 0 || this.#filter === undefined)
+      lines.push(`  ${span.number} at ${span.offset}, ${payload.length} bytes: ${operations.join(', ')}`)
+  }
 }
 
 function describeOperation(operation: Operation): string {
   switch (operation.type) {
-    case 'base':
-      return `base: last index ${operation.lastIndex}, compacted to ${operation.compacted.index}`
+    case 'state':
+      return `state: last index ${operation.state.lastIndex}, compacted to ${operation.state.compacted.index}`
     case 'hardState': {
       const { term, vote, commit } = operation.hardState
       return `term ${term}, vote ${vote ?? 'none'}, commit ${commit}`
     }
-    case 'entries': {
-      const [first, last] = [operation.entries[0], operation.entries.at(-1)]
-      return `entries ${first?.index} to ${last?.index}, terms ${first?.term} to ${last?.term}`
+    case 'entries':
+    case 'copy': {
+      const { type, first, count, term } = operation
+      return `${type === 'copy' ? 'copy of ' : ''}entries ${first} to ${first + count - 1} of term ${term}`
     }
+    case 'delete':
+      return 'deleted'
+    case 'drop':
+      return `dropped ${segmentFileName(operation.sequence)}`
     case 'install':
       return `installed snapshot at ${operation.snapshot.index}, ${operation.snapshot.data.length} bytes`
     case 'snapshot':
@@ -131,26 +181,67 @@ function describeOperation(operation: Operation): string {
 }
 
 /** The metadata is opaque to the log, so its first bytes are shown in hex. */
-function describeMetadata(data: Uint8Array): string {
+function describeMetadata(data: Uint8Array | null): string {
+  if (data === null) return 'no metadata'
   const hex = Buffer.from(data.subarray(0, 64)).toString('hex')
   return `metadata of ${data.length} bytes (${hex}${data.length > 64 ? '...' : ''})`
 }
 
+function describeState({ compacted, lastIndex, hardState, snapshot }: LogState): string {
+  return [
+    lastIndex > compacted.index
+      ? `entries ${compacted.index + 1} to ${lastIndex}`
+      : `no entries after ${lastIndex}`,
+    hardState === null ? 'no hard state' : describeOperation({ type: 'hardState', hardState }),
+    snapshot === null ? 'no snapshot' : `snapshot at ${snapshot.index}`,
+  ].join('; ')
+}
+
+function liveBytesOf({ extents, statePlacement, snapshotPlacement }: IndexedLog): number {
+  let bytes = (statePlacement?.length ?? 0) + (snapshotPlacement?.length ?? 0)
+  for (let position = 0; position < extents.length; position++) bytes += extents.at(position).length
+  return bytes
+}
+
+/** Describes the named logs, largest first. */
+function describeLogs(index: WalIndex, { log: filter, all }: InspectOptions, lines: string[]): void {
+  const logs = [...index.logs.values()]
+    .filter(({ name }) => matches(name, filter))
+    .map((log) => ({ name: log.name, state: log.state, bytes: liveBytesOf(log) }))
+    .sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1))
+  lines.push(`${index.logs.size} logs; ${index.liveBytes} of ${index.size} bytes are live`)
+  if (filter !== undefined && logs.length === 0) lines.push(`no log is named ${JSON.stringify(filter)}`)
+  const listed = all === true ? logs : logs.slice(0, maxListedLogs)
+  const width = listed.reduce((max, { name }) => Math.max(max, name.length), 0)
+  for (const { name, state, bytes } of listed) {
+    lines.push(`  ${name.padEnd(width)}  ${describeState(state)}; ${bytes} live bytes`)
+    if (filter !== undefined) lines.push(`    ${describeMetadata(state.metadata)}`)
+  }
+  if (listed.length < logs.length)
+    lines.push(`  and ${logs.length - listed.length} more, which are no larger; use --all or --log NAME`)
+}
+
 /** Runs recovery as `open` would, and returns whether it succeeds. */
-function* tryRecovery(directory: string, { identity }: Manifest, lines: string[]): Steps<boolean> {
+function* tryRecovery(
+  directory: string,
+  { identity, isShared }: Manifest,
+  options: InspectOptions,
+  lines: string[],
+): Steps<boolean> {
   try {
-    const limits = { maxMergeBytes: 0, maxExtentSize: Infinity }
-    const { state, torn } = yield* recover({
+    const { index, torn } = yield* recover({
       directory,
       identity,
+      isShared,
       tornTail: 'strict',
       isLocked: false,
-      ...limits,
+      maxMergeBytes: 0,
     })
-    lines.push(
-      `entries ${state.compacted.index + 1} to ${state.lastIndex}; ${state.hardState === null ? 'no hard state' : describeOperation({ type: 'hardState', hardState: state.hardState })}; ${state.snapshot === null ? 'no snapshot' : `snapshot at ${state.snapshot.index}`}`,
-    )
-    lines.push(state.metadata === null ? 'no metadata' : describeMetadata(state.metadata))
+    if (isShared) describeLogs(index, options, lines)
+    else {
+      const [{ state } = index.createLog('')] = index.logs.values()
+      lines.push(describeState(state), describeMetadata(state.metadata))
+    }
     if (torn !== null)
       lines.push(
         `torn write at byte ${torn.offset} of ${torn.file}; it was never acknowledged and will be ignored`,

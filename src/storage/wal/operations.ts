@@ -1,7 +1,10 @@
 /** Record payloads. A payload is a sequence of operations that take effect atomically. */
 
+import { crc32 } from 'node:zlib'
+import { payloadSize } from '../../core/entry-size.ts'
 import type { StoredConfState } from '../../core/log/log-reader.ts'
 import type {
+  ByteCount,
   ConfChangeSingle,
   ConfChangeTransition,
   ConfChangeType,
@@ -14,6 +17,7 @@ import type {
   LogIndex,
   NodeId,
   Snapshot,
+  Term,
 } from '../../core/types.ts'
 import { ByteReader, type ByteWriter } from '../../codec/bytes.ts'
 
@@ -22,21 +26,47 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError'
 }
 
+/** Consecutive entries of one term. */
+export interface EntryRun {
+  /** `entries` replaces the log from `first` on. `copy` repeats entries of an older segment, and leaves the log unchanged. */
+  readonly type: 'entries' | 'copy'
+  readonly first: LogIndex
+  readonly count: number
+  readonly term: Term
+  /** Empty in the result of `readOperations`. See {@link decodeEntries}. */
+  readonly entries: readonly Entry[]
+}
+
 export type Operation =
-  /** The bounds of the log at the start of a segment. A record made by merging segments has one for each. */
-  | { readonly type: 'base'; readonly compacted: EntryId; readonly lastIndex: LogIndex }
+  /** Replaces the state of a log, except its snapshot, so that the state does not depend on earlier segments. */
+  | { readonly type: 'state'; readonly name: string; readonly state: LogState }
   | { readonly type: 'hardState'; readonly hardState: HardState }
-  | { readonly type: 'entries'; readonly entries: readonly Entry[] }
+  | EntryRun
   /** A snapshot from the leader, which replaces the entire log. */
   | { readonly type: 'install'; readonly snapshot: Snapshot }
-  /** A local snapshot. */
+  /** A local or relocated snapshot. */
   | { readonly type: 'snapshot'; readonly snapshot: Snapshot }
   | ({ readonly type: 'confState' } & StoredConfState)
   | { readonly type: 'compact'; readonly upTo: EntryId }
   | { readonly type: 'metadata'; readonly data: Uint8Array }
+  /** A tombstone. */
+  | { readonly type: 'delete' }
+  /** Allows a segment to be missing. It belongs to no log. */
+  | { readonly type: 'drop'; readonly sequence: number }
+
+/** An operation and its position in a payload. */
+export interface PlacedOperation {
+  /** The number of the log, or 0 for `drop`. */
+  readonly log: number
+  readonly operation: Operation
+  readonly offset: number
+  readonly length: ByteCount
+  /** The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record. Otherwise 0. */
+  readonly checksum: number
+}
 
 const opcodes = {
-  base: 1,
+  state: 1,
   hardState: 2,
   entries: 3,
   install: 4,
@@ -44,76 +74,182 @@ const opcodes = {
   confState: 6,
   compact: 7,
   metadata: 8,
+  copy: 9,
+  delete: 10,
+  drop: 11,
 } as const
 
-/** Returns whether this is the payload of a segment's first record. */
-export function beginsWithBase(payload: Uint8Array): boolean {
-  return payload[0] === opcodes.base
+export function isEntryRun(operation: Operation): operation is EntryRun {
+  return operation.type === 'entries' || operation.type === 'copy'
 }
 
-export function writeOperation(writer: ByteWriter, operation: Operation): void {
-  writer.byte(opcodes[operation.type])
+/** A run is read and freed as a whole, so only a run of one entry may be larger. */
+const maxRunSize = 64 * 1024
+
+/** Returns an upper bound of an entry's encoded size. */
+export function encodedSize(entry: Entry): ByteCount {
+  return 16 + payloadSize(entry)
+}
+
+/** Splits consecutive entries into runs, and adds them to `operations`. */
+export function addRuns(operations: Operation[], type: EntryRun['type'], entries: readonly Entry[]): void {
+  for (let start = 0; start < entries.length;) {
+    const { index: first, term } = entries[start] as Entry
+    let end = start
+    for (let size = 0; end < entries.length; end++) {
+      const entry = entries[end] as Entry
+      size += encodedSize(entry)
+      if (end > start && (entry.term !== term || size > maxRunSize)) break
+    }
+    const count = end - start
+    const run = count === entries.length ? entries : entries.slice(start, end)
+    operations.push({ type, first, count, term, entries: run })
+    start = end
+  }
+}
+
+/** Appends an operation to a payload that starts at `payloadStart` in `writer`. */
+export function writeOperation(
+  writer: ByteWriter,
+  payloadStart: number,
+  log: number,
+  operation: Operation,
+): PlacedOperation {
+  const start = writer.length
+  writer.byte(opcodes[operation.type]).uvarint(log)
+  writeFields(writer, operation)
+  const checksum = isEntryRun(operation) ? crc32(writer.view(start)) : 0
+  return { log, operation, offset: start - payloadStart, length: writer.length - start, checksum }
+}
+
+function writeFields(writer: ByteWriter, operation: Operation): void {
   switch (operation.type) {
-    case 'base':
-      writeEntryId(writer, operation.compacted)
-      writer.uvarint(operation.lastIndex)
+    case 'state':
+      writer.text(operation.name)
+      writeState(writer, operation.state)
       return
     case 'hardState':
-      writer.uvarint(operation.hardState.term)
-      writer.uvarint(operation.hardState.vote ?? 0)
-      writer.uvarint(operation.hardState.commit)
+      writeHardState(writer, operation.hardState)
       return
     case 'entries':
-      writeEntries(writer, operation.entries)
+    case 'copy':
+      writer.uvarint(operation.first).uvarint(operation.count).uvarint(operation.term)
+      for (const entry of operation.entries) writeContent(writer, entry)
       return
     case 'install':
     case 'snapshot':
       writeSnapshot(writer, operation.snapshot)
       return
     case 'confState':
-      writer.uvarint(operation.index)
-      writeConfState(writer, operation.confState)
+      writeStoredConfState(writer, operation)
       return
     case 'compact':
       writeEntryId(writer, operation.upTo)
       return
     case 'metadata':
       writer.bytes(operation.data)
+      return
+    case 'delete':
+      return
+    case 'drop':
+      writer.uvarint(operation.sequence)
   }
 }
 
-/** Decodes a payload. Entry data is returned as views of it, and other data as copies. */
-export function readOperations(payload: Uint8Array): Operation[] {
+/** Decodes a payload, except for the content of its entries. The result does not refer to `payload`. */
+export function readOperations(payload: Uint8Array): PlacedOperation[] {
   const reader = new ByteReader(payload, MalformedError)
-  const operations: Operation[] = []
-  while (!reader.isAtEnd) operations.push(readOperation(reader))
+  const operations: PlacedOperation[] = []
+  while (!reader.isAtEnd) {
+    const { offset } = reader
+    const code = reader.byte()
+    const log = reader.uvarint()
+    const operation = readFields(reader, code)
+    const checksum = isEntryRun(operation) ? crc32(payload.subarray(offset, reader.offset)) : 0
+    operations.push({ log, operation, offset, length: reader.offset - offset, checksum })
+  }
   return operations
 }
 
-function readOperation(reader: ByteReader): Operation {
-  const code = reader.byte()
+/** Decodes the entries in `[lo, hi)` of an encoded {@link EntryRun}, and adds them to `entries`. Their data are views of `bytes`. */
+export function decodeEntries(entries: Entry[], bytes: Uint8Array, lo: LogIndex, hi: LogIndex): void {
+  const reader = new ByteReader(bytes, MalformedError)
+  reader.byte()
+  reader.uvarint()
+  const first = reader.uvarint()
+  reader.uvarint()
+  const term = reader.uvarint()
+  for (let index = first; index < lo; index++) skipEntry(reader)
+  for (let index = lo; index < hi; index++) entries.push(readEntry(reader, term, index))
+}
+
+const noEntries: readonly Entry[] = []
+
+function readFields(reader: ByteReader, code: number): Operation {
   switch (code) {
-    case opcodes.base:
-      return { type: 'base', compacted: readEntryId(reader), lastIndex: reader.uvarint() }
+    case opcodes.state:
+      return { type: 'state', name: reader.text(), state: readState(reader) }
     case opcodes.hardState:
       return { type: 'hardState', hardState: readHardState(reader) }
     case opcodes.entries:
-      return { type: 'entries', entries: readEntries(reader) }
+    case opcodes.copy: {
+      const type = code === opcodes.copy ? 'copy' : 'entries'
+      const [first, count, term] = [reader.uvarint(), reader.uvarint(), reader.uvarint()]
+      for (let i = 0; i < count; i++) skipEntry(reader)
+      return { type, first, count, term, entries: noEntries }
+    }
     case opcodes.install:
       return { type: 'install', snapshot: readSnapshot(reader) }
     case opcodes.snapshot:
       return { type: 'snapshot', snapshot: readSnapshot(reader) }
-    case opcodes.confState: {
-      const index = reader.uvarint()
-      return { type: 'confState', confState: readConfState(reader), index }
-    }
+    case opcodes.confState:
+      return { type: 'confState', ...readStoredConfState(reader) }
     case opcodes.compact:
       return { type: 'compact', upTo: readEntryId(reader) }
     case opcodes.metadata:
       return { type: 'metadata', data: reader.bytes().slice() }
+    case opcodes.delete:
+      return { type: 'delete' }
+    case opcodes.drop:
+      return { type: 'drop', sequence: reader.uvarint() }
     default:
       throw new MalformedError(`unknown operation ${code}`)
   }
+}
+
+function writeState(writer: ByteWriter, state: LogState): void {
+  writeEntryId(writer, state.compacted)
+  writer.uvarint(state.lastIndex)
+  writer.byte(state.hardState === null ? 0 : 1)
+  if (state.hardState !== null) writeHardState(writer, state.hardState)
+  writer.byte(state.confState === null ? 0 : 1)
+  if (state.confState !== null) writeStoredConfState(writer, state.confState)
+  writeOptionalBytes(writer, state.metadata)
+}
+
+function readState(reader: ByteReader): LogState {
+  const compacted = readEntryId(reader)
+  const lastIndex = reader.uvarint()
+  const hardState = reader.bool() ? readHardState(reader) : null
+  const confState = reader.bool() ? readStoredConfState(reader) : null
+  const metadata = readOptionalBytes(reader)?.slice() ?? null
+  return { hardState, confState, compacted, lastIndex, snapshot: null, metadata }
+}
+
+function writeStoredConfState(writer: ByteWriter, { index, confState }: StoredConfState): void {
+  writer.uvarint(index)
+  writeConfState(writer, confState)
+}
+
+function readStoredConfState(reader: ByteReader): StoredConfState {
+  const index = reader.uvarint()
+  return { confState: readConfState(reader), index }
+}
+
+function writeHardState(writer: ByteWriter, { term, vote, commit }: HardState): void {
+  writer.uvarint(term)
+  writer.uvarint(vote ?? 0)
+  writer.uvarint(commit)
 }
 
 function readHardState(reader: ByteReader): HardState {
@@ -167,7 +303,8 @@ function readConfState(reader: ByteReader): ConfState {
 function readIds(reader: ByteReader): readonly NodeId[] {
   const ids: NodeId[] = []
   for (let count = reader.uvarint(); count > 0; count--) ids.push(reader.uvarint())
-  return ids
+  // The copy has no spare capacity.
+  return ids.slice()
 }
 
 function writeOptionalBytes(writer: ByteWriter, value: Uint8Array | null): void {
@@ -183,18 +320,6 @@ function readOptionalBytes(reader: ByteReader): Uint8Array | null {
 const entryKinds = { normal: 0, confChange: 1, confChangeV2: 2, leaveJoint: 3 } as const
 const changeTypes: readonly ConfChangeType[] = ['AddNode', 'RemoveNode', 'UpdateNode', 'AddLearnerNode']
 const transitions: readonly ConfChangeTransition[] = ['auto', 'implicit', 'explicit']
-
-/** Writes consecutive entries. Only the first index is stored, and terms are delta-encoded. */
-function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
-  writer.uvarint(entries[0]?.index ?? 0)
-  writer.uvarint(entries.length)
-  let term = 0
-  for (const entry of entries) {
-    writer.uvarint(entry.term - term)
-    term = entry.term
-    writeContent(writer, entry)
-  }
-}
 
 function writeContent(writer: ByteWriter, entry: Entry): void {
   switch (entry.type) {
@@ -222,16 +347,16 @@ function writeSingle(writer: ByteWriter, { type, nodeId }: ConfChangeSingle): vo
   writer.uvarint(nodeId)
 }
 
-function readEntries(reader: ByteReader): Entry[] {
-  const first = reader.uvarint()
-  const count = reader.uvarint()
-  const entries: Entry[] = []
-  let term = 0
-  for (let i = 0; i < count; i++) {
-    term += reader.uvarint()
-    entries.push(readEntry(reader, term, first + i))
+/** Allocates nothing for a normal entry. */
+function skipEntry(reader: ByteReader): void {
+  if (reader.source[reader.offset] !== entryKinds.normal) {
+    readEntry(reader, 0, 0)
+    return
   }
-  return entries
+  reader.byte()
+  const length = Math.max(0, reader.uvarint() - 1)
+  reader.offset += length
+  if (reader.offset > reader.end) throw new MalformedError(`an entry of ${length} bytes is truncated`)
 }
 
 function readEntry(reader: ByteReader, term: number, index: number): Entry {
@@ -246,7 +371,7 @@ function readEntry(reader: ByteReader, term: number, index: number): Entry {
     case entryKinds.leaveJoint:
       return { type: 'EntryConfChangeV2', term, index, change: null }
     default:
-      throw new MalformedError(`entry ${index} has unknown kind ${kind}`)
+      throw new MalformedError(`unknown entry kind ${kind}`)
   }
 }
 
@@ -299,11 +424,11 @@ export function stateAfter(state: LogState, operation: Operation): LogState {
       return { ...state, hardState: operation.hardState }
     case 'entries': {
       // A delayed write may contain only entries that were compacted since.
-      const lastIndex = operation.entries.at(-1)?.index ?? 0
+      const lastIndex = operation.first + operation.count - 1
       return { ...state, lastIndex: lastIndex > state.compacted.index ? lastIndex : state.lastIndex }
     }
-    case 'base':
-      return { ...state, compacted: operation.compacted, lastIndex: operation.lastIndex }
+    case 'state':
+      return { ...operation.state, snapshot: state.snapshot }
     case 'install': {
       const { index, term } = operation.snapshot
       return {
@@ -323,17 +448,15 @@ export function stateAfter(state: LogState, operation: Operation): LogState {
       return operation.upTo.index > state.compacted.index ? { ...state, compacted: operation.upTo } : state
     case 'metadata':
       return { ...state, metadata: operation.data }
+    case 'copy':
+    case 'delete':
+    case 'drop':
+      return state
   }
 }
 
-/**
- * Returns the operations that start a segment, so that earlier segments can be deleted. They omit the snapshot, which may
- * be larger than a segment. The segment that holds it is kept instead.
- */
-export function operationsFor(state: LogState): Operation[] {
-  const operations: Operation[] = [{ type: 'base', compacted: state.compacted, lastIndex: state.lastIndex }]
-  if (state.metadata !== null) operations.push({ type: 'metadata', data: state.metadata })
-  if (state.confState !== null) operations.push({ type: 'confState', ...state.confState })
-  if (state.hardState !== null) operations.push({ type: 'hardState', hardState: state.hardState })
-  return operations
+/** Returns whether a segment with this operation must also have a `state` operation for the log. */
+export function changesState({ type }: Operation): boolean {
+  // A snapshot is not part of that state, because it may be larger than a segment.
+  return type !== 'snapshot' && type !== 'copy' && type !== 'delete' && type !== 'drop'
 }

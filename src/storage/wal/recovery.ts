@@ -1,60 +1,41 @@
 /**
- * Rebuilds a log from its files, without modifying them. Recovery fails if durable data is damaged or missing.
+ * Rebuilds a WAL from its files, without modifying them. Recovery fails if durable data is damaged or missing.
  * The only data it drops is a torn final record. It builds an index of the entries and does not keep their data.
  */
 
-import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
+import { ByteWriter } from '../../codec/bytes.ts'
+import type { ByteCount } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
 import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
-import { EntryIndex } from './entry-index.ts'
-import {
-  decodeManifest,
-  segmentFileName,
-  type LogIdentity,
-  isSameLog,
-  type Manifest,
-  manifestFile,
-  type SegmentName,
-  parseSequence,
-} from './format.ts'
-import {
-  emptyState,
-  liveEntries,
-  type LogState,
-  MalformedError,
-  type Operation,
-  readOperations,
-  stateAfter,
-} from './operations.ts'
-import { wrapReadError } from './segment-reader.ts'
 import {
   type ChainPosition,
-  readOutline,
-  type RecordSpan,
-  type SegmentOutline,
-  SegmentScanner,
-  type ValidRecord,
-} from './segment-scanner.ts'
+  decodeManifest,
+  isSameWal,
+  type ListedSegment,
+  type Manifest,
+  manifestFile,
+  parseSequence,
+  segmentFileName,
+  type WalIdentity,
+} from './format.ts'
+import { changesState, MalformedError, readOperations, writeOperation } from './operations.ts'
+import { wrapReadError } from './segment-reader.ts'
+import { readOutline, type RecordSpan, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
+import { type IndexedLog, Segment, WalIndex } from './wal-index.ts'
 
 export interface RecoveryOptions {
   readonly directory: string
-  /** The expected cluster and node. The log id is used only if there is no log yet. */
-  readonly identity: LogIdentity
+  /** The expected cluster and node. The id is used only if there is no WAL yet. */
+  readonly identity: WalIdentity
+  /** Whether named logs are expected. */
+  readonly isShared: boolean
   /** See `WalOptions.tornTail`. */
   readonly tornTail: 'strict' | 'lenient'
   /** Trailing segments with at most this many payload bytes in total are merged into one record. */
   readonly maxMergeBytes: ByteCount
-  /** See {@link EntryIndex}. */
-  readonly maxExtentSize: ByteCount
   /** Whether the caller holds the directory lock. Otherwise a running node may append records during recovery. */
   readonly isLocked: boolean
-}
-
-export interface SegmentInfo extends SegmentName {
-  readonly firstNumber: number
-  /** The last log index when the segment was created. Earlier segments are obsolete once it is compacted. */
-  readonly baseIndex: LogIndex
 }
 
 /** The file and byte offset of an incomplete final record that was dropped at open. */
@@ -66,133 +47,132 @@ export interface TornTail {
 }
 
 export interface Recovered {
-  readonly identity: LogIdentity
-  readonly segments: readonly SegmentInfo[]
-  readonly state: LogState
-  /** The entries of the rewritten record are unplaced. */
-  readonly index: EntryIndex
-  /** The number of the record that holds the snapshot, or 0. */
-  readonly snapshotRecord: number
-  readonly rewritten: RewrittenRecord | null
+  readonly manifest: Manifest
+  readonly index: WalIndex
+  /** The final record, which `open` writes again: after a failed fsync it may be readable from the page cache but not durable. */
+  readonly rewritten: { readonly position: ChainPosition; readonly payload: Uint8Array }
+  /** The sequence numbers of the segments that a record has dropped. */
+  readonly dropped: ReadonlySet<number>
   /** Unreferenced files, left by interrupted writes or deletions. */
   readonly leftovers: readonly string[]
   readonly torn: TornTail | null
 }
 
 /**
- * Reads the log in an existing directory.
+ * Reads the WAL in an existing directory.
  * @throws WalError if it is damaged, has an unsupported version or belongs to another node
  */
 export function* recover(options: RecoveryOptions): Steps<Recovered> {
   const { directory } = options
-  const names = yield* listDirectory(directory)
+  const names = new Set(yield* listDirectory(directory))
   const manifest = yield* readManifest(options, names)
   yield* checkOrphanSegments(directory, manifest, names)
-  const recovery = new Recovery(options)
-  const segments: ListedSegment[] = []
-  for (const name of presentSegments(directory, manifest, names))
-    segments.push(yield* checkSegment(directory, manifest, name))
-  for (const [i, segment] of segments.entries()) {
-    const { path } = segment.span.segment
-    const following = segments[i + 1] ?? null
+  const recovery = new Recovery(options, manifest)
+  for (const listed of manifest.segments) {
+    const name = segmentFileName(listed.sequence)
+    if (!names.has(name)) continue
+    const path = `${directory}/${name}`
+    const span = yield* checkSegment(path, manifest, listed)
     yield* wrapReadError(
       path,
-      withFile(path, (file) => recovery.replaySegment(file, segment, following)),
+      withFile(path, (file) => recovery.replaySegment(file, listed, span)),
     )
   }
-  return recovery.result(names, manifest)
+  return recovery.result(names)
 }
 
-interface ListedSegment extends SegmentOutline {
-  readonly name: SegmentName
-}
-
-/** Verifies and replays the segments of a log in order. */
+/** Verifies and replays the segments of a WAL in order. */
 class Recovery {
   readonly #options: RecoveryOptions
-  readonly #replay: Replay
-  readonly #segments: SegmentInfo[] = []
-  #next: ChainPosition | null = null
+  readonly #manifest: Manifest
+  readonly #index: WalIndex
+  readonly #dropped = new Set<number>()
   readonly #rewriter: TailRewriter
   #torn: TornTail | null = null
-  #snapshotRecord = 0
 
-  constructor(options: RecoveryOptions) {
+  constructor(options: RecoveryOptions, manifest: Manifest) {
     this.#options = options
-    this.#replay = new Replay(new EntryIndex(options.maxExtentSize))
+    this.#manifest = manifest
+    this.#index = new WalIndex(manifest.tombstones)
     this.#rewriter = new TailRewriter(options.maxMergeBytes)
   }
 
-  /** Replays a segment up to the first record of `following`, or to its end if it is the last. */
-  *replaySegment(
-    handle: FileHandle,
-    { name, header, span }: ListedSegment,
-    following: ListedSegment | null,
-  ): Steps {
+  *replaySegment(handle: FileHandle, { sequence, end }: ListedSegment, span: RecordSpan): Steps {
     const file = span.segment.path
-    const { firstNumber, prevChecksum } = header
-    if (
-      this.#next !== null &&
-      (this.#next.number !== firstNumber || this.#next.prevChecksum !== prevChecksum)
-    )
-      throw this.#corrupt('The segment does not continue the previous one', file, 0)
     const scanner = new SegmentScanner(handle, span)
-    const end = following?.header.firstNumber ?? Infinity
-    while (scanner.next.number < end) {
+    const segment = new Segment(sequence, span.segment, scanner.next)
+    segment.end = end
+    this.#index.addSegment(segment)
+    while (scanner.next.number < (end?.number ?? Infinity)) {
       const record = yield* scanner.read()
       if (record === null) break
-      this.#apply(record, file, record.span.number === firstNumber)
+      this.#apply(segment, record)
     }
     // The first record was durable before the manifest listed the segment, so it cannot be torn.
-    if (scanner.next.number === firstNumber)
+    if (scanner.next.number === span.number)
       throw this.#corrupt('The first record of a segment is damaged', file, scanner.offset)
-    if (following === null) yield* this.#checkTail(scanner, file)
-    else if (scanner.next.number < end)
-      throw this.#corrupt('A record is damaged or missing', file, scanner.offset, following)
-    this.#next = scanner.next
-    this.#segments.push({ ...name, firstNumber, baseIndex: this.#replay.baseIndex })
+    if (end === null) yield* this.#checkTail(scanner, file)
+    else if (scanner.next.number < end.number)
+      throw this.#corrupt('A record is damaged or missing', file, scanner.offset)
+    else if (scanner.next.prevChecksum !== end.prevChecksum)
+      throw this.#corrupt(`The records of the segment do not match ${manifestFile}`, file, 0)
   }
 
-  result(names: readonly string[], manifest: Manifest): Recovered {
+  result(names: ReadonlySet<string>): Recovered {
     const { directory } = this.#options
-    const { state, index } = this.#replay
-    const gap = this.#replay.gap()
-    if (gap !== null)
-      throw new WalError('ERR_WAL_CORRUPT', 'The beginning of the log is missing', {
-        file: directory,
-        indexes: gap,
+    const [manifest, index, dropped] = [this.#manifest, this.#index, this.#dropped]
+    // Without the newest segment, the others may seem to be missing although it dropped them.
+    const missing = manifest.segments.findLast(
+      ({ sequence }) => !index.segments.has(sequence) && !dropped.has(sequence),
+    )
+    if (missing !== undefined)
+      throw new WalError('ERR_WAL_CORRUPT', 'A segment is missing', {
+        file: `${directory}/${segmentFileName(missing.sequence)}`,
       })
-    if (state.snapshot === null && state.compacted.index > 0)
-      throw new WalError('ERR_WAL_CORRUPT', 'The segment that holds the snapshot is missing', {
-        file: directory,
-        indexes: { from: 1, to: state.compacted.index },
-      })
-    const rewritten = this.#rewriter.record(this.#torn !== null)
-    index.unplace(Math.max(state.compacted.index + 1, rewritten?.firstEntry ?? Infinity))
-    return {
-      identity: manifest.identity,
-      segments: this.#segments,
-      state,
-      index,
-      snapshotRecord: this.#snapshotRecord,
-      rewritten,
-      leftovers: findLeftovers(names, this.#segments),
-      torn: this.#torn,
+    for (const log of index.logs.values()) checkComplete(log, directory)
+    const isLeftover = (name: string): boolean => {
+      const sequence = parseSequence(name)
+      if (sequence === null) return /^(MANIFEST|segment)\.tmp$/.test(name)
+      return !index.segments.has(sequence) || dropped.has(sequence)
     }
+    const leftovers = [...names].filter(isLeftover)
+    return { manifest, index, rewritten: this.#rewritten(), dropped, leftovers, torn: this.#torn }
   }
 
-  #apply(record: ValidRecord, file: string, isFirst: boolean): void {
-    const { number, prevChecksum, offset } = record.span
+  #rewritten(): Recovered['rewritten'] {
+    const records = this.#rewriter.records(this.#torn !== null)
+    const [first] = records
+    if (first === undefined) return { position: { number: 1, prevChecksum: 0 }, payload: new Uint8Array() }
+    const writer = new ByteWriter()
+    for (const { payload } of records) writer.raw(payload)
+    // The record moves to a new segment, which needs the state of each log that the record changes.
+    const withoutState = new Set<number>()
+    const withState = new Set<number>()
+    for (const { log, operation } of readOperations(writer.view()))
+      if (changesState(operation)) (operation.type === 'state' ? withState : withoutState).add(log)
+    for (const { number, name, state } of this.#index.logs.values())
+      if (withoutState.has(number) && !withState.has(number))
+        writeOperation(writer, 0, number, { type: 'state', name, state })
+    const { number, prevChecksum, offset } = first.span
+    const segment = this.#index.active as Segment
+    if (number > segment.start.number) this.#index.resize(segment, offset)
+    return { position: { number, prevChecksum }, payload: writer.view() }
+  }
+
+  #apply(segment: Segment, record: ValidRecord): void {
+    const { number, offset, end } = record.span
+    const location = { segment, offset, mask: record.mask }
     try {
-      this.#replay.apply(record)
+      for (const placed of readOperations(record.payload)) {
+        if (placed.operation.type === 'drop') this.#dropped.add(placed.operation.sequence)
+        this.#index.apply(location, placed)
+      }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      throw this.#corrupt(`Record ${number} is malformed: ${error.message}`, file, offset, null, error)
+      throw this.#corrupt(`Record ${number} is malformed: ${error.message}`, segment.path, offset, error)
     }
-    const { state, stateBefore, index } = this.#replay
-    if (state.snapshot !== stateBefore.snapshot) this.#snapshotRecord = number
-    const firstEntry = index.firstUnplaced
-    this.#rewriter.add({ number, prevChecksum, payload: record.payload, stateBefore, firstEntry }, isFirst)
+    this.#index.resize(segment, end)
+    this.#rewriter.add(record, number === segment.start.number)
   }
 
   *#checkTail(scanner: SegmentScanner, file: string): Steps {
@@ -206,31 +186,50 @@ class Recovery {
     this.#torn = { file, offset, kind }
   }
 
-  #corrupt(
-    message: string,
-    file: string,
-    offset: number,
-    following: ListedSegment | null = null,
-    cause?: unknown,
-  ): WalError {
-    // The next segment's first index bounds the loss, unless the log was truncated in between.
-    const to = following === null ? null : following.name.firstIndex - 1
-    const from = this.#replay.state.lastIndex + 1
-    const indexes = { from, to: to === null || to < from ? null : to }
+  #corrupt(message: string, file: string, offset: number, cause?: unknown): WalError {
+    const [log] = this.#index.logs.values()
+    // A damaged record does not tell which named logs it belongs to.
+    const indexes = this.#manifest.isShared ? undefined : { from: (log?.state.lastIndex ?? 0) + 1, to: null }
     return new WalError('ERR_WAL_CORRUPT', message, { file, offset, indexes }, cause)
   }
 }
 
-function* readManifest({ directory, identity }: RecoveryOptions, names: readonly string[]): Steps<Manifest> {
+/** Throws unless the segments hold the state, the snapshot and all entries of a log. */
+function checkComplete({ number, name, state, extents, statePlacement }: IndexedLog, file: string): void {
+  const subject = name === '' ? `log ${number}` : `log ${JSON.stringify(name)}`
+  if (statePlacement === null)
+    throw new WalError('ERR_WAL_CORRUPT', `The state of ${subject} is missing`, { file })
+  if ((state.snapshot?.index ?? 0) < state.compacted.index)
+    throw new WalError('ERR_WAL_CORRUPT', `The snapshot of ${subject} is missing`, { file })
+  const from = extents.firstMissing(state.compacted.index + 1)
+  if (from > state.lastIndex) return
+  const indexes = { from, to: state.lastIndex }
+  throw new WalError('ERR_WAL_CORRUPT', `Entries of ${subject} are missing`, { file, indexes })
+}
+
+function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): Steps<Manifest> {
+  const { directory, identity, isShared } = options
   const file = `${directory}/${manifestFile}`
-  if (!names.includes(manifestFile)) {
-    const stray = names.find((name) => name.endsWith('.wal'))
-    if (stray === undefined) return { identity, segments: [] }
+  if (!names.has(manifestFile)) {
+    const stray = [...names].find((name) => name.endsWith('.wal'))
+    if (stray === undefined) return { identity, isShared, segments: [], tombstones: [] }
     throw new WalError('ERR_WAL_CORRUPT', `Found ${stray}, but ${manifestFile} is missing`, {
       file,
     })
   }
   const manifest = decodeManifest(yield* wrapReadError(file, readFile(file)), file)
+  if (manifest.isShared !== isShared) {
+    const message = isShared
+      ? 'Expected the logs of a host, found the log of a single node, which openNode or WalStorage opens'
+      : 'Expected the log of a single node, found the logs of a host, which openHost or SharedWal opens'
+    throw new WalError(
+      'ERR_WAL_ID_MISMATCH',
+      message,
+      { file: directory },
+      undefined,
+      'Check the `directory` option',
+    )
+  }
   const { cluster, node } = manifest.identity
   if (cluster === identity.cluster && node === identity.node) return manifest
   throw new WalError(
@@ -240,25 +239,10 @@ function* readManifest({ directory, identity }: RecoveryOptions, names: readonly
   )
 }
 
-/** Returns the segments after the last missing one. Replay then checks that the earlier ones were compacted. */
-function presentSegments(
-  directory: string,
-  { segments }: Manifest,
-  names: readonly string[],
-): readonly SegmentName[] {
-  const missing = segments.findLastIndex((name) => !names.includes(segmentFileName(name)))
-  const newest = segments.at(-1)
-  if (newest === undefined || missing < segments.length - 1) return segments.slice(missing + 1)
-  throw new WalError('ERR_WAL_CORRUPT', 'The newest segment of the log is missing', {
-    file: `${directory}/${segmentFileName(newest)}`,
-    indexes: { from: newest.firstIndex, to: null },
-  })
-}
-
-function* checkSegment(directory: string, manifest: Manifest, name: SegmentName): Steps<ListedSegment> {
-  const file = `${directory}/${segmentFileName(name)}`
+/** Verifies a segment's header and size, and returns the span of its records. */
+function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment): Steps<RecordSpan> {
   const { header, span } = yield* wrapReadError(file, readOutline(file))
-  if (!isSameLog(header.identity, manifest.identity) || header.sequence !== name.sequence)
+  if (!isSameWal(header.identity, manifest.identity) || span.segment.seed !== listed.seed)
     throw new WalError('ERR_WAL_CORRUPT', 'The segment was renamed or belongs to another log', {
       file,
       offset: 0,
@@ -267,21 +251,14 @@ function* checkSegment(directory: string, manifest: Manifest, name: SegmentName)
     throw new WalError('ERR_WAL_CORRUPT', `Expected a segment of ${header.size} bytes, got ${span.end}`, {
       file,
     })
-  return { name, header, span }
-}
-
-/** Returns the unreferenced files, ignoring names that the WAL never creates. */
-function findLeftovers(names: readonly string[], segments: readonly SegmentName[]): readonly string[] {
-  const known = new Set(segments.map(segmentFileName))
-  const walFilePattern = /^[0-9a-f]{16}-[0-9a-f]{16}\.wal$|^(MANIFEST|segment)\.tmp$/
-  return names.filter((name) => walFilePattern.test(name) && !known.has(name))
+  return span
 }
 
 /**
  * Throws if the manifest was rolled back, which shows as a newer, unlisted segment that has been used.
  * Other unlisted segments are harmless: a crash interrupted their creation or deletion.
  */
-function* checkOrphanSegments(directory: string, manifest: Manifest, names: readonly string[]): Steps {
+function* checkOrphanSegments(directory: string, manifest: Manifest, names: ReadonlySet<string>): Steps {
   const newest = manifest.segments.at(-1)?.sequence ?? 0
   for (const name of names) {
     const file = `${directory}/${name}`
@@ -289,7 +266,7 @@ function* checkOrphanSegments(directory: string, manifest: Manifest, names: read
       throw new WalError(
         'ERR_WAL_CORRUPT',
         `${manifestFile} is out of date: it does not list a segment that was in use`,
-        { file, indexes: { from: manifest.segments.at(-1)?.firstIndex ?? 1, to: null } },
+        { file },
       )
   }
 }
@@ -298,7 +275,7 @@ function* checkOrphanSegments(directory: string, manifest: Manifest, names: read
 function* isInUse(file: string, { identity }: Manifest): Steps<boolean> {
   try {
     const { header, span } = yield* readOutline(file)
-    if (!isSameLog(header.identity, identity)) return false
+    if (!isSameWal(header.identity, identity)) return false
     return yield* withFile(file, function* (handle) {
       const scanner = new SegmentScanner(handle, span)
       return (yield* scanner.read()) !== null && (yield* scanner.read()) !== null
@@ -309,106 +286,19 @@ function* isInUse(file: string, { identity }: Manifest): Steps<boolean> {
   }
 }
 
-/** Rebuilds the log state and the entry index from records. */
-class Replay {
-  readonly index: EntryIndex
-  #state: LogState = emptyState
-  /** The state before the latest record. */
-  #stateBefore: LogState = emptyState
-  /** The first entry that the segments contain, or `null` before the first record. */
-  #firstIndex: LogIndex | null = null
-  #baseIndex: LogIndex = 0
-  #lastRecord: RecordSpan | null = null
-
-  constructor(index: EntryIndex) {
-    this.index = index
-  }
-
-  /** The last log index when the current segment was created. */
-  get baseIndex(): LogIndex {
-    return this.#baseIndex
-  }
-
-  get state(): LogState {
-    return this.#state
-  }
-
-  get stateBefore(): LogState {
-    return this.#stateBefore
-  }
-
-  /** @throws MalformedError if the payload is invalid or inconsistent with earlier records */
-  apply({ span, payload }: ValidRecord): void {
-    // Placing lags by one record. The last one may not be durable, so no extent may include it.
-    if (this.#lastRecord !== null) this.index.place(this.#lastRecord)
-    this.#lastRecord = span
-    this.#stateBefore = this.#state
-    const operations = readOperations(payload)
-    // Later base operations in the record come from merged segments.
-    if (operations[0]?.type === 'base') this.#baseIndex = operations[0].lastIndex
-    for (const operation of operations) this.#applyOperation(operation)
-  }
-
-  /** Returns the range of entries that are neither compacted nor in any segment, if there is one. */
-  gap(): { readonly from: LogIndex; readonly to: LogIndex } | null {
-    const from = this.#state.compacted.index + 1
-    const to = (this.#firstIndex ?? 1) - 1
-    return from <= to ? { from, to } : null
-  }
-
-  #applyOperation(operation: Operation): void {
-    if (operation.type === 'base') this.#checkBase(operation)
-    else if (this.#firstIndex === null) throw new MalformedError('the first record has no base operation')
-    if (operation.type === 'entries')
-      this.#append(liveEntries(operation.entries, this.#state.compacted.index + 1))
-    this.#state = stateAfter(this.#state, operation)
-    if (operation.type === 'compact') this.index.dropBefore(this.#state.compacted.index + 1)
-    if (operation.type !== 'install') return
-    this.index.clear()
-    this.#firstIndex = operation.snapshot.index + 1
-  }
-
-  #checkBase({ compacted, lastIndex: last }: Operation & { readonly type: 'base' }): void {
-    this.#firstIndex ??= last + 1
-    if (this.#stateBefore === emptyState) return
-    const { state } = this
-    if (state.compacted.index === compacted.index && state.lastIndex === last) return
-    throw new MalformedError(
-      `the segment expects last index ${last} and compacted index ${compacted.index}, but the log has ${state.lastIndex} and ${state.compacted.index}`,
-    )
-  }
-
-  #append(entries: readonly Entry[]): void {
-    const from = entries[0]?.index
-    if (from === undefined) return
-    const { lastIndex } = this.#state
-    if (from > lastIndex + 1) throw new MalformedError(`gap between entries ${lastIndex} and ${from}`)
-    this.#firstIndex = Math.min(this.#firstIndex as LogIndex, from)
-    this.index.append(entries)
-  }
-}
-
-/** The final record, which `open` writes again: after a failed fsync it may be readable from the page cache but not durable. */
-interface RewrittenRecord extends ChainPosition {
-  readonly payload: Uint8Array
-  readonly stateBefore: LogState
-  /** The lowest index of an entry in the record, or `Infinity`. */
-  readonly firstEntry: LogIndex
-}
-
 /** Selects the data to rewrite at open. Merges small trailing segments, so that a crash loop does not add a file per restart. */
 class TailRewriter {
   /** The records of the trailing segments that fit within the limit. */
-  readonly #segments: RewrittenRecord[][] = []
+  readonly #segments: ValidRecord[][] = []
   readonly #maxBytes: ByteCount
   #bytes: ByteCount = 0
-  #last: RewrittenRecord | null = null
+  #last: ValidRecord | null = null
 
   constructor(maxBytes: ByteCount) {
     this.#maxBytes = maxBytes
   }
 
-  add(record: RewrittenRecord, isFirstOfSegment: boolean): void {
+  add(record: ValidRecord, isFirstOfSegment: boolean): void {
     this.#last = record
     if (isFirstOfSegment) this.#segments.push([])
     const segment = this.#segments.at(-1)
@@ -420,12 +310,9 @@ class TailRewriter {
       for (const { payload } of this.#segments.shift() ?? []) this.#bytes -= payload.length
   }
 
-  /** Returns the record to rewrite, or `null` for a new log. A segment with a torn tail is not merged, so it can be inspected. */
-  record(isTorn: boolean): RewrittenRecord | null {
+  /** Returns the records to rewrite as one. A segment with a torn tail is not merged, so it can be inspected. */
+  records(isTorn: boolean): readonly ValidRecord[] {
     const records = isTorn ? [] : this.#segments.flat()
-    const [first] = records
-    if (first === undefined) return this.#last
-    const firstEntry = records.reduce((min, record) => Math.min(min, record.firstEntry), Infinity)
-    return { ...first, firstEntry, payload: Buffer.concat(records.map(({ payload }) => payload)) }
+    return records.length > 0 || this.#last === null ? records : [this.#last]
   }
 }

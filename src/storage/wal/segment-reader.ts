@@ -1,13 +1,17 @@
 /**
- * Reads records from the segments of an open log. A failed read stops the node, so reads must not depend on a free
+ * Reads entries from the segments of an open WAL. A failed read stops the node, so reads must not depend on a free
  * descriptor. Segments therefore stay open, and beyond a limit a read closes one segment before it opens another.
  */
 
+import { crc32 } from 'node:zlib'
 import { describeCause } from '../../core/errors.ts'
+import type { Entry } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
-import { ignoreFailure, openFile, type Steps } from '../fs/steps.ts'
+import { ignoreFailure, openFile, readInto, type Steps } from '../fs/steps.ts'
 import { errorCode, isOutOfDescriptors, WalError } from '../fs/wal-error.ts'
-import { type RecordSpan, SegmentScanner } from './segment-scanner.ts'
+import type { Extent } from './extent-list.ts'
+import { applyMask } from './format.ts'
+import { decodeEntries } from './operations.ts'
 
 /** Covers 4 GiB of log with the default segment size. */
 const maxOpenSegments = 64
@@ -33,24 +37,29 @@ export class SegmentReader {
   }
 
   /**
-   * Returns the payloads of the records in a span, using one read.
-   * @throws WalError if a record is damaged or unreadable, or the log is closed
+   * Reads extents of one segment with one call, and adds their entries to `entries`.
+   * @param extents - in file order
+   * @param buffer - receives the bytes of the extents, without those between them. The entries refer to it
+   * @throws WalError if an extent is damaged, or the WAL is closed
    */
-  *read(span: RecordSpan): Steps<readonly Uint8Array[]> {
-    const { path } = span.segment
+  *read(path: string, extents: readonly Extent[], buffer: Uint8Array, entries: Entry[]): Steps {
     if (this.#isClosed) throw new WalError('ERR_WAL_CLOSED', 'The log is closed', { file: path })
-    const scanner = new SegmentScanner(yield* this.#use(path), span, span.end - span.offset)
-    const payloads: Uint8Array[] = []
-    while (scanner.offset < span.end) {
-      const record = yield* scanner.read()
-      if (record === null)
-        throw new WalError('ERR_WAL_CORRUPT', 'A durable record is damaged', {
-          file: path,
-          offset: scanner.offset,
-        })
-      payloads.push(record.payload)
+    const start = (extents[0] as Extent).offset
+    const last = extents.at(-1) as Extent
+    const span = extents.length === 1 ? buffer : new Uint8Array(last.offset + last.length - start)
+    yield* readInto(yield* this.#use(path), span, start)
+    let filled = 0
+    for (const { first, count, offset, length, mask, checksum } of extents) {
+      const bytes = span === buffer ? buffer : buffer.subarray(filled, filled + length)
+      if (span !== buffer) bytes.set(span.subarray(offset - start, offset - start + length))
+      filled += length
+      applyMask(bytes, mask)
+      if (crc32(bytes) !== checksum) {
+        const indexes = { from: first, to: first + count - 1 }
+        throw new WalError('ERR_WAL_CORRUPT', 'A durable record is damaged', { file: path, offset, indexes })
+      }
+      decodeEntries(entries, bytes, first, first + count)
     }
-    return payloads
   }
 
   /** Closes a segment if it is open. */

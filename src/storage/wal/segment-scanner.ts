@@ -5,6 +5,7 @@ import type { FileHandle } from '../fs/file-system.ts'
 import { readInto, type Steps, withFile } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
 import {
+  type ChainPosition,
   checksumSeed,
   decodeSegmentHeader,
   endOfContent,
@@ -24,12 +25,6 @@ export interface SegmentFile {
   readonly seed: number
 }
 
-/** A position in the record chain. */
-export interface ChainPosition {
-  readonly number: number
-  readonly prevChecksum: number
-}
-
 /** The bytes `[offset, end)` of a segment, which start with the record at the given chain position. */
 export interface RecordSpan extends ChainPosition {
   readonly segment: SegmentFile
@@ -42,6 +37,8 @@ export interface ValidRecord {
   readonly span: RecordSpan
   /** A view of the scanner's window. Copy the parts that are kept for long. */
   readonly payload: Uint8Array
+  /** The mask of the payload on disk. */
+  readonly mask: number
 }
 
 /**
@@ -114,7 +111,7 @@ export class SegmentScanner {
     this.offset = end
     const { number, prevChecksum } = next
     this.next = { number: number + 1, prevChecksum: header.checksum }
-    return { span: { segment: this.#segment, offset, end, number, prevChecksum }, payload }
+    return { span: { segment: this.#segment, offset, end, number, prevChecksum }, payload, mask: header.mask }
   }
 
   /** Classifies the rest of the segment after `read` has returned `null`. This ends the scan. */

@@ -21,23 +21,25 @@ import {
   syncDirectory,
   writeAll,
 } from '../fs/steps.ts'
-import { beginsWithBase, type LogState, operationsFor, writeOperation } from './operations.ts'
 import {
+  type ChainPosition,
+  checksumSeed,
   encodeSegmentHeader,
   endOfContent,
-  segmentFileName,
-  type LogIdentity,
+  finishRecord,
+  type ListedSegment,
+  type Manifest,
+  parseSequence,
   recordHeaderSize,
   recordSize,
-  finishRecord,
-  checksumSeed,
+  segmentFileName,
   segmentHeaderSize,
-  unmaskRecord,
   writeManifest,
 } from './format.ts'
-import type { SegmentInfo, Recovered } from './recovery.ts'
+import { readOperations } from './operations.ts'
+import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
-import type { RecordSpan, SegmentFile } from './segment-scanner.ts'
+import { type RecordLocation, Segment, type WalIndex } from './wal-index.ts'
 import { isDiskFull, isTransient, mapNoSpace, toWalError, type WalError } from '../fs/wal-error.ts'
 
 export interface SegmentLayout {
@@ -54,27 +56,30 @@ const maxGrownSize = 2 ** 31 - 4096
 export interface PendingRecord {
   /** Space for the record header, followed by the payload. */
   readonly bytes: ByteWriter
-  readonly stateBefore: LogState
-  readonly state: LogState
   /** Whether the record may use the space that is reserved for a full disk. */
   readonly mayUseReserve: boolean
+  /** Adds the operations that the record needs as the first of a segment. */
+  prepareForNewSegment(): void
+}
+
+interface FinishedRecord extends RecordLocation {
+  readonly end: number
+  readonly checksum: number
 }
 
 interface ActiveSegment {
   readonly file: FileHandle
-  readonly segment: SegmentFile
+  readonly segment: Segment
   /** The size of the file. */
   size: number
   /** The end of the part that has been written, and so has disk space. */
   allocated: number
-  /** The end of the last record. */
-  offset: number
 }
 
 export class SegmentWriter {
   readonly #layout: SegmentLayout
-  readonly #identity: LogIdentity
-  #segments: readonly SegmentInfo[]
+  readonly #manifest: Pick<Manifest, 'identity' | 'isShared'>
+  readonly #index: WalIndex
   #active: ActiveSegment | null = null
   readonly #reader: SegmentReader
   /** The space kept allocated after the last record, so that a node with a full disk can vote and compact. */
@@ -82,13 +87,13 @@ export class SegmentWriter {
   readonly #maxZerosAhead: number
   /** The zeros to write after the reserve: the size of the small records since the last large one, up to the maximum. */
   #zerosAhead: number
-  #lastNumber: number
-  #lastChecksum: number
-  /** The number of the record that holds the snapshot. Its segment must be kept. */
-  #snapshotRecord: number
+  /** The position of the next record. */
+  #next: ChainPosition
   /** Files that could not be deleted. They are tried again with the next deletion or rotation. */
   readonly #undeleted: string[] = []
   readonly #onWarning: (warning: WalError) => void
+  /** The number of records written since opening. */
+  recordCount = 0
 
   constructor(
     layout: SegmentLayout,
@@ -102,36 +107,30 @@ export class SegmentWriter {
     this.#zerosAhead = this.#maxZerosAhead
     this.#onWarning = onWarning
     this.#layout = layout
-    this.#identity = recovered.identity
-    this.#segments = recovered.segments
+    this.#manifest = recovered.manifest
+    this.#index = recovered.index
     // The rewritten record takes the chain position of the original.
-    this.#lastNumber = (recovered.rewritten?.number ?? 1) - 1
-    this.#lastChecksum = recovered.rewritten?.prevChecksum ?? 0
-    this.#snapshotRecord = Math.min(recovered.snapshotRecord, this.#lastNumber + 1)
+    this.#next = recovered.rewritten.position
   }
 
-  /** Starts a segment with the rewritten record, and deletes unreferenced files. Returns the new record. */
-  *begin({ rewritten, state, leftovers }: Recovered): Steps<RecordSpan> {
+  /** Starts a segment with the rewritten record, and deletes unreferenced files. */
+  *begin({ rewritten, dropped: droppedSegments, leftovers }: Recovered): Steps {
     const { directory, firstSegmentSize } = this.#layout
+    const index = this.#index
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
     for (const name of unfinished) yield* ignoreFailure({ op: 'remove', path: `${directory}/${name}` })
-    if (this.#segments.length === 0) yield* this.#writeManifest([])
-    const stateBefore = rewritten?.stateBefore ?? state
+    const segments = [...index.segments.values()]
+    if (segments.length === 0) yield* this.#writeManifest([])
     // Segments whose records are all rewritten are replaced by the new one.
-    const isObsolete = ({ firstNumber }: SegmentInfo): boolean => firstNumber > this.#lastNumber
-    const obsolete = this.#segments.filter(isObsolete)
-    const kept = this.#segments.filter((segment) => !isObsolete(segment))
-    const lastIndex = obsolete[0]?.baseIndex ?? stateBefore.lastIndex
-    yield* this.#reader.open(kept.map((name) => `${directory}/${segmentFileName(name)}`))
-    const begin = (): Steps<RecordSpan> => {
-      const bytes = newRecordBuffer()
-      if (rewritten === null || !beginsWithBase(rewritten.payload)) writeState(bytes, stateBefore)
-      if (rewritten !== null) bytes.raw(rewritten.payload)
-      return this.#createSegment(bytes, { ...stateBefore, lastIndex }, kept, firstSegmentSize)
-    }
+    const isObsolete = (segment: Segment): boolean =>
+      segment.start.number >= this.#next.number || droppedSegments.has(segment.sequence)
+    const obsolete = segments.filter(isObsolete)
+    const kept = segments.filter((segment) => !isObsolete(segment))
+    yield* this.#reader.open(kept.map(({ path }) => path))
+    const begin = (): Steps<RecordLocation> => this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite, because the record that made them obsolete may not be durable yet.
     const dropped = leftovers.filter((name) => !unfinished.includes(name))
-    let record: RecordSpan
+    let record: RecordLocation
     try {
       record = yield* begin()
     } catch (error) {
@@ -140,35 +139,38 @@ export class SegmentWriter {
       yield* this.remove(dropped.splice(0))
       record = yield* begin()
     }
-    yield* this.remove([...dropped, ...obsolete.map(segmentFileName)])
-    return record
+    for (const operation of readOperations(rewritten.payload)) index.apply(record, operation)
+    for (const segment of obsolete) index.removeSegment(segment)
+    yield* this.remove([
+      ...new Set([...dropped, ...obsolete.map(({ sequence }) => segmentFileName(sequence))]),
+    ])
   }
 
   /**
-   * Writes a record and makes it durable.
-   * @throws WalError `ERR_WAL_FULL` if there is no space for it; the log and `pending` are unchanged
+   * Writes a record and makes it durable. This modifies `pending.bytes`.
+   * @throws WalError `ERR_WAL_FULL` if there is no space for it; the WAL is unchanged
    */
-  *write(pending: PendingRecord): Steps<RecordSpan> {
+  *write(pending: PendingRecord): Steps<RecordLocation> {
     const length = pending.bytes.length
     const isLarge = length >= this.#maxZerosAhead / 4
     this.#zerosAhead = isLarge ? 0 : Math.min(this.#maxZerosAhead, this.#zerosAhead + length)
     // Room for one more header always remains, so that recovery can detect the truncation of a segment that has grown.
     const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
-    const { offset, size } = this.#activeSegment()
-    const end = offset + recordSize(length - recordHeaderSize) + margin
-    const record =
-      (end > size ? yield* this.#rotateOrGrow(pending, end) : null) ??
-      (yield* this.#append(pending.bytes, end))
-    if (pending.state.snapshot !== pending.stateBefore.snapshot) this.#snapshotRecord = record.number
-    return record
+    const { segment, size } = this.#activeSegment()
+    const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
+    if (end() > size) {
+      pending.prepareForNewSegment()
+      const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), end())
+      if (record !== null) return record
+    }
+    return yield* this.#append(pending.bytes, end())
   }
 
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
-  *#append(bytes: ByteWriter, minAllocated: number): Steps<RecordSpan> {
+  *#append(bytes: ByteWriter, minAllocated: number): Steps<RecordLocation> {
     const active = this.#activeSegment()
-    const { length } = bytes
-    const { span, checksum } = this.#finishRecord(bytes, active)
-    if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), active.offset)
+    const record = this.#finishRecord(bytes, active.segment)
+    if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), record.offset)
     else {
       try {
         yield* this.#writeWithZeros(bytes, active, minAllocated)
@@ -176,36 +178,32 @@ export class SegmentWriter {
         const mapped = mapNoSpace(error, this.#layout.directory)
         if (!isDiskFull(mapped)) throw error
         yield* erase(active, bytes.length)
-        unmaskRecord(bytes.view())
-        bytes.clear(length)
         throw mapped
       }
     }
-    return this.#advance(span, checksum)
+    return this.#advance(record)
   }
 
   /** Writes a finished record and the zeros after it. On a nearly full disk, the zeros may end at `minAllocated`. */
   *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): Steps {
-    const { file, offset, size } = target
+    const { file, size } = target
+    const offset = target.segment.size
     bytes.reserve(Math.min(this.#reserve + this.#zerosAhead, size - offset - bytes.length))
     target.allocated = offset + (yield* writeAll(file, bytes.view(), offset, minAllocated - offset))
   }
 
-  #advance(span: RecordSpan, checksum: number): RecordSpan {
-    this.#activeSegment().offset = span.end
-    this.#lastChecksum = checksum
-    this.#lastNumber = span.number
-    return span
+  #advance(record: FinishedRecord): RecordLocation {
+    this.#index.resize(record.segment, record.end)
+    this.#next = { number: this.#next.number + 1, prevChecksum: record.checksum }
+    this.recordCount++
+    return record
   }
 
   /** Writes the record to a new segment, or else extends the active segment beyond `minSize` and returns `null`. */
-  *#rotateOrGrow(pending: PendingRecord, minSize: number): Steps<RecordSpan | null> {
+  *#rotateOrGrow(payload: Uint8Array, minSize: number): Steps<RecordLocation | null> {
     yield* this.remove([])
-    const bytes = newRecordBuffer()
-    writeState(bytes, pending.stateBefore)
-    bytes.raw(pending.bytes.view(recordHeaderSize))
     try {
-      return yield* this.#createSegment(bytes, pending.stateBefore, this.#segments, this.#nextSize())
+      return yield* this.#createSegment(payload, [...this.#index.segments.values()], this.#nextSize())
     } catch (error) {
       // A quarter of a segment is written before the next attempt.
       const size = alignToPage(minSize + this.#nextSize() / 4)
@@ -233,7 +231,7 @@ export class SegmentWriter {
   *remove(names: readonly string[]): Steps {
     for (const name of [...this.#undeleted.splice(0), ...names]) {
       // A new segment may have replaced a leftover of the same name.
-      if (this.#segments.some((segment) => segmentFileName(segment) === name)) continue
+      if (this.#active !== null && this.#index.segments.has(parseSequence(name) ?? 0)) continue
       yield* this.#reader.release(`${this.#layout.directory}/${name}`)
       try {
         yield* removeIncrementally(this.#layout.directory, name)
@@ -249,21 +247,6 @@ export class SegmentWriter {
     this.#onWarning(toWalError(operation, error, this.#layout.directory))
   }
 
-  /** Stops tracking fully compacted segments and returns their file names. */
-  dropCompacted({ compacted, snapshot }: LogState): readonly string[] {
-    // A segment's records and live entries end where the next segment starts.
-    const isObsolete = (next: SegmentInfo | undefined): boolean =>
-      next !== undefined &&
-      next.baseIndex <= compacted.index &&
-      (snapshot === null || next.firstNumber <= this.#snapshotRecord)
-    let count = 0
-    while (isObsolete(this.#segments[count + 1])) count++
-    const dropped = this.#segments.slice(0, count)
-    // The manifest is not rewritten until the next rotation, because the disk may be full.
-    this.#segments = this.#segments.slice(count)
-    return dropped.map(segmentFileName)
-  }
-
   /** Grows segments gradually, because recovery reads the unused part of the last one. */
   #nextSize(): number {
     return Math.min(this.#layout.segmentSize, 4 * this.#activeSegment().size)
@@ -273,50 +256,35 @@ export class SegmentWriter {
     return this.#active as ActiveSegment
   }
 
-  #finishRecord(
-    bytes: ByteWriter,
-    { segment, offset }: ActiveSegment,
-  ): { span: RecordSpan; checksum: number } {
+  #finishRecord(bytes: ByteWriter, segment: Segment): FinishedRecord {
     const length = bytes.length - recordHeaderSize
     bytes.reserve(recordSize(length) - bytes.length)
-    const [number, prevChecksum] = [this.#lastNumber + 1, this.#lastChecksum]
-    const checksum = finishRecord(bytes.view(), length, { number, offset, prevChecksum, seed: segment.seed })
-    return { span: { segment, offset, end: offset + bytes.length, number, prevChecksum }, checksum }
+    const { size: offset, seed } = segment
+    const { number, prevChecksum } = this.#next
+    const { checksum, mask } = finishRecord(bytes.view(), length, { number, offset, prevChecksum, seed })
+    return { segment, offset, end: offset + bytes.length, mask, checksum }
   }
 
   /** Atomically creates a segment with its first record and adds it to the manifest. */
-  *#createSegment(
-    bytes: ByteWriter,
-    stateBefore: LogState,
-    kept: readonly SegmentInfo[],
-    targetSize: number,
-  ): Steps<RecordSpan> {
+  *#createSegment(payload: Uint8Array, kept: readonly Segment[], targetSize: number): Steps<RecordLocation> {
     const { directory } = this.#layout
-    const minAllocated = segmentHeaderSize + recordSize(bytes.length - recordHeaderSize) + this.#reserve
+    const bytes = newRecordBuffer(recordSize(payload.length)).raw(payload)
+    const minAllocated = segmentHeaderSize + recordSize(payload.length) + this.#reserve
     const size = Math.max(targetSize, alignToPage(minAllocated))
-    const name = {
-      sequence: (this.#segments.at(-1)?.sequence ?? 0) + 1,
-      firstIndex: stateBefore.lastIndex + 1,
-    }
-    const firstNumber = this.#lastNumber + 1
+    const sequence = (this.#index.active?.sequence ?? 0) + 1
+    const start = this.#next
     const header = encodeSegmentHeader({
-      identity: this.#identity,
-      sequence: name.sequence,
-      firstNumber,
-      prevChecksum: this.#lastChecksum,
+      identity: this.#manifest.identity,
+      sequence,
+      firstNumber: start.number,
+      prevChecksum: start.prevChecksum,
       size,
     })
-    const path = `${directory}/${segmentFileName(name)}`
+    const path = `${directory}/${segmentFileName(sequence)}`
     const tempPath = `${directory}/segment.tmp`
-    const segment = { path, seed: checksumSeed(header) }
-    const draft = {
-      file: yield* openFile(tempPath, 'create'),
-      segment,
-      size,
-      allocated: 0,
-      offset: segmentHeaderSize,
-    }
-    const { span, checksum } = this.#finishRecord(bytes, draft)
+    const segment = new Segment(sequence, { path, seed: checksumSeed(header) }, start)
+    const draft = { file: yield* openFile(tempPath, 'create'), segment, size, allocated: 0 }
+    const record = this.#finishRecord(bytes, segment)
     let file: FileHandle
     try {
       yield { op: 'truncate', file: draft.file, size }
@@ -333,7 +301,8 @@ export class SegmentWriter {
     try {
       yield { op: 'rename', from: tempPath, to: path }
       yield* syncDirectory(directory)
-      yield* this.#writeManifest([...kept, { ...name, firstNumber, baseIndex: stateBefore.lastIndex }])
+      const sealed = kept.map((old) => ({ sequence: old.sequence, seed: old.seed, end: old.end ?? start }))
+      yield* this.#writeManifest([...sealed, segment])
     } catch (error) {
       yield* ignoreFailure({ op: 'close', file })
       // After a transient error the manifest is unchanged. Recovery ignores the segment if it cannot be deleted.
@@ -342,13 +311,16 @@ export class SegmentWriter {
       throw error
     }
     this.#active = { ...draft, file }
+    for (const old of kept) old.end ??= start
+    this.#index.addSegment(segment)
     yield* this.#reader.addActive(path, file)
-    return this.#advance(span, checksum)
+    return this.#advance(record)
   }
 
-  *#writeManifest(segments: readonly SegmentInfo[]): Steps {
-    yield* writeManifest(this.#layout.directory, { identity: this.#identity, segments })
-    this.#segments = segments
+  *#writeManifest(segments: readonly ListedSegment[]): Steps {
+    const { identity, isShared } = this.#manifest
+    const tombstones = this.#index.neededTombstones()
+    yield* writeManifest(this.#layout.directory, { identity, isShared, segments, tombstones })
   }
 }
 
@@ -363,12 +335,9 @@ export function newRecordBuffer(capacity = 1024): ByteWriter {
   return bytes
 }
 
-function writeState(bytes: ByteWriter, state: LogState): void {
-  for (const operation of operationsFor(state)) writeOperation(bytes, operation)
-}
-
 /** Restores the zeros after a write of `length` bytes ran out of space. A crash meanwhile leaves a torn record. */
-function* erase({ file, offset }: ActiveSegment, length: number): Steps {
+function* erase({ file, segment }: ActiveSegment, length: number): Steps {
+  const offset = segment.size
   // A failed write does not report how much it wrote, and writing zeros beyond that part would need space.
   const bytes = new Uint8Array(length)
   yield* readInto(file, bytes, offset)

@@ -1,55 +1,69 @@
-/** The part of a log that is visible to reads: its state, an index of its entries, and the caches. */
+/**
+ * One log of a WAL in memory. A change passes through three states of the log: `pending` when it is queued, `state` when it
+ * becomes visible to reads, and `indexed.state` when it is durable. The last two steps coincide unless it needs no fsync.
+ */
 
 import { emptyConfState } from '../../core/conf-state.ts'
+import { EntryList } from '../../core/entry-list.ts'
 import { countWithin, entrySize } from '../../core/entry-size.ts'
-import { invariant } from '../../core/errors.ts'
 import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
 import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import type { LogBounds } from '../validate.ts'
-import { type ReadCache, TailCache } from './entry-cache.ts'
-import type { EntryIndex } from './entry-index.ts'
+import type { ReadCache, Tail, TailCache } from './entry-cache.ts'
 import { liveEntries, type LogState, type Operation, stateAfter } from './operations.ts'
-import type { RecordSpan } from './segment-scanner.ts'
+import type { IndexedLog } from './wal-index.ts'
 
-export class StoredLog implements LogBounds {
-  #state: LogState
-  readonly #index: EntryIndex
-  readonly #tail: TailCache
-  readonly #readCache: ReadCache
+export interface Caches {
+  readonly tail: TailCache
+  readonly read: ReadCache
+}
 
-  constructor(state: LogState, index: EntryIndex, tailSize: ByteCount, readCache: ReadCache) {
-    this.#state = state
-    this.#index = index
-    this.#tail = new TailCache(tailSize, state.lastIndex + 1)
-    this.#readCache = readCache
-  }
+export class StoredLog implements LogBounds, Tail {
+  readonly indexed: IndexedLog
+  /** The state that is visible to reads. */
+  state: LogState
+  /** The bounds that new changes are validated against. */
+  readonly pending: PendingLog
+  /** Whether a write has completed. */
+  exists: boolean
+  /** Set as soon as the deletion is requested. */
+  isDeleted = false
+  readonly #caches: Caches
+  /** The newest entries, including all that are visible but not written. */
+  readonly #tail: EntryList
 
-  get state(): LogState {
-    return this.#state
+  constructor(indexed: IndexedLog, caches: Caches) {
+    this.indexed = indexed
+    this.state = indexed.state
+    this.pending = new PendingLog(this)
+    this.exists = indexed.statePlacement !== null
+    this.#caches = caches
+    this.#tail = new EntryList(indexed.state.lastIndex + 1, 16)
   }
 
   get snapshot(): Snapshot | null {
-    return this.#state.snapshot
+    return this.state.snapshot
   }
 
   get compacted(): EntryId {
-    return this.#state.compacted
+    return this.state.compacted
   }
 
   get lastIndex(): LogIndex {
-    return this.#state.lastIndex
+    return this.state.lastIndex
   }
 
   confState(): StoredConfState {
-    const { snapshot, confState: saved } = this.#state
+    const { snapshot, confState: saved } = this.state
     const { confState, index } = snapshot ?? { confState: emptyConfState, index: 0 }
     return saved !== null && saved.index > index ? saved : { confState, index }
   }
 
   term(index: LogIndex): Term | Compacted | Unavailable {
-    const { compacted, lastIndex } = this.#state
-    if (index > compacted.index) return index > lastIndex ? 'unavailable' : this.#index.term(index)
-    return index === compacted.index ? compacted.term : 'compacted'
+    const { compacted, lastIndex } = this.state
+    if (index <= compacted.index) return index === compacted.index ? compacted.term : 'compacted'
+    if (index > lastIndex) return 'unavailable'
+    return this.#tail.at(index)?.term ?? this.indexed.extents.term(index)
   }
 
   entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
@@ -69,43 +83,135 @@ export class StoredLog implements LogBounds {
     return entries
   }
 
-  /** Makes operations visible. Their entries stay in memory at least until `markWritten`. */
+  /** Makes operations visible. */
   apply(operations: readonly Operation[]): void {
+    this.exists = true
     for (const operation of operations) {
-      this.#state = stateAfter(this.#state, operation)
+      this.state = stateAfter(this.state, operation)
       const first = this.compacted.index + 1
       if (operation.type === 'entries') this.#append(liveEntries(operation.entries, first))
-      else if (operation.type === 'install') {
-        this.#index.clear()
-        this.#tail.reset(first)
-      } else if (operation.type === 'compact') {
-        this.#index.dropBefore(first)
-        this.#tail.dropBefore(first)
+      else if (operation.type === 'install') this.#clear(first)
+      else if (operation.type === 'compact') this.#dropBefore(first)
+      else if (operation.type === 'delete') {
+        this.state = { ...this.state, lastIndex: first - 1 }
+        this.#clear(first)
       }
     }
   }
 
-  /** Sets the record that holds all operations applied since the previous call. */
-  markWritten(record: RecordSpan): void {
-    this.#index.place(record)
-    this.#tail.evict(Infinity)
+  /** Allows the eviction of entries that became visible before they were written. */
+  unpin(): void {
+    if (this.#tail.first < this.#tail.next) this.#caches.tail.track(this, this.#tail.next)
+  }
+
+  evictBefore(index: LogIndex): void {
+    this.#dropBefore(Math.min(index, this.#tail.next, this.pending.firstChanged()))
+  }
+
+  #dropBefore(index: LogIndex): void {
+    if (index > this.#tail.first) this.#tail.dropBefore(index)
+  }
+
+  #clear(next: LogIndex): void {
+    this.#tail.reset(next)
+    this.#caches.read.invalidate(this.indexed.extents)
   }
 
   #append(entries: readonly Entry[]): void {
-    if (entries.length === 0) return
-    this.#index.append(entries)
-    this.#tail.append(entries)
-    this.#tail.evict(this.#index.firstUnplaced)
+    const from = entries[0]?.index
+    if (from === undefined) return
+    const tail = this.#tail
+    if (from < tail.first) this.#clear(from)
+    tail.truncateFrom(from)
+    for (const entry of this.#caches.tail.admit(this, entries)) tail.push(entry)
   }
 
-  /** Returns one or more leading entries of `[lo, hi)`, from a single extent or from the tail. */
+  /** Returns one or more leading entries of `[lo, hi)`, from a single page or from the tail. */
   #entriesFrom(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] {
-    if (lo >= this.#tail.first) return this.#tail.slice(lo, hi, maxSize)
-    const { extent, next } = this.#index.locate(lo)
-    const entries = this.#readCache.get(extent)
-    const from = lo - extent.first
-    const to = Math.min(hi, next, this.#tail.first) - extent.first
-    invariant(to <= entries.length, 'an extent contains the entries that the index assigns to it')
-    return entries.slice(from, from + countWithin(entries, maxSize, from, to))
+    const limit = this.#tail.first
+    if (lo >= limit) return this.#tail.slice(lo, hi, maxSize)
+    const { first, entries } = this.#caches.read.get(this.indexed.extents, { lo, hi, maxSize, limit })
+    const from = lo - first
+    return entries.slice(
+      from,
+      from + countWithin(entries, maxSize, from, Math.min(hi - first, entries.length)),
+    )
+  }
+}
+
+/** A queued change, as far as its log is concerned. */
+export interface QueuedChange {
+  readonly operations: readonly Operation[]
+}
+
+/** A log as it will be after its queued changes. */
+export class PendingLog implements LogBounds {
+  readonly #log: StoredLog
+  state: LogState
+  /** The changes that are not durable, oldest first. */
+  changes: QueuedChange[] = []
+  /** The number of leading `changes` that are visible. */
+  visibleCount = 0
+
+  constructor(log: StoredLog) {
+    this.#log = log
+    this.state = log.state
+  }
+
+  get snapshot(): Snapshot | null {
+    return this.state.snapshot
+  }
+
+  get compacted(): EntryId {
+    return this.state.compacted
+  }
+
+  get lastIndex(): LogIndex {
+    return this.state.lastIndex
+  }
+
+  term(index: LogIndex): Term | Compacted | Unavailable {
+    const { compacted, lastIndex } = this.state
+    if (index <= compacted.index) return index === compacted.index ? compacted.term : 'compacted'
+    if (index > lastIndex) return 'unavailable'
+    for (let i = this.changes.length - 1; i >= this.visibleCount; i--) {
+      const { operations } = this.changes[i] as QueuedChange
+      for (let j = operations.length - 1; j >= 0; j--) {
+        const operation = operations[j] as Operation
+        if (operation.type === 'entries' && operation.first <= index) return operation.term
+      }
+    }
+    return this.#log.term(index)
+  }
+
+  /** Returns the lowest index that the first `count` changes write or discard, or `Infinity`. */
+  firstChanged(count: number = this.visibleCount): LogIndex {
+    let first = Infinity
+    for (let i = 0; i < count; i++)
+      for (const operation of (this.changes[i] as QueuedChange).operations) {
+        if (operation.type === 'entries') first = Math.min(first, operation.first)
+        else if (operation.type === 'install') return 0
+      }
+    return first
+  }
+
+  add(change: QueuedChange): void {
+    this.changes.push(change)
+    for (const operation of change.operations) this.state = stateAfter(this.state, operation)
+  }
+
+  /** Removes the oldest change, which is now durable and visible. */
+  shift(): void {
+    // A new array releases the capacity of a log that has been busy.
+    if (this.changes.length === 1) this.changes = []
+    else this.changes.shift()
+    this.visibleCount--
+  }
+
+  /** Removes all changes. */
+  reset(): void {
+    this.changes = []
+    this.visibleCount = 0
+    this.state = this.#log.indexed.state
   }
 }

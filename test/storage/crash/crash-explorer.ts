@@ -25,7 +25,7 @@ const cacheSize = 4096
 
 type Survival = (change: number, sector: number) => boolean
 
-function isMutating(call: FileCall): boolean {
+export function isMutating(call: FileCall): boolean {
   if (call.op === 'open') return call.mode === 'create'
   return ['write', 'truncate', 'sync', 'rename', 'remove', 'syncDirectory'].includes(call.op)
 }

@@ -1,8 +1,7 @@
 import { MemStorage, UsageError } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { WriteQueue } from '../../../src/storage/wal/group-commit.ts'
-import { emptyState } from '../../../src/storage/wal/operations.ts'
+import { WriteQueue } from '../../../src/storage/wal/write-queue.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import {
@@ -254,7 +253,7 @@ describe('asynchronous writes', () => {
 
 /** Returns the buffers of three consecutive groups, the first of which holds `size` bytes. */
 function buffersAfter(size: number): readonly unknown[] {
-  const queue = new WriteQueue(emptyState)
+  const queue = new WriteQueue()
   const groups = [size, 10].map((length) => {
     const group = queue.take()
     group.bytes.raw(new Uint8Array(length))

@@ -57,7 +57,7 @@ test('prints the records of an intact log without modifying it', async () => {
   const before = filesIn(directory)
   const { code, out } = await run('inspect', directory, '--records')
   expect(out).toContain('node 7, cluster "test"')
-  expect(out).toContain('entries 1 to 5, terms 2 to 2, term 2, vote 3, commit 1')
+  expect(out).toContain('entries 1 to 5 of term 2, term 2, vote 3, commit 1')
   expect(out).toContain('entries 1 to 9; term 2, vote 3, commit 1; no snapshot')
   expect(out).toContain('bytes: metadata of 2 bytes (cafe)')
   expect(out).toMatch(/^metadata of 2 bytes \(cafe\)$/m)
@@ -99,7 +99,7 @@ test('reports no damage when a running node replaces files at any point of the i
     observe(disk, () => {
       if (calls++ === interruptAt) rotateAndCompact()
     })
-    expect(runSync(disk, inspect('/wal', false)).lines.at(-1)).toBe('INTACT: the log can be opened')
+    expect(runSync(disk, inspect('/wal')).lines.at(-1)).toBe('INTACT: the log can be opened')
     if (calls <= interruptAt) break
   }
 })
@@ -113,7 +113,7 @@ test('reports no damage when a running node appends records at any point of the 
       if (calls++ !== interruptAt) return
       for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1)] }))
     })
-    expect(runSync(disk, inspect('/wal', false)).lines.join()).not.toContain('DAMAGE')
+    expect(runSync(disk, inspect('/wal')).lines.join()).not.toContain('DAMAGE')
     if (calls <= interruptAt) break
   }
 })
@@ -135,7 +135,7 @@ test('prints the records even if the manifest is missing', async () => {
   rmSync(join(directory, 'MANIFEST'))
   const { code, out } = await run('inspect', directory, '--records')
   expect(out).toContain('MANIFEST: DAMAGED')
-  expect(out).toContain('entries 1 to 5, terms 2 to 2')
+  expect(out).toContain('entries 1 to 5 of term 2')
   expect(code).toBe(1)
 })
 

@@ -160,7 +160,8 @@ describe('errors', () => {
     expect(walErrorOf(() => storage.entries(1, 2, 0))).toMatchObject({
       code: 'ERR_WAL_CORRUPT',
       file,
-      offset: 552,
+      offset: 584,
+      indexes: { from: 1, to: 1 },
     })
     disk.fault = () => 'EIO'
     expect(walErrorOf(() => storage.entries(10, 11, 0)).code).toBe('ERR_WAL_CORRUPT')

@@ -464,7 +464,7 @@ describe('inline snapshots', () => {
     expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
     const damaged = disk.durableCopy()
     damaged.callSync({ op: 'remove', path: segmentsOf(damaged)[0]! })
-    expect(walErrorOf(() => openOn(damaged)).message).toMatch(/holds the snapshot is missing/)
+    expect(walErrorOf(() => openOn(damaged)).message).toMatch(/^A segment is missing/)
   })
 })
 

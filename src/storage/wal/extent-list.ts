@@ -1,0 +1,153 @@
+/** The terms and disk locations of a log's entries. In a shared WAL most writes are separate extents, so they are packed. */
+
+import type { ByteCount, LogIndex, Term } from '../../core/types.ts'
+
+/** The live entries of an encoded run. Its other entries have been compacted or replaced. */
+export interface Extent {
+  readonly first: LogIndex
+  readonly count: number
+  readonly term: Term
+  /** The sequence number of the segment. */
+  readonly sequence: number
+  /** The offset of the run in the segment. */
+  readonly offset: number
+  readonly length: ByteCount
+  readonly mask: number
+  /** The CRC-32 of the unmasked run. */
+  readonly checksum: number
+}
+
+/** Notified of each extent that is removed from a list. */
+export type ReleaseExtent = (sequence: number, length: ByteCount) => void
+
+/** The byte offset of each field. */
+const field = { first: 0, term: 8, count: 16, sequence: 20, offset: 24, length: 28, mask: 32, checksum: 36 }
+const extentSize = 40
+
+const empty = new DataView(new ArrayBuffer(0))
+
+/** Extents in index order. They have gaps only during recovery. */
+export class ExtentList {
+  readonly #release: ReleaseExtent
+  #view = empty
+  #length = 0
+
+  constructor(release: ReleaseExtent) {
+    this.#release = release
+  }
+
+  get length(): number {
+    return this.#length
+  }
+
+  at(position: number): Extent {
+    const view = this.#view
+    const start = position * extentSize
+    return {
+      first: view.getFloat64(start + field.first, true),
+      count: view.getUint32(start + field.count, true),
+      term: view.getFloat64(start + field.term, true),
+      sequence: view.getUint32(start + field.sequence, true),
+      offset: view.getUint32(start + field.offset, true),
+      length: view.getUint32(start + field.length, true),
+      mask: view.getUint32(start + field.mask, true),
+      checksum: view.getUint32(start + field.checksum, true),
+    }
+  }
+
+  /** Returns the position of the last extent that starts at or before `index`, or -1 if there is none. */
+  find(index: LogIndex): number {
+    let high = this.#length - 1
+    if (high < 0 || this.#first(high) <= index) return high
+    let low = -1
+    while (low < high) {
+      const middle = (low + high + 1) >> 1
+      if (this.#first(middle) <= index) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+
+  /** Returns the term of an entry in the list. */
+  term(index: LogIndex): Term {
+    return this.#view.getFloat64(this.find(index) * extentSize + field.term, true)
+  }
+
+  /** Adds an extent in place of those that start within it. One that starts earlier is shortened. */
+  insert(extent: Extent): void {
+    const position = this.#cutAt(extent.first)
+    this.#splice(position, this.find(extent.first + extent.count - 1) + 1, 1)
+    const view = this.#view
+    const start = position * extentSize
+    this.#setRange(position, extent.first, extent.count)
+    view.setFloat64(start + field.term, extent.term, true)
+    view.setUint32(start + field.sequence, extent.sequence, true)
+    view.setUint32(start + field.offset, extent.offset, true)
+    view.setUint32(start + field.length, extent.length, true)
+    view.setUint32(start + field.mask, extent.mask, true)
+    view.setUint32(start + field.checksum, extent.checksum, true)
+  }
+
+  /** Removes the entries from `index` on. */
+  dropFrom(index: LogIndex): void {
+    const position = this.#cutAt(index)
+    if (position < this.#length) this.#splice(position, this.#length, 0)
+  }
+
+  /** Removes the entries before `index`. */
+  dropBefore(index: LogIndex): void {
+    const position = this.find(index - 1)
+    if (position < 0) return
+    const remaining = this.#next(position) - index
+    if (remaining > 0) this.#setRange(position, index, remaining)
+    this.#splice(0, remaining > 0 ? position : position + 1, 0)
+  }
+
+  /** Returns the first index from `index` on that the list does not contain. */
+  firstMissing(index: LogIndex): LogIndex {
+    let next = index
+    for (let i = 0; i < this.#length && this.#first(i) === next; i++) next = this.#next(i)
+    return next
+  }
+
+  #first(position: number): LogIndex {
+    return this.#view.getFloat64(position * extentSize + field.first, true)
+  }
+
+  #next(position: number): LogIndex {
+    return this.#first(position) + this.#view.getUint32(position * extentSize + field.count, true)
+  }
+
+  #setRange(position: number, first: LogIndex, count: number): void {
+    this.#view.setFloat64(position * extentSize + field.first, first, true)
+    this.#view.setUint32(position * extentSize + field.count, count, true)
+  }
+
+  /** Ends the last extent that starts before `index` at `index`, and returns the position after it. */
+  #cutAt(index: LogIndex): number {
+    const position = this.find(index - 1)
+    if (position >= 0 && this.#next(position) > index)
+      this.#setRange(position, this.#first(position), index - this.#first(position))
+    return position + 1
+  }
+
+  /** Replaces the extents at the positions `[from, to)` with `added` slots. */
+  #splice(from: number, to: number, added: number): void {
+    const view = this.#view
+    for (let start = from * extentSize; start < to * extentSize; start += extentSize)
+      this.#release(view.getUint32(start + field.sequence, true), view.getUint32(start + field.length, true))
+    const following = this.#length - to
+    this.#length = from + added + following
+    const size = this.#length * extentSize
+    // Shrinking keeps a log small after it has been busy.
+    const shouldResize = size > view.byteLength || 4 * size < view.byteLength
+    if (shouldResize) {
+      const bytes = new Uint8Array(Math.ceil(1.5 * this.#length) * extentSize)
+      bytes.set(new Uint8Array(view.buffer, 0, from * extentSize))
+      this.#view = size === 0 ? empty : new DataView(bytes.buffer)
+    }
+    if (following === 0 || (!shouldResize && to === from + added)) return
+    const moved = new Uint8Array(view.buffer, to * extentSize, following * extentSize)
+    new Uint8Array(this.#view.buffer).set(moved, (from + added) * extentSize)
+  }
+}

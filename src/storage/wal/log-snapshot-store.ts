@@ -1,0 +1,96 @@
+/** The snapshot store of one log of a `SharedWal`. */
+
+import type { ByteCount } from '../../core/types.ts'
+import { checkBytes, isBytes } from '../../core/validate.ts'
+import { FileSnapshotStore, type ResolvedOptions } from '../file-snapshot-store.ts'
+import type { SnapshotRef, SnapshotStore } from '../snapshot-store.ts'
+
+/** A snapshot of up to this size is its own reference, so it needs no file and no fsync besides that of the log. */
+const maxInlineSize: ByteCount = 2048
+/** The first byte of an inline reference. It differs from that of a file reference, and keeps the reference from being empty. */
+const inlineTag = 0
+
+/** The log that a store belongs to. */
+export interface SnapshotOwner {
+  /** The prefix of its file names. */
+  readonly snapshotPrefix: string
+  /** @throws if the log is closed or deleted */
+  checkOpen(): void
+  /** Resolves when the log is durable. Opening deletes the files of unknown logs. */
+  persist(): Promise<void>
+}
+
+export class LogSnapshotStore implements SnapshotStore {
+  readonly #options: ResolvedOptions
+  readonly #owner: SnapshotOwner
+  /** `null` until the log has a file, which saves memory. */
+  #files: FileSnapshotStore | null
+
+  /** @param names - the files of the log */
+  constructor(options: ResolvedOptions, owner: SnapshotOwner, names: readonly string[] | undefined) {
+    this.#options = options
+    this.#owner = owner
+    this.#files = names === undefined ? null : FileSnapshotStore.forLog(options, owner.snapshotPrefix, names)
+  }
+
+  async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef> {
+    this.#owner.checkOpen()
+    const source = concat(chunks)
+    const head = new Uint8Array(1 + maxInlineSize).fill(inlineTag, 0, 1)
+    try {
+      for (let length = 1; ;) {
+        const { done, value: chunk } = await source.next()
+        if (done === true) return head.slice(0, length)
+        checkBytes('chunk', chunk)
+        if (length + chunk.length > head.length) {
+          await this.#owner.persist()
+          return await this.#openFiles().save(concat([head.subarray(1, length), chunk], source))
+        }
+        head.set(chunk, length)
+        length += chunk.length
+      }
+    } finally {
+      await source.return()
+    }
+  }
+
+  async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array, void, undefined> {
+    if (!isInline(ref)) yield* this.#openFiles().read(ref)
+    else if (ref.length > 1) yield new Uint8Array(ref.subarray(1))
+  }
+
+  async delete(ref: SnapshotRef): Promise<void> {
+    if (!isInline(ref)) await this.#openFiles().delete(ref)
+  }
+
+  async prune(keep: SnapshotRef | null): Promise<void> {
+    await this.#files?.prune(isInline(keep) ? null : keep)
+  }
+
+  /** See {@link FileSnapshotStore.close}. */
+  async close(): Promise<void> {
+    await this.#files?.close()
+  }
+
+  /** Deletes all files and closes the store. Unfinished saves and reads fail. */
+  async destroy(): Promise<void> {
+    await this.#files?.destroy()
+  }
+
+  #openFiles(): FileSnapshotStore {
+    if (this.#files !== null) return this.#files
+    this.#owner.checkOpen()
+    this.#files = FileSnapshotStore.forLog(this.#options, this.#owner.snapshotPrefix, [])
+    return this.#files
+  }
+}
+
+function isInline(ref: unknown): boolean {
+  return isBytes(ref) && ref[0] === inlineTag
+}
+
+async function* concat(
+  ...sources: readonly (AsyncIterable<Uint8Array> | Iterable<Uint8Array>)[]
+): AsyncGenerator<Uint8Array, void, undefined> {
+  for (const source of sources) yield* source
+}

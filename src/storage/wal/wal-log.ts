@@ -1,0 +1,242 @@
+/** The storage methods of one log. They validate their arguments and turn them into changes. */
+
+import { canonicalConfState } from '../../core/conf-state.ts'
+import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log-reader.ts'
+import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
+import { WalError } from '../fs/wal-error.ts'
+import type { SnapshotStore } from '../snapshot-store.ts'
+import type { AsyncStorage, Storage, WriteBatch } from '../storage.ts'
+import {
+  checkAtMost,
+  checkBatch,
+  checkCompact,
+  checkConfState,
+  checkIndex,
+  checkLocalSnapshot,
+  checkMaxSize,
+  checkMetadata,
+} from '../validate.ts'
+import { maxPayloadSize } from './format.ts'
+import type { GroupCommitter } from './group-commit.ts'
+import { addRuns, encodedSize, liveEntries, type Operation } from './operations.ts'
+import type { StoredLog } from './stored-log.ts'
+import { Change } from './write-queue.ts'
+
+/** One log of a WAL. */
+export class WalLog implements Storage, AsyncStorage {
+  readonly #log: StoredLog
+  readonly #committer: GroupCommitter
+  /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
+  readonly snapshotStore: SnapshotStore
+
+  /** @internal */
+  constructor(log: StoredLog, committer: GroupCommitter, snapshotStore: SnapshotStore) {
+    this.#log = log
+    this.#committer = committer
+    this.snapshotStore = snapshotStore
+  }
+
+  metadata(): Uint8Array | null {
+    return this.#log.state.metadata
+  }
+
+  hardState(): HardState | null {
+    return this.#log.state.hardState
+  }
+
+  confState(): StoredConfState {
+    return this.#log.confState()
+  }
+
+  firstIndex(): LogIndex {
+    return this.#log.compacted.index + 1
+  }
+
+  lastIndex(): LogIndex {
+    return this.#log.lastIndex
+  }
+
+  term(index: LogIndex): Term | Compacted | Unavailable {
+    checkIndex('index', index)
+    return this.#log.term(index)
+  }
+
+  /**
+   * Blocks to read entries that are not cached.
+   * @throws WalError if they are damaged or unreadable, or the storage is closed
+   */
+  entries(lo: LogIndex, hi: LogIndex, maxSize: ByteCount): readonly Entry[] | Compacted | Unavailable {
+    checkIndex('lo', lo)
+    checkIndex('hi', hi)
+    checkMaxSize(maxSize)
+    return this.#log.entries(lo, hi, maxSize)
+  }
+
+  snapshot(): Snapshot | 'temporarily-unavailable' {
+    return this.#log.snapshot ?? 'temporarily-unavailable'
+  }
+
+  /**
+   * @throws UsageError if the batch is inconsistent with the log or exceeds 1 GiB, or asynchronous writes are in flight
+   * @throws WalError if the write fails
+   */
+  append(batch: WriteBatch): void {
+    this.#checkIdle()
+    this.#committer.writeSync(this.#batchChange(batch))
+  }
+
+  /**
+   * See {@link AsyncStorage.write}. Rejects with a UsageError if the batch is inconsistent with the log and the pending
+   * writes, and with a WalError if the write fails.
+   */
+  async write(batch: WriteBatch): Promise<void> {
+    this.#checkOpen()
+    await this.#committer.enqueue(this.#batchChange(batch))
+  }
+
+  /**
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, `data` exceeds
+   * 64 MiB, or asynchronous writes are in flight
+   * @throws WalError if the write fails
+   */
+  createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
+    this.#checkIdle()
+    const snapshot = this.#localSnapshot(index, confState, data)
+    this.#committer.writeSync(this.#snapshotChange(snapshot))
+    return snapshot
+  }
+
+  /** See {@link AsyncStorage.writeSnapshot}. */
+  async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
+    this.#checkOpen()
+    const snapshot = this.#localSnapshot(index, confState, data)
+    await this.#committer.enqueue(this.#snapshotChange(snapshot))
+    return snapshot
+  }
+
+  /**
+   * @throws UsageError if `index` is beyond the log, `confState` is invalid, or asynchronous writes are in flight
+   * @throws WalError if the write fails
+   */
+  saveConfState(confState: ConfState, index: LogIndex): void {
+    this.#checkIdle()
+    this.#committer.writeSync(this.#confStateChange(confState, index))
+  }
+
+  /** See {@link AsyncStorage.writeConfState}. */
+  async writeConfState(confState: ConfState, index: LogIndex): Promise<void> {
+    this.#checkOpen()
+    await this.#committer.enqueue(this.#confStateChange(confState, index))
+  }
+
+  /**
+   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB, or asynchronous writes are in flight
+   * @throws WalError if the write fails
+   */
+  saveMetadata(data: Uint8Array): void {
+    this.#checkIdle()
+    this.#committer.writeSync(this.#metadataChange(data))
+  }
+
+  /** See {@link AsyncStorage.writeMetadata}. */
+  async writeMetadata(data: Uint8Array): Promise<void> {
+    this.#checkOpen()
+    await this.#committer.enqueue(this.#metadataChange(data))
+  }
+
+  /**
+   * Discards the entries up to and including `index`. The compaction is persisted, and segments are deleted, with the
+   * next write. A crash before then restores the entries.
+   * @throws UsageError if `index` is already compacted or not covered by a durable snapshot
+   * @throws WalError if the log has failed or is closed
+   */
+  compact(index: LogIndex): void {
+    this.#checkOpen()
+    this.#committer.compact(this.#log, { index, term: checkCompact(this.#log, index) })
+  }
+
+  #checkOpen(): void {
+    this.#committer.checkOpen()
+    checkNotDeleted(this.#log)
+  }
+
+  #checkIdle(): void {
+    this.#committer.checkIdle()
+    checkNotDeleted(this.#log)
+  }
+
+  #batchChange(batch: WriteBatch): Change {
+    const { pending } = this.#log
+    checkBatch(pending, batch)
+    const { hardState, entries, snapshot } = batch
+    const size = checkedSize(entries) + (snapshot?.data.length ?? 0)
+    const operations: Operation[] = []
+    if (snapshot !== null) {
+      checkSnapshotSize(snapshot.data)
+      operations.push({ type: 'install', snapshot: canonicalSnapshot(snapshot) })
+    }
+    addRuns(operations, 'entries', liveEntries(entries, (snapshot ?? pending.compacted).index + 1))
+    if (hardState !== null) operations.push({ type: 'hardState', hardState })
+    return new Change(this.#log, operations, size + stateSize, batch.mustSync || snapshot !== null)
+  }
+
+  #localSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
+    const term = checkLocalSnapshot(this.#log.pending, index, confState, data)
+    checkSnapshotSize(data)
+    return canonicalSnapshot({ index, term, confState, data })
+  }
+
+  #snapshotChange(snapshot: Snapshot): Change {
+    return this.#durableChange({ type: 'snapshot', snapshot }, snapshot.data.length)
+  }
+
+  #confStateChange(confState: ConfState, index: LogIndex): Change {
+    checkConfState(this.#log.pending, confState, index)
+    return this.#durableChange({ type: 'confState', confState: canonicalConfState(confState), index })
+  }
+
+  #metadataChange(data: Uint8Array): Change {
+    checkMetadata(data)
+    // Later segments repeat the metadata, long after the caller may have reused its buffer.
+    return this.#durableChange({ type: 'metadata', data: new Uint8Array(data) }, data.length)
+  }
+
+  #durableChange(operation: Operation, dataSize = 0): Change {
+    return new Change(this.#log, [operation], dataSize + stateSize, true)
+  }
+}
+
+/** @throws WalError `ERR_WAL_CLOSED` if the log is deleted */
+export function checkNotDeleted({ isDeleted, indexed }: StoredLog): void {
+  if (!isDeleted) return
+  const fix = 'Call `log` again to create an empty log with the same name'
+  throw new WalError(
+    'ERR_WAL_CLOSED',
+    `The log ${JSON.stringify(indexed.name)} was deleted`,
+    {},
+    undefined,
+    fix,
+  )
+}
+
+function canonicalSnapshot(snapshot: Snapshot): Snapshot {
+  return { ...snapshot, confState: canonicalConfState(snapshot.confState) }
+}
+
+/** A size allowance for a hard state or a configuration. */
+const stateSize = 1024
+
+function checkedSize(entries: readonly Entry[]): number {
+  let size = 0
+  for (const entry of entries) size += encodedSize(entry)
+  checkAtMost('a batch', size, maxPayloadSize, 'Append fewer entries per batch')
+  return size
+}
+
+/** Other writes wait while a snapshot's record is written, so its size is limited. */
+const maxSnapshotSize = 64 * 2 ** 20
+
+function checkSnapshotSize({ length }: Uint8Array): void {
+  const fix = 'Save the data to `storage.snapshotStore` and pass its reference instead'
+  checkAtMost('snapshot data', length, maxSnapshotSize, fix)
+}

@@ -1,0 +1,94 @@
+/** An open WAL: the parts that its logs share. `WalStorage` has one log in it, and `SharedWal` any number. */
+
+import { defaultChunkSize, listSnapshots, type ResolvedOptions } from '../file-snapshot-store.ts'
+import type { DirectoryLock, FileSystem } from '../fs/file-system.ts'
+import { randomHex } from '../fs/random-id.ts'
+import { makeDirectory, runSync, type Steps, withLockCheck } from '../fs/steps.ts'
+import { toWalError } from '../fs/wal-error.ts'
+import { ReadCache, TailCache } from './entry-cache.ts'
+import { GroupCommitter } from './group-commit.ts'
+import { recover, type TornTail } from './recovery.ts'
+import { SegmentReader } from './segment-reader.ts'
+import { SegmentWriter } from './segment-writer.ts'
+import type { Caches } from './stored-log.ts'
+import type { WalIndex } from './wal-index.ts'
+import type { ResolvedWalOptions } from './wal-options.ts'
+
+export interface Wal {
+  /** Checks the directory lock before it modifies the directory. */
+  readonly fileSystem: FileSystem
+  readonly index: WalIndex
+  readonly segments: SegmentWriter
+  readonly committer: GroupCommitter
+  readonly caches: Caches
+  readonly snapshotOptions: ResolvedOptions
+  /** The snapshot files that were found at open. See `listSnapshots`. */
+  readonly snapshotFiles: Map<string, string[]>
+  readonly torn: TornTail | null
+  /** Closes the segments and releases the lock. */
+  readonly release: () => void
+}
+
+/** Every open creates a segment. A small one keeps restarts cheap. */
+const firstSegmentSize = 2 ** 20
+
+/** Locks the directory, recovers the logs and starts a new segment. */
+export function* openWal(options: ResolvedWalOptions, isShared: boolean): Steps<Wal> {
+  const { directory, cluster, node, tornTail, segmentSize, cacheSize, random, onWarning } = options
+  const reader = new SegmentReader()
+  let lock: DirectoryLock | undefined
+  const release = (): void => {
+    runSync(options.fileSystem, reader.close())
+    lock?.release()
+  }
+  try {
+    yield* makeDirectory(directory)
+    lock = options.fileSystem.lock(directory)
+    const fileSystem = withLockCheck(options.fileSystem, directory, lock)
+    const layout = { directory, segmentSize, firstSegmentSize: Math.min(segmentSize, firstSegmentSize) }
+    const maxMergeBytes = layout.firstSegmentSize / 4
+    const identity = { cluster, node: String(node), walId: randomHex(random, 8) }
+    const recovered = yield* recover({
+      directory,
+      identity,
+      isShared,
+      tornTail,
+      maxMergeBytes,
+      isLocked: true,
+    })
+    const { index, torn } = recovered
+    const snapshotOptions = {
+      directory: `${directory}/snapshots`,
+      chunkSize: defaultChunkSize,
+      fileSystem,
+      random,
+    }
+    yield* makeDirectory(snapshotOptions.directory)
+    const snapshotFiles = yield* listSnapshots(snapshotOptions.directory)
+    const segments = new SegmentWriter(layout, recovered, reader, onWarning)
+    yield* segments.begin(recovered)
+    const caches = {
+      tail: new TailCache(cacheSize / 2),
+      read: new ReadCache(cacheSize / 2, fileSystem, reader, index),
+    }
+    const committer = new GroupCommitter({
+      fileSystem,
+      segments,
+      index,
+      tailCache: caches.tail,
+      directory,
+      dropsInBackground: isShared,
+    })
+    return { fileSystem, index, segments, committer, caches, snapshotOptions, snapshotFiles, torn, release }
+  } catch (error) {
+    release()
+    throw toWalError('Cannot open the log', error, directory)
+  }
+}
+
+/** Flushes pending writes, waits for `others` to stop using the directory, and releases it. */
+export async function closeWal({ committer, release }: Wal, others: () => Promise<unknown>): Promise<void> {
+  const [flushed] = await Promise.allSettled([committer.close(), others()])
+  release()
+  if (flushed.status === 'rejected') throw flushed.reason
+}
