@@ -295,7 +295,7 @@ export class Multiplexer {
       const message = this.#codec.decode(bytes)
       // In a forwarded read, `from` is the originator, which may be on another host.
       const handler = this.#endpoint(message.to, message.type === 'MsgReadIndex' ? null : message.from, host)
-      handler?.receive(type === itemType.quiesce && isCurrent ? { ...message, quiesce: true } : message)
+      handler?.receive(type === itemType.quiesce && isCurrent ? { quiesce: true, ...message } : message)
     }
     return response
   }

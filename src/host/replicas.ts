@@ -214,7 +214,7 @@ export class Replicas {
       throw error
     }
     const node: AnyNode = RaftNode.fromParts(parts)
-    replica.running = { ...parts, node }
+    replica.running = { node, ...parts }
     replica.state = 'running'
     try {
       this.#callbacks.onReplicaStarted?.(group, node)

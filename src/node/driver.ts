@@ -111,7 +111,7 @@ export class Driver {
   #lastWrite: Promise<void> = Promise.resolve()
 
   // Scheduling.
-  #isTicking = false
+  #ticking: 'off' | 'every-heartbeat' | 'every-tick' = 'off'
   #lastTickAt = 0
   #isScheduled = false
   /** Whether a mass timeout continues in the next turn of the event loop. */
@@ -187,11 +187,11 @@ export class Driver {
   async start(requests: Pick<ReplicaHandler, 'handleRequest' | 'describe'>): Promise<void> {
     const { id, clock, transport, quiesceAfterMs, resources } = this.options
     const handler: ReplicaHandler = {
-      ...requests,
       receive: (message) => this.#handle(() => this.#receive(message)),
       unreachable: (peer) => this.#handle(() => this.#raw.reportUnreachable(peer)),
       snapshotSent: (peer, outcome) => this.#handle(() => this.#raw.reportSnapshot(peer, outcome)),
       peerInterrupted: (peer) => this.#peerInterrupted(peer),
+      ...requests,
     }
     await transport.start(id, handler)
     this.#lifecycle = 'running'
@@ -264,11 +264,11 @@ export class Driver {
     if (this.#isRemoved) state = 'removed'
     if (this.#isStopped()) state = 'stopped'
     return {
-      ...(isActive && !this.#isStopped() ? this.#raw.status() : this.#lastStatus),
-      confIndex: this.membership.confIndex,
       state,
       isQuiesced: this.isQuiesced,
       clusterId: cluster === null ? null : formatClusterId(cluster),
+      ...(isActive && !this.#isStopped() ? this.#raw.status() : this.#lastStatus),
+      confIndex: this.membership.confIndex,
     }
   }
 
@@ -330,12 +330,12 @@ export class Driver {
 
   /** Resolves after `ms` milliseconds, or when the node stops. */
   sleep(ms: number): Promise<void> {
-    this.#startTicking()
+    this.#setTicking('every-tick')
     return this.#conditions.sleep(ms)
   }
 
   #when(condition: () => boolean): Promise<void> {
-    this.#startTicking()
+    this.#setTicking('every-tick')
     return this.#conditions.when(condition)
   }
 
@@ -819,7 +819,7 @@ export class Driver {
   }
 
   #submitReads(): void {
-    if (this.#leader === null) return
+    if (this.#leader === null || !this.#reads.needsLeader) return
     for (const { context, requireQuorum } of this.#reads.takeRequests(this.options.electionTimeoutMs))
       this.#raw.readIndex(context, requireQuorum)
   }
@@ -894,8 +894,9 @@ export class Driver {
       if (message.type !== 'MsgHeartbeat' && message.type !== 'MsgHeartbeatResp') this.#recordActivity()
       if (fingerprint === null) outgoing.push(message)
       else if (message.type === 'MsgSnap') void this.#spawn(this.#sendSnapshot(message))
-      else if (this.#quiescence.isFlagged(message)) outgoing.push({ ...message, fingerprint, quiesce: true })
-      else outgoing.push({ ...message, fingerprint })
+      else if (this.#quiescence.isFlagged(message)) outgoing.push({ fingerprint, quiesce: true, ...message })
+      // Adding a property after a spread gives each object its own hidden class in V8, which is eight times slower.
+      else outgoing.push({ fingerprint, ...message })
     }
     if (outgoing.length > 0) transport.send(outgoing)
   }
@@ -1174,22 +1175,39 @@ export class Driver {
     return Math.round(this.options.clock.now() - start)
   }
 
+  #setTicking(ticking: 'off' | 'every-heartbeat' | 'every-tick'): void {
+    if (ticking === this.#ticking || !this.#isStarted()) return
+    const { scheduler } = this.options.resources
+    this.#ticking = ticking
+    if (ticking === 'off') scheduler.remove(this.#tick)
+    else scheduler.add(this.#tick, ticking === 'every-tick')
+  }
+
   #startTicking(): void {
-    if (this.#isTicking || !this.#isStarted()) return
-    this.#isTicking = true
-    this.options.resources.scheduler.add(this.#tick)
+    if (this.#ticking === 'off')
+      this.#setTicking(this.options.group === null ? 'every-tick' : 'every-heartbeat')
   }
 
   readonly #tick = (): void => {
     try {
       this.#runPeriodicWork()
+      this.#process()
+      // This follows the pass, whose heartbeats make most of these messages redundant.
+      if (this.#isStarted()) this.#transmit(this.#outbox.takeDelayed())
     } catch (error) {
       this.fail(error)
     }
-    this.#process()
-    if (!this.isQuiesced || this.#hasDeadlines()) return
-    this.#isTicking = false
-    this.options.resources.scheduler.remove(this.#tick)
+    if (this.isQuiesced && !this.#hasDeadlines()) this.#setTicking('off')
+    else this.#setTicking(this.#needsEveryTick() ? 'every-tick' : 'every-heartbeat')
+  }
+
+  /** Ticks would dominate a host with many active groups, and their precision matters only for elections and retries. */
+  #needsEveryTick(): boolean {
+    const { id, group, clock, electionTimeoutMs } = this.options
+    if (group === null || this.#conditions.size + this.#proposals.queued > 0) return true
+    const leader = this.#leader
+    if (leader === id || this.isQuiesced) return false
+    return leader === null || clock.now() - this.peers.lastSeen(leader) > electionTimeoutMs / 2
   }
 
   /** Returns whether anything besides the core is waiting for time to pass. */
@@ -1219,7 +1237,6 @@ export class Driver {
   #runPeriodicWork(): void {
     const { id, clock, electionTimeoutMs, diskStallTimeoutMs } = this.options
     const now = clock.now()
-    this.#transmit(this.#outbox.takeDelayed())
     if (!this.#isExpiring) this.#expireRequests()
     this.rpc.expire(now)
     this.#snapshotReceiver.expire(now)
@@ -1282,7 +1299,7 @@ export class Driver {
 
   #tryToQuiesce(): void {
     const quiescence = this.#quiescence
-    const isIdle = quiescence.tick()
+    const isIdle = quiescence.checkIdle()
     if (this.#needsLeader() || this.#writes.inFlight > 0) return
     if (this.#leader === this.options.id) {
       // A membership change or a transfer may be waiting for an inactive follower.
@@ -1394,7 +1411,7 @@ export class Driver {
     const { clock, transport, resources } = this.options
     let last = this.#lastStatus
     try {
-      last = this.status()
+      if (this.#participation === 'active') last = this.#raw.status()
     } catch {
       // The core has no status after a storage failure.
     }

@@ -127,8 +127,13 @@ export class EventQueue {
   enqueue<Type extends keyof NodeEvents>(type: Type, payload: NodeEvents[Type]): void {
     const sequence = ++this.#sequence
     if (this.#emitter.listenerCount(allEvents) + this.#emitter.listenerCount(type) === 0) return
-    const header = { type, node: this.#node, sequence, at: this.#clock.now() }
-    this.#queue.push({ ...header, ...payload } as unknown as NodeEvent)
+    this.#queue.push({
+      type,
+      node: this.#node,
+      sequence,
+      at: this.#clock.now(),
+      ...payload,
+    } as unknown as NodeEvent)
   }
 
   /** Enqueues the event that corresponds to a trace event of the core, if there is one. */

@@ -258,8 +258,9 @@ export class Identity {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved } = hello.recipient
-    // A named node has taken the id of a founder that was replaced, and must join under another.
-    if (isRemoved) return { type: this.#options.name === null ? 'removed' : 'wiped' }
+    const { name, group } = this.#options
+    // A named node that chose its own id has taken that of a founder that was replaced, and must join under another.
+    if (isRemoved) return { type: name === null || group !== null ? 'removed' : 'wiped' }
     if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
@@ -297,8 +298,8 @@ export class Identity {
       const { cluster = null, bootstrap = null, storageId = null } = hello ?? {}
       if (cluster !== null || (hello && this.#compareOrigin(founder.id, hello).type === 'mismatch'))
         return null
-      if (founder.id === self) founders.push({ ...founder, storageId: this.#metadata.storageId })
-      else founders.push({ ...founder, storageId: bootstrap === null ? null : storageId })
+      if (founder.id === self) founders.push({ storageId: this.#metadata.storageId, ...founder })
+      else founders.push({ storageId: bootstrap === null ? null : storageId, ...founder })
     }
     const started = founders.filter(({ storageId }) => storageId !== null)
     return 2 * started.length > founders.length

@@ -23,7 +23,7 @@ import { createLog, type Logger } from './logger.ts'
 import { type InitialVoter, isAddresses, isMemberName } from './membership.ts'
 import { createLatencies, type Latencies } from './metrics.ts'
 import { createResources, type Resources } from './resources.ts'
-import { Scheduler } from './scheduler.ts'
+import { Scheduler, ticksPerHeartbeat } from './scheduler.ts'
 import {
   type AnyStateMachine,
   type Codec,
@@ -289,8 +289,6 @@ export interface ResolvedNodeOptions extends Defined<
 const MIB = 1024 * 1024
 /** An upper bound for the size of a message besides its command. */
 const messageOverhead = 2048
-/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
-const ticksPerHeartbeat = 5
 
 const defaults = () => ({
   name: null,

@@ -1,6 +1,6 @@
 /** Sends Raft messages. */
 
-import type { MsgApp, PeerMessage } from '../core/messages.ts'
+import type { MsgApp, MsgHeartbeat, PeerMessage } from '../core/messages.ts'
 import type { LogIndex, NodeId } from '../core/types.ts'
 
 /**
@@ -12,6 +12,8 @@ export class Outbox {
   readonly #delayed = new Map<NodeId, MsgApp>()
   /** For each follower, the last entry that it has forwarded and is waiting to apply. */
   readonly #awaited = new Map<NodeId, LogIndex>()
+  /** For each follower, the commit index of the last message that a heartbeat has replaced. */
+  readonly #announced = new Map<NodeId, LogIndex>()
 
   /** Stops delaying messages to a follower until it has been sent commit index `index`. */
   expedite(follower: NodeId, index: LogIndex): void {
@@ -31,6 +33,10 @@ export class Outbox {
           continue
         }
         this.#delayed.delete(to)
+      } else if (type === 'MsgHeartbeat') {
+        // Overdue ticks produce several heartbeats, which would add to the overload that has delayed them.
+        if (messages.findLast((later) => later.type === type && later.to === to) !== message) continue
+        this.#dropIfRedundant(message)
       } else if (type === 'MsgReadIndexResp') {
         // The follower cannot serve the read until it knows that the read index is committed.
         const delayed = this.#delayed.get(to)
@@ -42,7 +48,21 @@ export class Outbox {
     return immediate
   }
 
+  /** Drops a delayed message that only announces a commit index. A repeated one is a probe, which needs a response. */
+  #dropIfRedundant({ to, commit }: MsgHeartbeat): void {
+    const delayed = this.#delayed.get(to)
+    if (
+      delayed === undefined ||
+      commit < Math.max(delayed.commit, delayed.prevLogIndex) ||
+      this.#announced.get(to) === commit
+    )
+      return
+    this.#delayed.delete(to)
+    this.#announced.set(to, commit)
+  }
+
   takeDelayed(): readonly PeerMessage[] {
+    if (this.#delayed.size === 0) return []
     const messages = [...this.#delayed.values()]
     this.#delayed.clear()
     return messages

@@ -30,15 +30,17 @@ export class Quiescence {
   readonly #options: ResolvedNodeOptions
   readonly #peers: Peers
   #isQuiesced = false
-  #idleMs = 0
-  /** The time without any sign that a peer may have returned. */
-  #isolatedMs = 0
+  /** The time of the first tick after the latest activity, which saves reading the clock for each message. */
+  #idleSince: number | null = null
+  /** The time of the latest sign that a peer may have returned. */
+  #contactAt: number
   /** While a leader flags its heartbeats, the followers that have quiesced. */
   #followers: Set<NodeId> | null = null
 
   constructor(options: ResolvedNodeOptions, peers: Peers) {
     this.#options = options
     this.#peers = peers
+    this.#contactAt = options.clock.now()
   }
 
   get isQuiesced(): boolean {
@@ -65,18 +67,19 @@ export class Quiescence {
       this.recordContact()
     }
     this.#isQuiesced = false
-    this.#idleMs = 0
+    this.#idleSince = null
     this.#followers = null
   }
 
   recordContact(): void {
-    this.#isolatedMs = 0
+    this.#contactAt = this.#options.clock.now()
   }
 
-  /** Advances the idle time by a tick. Returns whether it has reached `quiesceAfterMs`. */
-  tick(): boolean {
-    this.#isolatedMs += this.#options.tickMs
-    return (this.#idleMs += this.#options.tickMs) >= this.#options.quiesceAfterMs
+  /** Returns whether there has been no activity for `quiesceAfterMs`. Call it at each tick. */
+  checkIdle(): boolean {
+    const now = this.#options.clock.now()
+    this.#idleSince ??= now
+    return now - this.#idleSince >= this.#options.quiesceAfterMs
   }
 
   recordResponse({ from, quiesce }: ReplicaMessage): void {
@@ -100,7 +103,8 @@ export class Quiescence {
 
   /** Returns whether a replica without a leader has tried to reach a quorum for longer than an election timeout can last. */
   isIsolated(confState: ConfState): boolean {
-    return this.#isolatedMs >= 3 * this.#options.electionTimeoutMs && !this.hasActiveQuorum(confState)
+    const { clock, electionTimeoutMs } = this.#options
+    return clock.now() - this.#contactAt >= 3 * electionTimeoutMs && !this.hasActiveQuorum(confState)
   }
 
   /** Returns whether this replica and its active peers are a majority of the voters. */

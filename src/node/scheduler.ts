@@ -7,12 +7,17 @@ const maxTickers = 1000
 /** The paced callbacks per tick. The minimum guarantees progress on a host whose groups are all busy. */
 const pacing = { min: 4, max: 100 }
 
+/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
+export const ticksPerHeartbeat = 5
+
 export class Scheduler {
   /** The time left for commands and queries in this turn of the event loop, for all drivers together. */
   budgetMs: number = timeSliceMs
   readonly #clock: Clock
   readonly #tickMs: number
-  readonly #tickers = new Set<() => void>()
+  /** The value tells whether a ticker needs every tick. */
+  readonly #tickers = new Map<() => void, boolean>()
+  #heartbeatAt = -Infinity
   readonly #paced = new Set<() => void>()
   #deferred: (() => void)[] = []
   #cancelTimer: (() => void) | null = null
@@ -27,9 +32,9 @@ export class Scheduler {
     if (this.#deferred.push(callback) === 1) this.#clock.defer(this.#runDeferred)
   }
 
-  /** Invokes `ticker` at each tick until it is removed. */
-  add(ticker: () => void): void {
-    this.#tickers.add(ticker)
+  /** Invokes `ticker` until it is removed: at each tick, or else once per heartbeat interval, together with all such tickers. */
+  add(ticker: () => void, needsEveryTick = true): void {
+    this.#tickers.set(ticker, needsEveryTick)
     this.#updateTimer()
   }
 
@@ -65,7 +70,10 @@ export class Scheduler {
       this.remove(callback)
       callback()
     }
-    for (const ticker of this.#tickers) ticker()
+    const now = this.#clock.now()
+    const isHeartbeat = now >= this.#heartbeatAt
+    if (isHeartbeat) this.#heartbeatAt = now + (ticksPerHeartbeat - 0.1) * this.#tickMs
+    for (const [ticker, needsEveryTick] of this.#tickers) if (needsEveryTick || isHeartbeat) ticker()
   }
 
   #updateTimer(): void {
