@@ -1,5 +1,6 @@
 import { MemSharedStorage } from 'quorate'
 import { describe, expect } from 'vitest'
+import { ListMachine } from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'
 
 describe('moving replicas', () => {
@@ -68,6 +69,28 @@ describe('moving replicas', () => {
     await cluster.start('d', { role: 'learner' })
     await cluster.quiesced()
     expect(a.groups().map(({ hosts }) => hosts.join(''))).toEqual(['abc', 'bcd'])
+  })
+
+  hostTest('a replica that is removed before it has joined does not fail', async (cluster) => {
+    const [a] = await cluster.found()
+    cluster.crash('c')
+    let mayStart = false
+    const c = await cluster.start('c', {
+      stateMachine: () => cluster.until(() => mayStart).then(() => new ListMachine()),
+    })
+    await a.createGroup('g')
+    await cluster.until(() => c.replicas().length === 1)
+    // Only the catalog uses `send`, so c does not learn of the move and keeps its replica.
+    const id = c.hosts().find(({ name }) => name === 'c')?.id
+    for (const { transport } of cluster.machines.values()) {
+      const send = transport.send.bind(transport)
+      transport.send = (messages) => send(messages.filter(({ to }) => to !== id))
+    }
+    await a.setReplicas('g', ['a', 'b'])
+    mayStart = true
+    await cluster.sleep(2000)
+    expect(c.replicas()[0]?.error).toBeNull()
+    expect(c.replicas()[0]?.node?.health()).toBe('removed')
   })
 
   hostTest('rebuilds the replicas of a host that has lost its data', async (cluster) => {
