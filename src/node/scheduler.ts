@@ -7,6 +7,9 @@ const maxTickers = 1000
 /** The paced callbacks per tick. The minimum guarantees progress on a host whose groups are all busy. */
 const pacing = { min: 4, max: 100 }
 
+/** Added to the budget for each further driver. With a fixed budget, the heartbeats of many groups would starve their commands. */
+const extraBudgetMs = 0.05
+
 /** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
 export const ticksPerHeartbeat = 5
 
@@ -52,7 +55,7 @@ export class Scheduler {
   readonly #runDeferred = (): void => {
     const callbacks = this.#deferred
     this.#deferred = []
-    this.budgetMs = timeSliceMs
+    this.budgetMs = timeSliceMs + extraBudgetMs * (callbacks.length - 1)
     let next = 0
     while (next < callbacks.length && this.budgetMs > 0) callbacks[next++]?.()
     if (next === callbacks.length) return

@@ -7,6 +7,7 @@
  */
 
 export { openNode, type OpenNodeOptions } from './open-node.ts'
+export { openHost, type OpenHostOptions } from './open-host.ts'
 export type { DirectoryOptions } from './directory.ts'
 export type { NetworkOptions } from './network.ts'
 export type { TlsFiles } from './tls-files.ts'

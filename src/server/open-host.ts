@@ -1,0 +1,47 @@
+import { MemSharedStorage } from '../host/mem-shared-storage.ts'
+import { hostOptionNames, type RaftHostOptions, resolveHostOptions } from '../host/options.ts'
+import { catalogLog, RaftHost } from '../host/raft-host.ts'
+import { SharedWal } from '../storage/wal/index.ts'
+import type { DirectoryOptions } from './directory.ts'
+import type { NetworkOptions } from './network.ts'
+import { openMember } from './open-member.ts'
+
+/** Options of {@link openHost}. Besides the directory and the network, they are those of `RaftHost.start`. */
+export interface OpenHostOptions<Command, Result, Query = void, QueryResult = never>
+  extends
+    DirectoryOptions,
+    NetworkOptions,
+    Omit<
+      RaftHostOptions<Command, Result, Query, QueryResult>,
+      'storage' | 'transport' | 'name' | 'members' | 'join'
+    > {}
+
+/**
+ * Starts a host for many groups, with one log in `directory` and one TCP port. It founds or joins a cluster of hosts as
+ * {@link openNode} does, and fails in the same ways. `host.stop()` closes everything, as does a failure of the host.
+ *
+ * @example
+ * ```ts
+ * await using host = await openHost({
+ *   name: 'app-0',
+ *   directory: './data',
+ *   members: { 'app-0': '10.0.0.1:7000', 'app-1': '10.0.0.2:7000', 'app-2': '10.0.0.3:7000' },
+ *   secret: process.env['CLUSTER_SECRET'],
+ *   stateMachine: (group) => new Tenant(group),
+ * })
+ * await host.createGroup('tenant-42', { ifNotExists: true })
+ * const tenant = await host.group('tenant-42')
+ * await tenant.propose({ type: 'rename', name: 'Acme' })
+ * ```
+ */
+export function openHost<Command, Result, Query = void, QueryResult = never>(
+  options: OpenHostOptions<Command, Result, Query, QueryResult>,
+): Promise<RaftHost<Command, Result, Query, QueryResult>> {
+  return openMember(options, {
+    optionNames: hostOptionNames(),
+    validate: (resolved) => resolveHostOptions({ ...resolved, storage: new MemSharedStorage() } as never),
+    openStorage: (walOptions) => SharedWal.open(walOptions),
+    membershipLog: (storage) => storage.log(catalogLog),
+    start: (resolved, storage) => RaftHost.start({ ...resolved, storage }),
+  })
+}
