@@ -25,7 +25,7 @@ const rules = [
   layer('storage/fs/'),
   layer('transport/', interfaces, 'codec/'),
   layer('node/', core, 'core/confchange/', interfaces, 'codec/'),
-  layer('host/', interfaces, 'codec/', 'node/', 'recovery/', 'storage/mem-storage'),
+  layer('host/', core, interfaces, 'codec/', 'node/', 'recovery/', 'storage/mem-storage'),
   layer('events/', core, interfaces, 'node/'),
   layer('recovery/', core, interfaces, 'node/'),
   layer('server/', 'node/', 'host/', 'recovery/', 'storage/', 'transport/tcp/'),

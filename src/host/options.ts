@@ -1,6 +1,7 @@
 /** Options of RaftHost, with their defaults and validation. */
 
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
 import {
@@ -153,6 +154,8 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     // Smaller messages let the groups take turns more often.
     raft: isObject(raft) ? { maxSizePerMsg: 256 * 1024, ...raft } : raft,
   })
+  // Otherwise an invalid `raft` option would fail each replica instead of the host.
+  resolveOptions({ ...replica.raft, id: 1, storage: placeholders.storage })
   const { heartbeatIntervalMs, resources } = replica
   // These options are meant for the application's commands and state.
   const catalog = resolveNodeOptions({

@@ -23,6 +23,9 @@ export async function serveRequest(
   peerName?: string,
 ): Promise<Uint8Array> {
   try {
+    // A RaftHost marks the requests of its catalog with a zero, where others have the length of their header.
+    if (bytes[0] === 0)
+      throw new RefusedError('invalid-conf-change', 'A RaftHost cannot join a cluster of single nodes')
     return encodeResponse(await dispatch(driver, admin, peer, decodeRequest(bytes), peerName))
   } catch (error) {
     return encodeErrorResponse(error)

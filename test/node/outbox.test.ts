@@ -35,3 +35,20 @@ test('does not delay messages to a follower until its forwarded entry is committ
     commitOnly(2, 5),
   ])
 })
+
+const heartbeat = (to: number, commit: number) => message('MsgHeartbeat', { to, commit })
+
+test('sends only the last of several heartbeats to a follower', () => {
+  expect(new Outbox().filter([heartbeat(2, 4), heartbeat(3, 4), heartbeat(2, 5)])).toEqual([
+    heartbeat(3, 4),
+    heartbeat(2, 5),
+  ])
+})
+
+test('a heartbeat replaces the announcement of its commit index, but not a repeated probe', () => {
+  const outbox = new Outbox()
+  outbox.filter([commitOnly(2, 5), commitOnly(3, 5), heartbeat(2, 5), heartbeat(3, 4)])
+  expect(outbox.takeDelayed()).toEqual([commitOnly(3, 5)])
+  outbox.filter([commitOnly(2, 5), heartbeat(2, 5)])
+  expect(outbox.takeDelayed()).toEqual([commitOnly(2, 5)])
+})

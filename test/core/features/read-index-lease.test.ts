@@ -249,3 +249,20 @@ test('campaign() does not break the lease that this node has confirmed', () => {
 
   expect([c.applied(2), c.reads(1)]).not.toEqual([['new'], ['r@2']])
 })
+
+test('after releaseLease, a read waits for a new heartbeat round', () => {
+  const c = new Cluster(leaseOptions)
+  c.elect(1)
+  c.run(1, [1])
+  const held = c.hold((m) => m.type === 'MsgHeartbeatResp')
+
+  c.read(1, 'before')
+  c.node(1).releaseLease()
+  c.read(1, 'after')
+  c.stabilize()
+  expect(c.reads(1)).toEqual(['before@2'])
+
+  held.release()
+  c.stabilize()
+  expect(c.reads(1)).toEqual(['before@2', 'after@2'])
+})
