@@ -1,9 +1,10 @@
 /** The command line of `npm run bench`. See docs/performance.md. */
 
-import { Command, Option } from 'commander'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { UnavailableError } from '../test/support/compile.ts'
 import { codecBenchmark } from './codec.bench.ts'
 import { coreBenchmark } from './core.bench.ts'
+import { groupsBenchmark, type GroupsOptions, groupsPartNames } from './groups.bench.ts'
 import { growthBenchmark } from './growth.bench.ts'
 import { kvBenchmark } from './kv.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
@@ -57,6 +58,13 @@ function listOption(flags: string, description: string, choices: readonly string
   return new Option(flags, description).choices(choices).default(choices, 'all')
 }
 
+function positiveInteger(text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('Expected a positive integer.')
+  return Number(text)
+}
+
+const advisoryHelp = '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.'
+
 register('core', 'throughput and allocation of RawNode', coreBenchmark)
 register('growth', 'cost per entry by cluster size and log index', growthBenchmark)
 register('retained', 'heap retained per log entry', retainedBenchmark)
@@ -73,8 +81,29 @@ program
   .addOption(listOption('--workloads <names...>', 'throughput workloads', workloadNames))
   .addOption(listOption('--libraries <names...>', 'libraries in the throughput comparison', libraryNames))
   .option('--quick', 'use short turns and a twentieth of the data')
-  .addHelpText('after', '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.')
+  .addHelpText('after', advisoryHelp)
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
+program
+  .command('groups')
+  .description('hosts with many groups compared with dragonboat: idle cost, throughput and failover')
+  .addOption(listOption('--parts <names...>', 'measurements to run', groupsPartNames))
+  .addOption(
+    listOption('--libraries <names...>', 'libraries in idle and throughput', ['quorate', 'dragonboat']),
+  )
+  .option('--groups <count>', 'number of groups; scale also runs ten times as many', positiveInteger, 1000)
+  .option('--in-flight <count>', 'proposals in flight in throughput and failover', positiveInteger, 1024)
+  .option(
+    '--heartbeat-ms <ms>',
+    'heartbeat interval in throughput; the election timeout is ten times as long',
+    positiveInteger,
+    500,
+  )
+  .option('--baseline <git ref>', 'in single, also compare openNode with its build at this commit')
+  .option('--dragonboat-shards <count>', 'log store and execution shards (default: 16)', positiveInteger)
+  .option('--profile <directory>', 'write CPU profiles of the quorate processes')
+  .option('--quick', 'use fewer and shorter turns')
+  .addHelpText('after', advisoryHelp)
+  .action((options: GroupsOptions) => run(groupsBenchmark(options)))
 program
   .command('tcp-receiver <port>', { hidden: true })
   .action((port: string) => runTcpReceiver(Number(port)))

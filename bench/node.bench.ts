@@ -9,7 +9,8 @@ import {
   type RestartResult,
 } from './node/scale.ts'
 import {
-  measureThroughput,
+  runTurns,
+  summarize,
   type ThroughputResult,
   throughputRows,
   throughputTargets,
@@ -49,7 +50,7 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
       const libraries = await buildLibraries(options.libraries)
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
-        report(await measureThroughput(libraries, workload, plan))
+        report(summarize(workload, await runTurns(libraries, workload, plan)))
       }
     }
   }

@@ -15,6 +15,7 @@ export class WorkerError extends Error {
 }
 
 const responseTimeoutMs = 300_000
+const exitTimeoutMs = 20_000
 
 export class Worker {
   readonly #name: string
@@ -40,6 +41,15 @@ export class Worker {
     this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
   }
 
+  get pid(): number | undefined {
+    return this.#child.pid
+  }
+
+  /** The end of the worker's stderr. */
+  get stderr(): string {
+    return this.#stderr
+  }
+
   request<Response>(line: string, parse: (line: string) => Response): Promise<Response> {
     this.#child.stdin.write(`${line}\n`)
     return this.receive(parse)
@@ -62,6 +72,18 @@ export class Worker {
     } finally {
       clearTimeout(timeout)
     }
+  }
+
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child.kill(signal)
+  }
+
+  /** Closes stdin and resolves once the process has exited. Unlike `kill`, it lets Node.js write a CPU profile. */
+  async close(): Promise<void> {
+    const timeout = setTimeout(() => void this.kill(), exitTimeoutMs)
+    this.#child.stdin.end()
+    await this.#closed
+    clearTimeout(timeout)
   }
 
   /** Sends SIGKILL and resolves once the process has exited. */
@@ -96,6 +118,11 @@ export function positiveNumber(response: Fields, name: string, line: string): nu
   if (typeof value !== 'number' || !Number.isFinite(value) || value <= 0)
     throw new WorkerError(`${name} must be a positive number: ${line}`)
   return value
+}
+
+/** Returns a parser that extracts the positive number `name` from a response. */
+export function field(name: string): (line: string) => number {
+  return (line) => positiveNumber(parseObject(line), name, line)
 }
 
 /** The worker side: writes one response. */

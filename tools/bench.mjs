@@ -20,7 +20,9 @@ if (name === 'peers') {
   const flags = name === 'core' || name === 'retained' ? ['--expose-gc'] : []
   // An allocation sample must fit in the young generation (see bench/allocation.ts).
   if (name === 'core') flags.push('--max-semi-space-size=256', '--min-semi-space-size=256')
-  const workers = name === 'node' ? ['bench/node/quorate-process.ts', 'bench/node/sqlite-process.ts'] : []
+  const workers = []
+  if (name === 'node') workers.push('bench/node/quorate-process.ts', 'bench/node/sqlite-process.ts')
+  if (name === 'groups') workers.push('bench/node/quorate-process.ts', 'bench/groups/host-process.ts')
   runBundled(['bench/main.ts', ...workers], flags, args)
 }
 

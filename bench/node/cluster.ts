@@ -1,14 +1,25 @@
-/** Drives the node processes of one cluster, and validates that they apply what the leader acknowledges. */
+/** Drives the processes of one cluster, and validates that they apply what the leaders acknowledge. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Hello, parseHello } from '../compare/protocol.ts'
-import { type Worker, WorkerError } from '../worker.ts'
+import { sum } from '../statistics.ts'
+import { parseObject, type Worker, WorkerError } from '../worker.ts'
+import type { Library } from './libraries.ts'
 import { parseStatus, parseTurn, type Status, type Turn } from './protocol.ts'
+import { freeAddresses, type StartNode } from './workspace.ts'
 
 export interface Load {
+  /** The total of all processes. */
   readonly inFlight: number
   /** The size of a proposal, or `null` for linearizable reads. */
   readonly payloadBytes: number | null
+}
+
+export interface StartedCluster {
+  readonly cluster: Cluster
+  readonly hello: Hello
+  /** Starts the process at `index` again, and replaces it in `cluster.nodes`. */
+  readonly restart: (index: number) => Worker
 }
 
 const pollMs = 100
@@ -16,43 +27,99 @@ const pollMs = 100
 const idleCpu = 0.1
 const maxIdlePolls = 30
 
+/** Starts three processes. Resolves once each group has received one proposal. */
+export async function startCluster(start: StartNode, library: Library): Promise<StartedCluster> {
+  const { name, command, settings } = library
+  const groups = settings?.groups ?? 1
+  const members = Object.fromEntries(
+    (await freeAddresses(3)).map((address, i) => [`${name}-${i + 1}`, address]),
+  )
+  const open = (index: number): Worker =>
+    start(command, { name: `${name}-${index + 1}`, members, ...settings })
+  const nodes = [0, 1, 2].map(open)
+  const cluster = new Cluster(name, nodes, groups)
+  const [hello] = await Promise.all(nodes.map((node) => node.receive(parseHello)))
+  await cluster.run({ inFlight: groups, payloadBytes: 100 }, 0)
+  return { cluster, hello: hello as Hello, restart: (index) => (nodes[index] = open(index)) }
+}
+
 export class Cluster {
+  readonly nodes: readonly Worker[]
+  readonly groups: number
   readonly #name: string
-  readonly #nodes: readonly Worker[]
   readonly #timeoutMs: number
   readonly #acknowledged = { commands: 0, bytes: 0 }
+  /** Failed proposals, which may or may not be applied. */
+  readonly #failed = { commands: 0, bytes: 0 }
 
-  constructor(name: string, nodes: readonly Worker[], timeoutMs = 60_000) {
+  constructor(name: string, nodes: readonly Worker[], groups = 1, timeoutMs = 120_000) {
     this.#name = name
-    this.#nodes = nodes
+    this.nodes = nodes
+    this.groups = groups
     this.#timeoutMs = timeoutMs
   }
 
-  /** Waits until the nodes have started and the leader has committed entries in its term. */
-  async start(): Promise<Hello> {
-    const [hello] = await Promise.all(this.#nodes.map((node) => node.receive(parseHello)))
-    await this.run({ inFlight: 1, payloadBytes: 100 }, 50)
-    return hello as Hello
+  /** Resolves with the number of groups that each process leads, once every group has a leader. */
+  async waitForLeaders(): Promise<number[]> {
+    const statuses = await this.#waitFor(
+      `${this.groups} leaders`,
+      (current) => sum(current.map(({ leaders }) => leaders)) === this.groups,
+    )
+    return statuses.map(({ leaders }) => leaders)
   }
 
-  /** Applies the load to the leader. Resolves once every node has applied all acknowledged proposals. */
-  async run({ inFlight, payloadBytes }: Load, ms: number): Promise<Turn> {
-    const withLeader = await this.#waitFor('a leader', (statuses) =>
-      statuses.some(({ isLeader }) => isLeader),
-    )
-    const leader = this.#nodes[withLeader.findIndex(({ isLeader }) => isLeader)] as Worker
-    if (payloadBytes === null) return leader.request(`read ${ms} ${inFlight}`, parseTurn)
+  /** Transfers leaderships until the numbers of groups that the processes lead differ by at most one. */
+  async balance(): Promise<void> {
+    await this.#waitFor('balanced leaders', async () => {
+      const leaders = await this.waitForLeaders()
+      if (Math.max(...leaders) - Math.min(...leaders) <= 1) return true
+      await Promise.all(this.nodes.map((node) => node.request('balance', parseObject)))
+      return false
+    })
+  }
 
-    const turn = await leader.request(`propose ${ms} ${inFlight} ${payloadBytes}`, parseTurn)
+  /**
+   * Divides the load among the processes by the number of groups that they lead. Resolves once every process has applied
+   * all acknowledged proposals.
+   */
+  async run({ inFlight, payloadBytes }: Load, ms: number): Promise<Turn> {
+    const leaders = await this.waitForLeaders()
+    const turns = await Promise.all(
+      this.nodes.flatMap((node, i) => {
+        if (leaders[i] === 0) return []
+        const share = Math.max(1, Math.round((inFlight * (leaders[i] as number)) / this.groups))
+        const request =
+          payloadBytes === null ? `read ${ms} ${share}` : `propose ${ms} ${share} ${payloadBytes}`
+        return node.request(request, parseTurn)
+      }),
+    )
+    const turn = combine(turns)
+    // Among many groups under load, a few changes of leader are part of the result. With one group, they invalidate it.
+    if (turn.failures > 0 && this.groups === 1)
+      throw new WorkerError(`${this.#name}: ${turn.failures} operations failed: ${turn.firstError}`)
+    if (payloadBytes === null) return turn
+
     this.#acknowledged.commands += turn.operations
     this.#acknowledged.bytes += turn.operations * payloadBytes
+    this.#failed.commands += turn.failures
+    this.#failed.bytes += turn.failures * payloadBytes
     const { commands, bytes } = this.#acknowledged
-    await this.#waitFor(`identical states with ${commands} commands and ${bytes} bytes`, (statuses) =>
-      statuses.every(
-        (node) => node.commands === commands && node.bytes === bytes && node.hash === statuses[0]?.hash,
-      ),
+    await this.waitForIdenticalStates(`${commands} commands and ${bytes} bytes`, (status) =>
+      (['commands', 'bytes'] as const).every((key) => {
+        const unacknowledged = status[key] - this.#acknowledged[key]
+        return unacknowledged >= 0 && unacknowledged <= this.#failed[key]
+      }),
     )
     return turn
+  }
+
+  /** Resolves with the state once it is the same on all processes and satisfies `condition`. */
+  async waitForIdenticalStates(description: string, condition: (status: Status) => boolean): Promise<Status> {
+    const [status] = await this.#waitFor(`identical states with ${description}`, (statuses) => {
+      const states = new Set(statuses.map(({ commands, bytes, hash }) => `${commands} ${bytes} ${hash}`))
+      return states.size === 1 && statuses.every(condition)
+    })
+    return status as Status
   }
 
   /** Waits up to 3 s for background work, such as compaction, which would slow down the next cluster's turn. */
@@ -67,23 +134,45 @@ export class Cluster {
   }
 
   async #cpuMicros(): Promise<number> {
-    return (await this.#statuses()).reduce((sum, { cpuMicros }) => sum + cpuMicros, 0)
+    return sum((await this.#statuses()).map(({ cpuMicros }) => cpuMicros))
   }
 
-  async #waitFor(description: string, condition: (statuses: Status[]) => boolean): Promise<Status[]> {
+  async #waitFor(
+    description: string,
+    condition: (statuses: Status[]) => boolean | Promise<boolean>,
+  ): Promise<Status[]> {
     const deadline = performance.now() + this.#timeoutMs
     for (;;) {
       const statuses = await this.#statuses()
-      if (condition(statuses)) return statuses
-      if (performance.now() > deadline)
+      if (await condition(statuses)) return statuses
+      if (performance.now() > deadline) {
+        const stderr = this.nodes.map((node) => node.stderr).join('')
         throw new WorkerError(
-          `${this.#name}: timed out waiting for ${description}: ${JSON.stringify(statuses)}`,
+          `${this.#name}: timed out waiting for ${description}: ${JSON.stringify(statuses)}\n${stderr}`.trim(),
         )
+      }
       await sleep(pollMs)
     }
   }
 
   #statuses(): Promise<Status[]> {
-    return Promise.all(this.#nodes.map((node) => node.request('status', parseStatus)))
+    return Promise.all(this.nodes.map((node) => node.request('status', parseStatus)))
+  }
+}
+
+/** Combines concurrent turns. The duration and the event-loop delay are those of the slowest process. */
+function combine(turns: readonly Turn[]): Turn {
+  const delays = turns.flatMap(({ eventLoopDelay }) => eventLoopDelay ?? [])
+  return {
+    operations: sum(turns.map(({ operations }) => operations)),
+    failures: sum(turns.map(({ failures }) => failures)),
+    firstError: turns.find(({ failures }) => failures > 0)?.firstError ?? '',
+    wallMicros: Math.max(...turns.map(({ wallMicros }) => wallMicros)),
+    ...(delays.length > 0 && {
+      eventLoopDelay: {
+        p99: Math.max(...delays.map(({ p99 }) => p99)),
+        max: Math.max(...delays.map(({ max }) => max)),
+      },
+    }),
   }
 }

@@ -4,12 +4,16 @@ import { fileURLToPath } from 'node:url'
 import { buildGoProgram } from '../install.ts'
 import { logProgress } from '../report.ts'
 import type { Command } from '../worker.ts'
+import type { NodeSettings } from './protocol.ts'
 
 export const libraryNames: readonly string[] = ['quorate', 'dragonboat', 'hashicorp']
 
 export interface Library {
   readonly name: string
   readonly command: Command
+  readonly settings?: Pick<NodeSettings, 'groups' | 'heartbeatIntervalMs' | 'electionTimeoutMs'>
+  /** Whether to suspend the processes during the turns of other libraries, because they use CPU time without load. */
+  readonly isSuspendedBetweenTurns?: boolean
 }
 
 /** @throws UnavailableError if a Go library is selected and Go is missing or the download fails */
@@ -19,14 +23,26 @@ export async function buildLibraries(names: readonly string[]): Promise<Library[
   for (const name of libraryNames.filter((known) => names.includes(known))) {
     if (name === 'quorate') libraries.push({ name, command: bundledScript('quorate-process') })
     else {
-      program ??= await buildGoProgram('raft-node', 'bench/node/go', logProgress)
+      program ??= await buildGoWorker()
       libraries.push({ name, command: { program, args: [name] } })
     }
   }
   return libraries
 }
 
-/** Returns the command for a script that tools/bench.mjs has bundled next to this one. */
-export function bundledScript(name: 'quorate-process' | 'sqlite-process'): Command {
-  return { program: process.execPath, args: [fileURLToPath(new URL(`${name}.mjs`, import.meta.url))] }
+/**
+ * Returns the path of the Go program. Its first argument is the name of the library.
+ * @throws UnavailableError if Go is missing or the download fails
+ */
+export function buildGoWorker(): Promise<string> {
+  return buildGoProgram('raft-node', 'bench/node/go', logProgress)
+}
+
+/** Returns the command for a script that is bundled next to this one (see tools/bench.mjs). */
+export function bundledScript(name: string, nodeFlags: readonly string[] = []): Command {
+  return { program: process.execPath, args: [...nodeFlags, bundlePath(name)] }
+}
+
+export function bundlePath(name: string): string {
+  return fileURLToPath(new URL(`${name}.mjs`, import.meta.url))
 }

@@ -1,17 +1,21 @@
 /**
- * The protocol between the runner and a process that runs one node. The last argument of the process is its
- * `NodeSettings` as JSON. The process exits when its stdin closes or an operation fails.
+ * The protocol between the runner and a process that runs one node, or one host of several groups. The last argument of
+ * the process is its `NodeSettings` as JSON. The process exits when its stdin closes.
  *
  *     Request                                  Response
- *     (once the node has started)              Hello (../compare/protocol.ts)
+ *     (once the process has started)           Hello (../compare/protocol.ts)
  *     status                                   Status
  *     propose MILLISECONDS IN_FLIGHT BYTES     Turn
- *     read MILLISECONDS IN_FLIGHT              Turn
+ *     read MILLISECONDS IN_FLIGHT              Turn (nodes only)
+ *     balance                                  {} (hosts only)
+ *
+ * `propose` writes in rotation to the groups that the process leads, and submits at least IN_FLIGHT proposals. `balance`
+ * is sent to every host until the leaders are spread evenly.
  */
 
 import { parseObject, positiveNumber, WorkerError } from '../worker.ts'
 
-/** A subset of the options of `openNode`. The Go workers require `members` and ignore the other optional ones. */
+/** A subset of the options of `openNode`. The Go workers require `members` and ignore `listen`, `join` and `snapshots`. */
 export interface NodeSettings {
   readonly name: string
   readonly directory: string
@@ -19,6 +23,11 @@ export interface NodeSettings {
   readonly listen?: string
   readonly join?: readonly string[]
   readonly snapshots?: false
+  /** Hosts only: the number of groups. Every member has a replica of each. */
+  readonly groups?: number
+  /** hashicorp/raft ignores these two. */
+  readonly heartbeatIntervalMs?: number
+  readonly electionTimeoutMs?: number
 }
 
 /** The state of the benchmark's state machine. */
@@ -29,8 +38,10 @@ export interface State {
   readonly hash: number
 }
 
+/** For a host, the state combines those of all groups. */
 export interface Status extends State {
-  readonly isLeader: boolean
+  /** The number of groups that the process leads. */
+  readonly leaders: number
   /** CPU time since the process started. */
   readonly cpuMicros: number
 }
@@ -38,6 +49,10 @@ export interface Status extends State {
 export interface Turn {
   /** Completed proposals or reads. */
   readonly operations: number
+  /** Operations that failed. A failed proposal may have been applied. */
+  readonly failures: number
+  /** The message of the first failure, or an empty string. */
+  readonly firstError: string
   readonly wallMicros: number
   /** In milliseconds. Only quorate reports it. */
   readonly eventLoopDelay?: { readonly p99: number; readonly max: number }
@@ -45,15 +60,17 @@ export interface Turn {
 
 export function parseStatus(line: string): Status {
   const response = parseObject(line)
-  for (const name of ['commands', 'bytes', 'hash', 'cpuMicros'])
+  for (const name of ['leaders', 'commands', 'bytes', 'hash', 'cpuMicros'])
     if (!Number.isSafeInteger(response[name])) throw new WorkerError(`${name} must be an integer: ${line}`)
   return response as unknown as Status
 }
 
 export function parseTurn(line: string): Turn {
   const response = parseObject(line)
+  if (!Number.isSafeInteger(response['failures']))
+    throw new WorkerError(`failures must be an integer: ${line}`)
   return {
-    ...response,
+    ...(response as unknown as Turn),
     operations: positiveNumber(response, 'operations', line),
     wallMicros: positiveNumber(response, 'wallMicros', line),
   }

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
 import { parseHello } from '../compare/protocol.ts'
 import { median, medianRatio, roundTo } from '../statistics.ts'
-import { type Command, parseObject, positiveNumber, turnOrder, type Worker, WorkerError } from '../worker.ts'
+import { type Command, field, parseObject, turnOrder, type Worker, WorkerError } from '../worker.ts'
 import { Cluster } from './cluster.ts'
 import { bundledScript } from './libraries.ts'
 import { parseStatus } from './protocol.ts'
@@ -78,8 +78,8 @@ export function measureLog(megabytes: number): Promise<MemoryResult[]> {
   return withWorkspace(async (start) => {
     const open = (): Worker => start(bundledScript('quorate-process'), { name: 'log', snapshots: false })
     const writer = open()
+    await writer.receive(parseHello)
     const cluster = new Cluster('log', [writer])
-    await cluster.start()
     let startedAt = performance.now()
     for (let entries = 0; entries * logEntryBytes < megabytes * 1e6;)
       entries += (await cluster.run({ inFlight: 1024, payloadBytes: logEntryBytes }, 100)).operations
@@ -145,10 +145,6 @@ async function memoryResult(
   const seconds = roundTo((performance.now() - startedAt) / 1000, 1)
   const peakRssBytes = await node.request('memory', field('peakRssBytes'))
   return { bench: 'node', ...fields, seconds, peakRssMegabytes: Math.round(peakRssBytes / 1e6) }
-}
-
-function field(name: string): (line: string) => number {
-  return (line) => positiveNumber(parseObject(line), name, line)
 }
 
 function lastRowIs(expected: number): (line: string) => void {

@@ -8,7 +8,7 @@ function samples(library: string, ...rates: number[]): Samples {
     library,
     version: '1',
     runtime: 'Go',
-    turns: rates.map((operations) => ({ operations, wallMicros: 1e6 })),
+    turns: rates.map((operations) => ({ operations, failures: 0, firstError: '', wallMicros: 1e6 })),
   }
 }
 

@@ -4,10 +4,10 @@ import type { Hello } from '../compare/protocol.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
 import { median, medianRatio, roundTo, spread } from '../statistics.ts'
 import { turnOrder } from '../worker.ts'
-import { Cluster, type Load } from './cluster.ts'
+import { type Cluster, type Load, startCluster } from './cluster.ts'
 import type { Library } from './libraries.ts'
 import type { Turn } from './protocol.ts'
-import { freeAddresses, withWorkspace } from './workspace.ts'
+import { withWorkspace } from './workspace.ts'
 
 export interface Workload extends Load {
   readonly name: string
@@ -30,6 +30,8 @@ export interface Schedule {
   readonly turns: number
   readonly turnMs: number
   readonly warmUpMs: number
+  /** The duration of an unmeasured run before each turn, which wakes quiesced groups and suspended processes. */
+  readonly leadInMs?: number
 }
 
 export interface Samples extends Hello {
@@ -57,37 +59,42 @@ interface LibraryResult extends Hello {
 }
 
 /** Starts a new cluster of each library, so that no workload inherits the log of another. */
-export function measureThroughput(
+export function runTurns(
   libraries: readonly Library[],
-  workload: Workload,
+  workload: Load,
   schedule: Schedule,
-): Promise<ThroughputResult> {
+): Promise<Samples[]> {
   return withWorkspace(async (start) => {
-    const runs: { cluster: Cluster; samples: Samples }[] = []
-    for (const { name: library, command } of libraries) {
-      const members = Object.fromEntries(
-        (await freeAddresses(3)).map((address, i) => [`${library}-${i + 1}`, address]),
-      )
-      const cluster = new Cluster(
-        library,
-        Object.keys(members).map((name) => start(command, { name, members })),
-      )
-      runs.push({ cluster, samples: { library, ...(await cluster.start()), turns: [] } })
+    const runs: { cluster: Cluster; library: Library; samples: Samples }[] = []
+    for (const library of libraries) {
+      const { cluster, hello } = await startCluster(start, library)
+      runs.push({ cluster, library, samples: { library: library.name, ...hello, turns: [] } })
+      await cluster.balance()
       // With one operation in flight, the workload alone would run too few for V8 to optimize the code.
       await cluster.run({ inFlight: 64, payloadBytes: 100 }, schedule.warmUpMs)
       await cluster.run(workload, schedule.warmUpMs)
-      await cluster.waitUntilIdle()
+      await endTurn(cluster, library)
     }
     for (let turn = 0; turn < schedule.turns; turn++)
-      for (const { cluster, samples } of turnOrder(runs, turn)) {
+      for (const { cluster, library, samples } of turnOrder(runs, turn)) {
+        resume(cluster, library)
+        if (schedule.leadInMs !== undefined) await cluster.run(workload, schedule.leadInMs)
+        await cluster.balance()
         samples.turns.push(await cluster.run(workload, schedule.turnMs))
-        await cluster.waitUntilIdle()
+        await endTurn(cluster, library)
       }
-    return summarize(
-      workload,
-      runs.map(({ samples }) => samples),
-    )
+    for (const { cluster, library } of runs) resume(cluster, library)
+    return runs.map(({ samples }) => samples)
   })
+}
+
+async function endTurn(cluster: Cluster, { isSuspendedBetweenTurns }: Library): Promise<void> {
+  if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGSTOP')
+  else await cluster.waitUntilIdle()
+}
+
+function resume(cluster: Cluster, { isSuspendedBetweenTurns }: Library): void {
+  if (isSuspendedBetweenTurns === true) for (const node of cluster.nodes) node.signal('SIGCONT')
 }
 
 export function summarize(workload: Workload, samples: readonly Samples[]): ThroughputResult {
@@ -137,6 +144,7 @@ export function throughputTargets({ workload: { name, target }, libraries }: Thr
     .slice(0, 1)
 }
 
-function rates(turns: readonly Turn[]): number[] {
+/** Returns the operations per second of each turn. */
+export function rates(turns: readonly Turn[]): number[] {
   return turns.map(({ operations, wallMicros }) => (operations * 1e6) / wallMicros)
 }

@@ -12,7 +12,7 @@ import type { NodeSettings } from './protocol.ts'
 /** Starts a node. Nodes with the same name share a directory, so a second call restarts the node. */
 export type StartNode = (command: Command, settings: Omit<NodeSettings, 'directory'>) => Worker
 
-/** Calls `measure`, then kills its nodes and removes their files, also after a failure or a signal. */
+/** Calls `measure`, then ends its nodes and removes their files, also after a failure or a signal. */
 export async function withWorkspace<T>(measure: (start: StartNode) => Promise<T>): Promise<T> {
   const root = createDirectory(process.env['QUORATE_BENCH_DIR'] ?? tmpdir())
   const workers: Worker[] = []
@@ -24,13 +24,15 @@ export async function withWorkspace<T>(measure: (start: StartNode) => Promise<T>
   }
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
   try {
-    return await measure(({ program, args }, settings) => {
+    const result = await measure((command, settings) => {
       interrupted.signal.throwIfAborted()
       const json = JSON.stringify({ ...settings, directory: join(root, settings.name) })
-      const worker = new Worker(settings.name, { program, args: [...args, json] })
+      const worker = new Worker(settings.name, { ...command, args: [...command.args, json] })
       workers.push(worker)
       return worker
     })
+    await Promise.all(workers.map((worker) => worker.close()))
+    return result
   } catch (error) {
     interrupted.signal.throwIfAborted()
     throw error

@@ -4,24 +4,30 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
-	"time"
+	"strconv"
 
 	"github.com/lni/dragonboat/v3"
 	"github.com/lni/dragonboat/v3/client"
 	"github.com/lni/dragonboat/v3/config"
+	"github.com/lni/dragonboat/v3/logger"
 	"github.com/lni/dragonboat/v3/statemachine"
 )
-
-const clusterID = 1
 
 type dragonboatNode struct {
 	host    *dragonboat.NodeHost
 	id      uint64
-	session *client.Session
+	members int
+	// sessions has one element per group.
+	sessions []*client.Session
 }
 
-func startDragonboat(o options, machine *stateMachine) node {
+func startDragonboat(o options, machines []stateMachine) node {
+	// dragonboat logs every vote as a warning. By default, quorate does not log elections.
+	for _, name := range []string{"dragonboat", "raft", "rsm", "logdb", "transport", "config"} {
+		logger.GetLogger(name).SetLevel(logger.ERROR)
+	}
 	names := slices.Sorted(maps.Keys(o.Members))
 	members := map[uint64]string{}
 	for i, name := range names {
@@ -29,32 +35,57 @@ func startDragonboat(o options, machine *stateMachine) node {
 	}
 	id := uint64(slices.Index(names, o.Name) + 1)
 
-	host, err := dragonboat.NewNodeHost(config.NodeHostConfig{
+	hostConfig := config.NodeHostConfig{
 		NodeHostDir:    o.Directory,
 		RaftAddress:    o.Members[o.Name],
-		RTTMillisecond: uint64(heartbeatInterval / time.Millisecond),
-	})
+		RTTMillisecond: o.HeartbeatIntervalMs,
+	}
+	if value, ok := os.LookupEnv("DRAGONBOAT_SHARDS"); ok {
+		shards, err := strconv.ParseUint(value, 10, 64)
+		must(err)
+		hostConfig.Expert = config.GetDefaultExpertConfig()
+		hostConfig.Expert.LogDB.Shards = shards
+		hostConfig.Expert.Engine.ExecShards = shards
+	}
+	host, err := dragonboat.NewNodeHost(hostConfig)
 	must(err)
-	create := func(_, _ uint64) statemachine.IStateMachine { return dragonboatMachine{machine} }
-	must(host.StartCluster(members, false, create, config.Config{
-		ClusterID:    clusterID,
-		NodeID:       id,
-		CheckQuorum:  true,
-		HeartbeatRTT: 1,
-		ElectionRTT:  uint64(electionTimeout / heartbeatInterval),
-	}))
-	// Like the other libraries, a no-op session does not deduplicate proposals.
-	return dragonboatNode{host, id, host.GetNoOPSession(clusterID)}
+
+	n := dragonboatNode{host: host, id: id, members: len(members)}
+	for group := range machines {
+		clusterID := uint64(group + 1)
+		create := func(_, _ uint64) statemachine.IStateMachine { return dragonboatMachine{&machines[group]} }
+		must(host.StartCluster(members, false, create, config.Config{
+			ClusterID:    clusterID,
+			NodeID:       id,
+			CheckQuorum:  true,
+			HeartbeatRTT: 1,
+			ElectionRTT:  o.ElectionTimeoutMs / o.HeartbeatIntervalMs,
+			Quiesce:      o.Groups > 0,
+		}))
+		// Like the other libraries, a no-op session does not deduplicate proposals.
+		n.sessions = append(n.sessions, host.GetNoOPSession(clusterID))
+	}
+	return n
 }
 
-func (n dragonboatNode) isLeader() bool {
-	leader, known, err := n.host.GetLeaderID(clusterID)
+func (n dragonboatNode) isLeader(group int) bool {
+	leader, known, err := n.host.GetLeaderID(n.sessions[group].ClusterID)
 	return err == nil && known && leader == n.id
 }
 
+// balance starts the transfers that assign the leaders to the members in rotation.
+func (n dragonboatNode) balance() {
+	for _, group := range ledGroups(n, len(n.sessions)) {
+		if target := uint64(group%n.members + 1); target != n.id {
+			// The request fails while an earlier one is pending. The runner repeats it until the leaders are balanced.
+			_ = n.host.RequestLeaderTransfer(n.sessions[group].ClusterID, target)
+		}
+	}
+}
+
 // propose and read use the asynchronous API, which needs no context or timer per request.
-func (n dragonboatNode) propose(command []byte) error {
-	request, err := n.host.Propose(n.session, command, requestTimeout)
+func (n dragonboatNode) propose(group int, command []byte) error {
+	request, err := n.host.Propose(n.sessions[group], command, requestTimeout)
 	if err != nil {
 		return err
 	}
@@ -63,7 +94,7 @@ func (n dragonboatNode) propose(command []byte) error {
 }
 
 func (n dragonboatNode) read() error {
-	request, err := n.host.ReadIndex(clusterID, requestTimeout)
+	request, err := n.host.ReadIndex(n.sessions[0].ClusterID, requestTimeout)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// The dragonboat and hashicorp/raft workers for `npm run bench -- node`.
+// The dragonboat and hashicorp/raft workers for `npm run bench -- node` and `groups`.
 module quorate/bench/node/go
 
 go 1.26

@@ -1,4 +1,4 @@
-// One node of a dragonboat or hashicorp/raft cluster. See ../protocol.ts for the requests and responses.
+// One process of a dragonboat or hashicorp/raft cluster. See ../protocol.ts for the requests and responses.
 package main
 
 import (
@@ -24,6 +24,9 @@ const (
 	requestTimeout    = 10 * time.Second
 )
 
+// The same value as in ../load.ts.
+const retryDelay = 50 * time.Millisecond
+
 // Payloads are consecutive slices of this many random bytes, so that a storage engine cannot compress them.
 const payloadPoolBytes = 4 << 20
 
@@ -31,12 +34,16 @@ type options struct {
 	Name      string
 	Directory string
 	Members   map[string]string
+	// Groups is 0 for a plain node, which has one group and no quiescence. Only dragonboat supports other values.
+	Groups int
+	// Only dragonboat supports other values than the defaults.
+	HeartbeatIntervalMs, ElectionTimeoutMs uint64
 }
 
 type node interface {
-	isLeader() bool
+	isLeader(group int) bool
 	// propose returns once the command is applied on this node.
-	propose(command []byte) error
+	propose(group int, command []byte) error
 	// read performs a linearizable read.
 	read() error
 }
@@ -46,16 +53,19 @@ func main() {
 	responses := json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
 
-	var o options
+	o := options{
+		HeartbeatIntervalMs: uint64(heartbeatInterval.Milliseconds()),
+		ElectionTimeoutMs:   uint64(electionTimeout.Milliseconds()),
+	}
 	must(json.Unmarshal([]byte(os.Args[2]), &o))
-	var machine stateMachine
+	machines := make([]stateMachine, max(o.Groups, 1))
 	var n node
 	var module string
 	switch os.Args[1] {
 	case "dragonboat":
-		n, module = startDragonboat(o, &machine), "github.com/lni/dragonboat/v3"
+		n, module = startDragonboat(o, machines), "github.com/lni/dragonboat/v3"
 	case "hashicorp":
-		n, module = startHashicorp(o, &machine), "github.com/hashicorp/raft"
+		n, module = startHashicorp(o, &machines[0]), "github.com/hashicorp/raft"
 	default:
 		log.Fatalf("unknown library %q", os.Args[1])
 	}
@@ -69,13 +79,21 @@ func main() {
 		var milliseconds, inFlight, size int
 		switch request {
 		case "status":
-			must(responses.Encode(status(n, machine.state())))
+			must(responses.Encode(status(n, machines)))
+		case "balance":
+			n.(dragonboatNode).balance()
+			must(responses.Encode(struct{}{}))
 		case "propose":
 			_, err := fmt.Sscan(rest, &milliseconds, &inFlight, &size)
 			must(err)
+			groups := ledGroups(n, len(machines))
+			if len(groups) == 0 {
+				log.Fatal("cannot propose: this process leads no group")
+			}
 			must(responses.Encode(runFor(milliseconds, inFlight, func() error {
-				offset := int(sequence.Add(1)) % (len(pool) / size) * size
-				return n.propose(pool[offset : offset+size])
+				i := int(sequence.Add(1))
+				offset := i % (len(pool) / size) * size
+				return n.propose(groups[i%len(groups)], pool[offset:offset+size])
 			})))
 		case "read":
 			_, err := fmt.Sscan(rest, &milliseconds, &inFlight)
@@ -88,32 +106,62 @@ func main() {
 }
 
 // runFor keeps inFlight operations running for the given time, then waits for the remaining ones.
-func runFor(milliseconds, inFlight int, operation func() error) map[string]int64 {
+func runFor(milliseconds, inFlight int, operation func() error) map[string]any {
 	start := time.Now()
 	duration := time.Duration(milliseconds) * time.Millisecond
-	var operations atomic.Int64
+	var operations, failures atomic.Int64
+	var firstError string
 	var callers sync.WaitGroup
 	for range inFlight {
 		callers.Go(func() {
-			for time.Since(start) < duration {
-				must(operation())
-				operations.Add(1)
+			for first := true; first || time.Since(start) < duration; first = false {
+				err := operation()
+				if err == nil {
+					operations.Add(1)
+					continue
+				}
+				if failures.Add(1) == 1 {
+					firstError = err.Error()
+				}
+				time.Sleep(retryDelay)
 			}
 		})
 	}
 	callers.Wait()
-	return map[string]int64{"operations": operations.Load(), "wallMicros": time.Since(start).Microseconds()}
+	return map[string]any{
+		"operations": operations.Load(),
+		"failures":   failures.Load(),
+		"firstError": firstError,
+		"wallMicros": time.Since(start).Microseconds(),
+	}
 }
 
-func status(n node, s state) map[string]any {
+func ledGroups(n node, count int) []int {
+	var groups []int
+	for group := range count {
+		if n.isLeader(group) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+func status(n node, machines []stateMachine) map[string]any {
+	var total state
+	for group := range machines {
+		s := machines[group].state()
+		total.Commands += s.Commands
+		total.Bytes += s.Bytes
+		total.Hash = total.Hash*31 + s.Hash
+	}
 	var usage syscall.Rusage
 	must(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return map[string]any{
-		"isLeader":  n.isLeader(),
+		"leaders":   len(ledGroups(n, len(machines))),
 		"cpuMicros": (usage.Utime.Nano() + usage.Stime.Nano()) / 1000,
-		"commands":  s.Commands,
-		"bytes":     s.Bytes,
-		"hash":      s.Hash,
+		"commands":  total.Commands,
+		"bytes":     total.Bytes,
+		"hash":      total.Hash,
 	}
 }
 

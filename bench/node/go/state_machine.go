@@ -13,7 +13,7 @@ type state struct {
 	Hash            uint32
 }
 
-// stateMachine does the same work as the one in ../quorate-process.ts.
+// stateMachine does the same work as the one in ../state-machine.ts.
 type stateMachine struct {
 	mutex   sync.Mutex
 	current state

@@ -1,0 +1,55 @@
+/** Measures the resources of processes from the outside, in the same way for every library. Linux only. */
+
+import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { roundTo, sum } from '../statistics.ts'
+import type { Worker } from '../worker.ts'
+
+/** Means per process. */
+export interface Usage {
+  /** Percent of one core. */
+  readonly cpuPercent: number
+  /** 1 MB is 10^6 bytes. */
+  readonly rssMegabytes: number
+  readonly descriptors: number
+  /** Bytes passed to `write` and `writev`, for sockets and files together. Excludes TCP/IP headers. */
+  readonly writtenBytesPerSecond: number
+}
+
+/** `USER_HZ`, the unit of CPU time in /proc. */
+const ticksPerSecond = 100
+
+/** Measures the rates over `ms`, and the other values at the end of that time. */
+export async function measureUsage(workers: readonly Worker[], ms: number): Promise<Usage> {
+  const mean = (measure: (worker: Worker) => number): number => sum(workers.map(measure)) / workers.length
+  const before = { ticks: mean(cpuTicks), written: mean(writtenBytes), at: performance.now() }
+  await sleep(ms)
+  const seconds = (performance.now() - before.at) / 1000
+  return {
+    cpuPercent: roundTo(((mean(cpuTicks) - before.ticks) / ticksPerSecond / seconds) * 100, 2),
+    rssMegabytes: roundTo(mean((worker) => readCounter(worker, 'status', 'VmRSS') * 1024) / 1e6, 1),
+    descriptors: roundTo(
+      mean(({ pid }) => readdirSync(`/proc/${pid}/fd`).length),
+      1,
+    ),
+    writtenBytesPerSecond: Math.round((mean(writtenBytes) - before.written) / seconds),
+  }
+}
+
+function cpuTicks({ pid }: Worker): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  // utime and stime are the fields 14 and 15 in proc(5). Field 2, the name in parentheses, may contain spaces.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return Number(fields[11]) + Number(fields[12])
+}
+
+function writtenBytes(worker: Worker): number {
+  return readCounter(worker, 'io', 'wchar')
+}
+
+function readCounter({ pid }: Worker, file: string, name: string): number {
+  const path = `/proc/${pid}/${file}`
+  const match = new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(readFileSync(path, 'utf8'))
+  if (match === null) throw new Error(`${path} has no ${name}`)
+  return Number(match[1])
+}
