@@ -158,6 +158,14 @@ export class FileSnapshotStore implements SnapshotStore {
     return this.#closing
   }
 
+  /**
+   * Returns the names from which `forLog` can create an equivalent store, or `null` if it is closed or a deletion has failed.
+   * @internal
+   */
+  settledNames(): readonly string[] | null {
+    return this.#closing === null && this.#obsolete.size === 0 ? [...this.#stored] : null
+  }
+
   async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef> {
     const name = this.#newName()
     const tempName = `${name}.tmp`

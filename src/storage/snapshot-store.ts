@@ -1,4 +1,7 @@
-/** A few opaque bytes that identify snapshot data in a {@link SnapshotStore} and allow the store to verify it. */
+/**
+ * Opaque bytes, at least one, that identify snapshot data in a {@link SnapshotStore} and allow the store to verify it. A store
+ * may keep a few KiB of data in the reference itself. Such a snapshot remains readable after it is deleted.
+ */
 export type SnapshotRef = Uint8Array
 
 /**

@@ -918,8 +918,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'W52',
     description: 'a new segment omits the term and vote',
     file: `${wal}operations.ts`,
-    find: 'return { hardState, confState, compacted,',
-    replace: 'return { hardState: null, confState, compacted,',
+    find: 'return { hardState, confState, compacted, lastIndex, snapshot: null,',
+    replace: 'return { hardState: null, confState, compacted, lastIndex, snapshot: null,',
   },
   {
     id: 'W53',

@@ -93,7 +93,8 @@ export class TailCache {
     if (bytes === null) return entry
     const copy = this.#allocate(bytes.length)
     copy.set(bytes)
-    if (entry.type === 'EntryNormal') return { ...entry, data: copy }
+    if (entry.type === 'EntryNormal')
+      return { type: entry.type, term: entry.term, index: entry.index, data: copy }
     return { ...entry, change: { ...entry.change, context: copy } } as Entry
   }
 

@@ -19,6 +19,7 @@
 import { crc32 } from 'node:zlib'
 import { type Steps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { type ChecksummedRange, combinedChecksum } from './checksum.ts'
 import { WalError } from '../fs/wal-error.ts'
 
 export const recordHeaderSize = 32
@@ -55,11 +56,15 @@ export function recordSize(payloadLength: number): number {
   return (recordHeaderSize + payloadLength + 8) & ~7
 }
 
-/** Fills in the header and padding around a payload of `length` bytes, and masks the payload if necessary. */
+/**
+ * Fills in the header and padding around a payload of `length` bytes, and masks the payload if necessary.
+ * @param known - ranges of the payload whose checksums are known
+ */
 export function finishRecord(
   bytes: Uint8Array,
   length: number,
   position: RecordPosition,
+  known: readonly ChecksummedRange[],
 ): Pick<RecordHeader, 'checksum' | 'mask'> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   bytes.fill(padding, recordHeaderSize + length)
@@ -70,10 +75,11 @@ export function finishRecord(
   view.setUint32(20, position.prevChecksum, true)
   maskZeros(bytes, view, length, position.offset)
   const payload = bytes.subarray(recordHeaderSize, recordHeaderSize + length)
-  view.setUint32(24, crc32(payload), true)
+  const mask = view.getUint32(4, true)
+  view.setUint32(24, combinedChecksum(payload, mask === 0 ? known : []), true)
   const checksum = crc32(bytes.subarray(0, 28), position.seed)
   view.setUint32(28, checksum, true)
-  return { checksum, mask: view.getUint32(4, true) }
+  return { checksum, mask }
 }
 
 function setUint64(view: DataView, offset: number, value: number): void {

@@ -10,6 +10,8 @@ const maxInlineSize: ByteCount = 2048
 /** The first byte of an inline reference. It differs from that of a file reference, and keeps the reference from being empty. */
 const inlineTag = 0
 
+const noNames: readonly string[] = []
+
 /** The log that a store belongs to. */
 export interface SnapshotOwner {
   /** The prefix of its file names. */
@@ -23,14 +25,17 @@ export interface SnapshotOwner {
 export class LogSnapshotStore implements SnapshotStore {
   readonly #options: ResolvedOptions
   readonly #owner: SnapshotOwner
-  /** `null` until the log has a file, which saves memory. */
-  #files: FileSnapshotStore | null
+  /** The store of the files exists only while it is in use, because it would take a third of an idle log's memory. */
+  #files: FileSnapshotStore | null = null
+  #users = 0
+  /** The names of the files while there is no store. */
+  #names: readonly string[]
 
   /** @param names - the files of the log */
-  constructor(options: ResolvedOptions, owner: SnapshotOwner, names: readonly string[] | undefined) {
+  constructor(options: ResolvedOptions, owner: SnapshotOwner, names: readonly string[] = noNames) {
     this.#options = options
     this.#owner = owner
-    this.#files = names === undefined ? null : FileSnapshotStore.forLog(options, owner.snapshotPrefix, names)
+    this.#names = names
   }
 
   async save(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<SnapshotRef> {
@@ -44,7 +49,8 @@ export class LogSnapshotStore implements SnapshotStore {
         checkBytes('chunk', chunk)
         if (length + chunk.length > head.length) {
           await this.#owner.persist()
-          return await this.#openFiles().save(concat([head.subarray(1, length), chunk], source))
+          const all = concat([head.subarray(1, length), chunk], source)
+          return await this.#use((files) => files.save(all))
         }
         head.set(chunk, length)
         length += chunk.length
@@ -55,16 +61,24 @@ export class LogSnapshotStore implements SnapshotStore {
   }
 
   async *read(ref: SnapshotRef): AsyncGenerator<Uint8Array, void, undefined> {
-    if (!isInline(ref)) yield* this.#openFiles().read(ref)
-    else if (ref.length > 1) yield new Uint8Array(ref.subarray(1))
+    if (isInline(ref)) {
+      if (ref.length > 1) yield new Uint8Array(ref.subarray(1))
+      return
+    }
+    const files = this.#acquire()
+    try {
+      yield* files.read(ref)
+    } finally {
+      this.#release(files)
+    }
   }
 
   async delete(ref: SnapshotRef): Promise<void> {
-    if (!isInline(ref)) await this.#openFiles().delete(ref)
+    if (!isInline(ref)) await this.#use((files) => files.delete(ref))
   }
 
   async prune(keep: SnapshotRef | null): Promise<void> {
-    await this.#files?.prune(isInline(keep) ? null : keep)
+    await this.#use((files) => files.prune(isInline(keep) ? null : keep))
   }
 
   /** See {@link FileSnapshotStore.close}. */
@@ -74,13 +88,33 @@ export class LogSnapshotStore implements SnapshotStore {
 
   /** Deletes all files and closes the store. Unfinished saves and reads fail. */
   async destroy(): Promise<void> {
-    await this.#files?.destroy()
+    await this.#openFiles().destroy()
+  }
+
+  async #use<Result>(action: (files: FileSnapshotStore) => Promise<Result>): Promise<Result> {
+    const files = this.#acquire()
+    try {
+      return await action(files)
+    } finally {
+      this.#release(files)
+    }
+  }
+
+  #acquire(): FileSnapshotStore {
+    if (this.#files === null) this.#owner.checkOpen()
+    this.#users++
+    return this.#openFiles()
+  }
+
+  #release(files: FileSnapshotStore): void {
+    const names = --this.#users === 0 ? files.settledNames() : null
+    if (names === null) return
+    this.#names = names
+    this.#files = null
   }
 
   #openFiles(): FileSnapshotStore {
-    if (this.#files !== null) return this.#files
-    this.#owner.checkOpen()
-    this.#files = FileSnapshotStore.forLog(this.#options, this.#owner.snapshotPrefix, [])
+    this.#files ??= FileSnapshotStore.forLog(this.#options, this.#owner.snapshotPrefix, this.#names)
     return this.#files
   }
 }

@@ -149,10 +149,10 @@ function writeFields(writer: ByteWriter, operation: Operation): void {
     case 'metadata':
       writer.bytes(operation.data)
       return
-    case 'delete':
-      return
     case 'drop':
       writer.uvarint(operation.sequence)
+      break
+    case 'delete':
   }
 }
 
@@ -419,40 +419,46 @@ export function liveEntries(entries: readonly Entry[], firstIndex: LogIndex): re
 }
 
 export function stateAfter(state: LogState, operation: Operation): LogState {
+  // Every write passes through here several times, and spreading an object is much slower than a literal.
+  let { hardState, confState, compacted, lastIndex, snapshot, metadata } = state
   switch (operation.type) {
     case 'hardState':
-      return { ...state, hardState: operation.hardState }
+      hardState = operation.hardState
+      break
     case 'entries': {
       // A delayed write may contain only entries that were compacted since.
-      const lastIndex = operation.first + operation.count - 1
-      return { ...state, lastIndex: lastIndex > state.compacted.index ? lastIndex : state.lastIndex }
+      const last = operation.first + operation.count - 1
+      if (last > compacted.index) lastIndex = last
+      break
     }
     case 'state':
-      return { ...operation.state, snapshot: state.snapshot }
-    case 'install': {
-      const { index, term } = operation.snapshot
-      return {
-        ...state,
-        snapshot: operation.snapshot,
-        confState: null,
-        compacted: { index, term },
-        lastIndex: index,
-      }
-    }
+      ;({ hardState, confState, compacted, lastIndex, metadata } = operation.state)
+      break
+    case 'install':
+      snapshot = operation.snapshot
+      confState = null
+      compacted = { index: snapshot.index, term: snapshot.term }
+      lastIndex = snapshot.index
+      break
     case 'snapshot':
-      return { ...state, snapshot: operation.snapshot }
+      snapshot = operation.snapshot
+      break
     case 'confState':
-      return { ...state, confState: { confState: operation.confState, index: operation.index } }
+      confState = { confState: operation.confState, index: operation.index }
+      break
     case 'compact':
       // An installed snapshot may have overtaken this compaction.
-      return operation.upTo.index > state.compacted.index ? { ...state, compacted: operation.upTo } : state
+      if (operation.upTo.index > compacted.index) compacted = operation.upTo
+      break
     case 'metadata':
-      return { ...state, metadata: operation.data }
+      metadata = operation.data
+      break
     case 'copy':
     case 'delete':
     case 'drop':
       return state
   }
+  return { hardState, confState, compacted, lastIndex, snapshot, metadata }
 }
 
 /** Returns whether a segment with this operation must also have a `state` operation for the log. */

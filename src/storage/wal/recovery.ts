@@ -50,7 +50,11 @@ export interface Recovered {
   readonly manifest: Manifest
   readonly index: WalIndex
   /** The final record, which `open` writes again: after a failed fsync it may be readable from the page cache but not durable. */
-  readonly rewritten: { readonly position: ChainPosition; readonly payload: Uint8Array }
+  readonly rewritten: {
+    readonly position: ChainPosition
+    readonly offset: number
+    readonly payload: Uint8Array
+  }
   /** The sequence numbers of the segments that a record has dropped. */
   readonly dropped: ReadonlySet<number>
   /** Unreferenced files, left by interrupted writes or deletions. */
@@ -142,7 +146,8 @@ class Recovery {
   #rewritten(): Recovered['rewritten'] {
     const records = this.#rewriter.records(this.#torn !== null)
     const [first] = records
-    if (first === undefined) return { position: { number: 1, prevChecksum: 0 }, payload: new Uint8Array() }
+    if (first === undefined)
+      return { position: { number: 1, prevChecksum: 0 }, offset: 0, payload: new Uint8Array() }
     const writer = new ByteWriter()
     for (const { payload } of records) writer.raw(payload)
     // The record moves to a new segment, which needs the state of each log that the record changes.
@@ -154,9 +159,7 @@ class Recovery {
       if (withoutState.has(number) && !withState.has(number))
         writeOperation(writer, 0, number, { type: 'state', name, state })
     const { number, prevChecksum, offset } = first.span
-    const segment = this.#index.active as Segment
-    if (number > segment.start.number) this.#index.resize(segment, offset)
-    return { position: { number, prevChecksum }, payload: writer.view() }
+    return { position: { number, prevChecksum }, offset, payload: writer.view() }
   }
 
   #apply(segment: Segment, record: ValidRecord): void {

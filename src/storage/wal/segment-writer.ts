@@ -36,7 +36,7 @@ import {
   segmentHeaderSize,
   writeManifest,
 } from './format.ts'
-import { readOperations } from './operations.ts'
+import { type PlacedOperation, readOperations } from './operations.ts'
 import type { Recovered } from './recovery.ts'
 import type { SegmentReader } from './segment-reader.ts'
 import { type RecordLocation, Segment, type WalIndex } from './wal-index.ts'
@@ -56,6 +56,8 @@ const maxGrownSize = 2 ** 31 - 4096
 export interface PendingRecord {
   /** Space for the record header, followed by the payload. */
   readonly bytes: ByteWriter
+  /** The operations in the payload. */
+  readonly placed: readonly PlacedOperation[]
   /** Whether the record may use the space that is reserved for a full disk. */
   readonly mayUseReserve: boolean
   /** Adds the operations that the record needs as the first of a segment. */
@@ -126,6 +128,8 @@ export class SegmentWriter {
       segment.start.number >= this.#next.number || droppedSegments.has(segment.sequence)
     const obsolete = segments.filter(isObsolete)
     const kept = segments.filter((segment) => !isObsolete(segment))
+    // The original of the rewritten record may not be durable, so relocation must not read it.
+    if (index.active !== null && !isObsolete(index.active)) index.resize(index.active, rewritten.offset)
     yield* this.#reader.open(kept.map(({ path }) => path))
     const begin = (): Steps<RecordLocation> => this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite, because the record that made them obsolete may not be durable yet.
@@ -163,13 +167,13 @@ export class SegmentWriter {
       const record = yield* this.#rotateOrGrow(pending.bytes.view(recordHeaderSize), end())
       if (record !== null) return record
     }
-    return yield* this.#append(pending.bytes, end())
+    return yield* this.#append(pending, end())
   }
 
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
-  *#append(bytes: ByteWriter, minAllocated: number): Steps<RecordLocation> {
+  *#append({ bytes, placed }: PendingRecord, minAllocated: number): Steps<RecordLocation> {
     const active = this.#activeSegment()
-    const record = this.#finishRecord(bytes, active.segment)
+    const record = this.#finishRecord(bytes, active.segment, placed)
     if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), record.offset)
     else {
       try {
@@ -256,12 +260,21 @@ export class SegmentWriter {
     return this.#active as ActiveSegment
   }
 
-  #finishRecord(bytes: ByteWriter, segment: Segment): FinishedRecord {
+  #finishRecord(
+    bytes: ByteWriter,
+    segment: Segment,
+    placed: readonly PlacedOperation[] = [],
+  ): FinishedRecord {
     const length = bytes.length - recordHeaderSize
     bytes.reserve(recordSize(length) - bytes.length)
     const { size: offset, seed } = segment
     const { number, prevChecksum } = this.#next
-    const { checksum, mask } = finishRecord(bytes.view(), length, { number, offset, prevChecksum, seed })
+    const { checksum, mask } = finishRecord(
+      bytes.view(),
+      length,
+      { number, offset, prevChecksum, seed },
+      placed,
+    )
     return { segment, offset, end: offset + bytes.length, mask, checksum }
   }
 

@@ -202,7 +202,8 @@ class NamedLog implements SnapshotOwner {
       change.needsState = false
       await committer.enqueue(change)
     }
-    await this.snapshots.destroy()
+    // After `close`, another process may own the directory. The next open deletes the files.
+    if (committer.isOpen) await this.snapshots.destroy()
   }
 }
 

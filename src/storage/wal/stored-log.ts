@@ -202,10 +202,13 @@ export class PendingLog implements LogBounds {
 
   /** Removes the oldest change, which is now durable and visible. */
   shift(): void {
-    // A new array releases the capacity of a log that has been busy.
-    if (this.changes.length === 1) this.changes = []
-    else this.changes.shift()
     this.visibleCount--
+    if (this.changes.length > 1) this.changes.shift()
+    else {
+      // An idle log keeps neither the capacity of the array nor a separate state.
+      this.changes = []
+      this.state = this.#log.state
+    }
   }
 
   /** Removes all changes. */

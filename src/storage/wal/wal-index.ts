@@ -207,7 +207,7 @@ export class WalIndex {
   readonly #releaseExtent: ReleaseExtent = (sequence, length) => {
     const segment = this.segments.get(sequence) as Segment
     segment.entryBytes -= length
-    this.#addLive(segment, -length)
+    this.#removeLive(segment, length)
   }
 
   #delete(log: IndexedLog): void {
@@ -221,14 +221,19 @@ export class WalIndex {
 
   #move(from: Placement | null, to: Placement | null): Placement | null {
     if (to !== null) this.#addLive(to.segment, to.length)
-    if (from !== null) this.#addLive(from.segment, -from.length)
+    if (from !== null) this.#removeLive(from.segment, from.length)
     return to
   }
 
-  #addLive(segment: Segment, bytes: number): void {
+  #addLive(segment: Segment, bytes: ByteCount): void {
     if (segment.liveBytes === 0) this.#unused.delete(segment)
     segment.liveBytes += bytes
     this.liveBytes += bytes
+  }
+
+  #removeLive(segment: Segment, bytes: ByteCount): void {
+    segment.liveBytes -= bytes
+    this.liveBytes -= bytes
     if (segment.liveBytes === 0) this.#unused.add(segment)
   }
 }

@@ -8,6 +8,8 @@ import { bytes } from './helpers.ts'
 
 /** Larger than a typical read, so that it is returned in several chunks. */
 const largeSize = 600_001
+/** Too large to be kept in its reference, which deletion would not affect. */
+const storedSize = 20_000
 
 function storeOf({ snapshotStore }: Storage): SnapshotStore {
   if (snapshotStore !== undefined) return snapshotStore
@@ -57,11 +59,11 @@ function keepsSnapshot(name: string, hook: 'reopen' | 'crash'): StorageCase {
     needs: ['snapshotStore', hook],
     async run(fixture) {
       const storage = await fixture.open()
-      const ref = await storeOf(storage).save([patternBytes(20_000)])
-      const unreferenced = await storeOf(storage).save([bytes('unreferenced')])
+      const ref = await storeOf(storage).save([patternBytes(storedSize)])
+      const unreferenced = await storeOf(storage).save([patternBytes(storedSize + 1)])
       const store = storeOf(await fixture[hook](storage))
       await store.prune(ref.slice())
-      assertEqual('the snapshot', await read(store, ref), patternBytes(20_000))
+      assertEqual('the snapshot', await read(store, ref), patternBytes(storedSize))
       await assertMissing('a pruned snapshot', store, unreferenced)
     },
   }
@@ -100,11 +102,14 @@ export const snapshotStoreCases: readonly StorageCase[] = [
     assertEqual('the next snapshot', await read(store, await store.save([bytes('next')])), bytes('next'))
   }),
   storeCase('deletes only the given snapshot, idempotently', async (store) => {
-    const [first, second] = [await store.save([bytes('same')]), await store.save([bytes('same')])]
+    const [first, second] = [
+      await store.save([patternBytes(storedSize)]),
+      await store.save([patternBytes(storedSize)]),
+    ]
     await store.delete(first)
     await store.delete(first)
     await assertMissing('a deleted snapshot', store, first)
-    assertEqual('another snapshot with the same data', await read(store, second), bytes('same'))
+    assertEqual('another snapshot with the same data', await read(store, second), patternBytes(storedSize))
   }),
   storeCase('defers deleting a snapshot until its readers finish', async (store) => {
     const data = patternBytes(2 * largeSize)
@@ -116,9 +121,12 @@ export const snapshotStoreCases: readonly StorageCase[] = [
     await assertMissing('a deleted snapshot', store, ref)
   }),
   storeCase('prunes all snapshots except the given one', async (store) => {
-    const [kept, newer] = [await store.save([bytes('kept')]), await store.save([bytes('newer')])]
+    const [kept, newer] = [
+      await store.save([patternBytes(storedSize)]),
+      await store.save([patternBytes(storedSize + 1)]),
+    ]
     await store.prune(kept)
-    assertEqual('the kept snapshot', await read(store, kept), bytes('kept'))
+    assertEqual('the kept snapshot', await read(store, kept), patternBytes(storedSize))
     await assertMissing('a pruned snapshot', store, newer)
     await store.prune(null)
     await assertMissing('a snapshot after prune(null)', store, kept)

@@ -238,7 +238,7 @@ export class SharedModel {
     const history = this.#history.get(name)!
     const version = { state, isDone: false }
     history.push(version)
-    void errorCodeOf(write()).then((code) => {
+    const settle = (code: unknown): void => {
       const position = history.indexOf(version)
       version.isDone = true
       if (code === 'resolved') history.splice(0, mustSync ? Math.max(0, position) : 0)
@@ -248,7 +248,8 @@ export class SharedModel {
         // A rejected deletion stays in effect.
         if (state !== null) history.splice(position, 1)
       }
-    })
+    }
+    void errorCodeOf(write()).then(settle)
   }
 
   /** Completes up to `count` disk calls, and checks the logs after each. */
@@ -292,10 +293,8 @@ export class SharedModel {
     const onWarning = (warning: Error & { code: string }): unknown =>
       warning.code === 'ERR_WAL_FULL' || this.#errors.push(warning)
     const opened = openSharedOn(this.#disk, { segmentSize, cacheSize: this.#cacheSize, onWarning })
-    let isOpen = false
-    void opened.catch(() => {}).then(() => (isOpen = true))
     // Leave the calls of background work pending.
-    for (await diskIdle(); !(isOpen as boolean); await diskIdle()) this.#calls.shift()?.()
+    while ((await Promise.race([opened, diskIdle()])) === undefined) this.#calls.shift()?.()
     this.#wal = await opened
     for (const [name, state] of recoveredStates(this.#wal, this.#history))
       this.#history.set(name, [{ state, isDone: true }])
