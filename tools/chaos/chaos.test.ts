@@ -27,9 +27,10 @@ async function checkStore(dropEvery: number): Promise<string> {
   onTestFinished(() => app.close())
 
   const { port } = app.server.address() as AddressInfo
-  const workload = new Workload([{ host: '127.0.0.1', port }], 4, seededRandom(1))
+  const workload = new Workload([{ host: '127.0.0.1', port }], { keys: 4 }, seededRandom(1))
   // With more clients, a concurrent write could explain almost every lost one.
   await workload.run(2, () => workload.counts.acknowledged >= 1500)
+  workload.close()
   return checkLinearizability(workload.recorder.operations()).verdict
 }
 
@@ -41,7 +42,21 @@ test('detects a store that loses one write in a hundred', async () => {
   expect(await checkStore(100)).toBe('violated')
 })
 
-test('fails a run in which no operation was acknowledged', () => {
-  const report = { verdict: 'linearizable', converged: true, unexpectedExits: [] } as const
-  expect([0, 1].map((acknowledged) => passed({ ...report, acknowledged }))).toEqual([false, true])
+test.each([
+  { writes: 299 },
+  { writes: 0, seconds: 0 },
+  { verdict: 'unknown' as const },
+  { coverage: { 'replica moves': 0 } },
+  { recoveryError: 'shard-1 is unavailable' },
+  { unexpectedExits: ['node n1 exited'] },
+])('fails a run with %j', (change) => {
+  const report = {
+    seconds: 60,
+    writes: 300,
+    verdict: 'linearizable',
+    coverage: { 'replica moves': 1 },
+    recoveryError: null,
+    unexpectedExits: [],
+  } as const
+  expect([passed(report), passed({ ...report, ...change })]).toEqual([true, false])
 })

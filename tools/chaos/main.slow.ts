@@ -16,7 +16,7 @@ test('passes a short chaos run and writes a history that the checker accepts', a
   )
   expect(code, output).toBe(0)
   const report = JSON.parse(output) as Record<string, unknown>
-  expect(report).toMatchObject({ verdict: 'linearizable', converged: true, unexpectedExits: [] })
+  expect(report).toMatchObject({ verdict: 'linearizable', recoveryError: null, unexpectedExits: [] })
   expect(report['acknowledged']).toBeGreaterThan(50)
   expect(report['totalFaults']).toBeGreaterThan(0)
 
@@ -25,6 +25,20 @@ test('passes a short chaos run and writes a history that the checker accepts', a
   const verdict = JSON.parse(checker.output) as Record<string, unknown>
   expect(verdict).toMatchObject({ verdict: 'linearizable', keys: report['keys'] })
   expect(verdict['operations']).toBeGreaterThanOrEqual(report['acknowledged'] as number)
+})
+
+test('passes a short run on the sharded service', async () => {
+  const { code, output } = await runFromSource(
+    `chaos --sharded --minutes=0.25 --seed=1 --port=${randomBasePort()}`,
+  )
+  expectExit({ code, output }, 0, /^PASS: the history of all \d+ keys is linearizable$/m)
+})
+
+test('detects stale reads on the sharded service', async () => {
+  const result = await runFromSource(
+    `chaos --sharded --stale-reads --minutes=0.25 --seed=1 --port=${randomBasePort()}`,
+  )
+  expectExit(result, 1, 'FAIL: the history is not linearizable')
 })
 
 test('exits with 2 before the run if the history cannot be written', async () => {

@@ -2,6 +2,7 @@
 
 import { fork } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
+import { Option } from 'commander'
 import {
   basePortOption,
   electionOption,
@@ -12,14 +13,15 @@ import {
 } from '../../examples/kv/cli/options.ts'
 import { createProgram, runProgram } from '../../examples/kv/cli/program.ts'
 import { secretVariable } from '../../examples/kv/cli/start.ts'
-import { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
+import { runKv } from './kv.ts'
 import type { SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'
+import { runShardedKv } from './sharded-kv.ts'
 
 async function chaos(
-  options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true },
+  options: ChaosOptions & TimingOptions & { nodes: number; port: number; json?: true; sharded?: true },
 ): Promise<void> {
-  const { nodes, port, seed, history, json } = options
+  const { nodes, port, seed, history, json, sharded } = options
   // Report an unwritable path before the run.
   if (history !== undefined) writeFileSync(history, '')
   const log = json ? (): void => {} : console.log
@@ -29,15 +31,14 @@ async function chaos(
     detached: true,
   })
   try {
-    const members = await new Promise<string>((resolve, reject) => {
+    const members = await new Promise<Record<string, string>>((resolve, reject) => {
       proxy.once('message', resolve)
       proxy.once('exit', (code) => reject(new Error(`The proxy exited with code ${code}`)))
     })
     const setLinks: SetLinks = (...args) => void proxy.send(args)
-    const extraArgs = (): string[] => [members, '--snapshot-entries=2000']
-    await LocalCluster.run({ ...options, extraArgs }, async (cluster) => {
-      log(`${nodes} nodes in ${cluster.options.directory}, seed ${seed}`)
-      const report = await runChaos(cluster, setLinks, options, log)
+    await (sharded ? runShardedKv : runKv)({ ...options, members }, async (service) => {
+      log(`${nodes} nodes in ${service.cluster.options.directory}, seed ${seed}`)
+      const report = await runChaos(service, setLinks, options, log)
       console.log(json ? JSON.stringify(report) : formatReport(report))
       return passed(report)
     })
@@ -49,6 +50,12 @@ async function chaos(
 await runProgram(
   createProgram('kv chaos')
     .description('Start a KV cluster, inject faults under load, and check linearizability and convergence.')
+    .addOption(
+      new Option(
+        '--sharded',
+        'test examples/sharded-kv, by default with 4 nodes, 32 clients and --election-ms 300',
+      ).implies({ nodes: 4, clients: 32, electionMs: 300 }),
+    )
     .option('--minutes <number>', 'duration', positiveNumberArg, 1)
     .option('--nodes <count>', 'number of nodes', integerArg(3, 9), 5)
     .option('--clients <count>', 'concurrent clients', integerArg(1, 256), 128)
@@ -62,6 +69,7 @@ await runProgram(
     .addOption(heartbeatOption)
     .addOption(electionOption)
     .option('--history <file>', 'write the history to this file, for `npm run linearizability`')
+    .option('--stale-reads', 'read local state, to show that the check detects a violation')
     .option('--json', 'print the report as JSON')
     .action(chaos),
 )

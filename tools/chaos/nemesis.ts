@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
 import { allLinks, type Link, type LinkState, type SetLinks } from './proxy.ts'
+import type { Service } from './service.ts'
 
 interface Fault {
   readonly name: string
@@ -14,13 +14,13 @@ const wipeProbability = 0.08
 export class Nemesis {
   /** Number of injected faults by name. */
   readonly counts: Record<string, number> = {}
-  readonly #cluster: LocalCluster
+  readonly #service: Service
   readonly #setLinks: SetLinks
   readonly #random: () => number
   readonly #active = new Set<Fault>()
 
-  constructor(cluster: LocalCluster, setLinks: SetLinks, random: () => number) {
-    this.#cluster = cluster
+  constructor(service: Service, setLinks: SetLinks, random: () => number) {
+    this.#service = service
     this.#setLinks = setLinks
     this.#random = random
   }
@@ -39,25 +39,26 @@ export class Nemesis {
         this.#active.add(fault)
         setTimeout(() => this.#heal(fault), 300 + this.#random() * 2700).unref()
       }
+      this.#service.reconfigure?.()
       await sleep(400 + this.#random() * 1200)
     }
     for (const fault of this.#active) this.#heal(fault)
   }
 
   /**
-   * Deletes a node's data and waits until it is a voter again. No other fault is active meanwhile, because a node that
+   * Deletes a node's data and waits until it has recovered. No other fault is active meanwhile, because a node that
    * cannot reach its cluster exits.
    */
   async #wipe(): Promise<void> {
-    const cluster = this.#cluster
+    const { cluster } = this.#service
     for (const fault of this.#active) this.#heal(fault)
     try {
-      await cluster.waitForLeader()
+      await cluster.waitUntilReady()
       const target = await this.#pickTarget()
       await cluster.wipe(target)
       this.#count('wipe and rejoin')
       cluster.start(target)
-      await cluster.waitForLeader()
+      await cluster.waitUntilReady()
     } catch (error) {
       // After Ctrl-C or an unexpected exit, the run ends with a report.
       if (!cluster.signal.aborted) throw error
@@ -69,7 +70,7 @@ export class Nemesis {
   }
 
   #inject(target: number): Fault {
-    const cluster = this.#cluster
+    const { cluster } = this.#service
     const links = allLinks(cluster.ids)
     switch (this.#pick(['kill', 'pause', 'partition', 'one-way', 'delay'] as const)) {
       case 'kill':
@@ -109,12 +110,8 @@ export class Nemesis {
 
   /** Picks the leader half of the time, and a random node otherwise. */
   async #pickTarget(): Promise<number> {
-    const { ids } = this.#cluster
-    const statuses = await Promise.all(ids.map((id) => this.#cluster.status(id, { timeoutMs: 500 })))
-    const [leader] = statuses
-      .flatMap((status, i) => (status?.role === 'leader' ? { id: ids[i] as number, term: status.term } : []))
-      .sort((a, b) => b.term - a.term)
-    return leader !== undefined && this.#random() < 0.5 ? leader.id : this.#pick(ids)
+    const leader = await this.#service.findLeader()
+    return leader !== undefined && this.#random() < 0.5 ? leader : this.#pick(this.#service.cluster.ids)
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -28,19 +28,26 @@ export function allLinks(ids: readonly number[]): Link[] {
   return ids.flatMap((from) => ids.filter((to) => to !== from).map((to) => ({ from, to })))
 }
 
+/** Formats the result of {@link FaultProxy.listen} as an argument of `kv start`. */
+export function membersFlag(members: Readonly<Record<string, string>>): string {
+  return `--members=${Object.entries(members)
+    .map((member) => member.join('='))
+    .join(',')}`
+}
+
 export class FaultProxy {
   readonly #servers: Server[] = []
   readonly #links = new Map<string, LinkProxy>()
 
-  /** Returns the `--members` argument of `kv start` that makes the nodes connect through the proxy. */
-  async listen(ids: readonly number[], raftPort: (id: number) => number): Promise<string> {
+  /** Returns the addresses by name that make the nodes connect through the proxy. */
+  async listen(ids: readonly number[], raftPort: (id: number) => number): Promise<Record<string, string>> {
     const members = ids.map(async (id) => {
       const server = createServer((client) => this.#accept(client, id, raftPort(id)))
       this.#servers.push(server)
       await once(server.listen(0, '127.0.0.1'), 'listening')
-      return `${nodeName(id)}=127.0.0.1:${(server.address() as AddressInfo).port}`
+      return [nodeName(id), `127.0.0.1:${(server.address() as AddressInfo).port}`] as const
     })
-    return `--members=${(await Promise.all(members)).join(',')}`
+    return Object.fromEntries(await Promise.all(members))
   }
 
   setLinks(links: readonly Link[], state: LinkState): void {

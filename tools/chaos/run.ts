@@ -1,12 +1,14 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { seededRandom } from 'quorate'
 import { checkLinearizability, formatHistory, type Verdict } from 'quorate/testing'
-import type { LocalCluster } from '../../examples/kv/harness/local-cluster.ts'
 import { Nemesis } from './nemesis.ts'
 import type { SetLinks } from './proxy.ts'
+import type { Service } from './service.ts'
 import { Workload } from './workload.ts'
+
+/** A history with few writes is linearizable without showing anything. */
+const minWritesPerSecond = 5
 
 export interface ChaosOptions {
   readonly minutes: number
@@ -14,6 +16,7 @@ export interface ChaosOptions {
   readonly seed: number
   /** The file to write the history to, whatever the result. */
   readonly history?: string
+  readonly staleReads?: boolean
 }
 
 interface ChaosReport {
@@ -23,6 +26,8 @@ interface ChaosReport {
   readonly acknowledged: number
   readonly rejected: number
   readonly unknown: number
+  /** The acknowledged operations that changed a value. */
+  readonly writes: number
   readonly faults: Readonly<Record<string, number>>
   readonly totalFaults: number
   readonly verdict: Verdict['verdict']
@@ -30,20 +35,27 @@ interface ChaosReport {
   /** Number of keys for which the checker reached its search limit. */
   readonly undecidedKeys: number
   readonly violatedKeys: readonly string[]
-  /** Whether all replicas had the same state after the faults were healed. */
-  readonly converged: boolean
+  /** How often the run reached each of the service's own test conditions. */
+  readonly coverage: Readonly<Record<string, number>>
+  /** What was still wrong after the faults were healed, or `null` if the cluster recovered. */
+  readonly recoveryError: string | null
   readonly unexpectedExits: readonly string[]
 }
 
 /** Runs the workload under faults and checks the result. Without `history`, a failed run saves `history.ndjson` next to the logs. */
 export async function runChaos(
-  cluster: LocalCluster,
+  service: Service,
   setLinks: SetLinks,
-  { minutes, clients, seed, history }: ChaosOptions,
+  { minutes, clients, seed, history, staleReads }: ChaosOptions,
   log: (line: string) => void,
 ): Promise<ChaosReport> {
-  const nemesis = new Nemesis(cluster, setLinks, seededRandom(seed))
-  const workload = new Workload(cluster.addresses, 2 * clients, seededRandom(seed + 1))
+  const { cluster, isIdle, keys: keyCount = 2 * clients } = service
+  const nemesis = new Nemesis(service, setLinks, seededRandom(seed))
+  const workload = new Workload(
+    cluster.addresses,
+    { keys: keyCount, isIdle, staleReads },
+    seededRandom(seed + 1),
+  )
   const start = performance.now()
   const elapsedSeconds = (): number => (performance.now() - start) / 1000
   const isDone = (): boolean => elapsedSeconds() >= minutes * 60 || cluster.signal.aborted
@@ -56,7 +68,8 @@ export async function runChaos(
   const seconds = Math.round(elapsedSeconds())
 
   log('All faults are healed. Waiting for the replicas to converge.')
-  const converged = await waitForConvergence(cluster)
+  const recoveryError = await checkRecovery(service, workload)
+  workload.close()
   const operations = workload.recorder.operations()
   if (history !== undefined) writeFileSync(history, formatHistory(operations))
   const { verdict, violations, unknownKeys, keys } = checkLinearizability(operations)
@@ -64,13 +77,15 @@ export async function runChaos(
     seed,
     seconds,
     ...workload.counts,
+    writes: workload.writes,
     faults: nemesis.counts,
     totalFaults: nemesis.total,
     verdict,
     keys,
     undecidedKeys: unknownKeys.length,
     violatedKeys: violations.map(({ key }) => key),
-    converged,
+    coverage: service.coverage ?? {},
+    recoveryError,
     unexpectedExits: cluster.unexpectedExits,
   }
   if (history === undefined && !passed(report))
@@ -78,38 +93,51 @@ export async function runChaos(
   return report
 }
 
-async function waitForConvergence(cluster: LocalCluster): Promise<boolean> {
-  const deadline = performance.now() + 60_000
-  while (performance.now() < deadline && cluster.unexpectedExits.length === 0) {
-    const statuses = await Promise.all(cluster.ids.map((id) => cluster.status(id, { digest: true })))
-    const states = new Set(statuses.map((status) => status && `${status.applied} ${status.digest}`))
-    if (states.size === 1 && !states.has(null)) return true
-    await sleep(200)
+async function checkRecovery(service: Service, workload: Workload): Promise<string | null> {
+  try {
+    await service.waitForConvergence()
+  } catch (error) {
+    return (error as Error).message
   }
-  return false
+  return (await workload.readAll(service.cluster.signal)) ? null : 'some keys cannot be read'
 }
 
-export function passed(
-  report: Pick<ChaosReport, 'acknowledged' | 'verdict' | 'converged' | 'unexpectedExits'>,
-): boolean {
-  const { acknowledged, verdict, converged, unexpectedExits } = report
-  // An empty history is trivially linearizable, so it does not count.
-  return acknowledged > 0 && verdict === 'linearizable' && converged && unexpectedExits.length === 0
+type Checked = Pick<
+  ChaosReport,
+  'seconds' | 'writes' | 'verdict' | 'coverage' | 'recoveryError' | 'unexpectedExits'
+>
+
+/** Returns the reasons for failure, other than the verdict. */
+function problems({ seconds, writes, coverage, recoveryError, unexpectedExits }: Checked): string[] {
+  const required = Math.max(1, seconds * minWritesPerSecond)
+  return [
+    ...(writes < required ? [`${writes} writes were acknowledged, but ${required} are required`] : []),
+    ...Object.keys(coverage).flatMap((name) => (coverage[name] === 0 ? `the run had no ${name}` : [])),
+    ...(recoveryError === null ? [] : [`the cluster did not recover: ${recoveryError}`]),
+    ...unexpectedExits,
+  ]
+}
+
+export function passed(report: Checked): boolean {
+  return report.verdict === 'linearizable' && problems(report).length === 0
 }
 
 export function formatReport(report: ChaosReport): string {
   const verdicts = {
     linearizable: `PASS: the history of all ${report.keys} keys is linearizable`,
-    violated: `FAIL: the history is not linearizable for keys ${report.violatedKeys.join(', ')}`,
+    violated: `FAIL: the history is not linearizable for ${report.violatedKeys.length} of ${report.keys} keys, such as ${report.violatedKeys.slice(0, 5).join(', ')}`,
     unknown: `FAIL: the checker reached its search limit on ${report.undecidedKeys} of ${report.keys} keys`,
   }
   return [
     `${report.totalFaults} faults in ${report.seconds} s`,
     ...Object.entries(report.faults).map(([name, count]) => `  ${name}: ${count}`),
-    formatCounts(report),
-    report.acknowledged === 0 ? 'FAIL: no operation was acknowledged' : verdicts[report.verdict],
-    report.converged ? 'PASS: all replicas converged' : 'FAIL: the replicas differ, or one is unreachable',
-    ...report.unexpectedExits.map((message) => `FAIL: ${message}`),
+    ...Object.entries(report.coverage).map(([name, count]) => `${count} ${name}`),
+    `${formatCounts(report)}; ${report.writes} values written`,
+    verdicts[report.verdict],
+    ...(report.recoveryError === null
+      ? ['PASS: all replicas converged, and every key is readable through every node']
+      : []),
+    ...problems(report).map((problem) => `FAIL: ${problem}`),
   ].join('\n')
 }
 

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Consistency } from 'quorate'
 import { HistoryRecorder } from 'quorate/testing'
-import type { Address } from '../../examples/kv/address.ts'
+import { type Address, formatAddress } from '../../examples/kv/address.ts'
 import {
   keyPath,
   type KvRequest,
@@ -18,6 +19,18 @@ const unavailableBackoffMs = 50
 const failureBackoffMs = 500
 /** Fraction of requests that ignore backoff and load, so that partitioned nodes are tested too. */
 const probeRatio = 0.02
+const maxRedirects = 2
+/** How long the final reads may go without progress. */
+const finalReadTimeoutMs = 30_000
+
+export interface WorkloadOptions {
+  /** Number of keys in use at a time. */
+  readonly keys: number
+  /** Returns whether clients should leave a key alone for now. */
+  readonly isIdle?: ((key: string) => boolean) | undefined
+  /** Reads local state without consulting the leader, which is not linearizable. */
+  readonly staleReads?: boolean | undefined
+}
 
 /** A `rejected` operation had no effect. An `unknown` one may have had, and stays open in the history. */
 type Outcome = 'acknowledged' | 'rejected' | 'unknown'
@@ -39,24 +52,54 @@ interface Key {
 export class Workload {
   readonly recorder = new HistoryRecorder()
   readonly counts: Record<Outcome, number> = { acknowledged: 0, rejected: 0, unknown: 0 }
+  /** The acknowledged operations that changed a value. */
+  writes = 0
   readonly #targets: readonly Target[]
   readonly #random: () => number
+  readonly #options: WorkloadOptions
   readonly #keys: Key[]
+  readonly #retiredKeys: Key[] = []
   #nextId = 1
 
-  constructor(addresses: readonly Address[], keyCount: number, random: () => number) {
+  constructor(addresses: readonly Address[], options: WorkloadOptions, random: () => number) {
     this.#targets = addresses.map((address) => ({
       client: new NodeClient(address),
       inFlight: 0,
       backoffUntil: 0,
     }))
     this.#random = random
-    this.#keys = Array.from({ length: keyCount }, () => this.#newKey())
+    this.#options = options
+    this.#keys = Array.from({ length: options.keys }, () => this.#newKey())
   }
 
   /** Runs concurrent clients, each with one request in flight, until `isDone` returns true. */
   async run(clients: number, isDone: () => boolean): Promise<void> {
     await Promise.all(Array.from({ length: clients }, () => this.#runClient(isDone)))
+  }
+
+  /** Reads every key through every node, which adds any lost write to the history. Returns whether all reads succeeded. */
+  async readAll(signal: AbortSignal): Promise<boolean> {
+    const pending = [...this.#retiredKeys, ...this.#keys].flatMap((key) =>
+      this.#targets.map((target) => ({ key, target })),
+    )
+    let progressAt = performance.now()
+    const runClient = async (client: string): Promise<void> => {
+      while (performance.now() - progressAt < finalReadTimeoutMs && !signal.aborted) {
+        const read = pending.pop()
+        if (read === undefined) return
+        if ((await this.#read(client, read.key, 'linearizable', read.target)) === 'acknowledged')
+          progressAt = performance.now()
+        else {
+          pending.unshift(read)
+          await sleep(unavailableBackoffMs)
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: 16 }, () => runClient(`c${this.#nextId++}`)))
+    return pending.length === 0
+  }
+
+  close(): void {
     for (const { client } of this.#targets) client.close()
   }
 
@@ -66,7 +109,7 @@ export class Workload {
       const key = this.#pickKey()
       const choice = this.#random()
       const outcome = await (choice < 0.4
-        ? this.#read(client, key)
+        ? this.#read(client, key, this.#pickConsistency(), this.#pickTarget())
         : this.#write(client, key, choice < 0.8 ? 'write' : 'cas'))
       this.counts[outcome]++
       // A client may have only one open operation in the history, so continue under a new name.
@@ -75,11 +118,10 @@ export class Workload {
     }
   }
 
-  async #read(client: string, key: Key): Promise<Outcome> {
-    const consistency = this.#random() < 0.3 ? 'lease' : 'linearizable'
+  async #read(client: string, key: Key, consistency: Consistency, target: Target): Promise<Outcome> {
     const path = `${keyPath(key.name)}?consistency=${consistency}&timeout=${serverTimeoutMs}`
     const operation = this.recorder.invoke({ client, key: key.name, kind: 'read' }, performance.now())
-    const response = await this.#send({ method: 'GET', path }, [200, 404])
+    const response = await this.#send(target, { method: 'GET', path }, [200, 404])
     if (response === 'rejected' || response === 'unknown') {
       // A read has no effect, whatever happened to it.
       operation.fail(performance.now())
@@ -96,21 +138,29 @@ export class Workload {
     const headers = kind === 'cas' ? casHeaders(key.lastValue) : {}
     const call = kind === 'cas' ? { kind, input: { from: key.lastValue, to: value } } : { kind, input: value }
     const operation = this.recorder.invoke({ client, key: key.name, ...call }, performance.now())
-    const response = await this.#send({ method: 'PUT', path, headers, body: value }, [200, 201, 412])
+    const response = await this.#send(
+      this.#pickTarget(),
+      { method: 'PUT', path, headers, body: value },
+      [200, 201, 412],
+    )
     if (response === 'rejected') operation.fail(performance.now())
     if (response === 'rejected' || response === 'unknown') return response
     const written = response.status !== 412
     if (kind === 'cas') operation.complete(performance.now(), written)
     else operation.complete(performance.now())
-    if (written) key.lastValue = value
+    if (written) {
+      key.lastValue = value
+      this.writes++
+    }
     return 'acknowledged'
   }
 
   async #send(
+    target: Target,
     request: KvRequest,
     expectedStatuses: readonly number[],
+    redirects = 0,
   ): Promise<KvResponse | 'rejected' | 'unknown'> {
-    const target = this.#pickTarget()
     const backOff = (ms: number): void => {
       target.backoffUntil = Math.max(target.backoffUntil, performance.now() + ms)
     }
@@ -118,6 +168,15 @@ export class Workload {
     try {
       const response = await target.client.request(request, clientTimeoutMs)
       if (expectedStatuses.includes(response.status)) return response
+      if (response.status === 307) {
+        const { host } = new URL(response.headers.location ?? '')
+        const next = this.#targets.find(({ client }) => formatAddress(client.address) === host)
+        if (next === undefined)
+          throw new Error(`Received a redirect to ${host}, which is not a node of the cluster`)
+        return redirects < maxRedirects
+          ? await this.#send(next, request, expectedStatuses, redirects + 1)
+          : 'rejected'
+      }
       backOff(response.status === 503 ? unavailableBackoffMs : failureBackoffMs)
       return response.status === 503 ? 'rejected' : 'unknown'
     } catch (error) {
@@ -141,10 +200,19 @@ export class Workload {
     return targets[Math.floor(this.#random() * targets.length)] as Target
   }
 
-  #pickKey(): Key {
+  #pickConsistency(): Consistency {
+    if (this.#options.staleReads === true) return 'local'
+    return this.#random() < 0.3 ? 'lease' : 'linearizable'
+  }
+
+  #pickKey(attempts = 100): Key {
     const index = Math.floor(this.#random() * this.#keys.length)
     const key = this.#keys[index] as Key
-    if (++key.operations === operationsPerKey) this.#keys[index] = this.#newKey()
+    if (attempts > 0 && this.#options.isIdle?.(key.name) === true) return this.#pickKey(attempts - 1)
+    if (++key.operations === operationsPerKey) {
+      this.#retiredKeys.push(key)
+      this.#keys[index] = this.#newKey()
+    }
     return key
   }
 

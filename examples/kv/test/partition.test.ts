@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { allLinks, FaultProxy } from '../../../tools/chaos/proxy.ts'
+import { allLinks, FaultProxy, membersFlag } from '../../../tools/chaos/proxy.ts'
 import { eventually, TestCluster } from './support/cluster.ts'
 import { Namespaces } from './support/namespaces.ts'
 
@@ -88,7 +88,7 @@ async function startBehindProxy(cluster: TestCluster): Promise<SetIsolated> {
   const proxy = new FaultProxy()
   onTestFinished(() => proxy.close())
   const members = await proxy.listen(ids, (id) => Number(cluster.raftAddress(id).split(':')[1]))
-  for (const id of ids) cluster.startNode(id, members)
+  for (const id of ids) cluster.startNode(id, membersFlag(members))
   return (id, isolated) => {
     const affected = allLinks(ids).filter(({ from, to }) => from === id || to === id)
     proxy.setLinks(affected, { mode: isolated ? 'stalled' : 'open' })

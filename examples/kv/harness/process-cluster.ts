@@ -1,0 +1,119 @@
+/** A disposable cluster of processes for the chaos tool and the benchmarks. The service does not import it. */
+
+import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process'
+import { once } from 'node:events'
+import { createWriteStream, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Address } from '../address.ts'
+import { dataDirectory, httpAddress, type LocalClusterOptions, nodeIds, nodeName } from '../cli/local-node.ts'
+import { shutdownSignal } from '../cli/program.ts'
+
+const waitTimeoutMs = 60_000
+
+export abstract class ProcessCluster {
+  readonly options: LocalClusterOptions
+  /** Numbers and HTTP addresses of the founders. A node keeps its number when it rejoins under a new Raft ID. */
+  readonly ids: readonly number[]
+  readonly addresses: readonly Address[]
+  /** One message for each node that exited without being killed. */
+  readonly unexpectedExits: string[] = []
+  readonly #failed = new AbortController()
+  /** Aborts on Ctrl-C or when a node exits unexpectedly. */
+  readonly signal = AbortSignal.any([shutdownSignal, this.#failed.signal])
+  readonly #running = new Map<number, ChildProcess>()
+  readonly #logsClosed: Promise<void>[] = []
+
+  protected constructor(options: LocalClusterOptions) {
+    this.options = options
+    this.ids = nodeIds(options.nodes)
+    this.addresses = this.ids.map((id) => httpAddress(options.port, id))
+  }
+
+  /** Waits until all nodes serve requests and have caught up. */
+  abstract waitUntilReady(): Promise<unknown>
+
+  protected abstract spawn(id: number): ChildProcessWithoutNullStreams
+
+  protected pid(id: number): number | undefined {
+    return this.#running.get(id)?.pid
+  }
+
+  /**
+   * Starts the nodes, calls `test`, kills the nodes and deletes the directory. Unless `test` returns true, keeps the
+   * directory for inspection and sets the exit code to 1.
+   */
+  protected async runTest(test: () => Promise<boolean>): Promise<void> {
+    const { directory } = this.options
+    let passed = false
+    try {
+      for (const id of this.ids) this.start(id)
+      await this.waitUntilReady()
+      passed = await test()
+    } finally {
+      for (const id of this.#running.keys()) this.kill(id)
+      await Promise.all(this.#logsClosed)
+      if (passed) rmSync(directory, { recursive: true })
+      else {
+        console.error(`Logs and data are kept in ${directory}`)
+        process.exitCode = 1
+      }
+    }
+  }
+
+  /** Starts a node unless it is running. Its output goes to `<name>.log`. */
+  start(id: number): void {
+    if (this.#running.has(id)) return
+    const child = this.spawn(id)
+    this.#running.set(id, child)
+    const log = createWriteStream(join(this.options.directory, `${nodeName(id)}.log`), { flags: 'a' })
+    this.#logsClosed.push(new Promise((resolve) => log.once('close', resolve)))
+    child.stdout.pipe(log, { end: false })
+    child.stderr.pipe(log, { end: false })
+    let lastLine = 'no output'
+    createInterface(child.stderr).on('line', (line) => (lastLine = line || lastLine))
+    child.once('close', (code, signal) => {
+      log.end()
+      if (this.#running.get(id) !== child) return
+      this.#running.delete(id)
+      const message = `node ${nodeName(id)} exited unexpectedly with ${signal ?? `code ${code}`}: ${lastLine}`
+      this.unexpectedExits.push(message)
+      this.#failed.abort(new Error(message))
+    })
+  }
+
+  kill(id: number): void {
+    this.#running.get(id)?.kill('SIGKILL')
+    this.#running.delete(id)
+  }
+
+  /** Kills a node and deletes its data. */
+  async wipe(id: number): Promise<void> {
+    const child = this.#running.get(id)
+    this.kill(id)
+    if (child !== undefined) await once(child, 'close')
+    rmSync(dataDirectory(this.options.directory, id), { recursive: true, force: true })
+  }
+
+  pause(id: number): void {
+    this.#running.get(id)?.kill('SIGSTOP')
+  }
+
+  resume(id: number): void {
+    this.#running.get(id)?.kill('SIGCONT')
+  }
+
+  /** Polls until `probe` returns a non-null value. Throws on timeout or when `signal` aborts. */
+  async waitFor<T>(description: string, probe: () => Promise<T | null> | T | null): Promise<T> {
+    const timeoutMs = Math.max(waitTimeoutMs, 20 * this.options.electionMs)
+    const deadline = performance.now() + timeoutMs
+    while (performance.now() < deadline) {
+      this.signal.throwIfAborted()
+      const result = await probe()
+      if (result !== null) return result
+      await sleep(100)
+    }
+    throw new Error(`Timed out after ${timeoutMs} ms waiting for ${description}`)
+  }
+}
