@@ -81,9 +81,9 @@ async function step(title: string, action: () => Promise<unknown>): Promise<void
   await print()
 }
 
-/** Calls `action` for every item, eight at a time. */
+/** Calls `action` for every item, 16 at a time. */
 async function forEach<T>(items: Iterable<T>, action: (item: T) => Promise<unknown>): Promise<void> {
-  await Readable.from(items).forEach(async (item: T) => void (await action(item)), { concurrency: 8 })
+  await Readable.from(items).forEach(async (item: T) => void (await action(item)), { concurrency: 16 })
 }
 
 await step(`Starting hosts a, b and c with ${shards.length} shards (replicas/leaders per host)`, () =>

@@ -9,6 +9,8 @@ interface Fault {
 
 const maxConcurrentFaults = 2
 const wipeProbability = 0.08
+/** A wipe excludes other faults until the node has recovered, so wipes get a limited share of the run. */
+const maxWipeTimeRatio = 0.2
 
 /** Injects a random fault about once per second, and heals each one after 0.3 to 3 seconds. Occasionally wipes a node. */
 export class Nemesis {
@@ -31,9 +33,13 @@ export class Nemesis {
 
   /** Injects faults until `isDone` returns true, then heals all of them. */
   async run(isDone: () => boolean): Promise<void> {
+    let nextWipeAt = 0
     while (!isDone()) {
-      if (this.#random() < wipeProbability) await this.#wipe()
-      else if (this.#active.size < maxConcurrentFaults) {
+      const now = performance.now()
+      if (this.#random() < wipeProbability && now >= nextWipeAt) {
+        await this.#wipe()
+        nextWipeAt = now + (performance.now() - now) / maxWipeTimeRatio
+      } else if (this.#active.size < maxConcurrentFaults) {
         const fault = this.#inject(await this.#pickTarget())
         this.#count(fault.name)
         this.#active.add(fault)
