@@ -1,8 +1,8 @@
 /**
  * The seeded bugs: realistic protocol mistakes, each written as a search-and-replace on one source file.
  *
- * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. The others are in the core or its simulated
- * environment.
+ * Ids that start with W, T and N are in the WAL, the TCP transport and RaftNode. Those with H and a number need a RaftHost.
+ * The others are in the core or its simulated environment.
  */
 
 export interface Mutant {
@@ -1178,8 +1178,161 @@ export const suiteMutants: readonly SuiteMutant[] = [
   },
 ]
 
+/** Bugs that only hosts with several groups reveal. */
+export const hostMutants: readonly Mutant[] = [
+  // Creation.
+  {
+    id: 'H01',
+    description: 'a group whose name exists is created again',
+    file: 'src/host/catalog.ts',
+    find: 'if (this.#groups.has(name))\n',
+    replace: 'if (false)\n',
+  },
+  {
+    id: 'H02',
+    description: 'replica ids are assigned again after a group is deleted',
+    file: 'src/host/catalog.ts',
+    find: '        this.#deleted.add(group.name)\n',
+    replace:
+      '        this.#deleted.add(group.name)\n        this.#nextId = Math.max(firstReplicaId - 1, ...[...this.#groups.values()].flatMap((one) => one.replicas.map(({ id }) => id))) + 1\n',
+  },
+  {
+    id: 'H03',
+    description: 'a host that has lost its data recreates its replicas under their old ids',
+    file: 'src/host/replicas.ts',
+    find: 'host.id === this.#hostId &&',
+    replace: 'this.#hostId !== null && host.name === this.#options.name &&',
+  },
+  {
+    id: 'H04',
+    description: 'a database is created before its log, so a crash can orphan it',
+    file: 'src/host/replicas.ts',
+    find: 'if (storage.metadata() === null) await Identity.open({ ...options, id, storage })',
+    replace: '',
+  },
+
+  // Deletion.
+  {
+    id: 'H05',
+    description: 'the name of a deleted group is accepted without `reuseName`',
+    file: 'src/host/catalog.ts',
+    find: 'this.#deleted.has(name) && !reuseName',
+    replace: 'false',
+  },
+  {
+    id: 'H06',
+    description: 'the log of a deleted replica is kept',
+    file: 'src/host/replicas.ts',
+    find: 'await this.#callbacks.storage.deleteLog(logName(replica))',
+    replace: '',
+  },
+  {
+    id: 'H07',
+    description: 'a deletion is not recorded before the database is deleted',
+    file: 'src/host/replicas.ts',
+    find: 'await markDeleted(this.#callbacks.storage.log(logName(replica)))',
+    replace: '',
+  },
+  {
+    id: 'H08',
+    description: 'a restarted host deletes the replicas that its catalog has not replayed yet',
+    file: 'src/host/replicas.ts',
+    find: 'this.#catalog.hasAssigned(id) && ',
+    replace: '',
+  },
+  {
+    id: 'H09',
+    description: 'a host acts on its catalog before it has caught up',
+    file: 'src/host/raft-host.ts',
+    find: '    void this.#catchUp()\n',
+    replace: '    this.#markCatalogCurrent()\n',
+  },
+
+  // Quiescence.
+  {
+    id: 'H10',
+    description: 'a leader keeps its lease while it is quiesced',
+    file: 'src/node/driver.ts',
+    find: '    this.#raw.releaseLease()\n',
+    replace: '',
+  },
+  {
+    id: 'H11',
+    description: "quiesced followers do not resume when their leader's host fails",
+    file: 'src/host/multiplexer.ts',
+    find: 'if (route === host) handler.peerInterrupted(peer)',
+    replace: 'if (false) handler.peerInterrupted(peer)',
+  },
+  {
+    id: 'H12',
+    description: 'the peers of a stopped replica are not told',
+    file: 'src/host/multiplexer.ts',
+    find: 'this.#endpoints.get(to)?.handler.peerInterrupted(from)',
+    replace: '',
+  },
+  {
+    id: 'H13',
+    description: 'a restart of a host goes unnoticed if no batch is lost',
+    file: 'src/host/link.ts',
+    find: 'if (previous !== null) this.#options.onInterrupted()',
+    replace: '',
+  },
+  {
+    id: 'H14',
+    description: 'a leader quiesces without waiting for a follower that is behind',
+    file: 'src/node/quiescence.ts',
+    find: 'progress.filter(({ id }) => id !== self && this.#peers.isActive(id))',
+    replace: 'progress.filter(({ id, match }) => id !== self && match === lastIndex)',
+  },
+  {
+    id: 'H15',
+    description: 'a heartbeat response always counts as activity, so no group quiesces',
+    file: 'src/node/driver.ts',
+    find: "(type !== 'MsgHeartbeatResp' || this.isQuiesced)",
+    replace: 'true',
+  },
+
+  // Moves.
+  {
+    id: 'H16',
+    description: 'the old replica is deleted before it is removed from the group',
+    file: 'src/host/mover.ts',
+    find: 'for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)',
+    replace: '',
+  },
+  {
+    id: 'H17',
+    description: 'a move continues with a learner instead of a voter',
+    file: 'src/host/mover.ts',
+    find: '{ add: id, name: host.name }',
+    replace: "{ add: id, name: host.name, as: 'learner' }",
+  },
+  {
+    id: 'H18',
+    description: 'the completion of an earlier target is applied to the current one',
+    file: 'src/host/catalog.ts',
+    find: ' || command.version !== group.version',
+    replace: '',
+  },
+  {
+    id: 'H19',
+    description: 'a replica is deleted as soon as it is leaving',
+    file: 'src/host/replicas.ts',
+    find: 'findReplica(this.#catalog.groups.get(group), id) === undefined',
+    replace: "(findReplica(this.#catalog.groups.get(group), id)?.state ?? 'leaving') === 'leaving'",
+  },
+  {
+    id: 'H20',
+    description: 'the replicas of a host that has lost its data are not replaced',
+    file: 'src/host/catalog.ts',
+    find: "if (group.target.includes(host.name)) replicas.push(this.#newReplica(host, 'joining'))",
+    replace: '',
+  },
+]
+
 export const mutants: readonly (Mutant | SuiteMutant)[] = [
   ...rawNodeMutants,
   ...fullStackMutants,
+  ...hostMutants,
   ...suiteMutants,
 ]

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
 import { joinNegativeValues } from '../../test/support/arguments.ts'
 import type { SimulatorName } from '../sim/simulators.ts'
-import { fullStackMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
+import { fullStackMutants, hostMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
 import { bundle, InvalidMutantError } from './inject.ts'
 import type { Detection } from './search.ts'
 
@@ -18,6 +18,7 @@ const usage = `Usage: npm run mutants -- [MUTANT...] [--bases N] [--seeds N] [--
 
 Injects each named mutant (default: all) and reports the median and maximum number of simulator seeds needed to detect it.
 Mutants in the core run under the RawNode simulator, and those in RaftNode and the WAL (N*, W*) under the full-stack one.
+Mutants in RaftHost, quiescence and the shared WAL (H*) run under the full-stack simulator with hosts.
 Mutants in code that no simulator reaches, such as the TCP transport (T*), run once against the tests of that component.
 
   --bases N     searches per mutant, each from a different base seed (default: 20, or 1 for the full stack)
@@ -145,8 +146,9 @@ interface Search {
 }
 
 function searchFor(mutant: Mutant, { bases, seeds }: Options): Search {
+  if (hostMutants.includes(mutant)) return { simulator: 'hosts', bases: bases ?? 1, seeds: seeds ?? 1000 }
   return fullStackMutants.includes(mutant)
-    ? { simulator: 'full-stack', bases: bases ?? 1, seeds: seeds ?? 1000 }
+    ? { simulator: 'nodes', bases: bases ?? 1, seeds: seeds ?? 1000 }
     : { simulator: 'raw-node', bases: bases ?? 20, seeds: seeds ?? 2000 }
 }
 

@@ -24,6 +24,7 @@ test.each([
   { args: ['--workers', ''], message: "got ''" },
   { args: ['--sed', '1'], message: "Unknown option '--sed'; the options are --seeds, --seed" },
   { args: ['--machine', 'tape'], message: 'Expected --machine to be one of sync, async, disk' },
+  { args: ['--hosts', '--raw-node'], message: 'Expected --hosts without --raw-node' },
   { args: ['7'], message: "Unexpected argument '7'" },
   { args: ['--etcd-trace', 'x'], message: 'Expected --seed S with --etcd-trace' },
   { args: ['--seed', '1', '--seeds', '2', '--etcd-trace', 'x'], message: 'it traces a single run' },
@@ -34,6 +35,14 @@ test.each([
   expect(options.kind === 'error' ? options.message : '').not.toContain('\n')
 })
 
+test.each([
+  { args: [], simulators: ['nodes', 'hosts'] },
+  { args: ['--hosts'], simulators: ['hosts'] },
+  { args: ['--raw-node'], simulators: ['raw-node'] },
+])('selects $simulators for $args', ({ args, simulators }) => {
+  expect(parseSimOptions(args)).toMatchObject({ simulators })
+})
+
 test('exits with code 2 and runs nothing for an invalid seed', () => {
   const { status, stdout, stderr } = spawnSync(process.execPath, [...program, '--seed', '1.5'], {
     encoding: 'utf8',
@@ -42,24 +51,33 @@ test('exits with code 2 and runs nothing for an invalid seed', () => {
   expect(stderr).toBe("error: Expected --seed to be an integer from 0 to 4294967295, got '1.5'\n")
 })
 
-test.each(['full-stack', 'raw-node'] as const)(
+test.each(['nodes', 'raw-node'] as const)(
   'reports the same %s totals with two workers as in one process',
   async (simulator) => {
     const sequential = emptyTotals(simulator)
     for (let seed = 1; seed <= 4; seed++)
       await runSeed(sequential, seed, { simulator, seconds: 1, twice: false })
-    const flags = simulator === 'raw-node' ? ['--raw-node'] : []
-    const text = await run('--seeds', '4', '--seconds', '1', '--workers', '2', '--twice', '--json', ...flags)
+    const text = await run(
+      '--seeds',
+      '4',
+      '--seconds',
+      '1',
+      '--workers',
+      '2',
+      '--twice',
+      '--json',
+      `--${simulator}`,
+    )
     const { seconds, ...parallel } = JSON.parse(text.split('\n', 1)[0] ?? '') as Record<string, unknown>
     expect(seconds).toBeGreaterThan(0)
-    expect(parallel).toEqual(sequential)
+    expect(parallel).toEqual({ simulator, ...sequential })
     expect(parallel).toMatchObject({ seeds: 4, failures: [] })
   },
 )
 
 test('runs the state machine that --machine selects', async () => {
   const resumed = async (machine: string): Promise<number | undefined> => {
-    const text = await run('--seed', '1', '--seconds', '1', '--machine', machine, '--json')
+    const text = await run('--seed', '1', '--seconds', '1', '--machine', machine, '--nodes', '--json')
     return (JSON.parse(text.split('\n', 1)[0] ?? '') as Totals).coverage['database resumed']
   }
   expect(await resumed('disk')).toBeGreaterThan(0)
@@ -82,8 +100,10 @@ test('reports a failing full-stack seed with its shrunk run and its log', async 
   const file = join(folder, 'failing.mjs')
   // W50 opens segments without O_DSYNC.
   await bundle(mutants.find(({ id }) => id === 'W50') ?? null, file, 'tools/sim/failing-seed.ts')
-  const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'full-stack', '1'])
-  expect(stdout).toMatch(/^✗ seed (\d+): \w+ after .*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1\n/)
+  const { stdout } = await promisify(execFile)(process.execPath, [file, folder, 'nodes', '1'])
+  expect(stdout).toMatch(
+    /^✗ seed (\d+): \w+ after .*\n {2}reproduce: npm run sim -- --seed \1 --seconds 1 --nodes\n/,
+  )
   expect(stdout).toContain('"clients":1')
   expect(readFileSync(/log: (\S+)$/m.exec(stdout)?.[1] ?? '', 'utf8')).toContain('node 1 has started')
 })

@@ -8,6 +8,7 @@ import { shrink } from '../../src/sim/raw-node/shrink.ts'
 import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
 import { type RunOptions, simulate, SimulationError } from '../../src/sim/index.ts'
 import type { FailedSeed, SeedOptions } from './batch.ts'
+import { groupsFor } from './simulators.ts'
 
 /** The number of trailing events written to the trace file. */
 const maxTraceLines = 2000
@@ -28,7 +29,7 @@ export async function failureLines(
   const { seed, invariant, message, atMs } = failed
   const isRawNode = options.simulator === 'raw-node'
   const machine = options.machine === undefined ? '' : ` --machine ${options.machine}`
-  const flags = `${machine}${isRawNode ? ' --raw-node' : ''}${invariant === 'Determinism' ? ' --twice' : ''}`
+  const flags = `${machine} --${options.simulator}${invariant === 'Determinism' ? ' --twice' : ''}`
   const lines = [
     `✗ seed ${seed}: ${invariant} after ${(atMs / 1000).toFixed(1)} s: ${message}`,
     `  reproduce: npm run sim -- --seed ${seed} --seconds ${options.seconds}${flags}`,
@@ -46,12 +47,17 @@ async function fullStackLines(
   options: ReportOptions,
   folder: string,
 ): Promise<readonly string[]> {
-  const replay: RunOptions = { seed, durationMs: options.seconds * 1000, machine: options.machine }
+  const replay: RunOptions = {
+    seed,
+    durationMs: options.seconds * 1000,
+    machine: options.machine,
+    groups: groupsFor(options.simulator, seed),
+  }
   const error = await simulate({ ...replay, shrink: options.shrink }).catch((thrown: unknown) => thrown)
   if (!(error instanceof SimulationError)) return [notReproduced]
   const log: string[] = []
   await simulate({ ...error.replay, shrink: false, log: (line) => log.push(line) }).catch(() => {})
-  const file = join(folder, `seed-${seed}.log`)
+  const file = join(folder, `${options.simulator}-${seed}.log`)
   writeFileSync(file, `${log.join('\n')}\n`)
   return [
     ...(options.shrink ? ['  shrunk:', error.message.replaceAll(/^(?=.)/gm, '    ')] : []),

@@ -1,9 +1,9 @@
 /** Entry point of `npm run sim`. */
 
 import { writeEtcdTrace } from '../etcd-trace/etcd-trace.ts'
-import { minSeedsForCoverage, missingCoverage } from './batch.ts'
+import { minSeedsForCoverage, missingCoverage, type SeedOptions } from './batch.ts'
 import { failureLines } from './failure.ts'
-import { help, parseSimOptions } from './options.ts'
+import { help, parseSimOptions, type SimOptions } from './options.ts'
 import { runAll } from './pool.ts'
 import { reportLines } from './report.ts'
 
@@ -30,6 +30,14 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
     print(`wrote ${lines} events of seed ${options.first} to ${options.etcdTrace}`)
     return 0
   }
+  let hasPassed = true
+  for (const simulator of options.simulators)
+    hasPassed = (await runBatch({ ...options, simulator })) && hasPassed
+  return hasPassed ? 0 : 1
+}
+
+/** Runs the seeds on one simulator and prints the report. Returns whether the batch passed. */
+async function runBatch(options: SimOptions & SeedOptions): Promise<boolean> {
   const startTime = performance.now()
   const totals = await runAll(options, (progress) => {
     if (stderr.isTTY)
@@ -37,8 +45,8 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   })
   if (stderr.isTTY) stderr.write('\r\x1b[K')
   const seconds = (performance.now() - startTime) / 1000
-  if (options.json) print(JSON.stringify({ ...totals, seconds }))
-  else for (const line of reportLines(totals, seconds)) print(line)
+  if (options.json) print(JSON.stringify({ simulator: options.simulator, ...totals, seconds }))
+  else for (const line of reportLines(options.simulator, totals, seconds)) print(line)
   for (const failure of totals.failures.slice(0, maxFullReports))
     for (const line of await failureLines(failure, options, '.sim')) print(line)
   for (const { seed, invariant } of totals.failures.slice(maxFullReports))
@@ -51,5 +59,5 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   const missing =
     totals.seeds < minSeedsForCoverage || options.machine !== undefined ? [] : missingCoverage(totals)
   for (const point of missing) print(`✗ not covered by ${totals.seeds} seeds: ${point}`)
-  return totals.failures.length + missing.length === 0 ? 0 : 1
+  return totals.failures.length + missing.length === 0
 }

@@ -5,9 +5,12 @@ import { parseArgs } from 'node:util'
 import { type MachineKind, machineKinds } from '../../src/sim/full-stack/config.ts'
 import { joinNegativeValues } from '../../test/support/arguments.ts'
 import type { SeedOptions } from './batch.ts'
+import type { SimulatorName } from './simulators.ts'
 
-export interface SimOptions extends SeedOptions {
+export interface SimOptions extends Omit<SeedOptions, 'simulator'> {
   readonly kind: 'run'
+  /** Each one runs all seeds. */
+  readonly simulators: readonly SimulatorName[]
   /** The first of `count` consecutive seeds. */
   readonly first: number
   readonly count: number
@@ -23,6 +26,8 @@ const flags = {
   seed: { type: 'string' },
   seconds: { type: 'string' },
   machine: { type: 'string' },
+  nodes: { type: 'boolean' },
+  hosts: { type: 'boolean' },
   'raw-node': { type: 'boolean' },
   workers: { type: 'string' },
   json: { type: 'boolean' },
@@ -34,8 +39,11 @@ const flags = {
 
 export const help = `Usage: npm run sim -- [options]
 
-Runs simulated clusters of RaftNodes with random faults and checks every invariant.
+Runs simulated clusters with random faults and checks every invariant. By default, each seed
+runs once with single RaftNodes and once with RaftHosts.
 
+  --nodes         run only single RaftNodes
+  --hosts         run only RaftHosts, which have several groups
   --raw-node      run the RawNode simulator instead of the full stack
   --seeds N       number of seeds (default: 100, or 1 with --seed)
   --seed S        first seed (default: 1)
@@ -48,7 +56,7 @@ Runs simulated clusters of RaftNodes with random faults and checks every invaria
   --no-shrink     do not shrink failing runs
   --etcd-trace F  write a RawNode trace for etcd's TLA+ specification to file F;
                   requires --seed, and about 3 seconds is a practical length
-  --json          print the summary as one line of JSON
+  --json          print the summary of each batch as one line of JSON
   -h, --help      show this help
 
 A batch of 1,000 or more seeds must reach every fault kind and required coverage point,
@@ -70,6 +78,9 @@ export function parseSimOptions(
       }
     const count = parseInteger('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
     const isRawNode = values['raw-node'] === true || etcdTrace !== undefined
+    const selected = (['nodes', 'hosts'] as const).filter((name) => values[name] === true)
+    if (isRawNode && selected.length > 0)
+      return { kind: 'error', message: `Expected --${selected[0]} without --raw-node and --etcd-trace` }
     const machine = values.machine as MachineKind | undefined
     if (machine !== undefined && (isRawNode || !machineKinds.includes(machine)))
       return {
@@ -79,7 +90,7 @@ export function parseSimOptions(
     return {
       kind: 'run',
       machine,
-      simulator: isRawNode ? 'raw-node' : 'full-stack',
+      simulators: isRawNode ? ['raw-node'] : selected.length > 0 ? selected : ['nodes', 'hosts'],
       first: parseInteger('--seed', values.seed, 1, 0, 2 ** 32 - 1),
       count,
       seconds: parseInteger('--seconds', values.seconds, isRawNode ? 20 : 10, 1, 1_000_000),

@@ -3,12 +3,15 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { bundle } from '../mutants/inject.ts'
-import { addTotals, emptyTotals, type Totals } from './batch.ts'
+import { addTotals, emptyTotals, type SeedOptions, type Totals } from './batch.ts'
 import type { SimOptions } from './options.ts'
 import type { SeedChunk } from './worker.ts'
 
 /** Runs the seeds on worker processes. The totals do not depend on the number of workers. */
-export async function runAll(options: SimOptions, onProgress: (totals: Totals) => void): Promise<Totals> {
+export async function runAll(
+  options: SimOptions & SeedOptions,
+  onProgress: (totals: Totals) => void,
+): Promise<Totals> {
   const { first, count, workers, simulator, seconds, machine, twice } = options
   const size = Math.max(1, Math.min(20, Math.ceil(count / workers / 4)))
   const chunks: SeedChunk[] = []

@@ -1,10 +1,10 @@
 import type { Totals } from './batch.ts'
 
 /** Formats the summary of a batch that took `seconds` of wall-clock time. */
-export function reportLines(totals: Totals, seconds: number): string[] {
+export function reportLines(simulator: string, totals: Totals, seconds: number): string[] {
   const simulated = totals.simulatedMs / 1000
   return [
-    `${formatInteger(totals.seeds)} seeds, ${formatDuration(simulated)} of simulated time in ${formatDuration(seconds)}`,
+    `${simulator}: ${formatInteger(totals.seeds)} seeds, ${formatDuration(simulated)} of simulated time in ${formatDuration(seconds)}`,
     '',
     row('speed, as a multiple of real time', simulated / seconds),
     row(

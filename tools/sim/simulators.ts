@@ -1,7 +1,8 @@
-/** A common interface to the two simulators. */
+/** A common interface to the simulators. The full-stack one runs either single nodes or hosts. */
 
 import * as fullStackConfig from '../../src/sim/full-stack/config.ts'
 import { builtInApplication } from '../../src/sim/full-stack/counters.ts'
+import { requiredCoverage as hostCoverage } from '../../src/sim/full-stack/hosts/scenario.ts'
 import { requiredCoverage as nodeCoverage } from '../../src/sim/full-stack/nodes/scenario.ts'
 import * as fullStack from '../../src/sim/full-stack/run.ts'
 import { randomConfig } from '../../src/sim/raw-node/config.ts'
@@ -10,7 +11,7 @@ import { faultKinds } from '../../src/sim/raw-node/faults/faults.ts'
 import { shrink } from '../../src/sim/raw-node/shrink.ts'
 import { simulateRawNode } from '../../src/sim/raw-node/simulate.ts'
 
-export type SimulatorName = 'full-stack' | 'raw-node'
+export type SimulatorName = 'nodes' | 'hosts' | 'raw-node'
 
 interface SeedResult {
   readonly failure: { readonly invariant: string; readonly message: string; readonly atMs: number } | null
@@ -32,23 +33,37 @@ interface Simulator {
   run(seed: number, seconds: number, machine?: fullStackConfig.MachineKind): SeedResult | Promise<SeedResult>
 }
 
+/** Returns the `groups` option of `simulate` for a seed. */
+export function groupsFor(simulator: SimulatorName, seed: number): number {
+  return simulator === 'hosts' ? 2 + ((seed >>> 2) % 4) : 0
+}
+
+const runFullStack =
+  (simulator: SimulatorName): Simulator['run'] =>
+  async (seed, seconds, machine) => {
+    const chosen = fullStackConfig.randomConfig(seed, null, groupsFor(simulator, seed))
+    const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
+    const app = builtInApplication(config)
+    const result = await fullStack.run(config, app)
+    const { succeeded, rejected, refused, unknown } = result.calls
+    return {
+      ...result,
+      operations: succeeded + rejected + refused + unknown,
+      replays: async () => (await fullStack.run(config, app)).hash === result.hash,
+      shrink: async () => (await fullStack.shrink(result, app)).steps,
+    }
+  }
+
 export const simulators: Readonly<Record<SimulatorName, Simulator>> = {
-  'full-stack': {
-    faultKinds: fullStackConfig.faultKinds,
+  nodes: {
+    faultKinds: fullStackConfig.nodeFaultKinds,
     requiredCoverage: nodeCoverage,
-    async run(seed, seconds, machine) {
-      const chosen = fullStackConfig.randomConfig(seed)
-      const config = { ...chosen, faultPhaseMs: seconds * 1000, machine: machine ?? chosen.machine }
-      const app = builtInApplication(config)
-      const result = await fullStack.run(config, app)
-      const { succeeded, rejected, refused, unknown } = result.calls
-      return {
-        ...result,
-        operations: succeeded + rejected + refused + unknown,
-        replays: async () => (await fullStack.run(config, app)).hash === result.hash,
-        shrink: async () => (await fullStack.shrink(result, app)).steps,
-      }
-    },
+    run: runFullStack('nodes'),
+  },
+  hosts: {
+    faultKinds: fullStackConfig.hostFaultKinds,
+    requiredCoverage: hostCoverage,
+    run: runFullStack('hosts'),
   },
   'raw-node': {
     faultKinds,

@@ -1,7 +1,8 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
+import type { RaftHostOptions } from '../../host/options.ts'
 import type { RaftNodeOptions } from '../../node/options.ts'
-import { type FaultSpecs, kindsOf, type Rates, swarmRates } from '../env/faults.ts'
+import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../env/faults.ts'
 import type { NetworkConfig } from '../env/network.ts'
 import { Rng } from '../env/rng.ts'
 
@@ -42,18 +43,29 @@ export type FaultKind =
   | 'transfer'
   | 'snapshot'
   | 'backup'
-  | 'move'
+  | 'newAddress'
   | 'lateFounder'
   | 'wrongBootstrap'
   | 'wipe'
   | 'recovery'
   | 'forgery'
+  | 'createGroup'
+  | 'deleteGroup'
+  | 'stopGroup'
+  | 'moveReplica'
+  | 'addHost'
+  | 'wipeHost'
+  | 'balanceLeaders'
+  | 'drain'
+  | 'failedMachine'
+  | 'powerLossInDeletion'
+  | 'powerLossInReclamation'
 
 const perEvent = { unit: 'ppm', rates: [1_000, 3_000, 10_000, 30_000, 100_000] } as const
 const frequent = { unit: 'interval', rates: [8_000, 4_000, 2_000, 1_000] } as const
 const occasional = { unit: 'interval', rates: [20_000, 10_000, 4_000] } as const
 
-export const faultSpecs: FaultSpecs<FaultKind> = {
+const commonSpecs = {
   drop: perEvent,
   duplicate: perEvent,
   straggle: perEvent,
@@ -91,11 +103,15 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
 
   burst: occasional,
   readProbe: { unit: 'ppm', rates: [100_000, 300_000, 1_000_000] },
+} as const
+
+const nodeSpecs = {
+  ...commonSpecs,
   membership: frequent,
   transfer: frequent,
   snapshot: frequent,
   backup: frequent,
-  move: frequent,
+  newAddress: frequent,
 
   /** Mean milliseconds by which some founders start late. */
   lateFounder: { unit: 'degree', rates: [100, 1_000, 5_000] },
@@ -104,7 +120,28 @@ export const faultSpecs: FaultSpecs<FaultKind> = {
   wipe: { unit: 'interval', rates: [40_000, 20_000, 8_000] },
   recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },
   forgery: { unit: 'interval', rates: [1_000, 300] },
-}
+} as const
+
+const hostSpecs = {
+  ...commonSpecs,
+  createGroup: frequent,
+  deleteGroup: frequent,
+  stopGroup: frequent,
+  moveReplica: { unit: 'interval', rates: [4_000, 2_000, 1_000, 400] },
+  addHost: occasional,
+  wipeHost: { unit: 'interval', rates: [8_000, 4_000] },
+  balanceLeaders: frequent,
+  drain: occasional,
+  failedMachine: frequent,
+  powerLossInDeletion: { unit: 'ppm', rates: [200_000, 600_000] },
+  powerLossInReclamation: { unit: 'ppm', rates: [30_000, 100_000, 300_000] },
+} as const
+
+export const faultSpecs: FaultSpecs<FaultKind> = { ...nodeSpecs, ...hostSpecs }
+
+/** The fault kinds that apply to single nodes, and those that apply to hosts. */
+export const nodeFaultKinds: readonly FaultKind[] = kindsOf(nodeSpecs)
+export const hostFaultKinds: readonly FaultKind[] = kindsOf(hostSpecs)
 
 /** All fault kinds. */
 export const faultKinds: readonly FaultKind[] = kindsOf(faultSpecs)
@@ -122,6 +159,8 @@ type NodeSettings = Omit<
 /** Plain data that, together with the application, determines a run. */
 export interface Config extends NetworkConfig {
   readonly voters: number
+  /** The number of groups that the hosts start with, or 0 to run single nodes. */
+  readonly groups: number
   readonly clients: number
   readonly machine: MachineKind
   /** Whether the nodes have names and addresses and join by themselves, or have ids that the operator assigns. */
@@ -137,16 +176,21 @@ export interface Config extends NetworkConfig {
   readonly segmentSize: number
   readonly cacheSize: number
   readonly node: NodeSettings
+  readonly host: Pick<
+    RaftHostOptions<never, never>,
+    'quiesceAfterMs' | 'maxConcurrentSnapshots' | 'maxHostPendingBytes'
+  >
 }
 
 /**
  * Derives all settings from a seed.
  * @param kinds - the fault kinds to enable; by default the seed chooses them too
  */
-export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null): Config {
+export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = null, groups = 0): Config {
   const rng = new Rng(seed).fork('full stack')
-  const faults = { ...swarmRates(faultSpecs, rng.fork('faults')) }
-  for (const kind of kinds === null ? [] : faultKinds)
+  const specs: FaultSpecs<string> = groups === 0 ? nodeSpecs : hostSpecs
+  const faults = { ...zeroRates(faultSpecs), ...swarmRates(specs, rng.fork('faults')) }
+  for (const kind of kinds === null ? [] : groups === 0 ? nodeFaultKinds : hostFaultKinds)
     faults[kind] = kinds?.includes(kind) ? faults[kind] || rng.fork(kind).pick(faultSpecs[kind].rates) : 0
   // Leases assume that clocks run at the same speed (thesis §6.4.1).
   const leases = rng.below(2) === 0 && faults.skew === 0
@@ -156,7 +200,8 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
   const fifo = rng.below(3) > 0
   return {
     seed,
-    voters: rng.pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]),
+    voters: rng.pick(groups === 0 ? [1, 2, 3, 3, 3, 3, 3, 4, 5, 5] : [1, 2, 3, 3, 3, 4, 4, 4, 4, 5]),
+    groups,
     clients: rng.pick([2, 4, 8]),
     machine: rng.pick(['sync', 'sync', 'async', 'disk', 'disk']),
     isNamed: rng.below(2) === 0,
@@ -165,7 +210,7 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
     thinkMs: rng.pick([50, 150, 300, 500]),
     syncMs: rng.pick([1, 1, 3, 8]),
     machineMs: rng.pick([0.1, 1, 4]),
-    segmentSize: rng.pick([4096, 4096, 8192, 32_768]),
+    segmentSize: rng.pick(groups === 0 ? [4096, 4096, 8192, 32_768] : [4096, 4096, 4096, 8192]),
     cacheSize: rng.pick([0, 3_000, 2 ** 25]),
     minDelayMs: rng.pick([0, 1, 5]),
     meanDelayMs: rng.pick([1, 2, 5, 10]),
@@ -181,11 +226,14 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
       maxPendingEntries: rng.pick([2, 4, 32, 65_536]),
       diskStallTimeoutMs: electionTimeoutMs * rng.pick([2, 10]),
       // Checksums add entries, and a follower cannot catch up while they outpace its snapshot and are not retained.
-      checksumIntervalMs: rng.pick(maxRetainedBytes > 2_000 ? [300, 1_000] : [3_000, 300_000]),
+      // They also keep a group from quiescing.
+      checksumIntervalMs: rng.pick(
+        maxRetainedBytes > 2_000 && groups === 0 ? [300, 1_000] : [3_000, 300_000],
+      ),
       // The rate also sets the size of a snapshot request, so a low one splits a small snapshot.
       maxSnapshotRate: rng.pick([10_000, 50_000, Infinity]),
       snapshots: {
-        everyEntries: rng.pick([5, 15, 40, 150]),
+        everyEntries: rng.pick(groups === 0 ? [5, 15, 40, 150] : [5, 5, 15, 40]),
         minRatio: rng.pick([0, 0.25]),
         trailingEntries: rng.pick([0, 0, 5, 50]),
         maxRetainedBytes,
@@ -196,6 +244,11 @@ export function randomConfig(seed: number, kinds: readonly FaultKind[] | null = 
         // Each reordered append is rejected and the whole window is resent, so a large window only adds traffic.
         maxInflightMsgs: rng.pick(fifo ? [2, 16, 256] : [2, 16]),
       },
+    },
+    host: {
+      quiesceAfterMs: heartbeatIntervalMs * rng.pick([1, 3, 3]),
+      maxConcurrentSnapshots: rng.pick([1, 4]),
+      maxHostPendingBytes: rng.pick([4_000, 2 ** 28, 2 ** 28]),
     },
   }
 }

@@ -2,6 +2,7 @@
 
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
+import type { Status } from '../../core/status.ts'
 import { CommandRejectedError } from '../../node/errors.ts'
 
 /**
@@ -37,6 +38,22 @@ export function describe(value: unknown, ancestors: unknown[] = []): string {
 
 function unordered(items: string[]): string {
   return items.length === 0 ? '{}' : `{ ${items.sort().join(', ')} }`
+}
+
+export function describeStatus({
+  role,
+  term,
+  leader,
+  lastIndex,
+  commit,
+  applied,
+  confState,
+}: Status): string {
+  const { voters, votersOutgoing, learners } = confState
+  return (
+    `${role} in term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, applied ${applied}, ` +
+    `voters [${voters.join()}], outgoing [${votersOutgoing.join()}], learners [${learners.join()}]`
+  )
 }
 
 const maxShownLength = 300

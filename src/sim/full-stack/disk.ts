@@ -5,7 +5,7 @@ import type { Term } from '../../core/types.ts'
 import { readMetadata } from '../../node/identity.ts'
 import type { FileCall } from '../../storage/fs/file-system.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import type { WalOptions } from '../../storage/wal/wal-storage.ts'
+import type { WalOptions } from '../../storage/wal/wal-options.ts'
 import type { LogImage } from '../checkers/context.ts'
 import { SimulatedFileSystem } from '../env/file-system.ts'
 import type { Rng } from '../env/rng.ts'
@@ -97,7 +97,7 @@ export abstract class Disk<W extends Wal = Wal> {
     this.#user = null
     this.#readers.clear()
     this.files[how]()
-    if (how === 'powerLoss') for (const database of this.databases) database.powerLoss(this.#rng)
+    if (how === 'powerLoss') for (const database of this.allDatabases()) database.powerLoss(this.#rng)
   }
 
   wipe(): void {
@@ -173,7 +173,7 @@ export abstract class Disk<W extends Wal = Wal> {
   }
 
   /** Checks that a log retains every entry that its database may lose. An empty snapshot only marks a compaction. */
-  protected checkRetention(log: AsyncStorage, { syncedIndex }: Database): void {
+  checkRetention(log: AsyncStorage, { syncedIndex }: Database): void {
     const snapshot = log.snapshot()
     if (typeof snapshot === 'object' && snapshot.data.length === 0 && snapshot.index > syncedIndex)
       this.world.violated(
@@ -182,8 +182,7 @@ export abstract class Disk<W extends Wal = Wal> {
       )
   }
 
-  /** The databases of the state machines. */
-  protected abstract get databases(): Iterable<Database>
+  protected abstract allDatabases(): Iterable<Database>
 
   protected abstract openWal(options: WalOptions): Promise<W>
 
@@ -212,7 +211,8 @@ export abstract class Disk<W extends Wal = Wal> {
     }
   }
 
-  #schedule({ op }: FileCall, run: () => void): void {
+  #schedule(call: FileCall, run: () => void): void {
+    const { op } = call
     const user = this.#user
     if (user === null) return queueMicrotask(run)
     const { faults, config, time } = this.world
@@ -222,6 +222,10 @@ export abstract class Disk<W extends Wal = Wal> {
     if (isSync && faults.shouldInject('slowDisk', rng, this.computer)) delay *= 50
     if (faults.shouldInject('powerLossInIo', rng, this.computer))
       user.killSoon('powerLoss', 'loses power during I/O')
+    if (isReclamation(call) && faults.shouldInject('powerLossInReclamation', rng, this.computer))
+      user.clock.schedule(rng.exponential(2 * config.syncMs * 1000), () =>
+        user.killSoon('powerLoss', 'loses power during reclamation'),
+      )
     user.clock.schedule(Math.max(delay, this.#stalledUntil - time.scheduler.now), run)
   }
 
@@ -258,6 +262,12 @@ export abstract class Disk<W extends Wal = Wal> {
   }
 }
 
+/** Returns whether a call opens a segment in order to relocate its entries, replaces the manifest or deletes a segment. */
+function isReclamation(call: FileCall): boolean {
+  if (call.op === 'rename') return /manifest/i.test(call.to)
+  return (call.op === 'remove' || (call.op === 'open' && call.mode === 'read')) && call.path.endsWith('.wal')
+}
+
 export function imageOf(storage: AsyncStorage): LogImage {
   return {
     get hardState() {
@@ -277,6 +287,15 @@ export function imageOf(storage: AsyncStorage): LogImage {
     term: (index) => storage.term(index),
     holds: (index, term) => index < storage.firstIndex() - 1 || storage.term(index) === term,
   }
+}
+
+/** Returns an image that outlives its log. */
+export function copyImage(image: LogImage): LogImage {
+  const { firstIndex, last } = image
+  const terms = Array.from({ length: last.index - firstIndex + 2 }, (_, i) => image.term(firstIndex - 1 + i))
+  const termAt: LogImage['term'] = (index) =>
+    index < firstIndex - 1 ? 'compacted' : (terms[index - firstIndex + 1] ?? 'unavailable')
+  return { ...image, term: termAt, holds: (index, term) => index < firstIndex - 1 || termAt(index) === term }
 }
 
 /** Names an acknowledged write that a recovered log lacks. It may also have writes that were in flight. */

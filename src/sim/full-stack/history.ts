@@ -4,13 +4,15 @@ import { isMember, memberIds } from '../../core/conf-state.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { Cluster } from '../../node/identity.ts'
+import type { RaftNode } from '../../node/raft-node.ts'
 import type { ClusterContext, LogImage } from '../checkers/context.ts'
 import { DurabilityChecker } from '../checkers/durability.ts'
 import { Ledger } from '../checkers/ledger.ts'
 import { LogChecker } from '../checkers/logs.ts'
 import type { Application } from './application.ts'
-import { CommandLog } from './command-log.ts'
+import { CommandLog, type TaggedCommand } from './command-log.ts'
 import { describe } from './describe.ts'
+import type { TaggedQuery } from './observed-machine.ts'
 import type { World } from './world.ts'
 
 export class History {
@@ -50,6 +52,14 @@ export class History {
   /** The latest configuration that any member has applied. */
   get members(): readonly NodeId[] {
     return this.#confState === null ? this.cluster.founders.map(({ id }) => id) : memberIds(this.#confState)
+  }
+
+  /** Returns whether a node is a voter in the latest configuration. */
+  isVoter(id: NodeId): boolean {
+    const confState = this.#confState
+    return (confState === null ? this.members : [...confState.voters, ...confState.votersOutgoing]).includes(
+      id,
+    )
   }
 
   get committed(): LogIndex {
@@ -100,6 +110,26 @@ export class History {
     this.#confState = confState
     this.#confIndex = index
   }
+}
+
+/** Checks the events of a node. `history` is called only once the node has a cluster. */
+export function followNode(
+  world: World,
+  node: RaftNode<TaggedCommand, unknown, TaggedQuery, unknown>,
+  label: string,
+  history: () => History,
+): void {
+  node.on('membershipChanged', ({ index, confState }) => {
+    world.log(() => `${label} applied the configuration ${JSON.stringify(confState)} at index ${index}`)
+    history().configured(node.id, index, confState)
+  })
+  node.on('stateMismatch', ({ index }) =>
+    world.violated(
+      'DeterministicApply',
+      `${label} found that the checksums of two replicas differ at index ${index}`,
+    ),
+  )
+  node.on('snapshotInstalled', () => world.cover('snapshot installed'))
 }
 
 /** Returns whether two identities have the same founders, and no founder has different storages in them. */

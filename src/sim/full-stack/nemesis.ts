@@ -143,3 +143,15 @@ export function startNemesis(
     },
   })
 }
+
+/** Stops the injection of faults, and ends those that last. */
+export function endFaults({ world, wire, all }: Deployment): void {
+  world.note('fault injection ends, and the final checks begin')
+  world.faults.stop()
+  wire.network.heal()
+  wire.filters.clear()
+  for (const { disk, process } of all) {
+    disk.heal()
+    process?.clock.setRate(1)
+  }
+}

@@ -85,6 +85,8 @@ export class ObservedMachine {
   readonly #busy = { step: 0, ms: 0 }
   /** The number of commands that the state includes. Snapshots and databases store it. */
   #position = 0
+  /** An error that `apply` throws in place of the next command. */
+  failure: Error | null = null
 
   constructor(world: World, app: Application, owner: Owner) {
     this.#world = world
@@ -121,6 +123,7 @@ export class ObservedMachine {
     const { node } = this.#source
     const commands = this.#owner.commands()
     if (isDurable(this.#machine) && this.#begunAt === null) this.#overlapped('apply', 'outside a transaction')
+    if (this.failure !== null) throw this.failure
     this.#checkResumed()
     this.#owner.database.mayBeIncomplete = false
     commands.willApply(node, this.#position, command, context)

@@ -3,7 +3,7 @@
 import { describeCause, isRaftError } from '../../core/errors.ts'
 import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/errors.ts'
 import type { Logger } from '../../node/logger.ts'
-import type { StopOptions } from '../../node/raft-node.ts'
+import type { StopOptions } from '../../node/call-options.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Disk, DiskUser } from './disk.ts'

@@ -3,6 +3,7 @@
 import { type Reduction, Shrinker } from '../shrinker.ts'
 import type { Application } from './application.ts'
 import { type Config, type FaultKind, faultSpecs } from './config.ts'
+import { hostScenario } from './hosts/scenario.ts'
 import { nodeScenario } from './nodes/scenario.ts'
 import { type CallCounts, type Failure, World } from './world.ts'
 
@@ -30,7 +31,7 @@ export async function run(
   log: ((line: string) => void) | null = null,
 ): Promise<RunResult> {
   const world = new World(config, excludedFaults, log)
-  const scenario = nodeScenario(world, app)
+  const scenario = (config.groups === 0 ? nodeScenario : hostScenario)(world, app)
   await world.run(async () => {
     await scenario.run()
     for (const { commands } of scenario.histories()) await commands.checkModel()
@@ -70,6 +71,7 @@ function* reductions(shrinker: Shrinker<RunResult>): Reduction<RunResult> {
     yield* shrinker.shortenFaultPhase()
     yield* shrinker.disableFaultKinds()
     yield* shrinker.reduce('clients', 1)
+    yield* shrinker.reduce('groups', 1)
     yield* shrinker.reduce('voters', 1)
   }
   yield* shrinker.excludeFaults()

@@ -42,12 +42,18 @@ export interface RunOptions {
    */
   readonly voters?: number | undefined
   /**
+   * Runs `RaftHost`s that start with this many groups, each with its own state machines. The operator also creates, moves
+   * and deletes groups. With 0, the run has one cluster of single nodes.
+   * @defaultValue 0
+   */
+  readonly groups?: number | undefined
+  /**
    * The number of concurrent clients, at least 1.
    * @defaultValue 2 to 8, chosen by the seed
    */
   readonly clients?: number | undefined
   /**
-   * The kinds of faults to inject.
+   * The kinds of faults to inject. Some apply only with `groups`, and some only without.
    * @defaultValue about half of {@link faultKinds}, chosen by the seed
    */
   readonly faults?: readonly FaultKind[] | undefined
@@ -121,10 +127,20 @@ export class SimulationError extends RaftError {
   /** @internal */
   constructor({ config, failure, timeline, excludedFaults }: RunResult) {
     const { invariant, message, atMs, cause } = failure as Failure
-    const { seed, faultPhaseMs: durationMs, voters, clients, machine } = config
+    const { seed, faultPhaseMs: durationMs, voters, groups, clients, machine } = config
     const faults = faultKinds.filter((kind) => config.faults[kind] > 0)
     const excluded = excludedFaults.size > 0 && { excludedFaults: [...excludedFaults] }
-    const replay = { seed, runs: 1, durationMs, voters, clients, machine, faults, ...excluded }
+    const replay = {
+      seed,
+      runs: 1,
+      durationMs,
+      voters,
+      ...(groups > 0 && { groups }),
+      clients,
+      machine,
+      faults,
+      ...excluded,
+    }
     const omitted = timeline.length - maxTimelineLines
     const events = [
       ...(omitted > 0 ? [`(${omitted} earlier events)`] : []),
@@ -202,6 +218,7 @@ function resolveOptions(input: AnyOptions) {
     runs: 1,
     durationMs: 10_000,
     voters: null,
+    groups: 0,
     clients: null,
     machine: null,
     faults: null,
@@ -220,6 +237,7 @@ function resolveOptions(input: AnyOptions) {
   assertInteger('runs', options.runs, 1)
   assertInteger('durationMs', options.durationMs, 0)
   assertInteger('voters', voters ?? 1, 1)
+  assertInteger('groups', options.groups, 0)
   assertInteger('clients', options.clients ?? 1, 1)
   if (seed >= 2 ** 32) throw new OptionsError('seed', 'less than 2^32', seed)
   if ((voters ?? 1) > 7) throw new OptionsError('voters', 'at most 7', voters)
@@ -240,8 +258,8 @@ function resolveOptions(input: AnyOptions) {
   return { ...options, codecs: resolveCodecs(options.codecs) }
 }
 
-function configFor(seed: number, { faults, voters, clients, machine, durationMs }: Resolved): Config {
-  const config = randomConfig(seed, faults)
+function configFor(seed: number, { faults, voters, groups, clients, machine, durationMs }: Resolved): Config {
+  const config = randomConfig(seed, faults, groups)
   return {
     ...config,
     faultPhaseMs: durationMs,

@@ -25,6 +25,7 @@ export type Invariant =
   | 'ConfigAgreement'
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
+  | 'GroupLifecycle'
   | 'StorageDurability'
   | 'RequestCompletion'
   | 'BoundedResources'

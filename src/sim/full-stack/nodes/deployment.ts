@@ -16,7 +16,7 @@ import type { Application } from '../application.ts'
 import type { SimulatedNode } from '../clients.ts'
 import { CommandLog } from '../command-log.ts'
 import { Computer } from '../computer.ts'
-import { haveSameOrigin, History } from '../history.ts'
+import { followNode, haveSameOrigin, History } from '../history.ts'
 import { LeaderTask } from '../leader-task.ts'
 import { ObservedMachine, taggedCodec } from '../observed-machine.ts'
 import { Process } from '../process.ts'
@@ -298,12 +298,7 @@ export class NodeProcess extends Process implements MessageObserver {
         `node ${this.number} accepted a ${message.type} from node ${message.from}, ${sender}`,
       )
     })
-    node.on('membershipChanged', ({ index, confState }) => {
-      world.log(
-        () => `node ${this.number} applied the configuration ${JSON.stringify(confState)} at index ${index}`,
-      )
-      this.computer.history?.configured(id, index, confState)
-    })
+    followNode(world, node, `node ${this.number}`, () => this.computer.history as History)
     node.on('removed', () => {
       world.cover('node learned of its removal')
       if (!this.#deployment.histories.some(({ removedAt }) => removedAt.has(id)))
@@ -318,11 +313,6 @@ export class NodeProcess extends Process implements MessageObserver {
           `node ${this.number} reported a mismatch without an operator mistake: ${message}`,
         )
     })
-    node.on('stateMismatch', ({ index }) => {
-      const problem = `node ${this.number} found that the checksums of two replicas differ at index ${index}`
-      world.violated('DeterministicApply', problem)
-    })
-    node.on('snapshotInstalled', () => world.cover('snapshot installed'))
   }
 
   #checkRemoval(): void {

@@ -1,7 +1,8 @@
 /** The disk of a single node, with one `WalStorage` and one database. */
 
 import { type Cluster, readMetadata } from '../../../node/identity.ts'
-import { type WalOptions, WalStorage } from '../../../storage/wal/wal-storage.ts'
+import type { WalOptions } from '../../../storage/wal/wal-options.ts'
+import { WalStorage } from '../../../storage/wal/wal-storage.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import { Database } from '../database.ts'
 import { Disk, findLoss, imageOf } from '../disk.ts'
@@ -36,7 +37,7 @@ export class NodeDisk extends Disk<WalStorage> {
     if (this.storage !== null) this.checkRetention(this.storage, this.database)
   }
 
-  protected get databases(): Iterable<Database> {
+  protected allDatabases(): Iterable<Database> {
     return [this.database]
   }
 

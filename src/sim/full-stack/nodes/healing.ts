@@ -5,6 +5,8 @@ import type { NodeId } from '../../../core/types.ts'
 import { IncompleteChangeError } from '../../../node/errors.ts'
 import type { Member, MembershipChange } from '../../../node/membership.ts'
 import { type Clients, isCallFailure } from '../clients.ts'
+import { describeStatus } from '../describe.ts'
+import { endFaults } from '../nemesis.ts'
 import { haveSameOrigin, type History } from '../history.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
@@ -86,13 +88,8 @@ export class Healing {
   }
 
   #stopFaults(): void {
-    this.#world.note('fault injection ends, and the final checks begin')
-    this.#world.faults.stop()
-    this.#deployment.wire.network.heal()
-    this.#deployment.wire.filters.clear()
+    endFaults(this.#deployment)
     for (const computer of this.#deployment.all) {
-      computer.disk.heal()
-      computer.process?.clock.setRate(1)
       if (
         computer.history === null &&
         computer.founders !== null &&
@@ -350,13 +347,9 @@ export class Healing {
     const { all, histories } = this.#deployment
     const lines = all.map(({ number, running, history }) => {
       if (running === null) return `node ${number}: down`
-      const { id, state, role, term, leader, lastIndex, commit, applied, confState } = running.node.status()
-      const { voters, votersOutgoing, learners } = confState
+      const status = running.node.status()
       const cluster = history === null ? 'no cluster' : `cluster ${histories.indexOf(history) + 1}`
-      return (
-        `node ${number}: id ${id}, ${state}, ${cluster}, ${role} in term ${term}, leader ${leader}, last ${lastIndex}, commit ${commit}, ` +
-        `applied ${applied}, voters [${voters.join()}], outgoing [${votersOutgoing.join()}], learners [${learners.join()}]`
-      )
+      return `node ${number}: id ${status.id}, ${status.state}, ${cluster}, ${describeStatus(status)}`
     })
     this.#world.violated(
       'Liveness',

@@ -47,7 +47,7 @@ export class Operator {
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
       snapshot: (rng) => this.#onAnyNode(rng, (process) => this.#snapshot(process)),
       backup: (rng) => this.#onAnyNode(rng, (process) => checkBackup(this.#deployment, process, rng)),
-      move: (rng) => this.#move(rng),
+      newAddress: (rng) => this.#changeAddresses(rng),
       wipe: (rng) => this.#wipe(rng),
       recovery: (rng) => this.#world.spawn(this.recover(rng.pick(this.#deployment.all))),
       forgery: (rng) => this.#forge(rng),
@@ -117,7 +117,7 @@ export class Operator {
   }
 
   /** Restarts one named node or all of them at new addresses. */
-  #move(rng: Rng): void {
+  #changeAddresses(rng: Rng): void {
     const { all } = this.#deployment
     // The addresses of the founders are part of the `members` option, on which they must agree.
     if (
@@ -128,7 +128,7 @@ export class Operator {
     for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
       computer.port++
       this.#world.note(`node ${computer.number} restarts at ${computer.address}`)
-      this.#world.cover('node moved')
+      this.#world.cover('address changed')
       computer.kill('crash')
     }
   }

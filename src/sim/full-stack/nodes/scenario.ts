@@ -11,6 +11,7 @@ import { Operator } from './operator.ts'
 
 /** Situations that a large batch of runs must reach. */
 export const requiredCoverage: readonly string[] = [
+  'address changed',
   'backup verified',
   'checksum computed',
   'cluster mismatch reported',
@@ -31,7 +32,6 @@ export const requiredCoverage: readonly string[] = [
   'membership changed: replace',
   'name in use',
   'node learned of its removal',
-  'node moved',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
   'separate cluster founded',

@@ -1,0 +1,210 @@
+/** One cluster of `RaftHost`s, one on each computer. */
+
+import { invariants } from '../../../core/invariants.ts'
+import type { NodeId } from '../../../core/types.ts'
+import { catalogLog, RaftHost } from '../../../host/raft-host.ts'
+import { JoinError, WipedNodeError } from '../../../node/errors.ts'
+import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { Application } from '../application.ts'
+import type { TaggedCommand } from '../command-log.ts'
+import { Computer } from '../computer.ts'
+import { copyImage, imageOf } from '../disk.ts'
+import { taggedCodec, type TaggedQuery } from '../observed-machine.ts'
+import { Process } from '../process.ts'
+import { Wire } from '../transport.ts'
+import { toRandom, type World } from '../world.ts'
+import { HostDisk, logName, parseLogName } from './disk.ts'
+import { type GroupMember, Groups } from './groups.ts'
+import { injectedFailure, ObservedReplica } from './replica.ts'
+
+export type SimulatedHost = RaftHost<TaggedCommand, unknown, TaggedQuery, unknown>
+
+/** A process whose host has started. */
+export type RunningHost = HostProcess & { readonly host: SimulatedHost }
+
+export class HostDeployment {
+  readonly world: World
+  readonly app: Application
+  readonly wire: Wire
+  readonly groups: Groups
+  readonly all: HostComputer[] = []
+
+  constructor(world: World, app: Application) {
+    this.world = world
+    this.app = app
+    this.wire = new Wire(world)
+    this.groups = new Groups(world, app)
+  }
+
+  get running(): readonly RunningHost[] {
+    return this.all.flatMap(({ running }) => running ?? [])
+  }
+
+  get leaders(): readonly GroupMember[] {
+    return this.groups.active.flatMap(({ leaders }) => leaders)
+  }
+
+  /** Adds a computer with an empty disk. The first `config.voters` ones are the founders. */
+  add(): HostComputer {
+    const computer = new HostComputer(this, this.all.length + 1)
+    this.all.push(computer)
+    return computer
+  }
+}
+
+export class HostComputer extends Computer<HostProcess> {
+  declare name: string
+  readonly disk: HostDisk
+  readonly #deployment: HostDeployment
+
+  constructor(deployment: HostDeployment, number: number) {
+    super(deployment.world, number, `host-${number}`)
+    this.disk = new HostDisk(deployment.world, number)
+    this.#deployment = deployment
+  }
+
+  get running(): RunningHost | null {
+    return this.process?.host ? (this.process as RunningHost) : null
+  }
+
+  protected createProcess(rng: Rng): HostProcess {
+    return new HostProcess(this.#deployment, this, rng)
+  }
+}
+
+export class HostProcess extends Process {
+  declare readonly name: string
+  readonly computer: HostComputer
+  /** The replicas that have been given a state machine and have not stopped, by id. */
+  readonly replicas: Map<NodeId, ObservedReplica> = new Map()
+  readonly #deployment: HostDeployment
+  readonly #explainedErrors = new WeakSet<Error>()
+  #replicaStarts = 0
+  host: SimulatedHost | null = null
+
+  constructor(deployment: HostDeployment, computer: HostComputer, rng: Rng) {
+    super(deployment.world, deployment.wire, computer, rng)
+    this.computer = computer
+    this.#deployment = deployment
+  }
+
+  get service(): SimulatedHost | null {
+    return this.host
+  }
+
+  async start(): Promise<void> {
+    const { world, computer, clock, transport, logger } = this
+    const { all, app, groups } = this.#deployment
+    const founders = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
+    try {
+      const wal = await computer.disk.open(this)
+      for (const [name, log] of computer.disk.logs) {
+        const { group, id } = parseLogName(name)
+        if (name !== catalogLog) groups.of(group, log)?.history.storages.set(id, imageOf(log))
+      }
+      this.host = await RaftHost.start({
+        ...world.config.node,
+        ...world.config.host,
+        name: this.name,
+        members: Object.fromEntries(founders.map(({ name, address }) => [name, address])),
+        join: all.filter((other) => other !== computer).map(({ address }) => address),
+        clock,
+        transport,
+        logger,
+        storage: {
+          logs: () => wal.logs(),
+          log: (name) => wal.log(name),
+          deleteLog: (name) => this.#deleteLog(wal, name),
+        },
+        stateMachine: (group, id) => this.#openReplica(wal, group, id).machine.stateMachine,
+        onReplicaStarted: (_, node) => this.replicas.get(node.id)?.started(node),
+        onReplicaStopped: (_, id) => {
+          this.replicas.get(id)?.stopped()
+          this.replicas.delete(id)
+        },
+        onReplicaDeleted: (group, id) => this.#deleteDatabase(wal, group, id),
+        codecs: { command: taggedCodec, result: app.codecs.result },
+        random: toRandom(this.rng.fork('node')),
+        raft: {
+          ...world.config.node.raft,
+          invariants,
+          trace: (event) => this.replicas.get(event.node)?.history?.traced(event, this.number),
+        },
+      })
+    } catch (error) {
+      return this.failed(error)
+    }
+    world.log(() => `host ${this.number} has started`)
+    this.#checkFailedReplicas(this.host)
+    await this.host.stopped.catch((error: unknown) => this.failed(error))
+  }
+
+  override exited(): void {
+    super.exited()
+    if (this.host?.groups().some(({ isMoving }) => isMoving)) this.world.cover('host exited during a move')
+    for (const replica of this.replicas.values()) replica.stopped()
+  }
+
+  protected override isExpected(error: unknown): boolean {
+    return error instanceof WipedNodeError
+      ? this.computer.wasWiped
+      : error instanceof JoinError || super.isExpected(error)
+  }
+
+  protected reportsLeader(): boolean {
+    return [...this.replicas.values()].some(({ node }) => node !== null && node.leader !== null)
+  }
+
+  /** Checks periodically that replicas fail only because of injected faults. */
+  #checkFailedReplicas(host: SimulatedHost): void {
+    for (const { group, id, error } of host.replicas()) {
+      if (error === null || this.#explainedErrors.has(error)) continue
+      this.#explainedErrors.add(error)
+      if (error.cause === injectedFailure) this.world.cover('state machine failed')
+      else if (!this.computer.disk.explains(error, true))
+        this.world.violated(
+          'UnexpectedError',
+          `replica ${id} of ${group} on host ${this.number} failed: ${error.message}`,
+          error,
+        )
+    }
+    this.clock.setTimer(50, () => this.#checkFailedReplicas(host))
+  }
+
+  #openReplica(wal: SharedWal, group: string, id: NodeId): ObservedReplica {
+    const { groups } = this.#deployment
+    const rng = this.rng.fork('replica', id, ++this.#replicaStarts)
+    const log = wal.log(logName(group, id))
+    const replica = new ObservedReplica(groups, this, { groupName: group, id, log }, rng)
+    if (this.replicas.has(id)) this.world.violated('GroupLifecycle', `${replica.label} runs twice`)
+    this.replicas.set(id, replica)
+    return replica
+  }
+
+  async #deleteDatabase(wal: SharedWal, group: string, id: NodeId): Promise<void> {
+    const { world, rng } = this
+    const label = `replica ${id} of ${group} on host ${this.number}`
+    if (this.replicas.has(id)) world.violated('GroupLifecycle', `${label} was deleted while it was running`)
+    world.log(() => `${label} is deleted`)
+    this.#deployment.groups.replicaDeleted(group, id, wal.log(logName(group, id)))
+    if (world.faults.shouldInject('powerLossInDeletion', rng, this.number))
+      world.after(rng.exponential(3 * world.config.syncMs), () =>
+        this.killSoon('powerLoss', 'loses power during a deletion'),
+      )
+    await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(world.config.syncMs), resolve))
+    this.computer.disk.databases.delete(id)
+  }
+
+  async #deleteLog(wal: SharedWal, name: string): Promise<void> {
+    const { group, id } = parseLogName(name)
+    const { disk } = this.computer
+    const log = wal.log(name)
+    if (disk.databases.has(id))
+      this.world.violated('GroupLifecycle', `host ${this.number} deleted the log ${name} before its database`)
+    // A leader may still count the acknowledgements of this replica.
+    this.#deployment.groups.of(group, log)?.history.storages.set(id, copyImage(imageOf(log)))
+    await disk.deleteLog(name)
+    this.world.cover('log deleted')
+  }
+}

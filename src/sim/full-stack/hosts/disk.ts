@@ -1,0 +1,91 @@
+/** The disk of a host, with one `SharedWal` and a database for each replica. */
+
+import { entrySize } from '../../../core/entry-size.ts'
+import type { NodeId } from '../../../core/types.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import { SharedWal } from '../../../storage/wal/shared-wal.ts'
+import type { WalOptions } from '../../../storage/wal/wal-options.ts'
+import type { Database } from '../database.ts'
+import { Disk, findLoss } from '../disk.ts'
+
+/** An upper bound of the metadata, the configuration and the inline snapshot of a log. */
+const maxStateBytes = 4096
+const maxEntryOverhead = 64
+
+export function logName(group: string, id: NodeId): string {
+  return `${group}@${id}`
+}
+
+export function parseLogName(name: string): { readonly group: string; readonly id: NodeId } {
+  const at = name.lastIndexOf('@')
+  return { group: name.slice(0, at), id: Number(name.slice(at + 1)) }
+}
+
+export class HostDisk extends Disk<SharedWal> {
+  /** The databases by replica id. */
+  readonly databases: Map<NodeId, Database> = new Map()
+  /** The logs for which `deleteLog` was called, and whether it has resolved. */
+  readonly #deletions = new Map<string, boolean>()
+
+  /** The logs that the storage has acknowledged. */
+  get logs(): ReadonlyMap<string, AsyncStorage> {
+    const { storage } = this
+    return new Map(storage?.logs().map((name) => [name, storage.log(name)]))
+  }
+
+  /** Describes how the segments exceed the bound that `SharedWal` documents, or returns `null`. */
+  get excess(): string | null {
+    const { segments, diskBytes, liveBytes } = (this.storage as SharedWal).stats()
+    const files = this.files.paths().filter((path) => path.endsWith('.wal')).length
+    // The next segment is created in advance.
+    if (files > segments + 1) return `${files} segment files instead of ${segments}`
+    let maxLiveBytes = 0
+    for (const log of this.logs.values()) {
+      maxLiveBytes += maxStateBytes
+      const entries = log.entries(log.firstIndex(), log.lastIndex() + 1, Infinity)
+      if (typeof entries !== 'string')
+        for (const entry of entries) maxLiveBytes += maxEntryOverhead + entrySize(entry)
+    }
+    if (liveBytes > maxLiveBytes) return `${liveBytes} live bytes for logs of at most ${maxLiveBytes}`
+    // The active segment may end with a record that exceeds its size.
+    const limit = 2 * liveBytes + 4 * this.world.config.segmentSize
+    return diskBytes > limit ? `${diskBytes} bytes of segments for ${liveBytes} live ones` : null
+  }
+
+  override release(how: 'crash' | 'powerLoss'): void {
+    super.release(how)
+    if (how === 'powerLoss' && (this.storage?.stats().relocatedBytes ?? 0) > 0)
+      this.world.cover('power loss after relocation')
+  }
+
+  async deleteLog(name: string): Promise<void> {
+    if (!this.#deletions.has(name)) this.#deletions.set(name, false)
+    await this.storage?.deleteLog(name)
+    this.#deletions.set(name, true)
+  }
+
+  override wipe(): void {
+    super.wipe()
+    this.databases.clear()
+    this.#deletions.clear()
+  }
+
+  protected allDatabases(): Iterable<Database> {
+    return this.databases.values()
+  }
+
+  protected openWal(options: WalOptions): Promise<SharedWal> {
+    return SharedWal.open(options)
+  }
+
+  protected findLoss(acknowledged: SharedWal, recovered: SharedWal): string | null {
+    const revived = recovered.logs().find((name) => this.#deletions.get(name) === true)
+    if (revived !== undefined) return `the deletion of the log ${revived}`
+    for (const name of acknowledged.logs()) {
+      if (this.#deletions.has(name) && !recovered.logs().includes(name)) continue
+      const loss = findLoss(acknowledged.log(name), recovered.log(name))
+      if (loss !== null) return `${loss} of the log ${name}`
+    }
+    return null
+  }
+}

@@ -1,0 +1,117 @@
+/** The groups of a run, and the checks of their creation and deletion. */
+
+import type { NodeId } from '../../../core/types.ts'
+import { type Cluster, readMetadata } from '../../../node/identity.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import type { Application } from '../application.ts'
+import { Clients, type Target } from '../clients.ts'
+import { CommandLog } from '../command-log.ts'
+import type { Computer } from '../computer.ts'
+import type { Database } from '../database.ts'
+import { haveSameOrigin, History } from '../history.ts'
+import type { LeaderTask } from '../leader-task.ts'
+import type { World } from '../world.ts'
+
+/** A running replica that takes part in its group. */
+export interface GroupMember extends Target {
+  readonly id: NodeId
+  readonly label: string
+  readonly computer: Computer
+  readonly task: LeaderTask | null
+}
+
+export class Groups {
+  readonly world: World
+  readonly app: Application
+  /** Includes the deleted groups, oldest first. */
+  readonly all: Group[] = []
+  /** Compares the initial states of replicas that do not belong to a group yet. */
+  readonly initialStates: CommandLog
+  /** The names that have been passed to `deleteGroup`, whatever the outcome. */
+  readonly namesToDelete: Set<string> = new Set()
+  /** The number of Raft messages that replicas have sent. */
+  messages = 0
+  /** The database with which each replica first started, or `null` once the replica has been deleted. */
+  readonly #databases = new Map<NodeId, Database | null>()
+
+  constructor(world: World, app: Application) {
+    this.world = world
+    this.app = app
+    this.initialStates = new CommandLog(world, app)
+  }
+
+  /** The groups that have a running replica. */
+  get active(): readonly Group[] {
+    return this.all.filter(({ running }) => running.length > 0)
+  }
+
+  /** Returns the group that a log belongs to, or `null` if its replica has not joined one. */
+  of(name: string, log: AsyncStorage): Group | null {
+    const cluster = readMetadata(log, {})?.cluster ?? null
+    if (cluster === null) return null
+    // Replica ids are never reused, so the founders identify a group.
+    const known = this.all.find(({ history }) => history.cluster.founders[0]?.id === cluster.founders[0]?.id)
+    if (known === undefined) {
+      if (this.all.some((group) => group.name === name)) this.world.cover('group recreated')
+      const group = new Group(this.world, this.app, name, cluster)
+      this.all.push(group)
+      return group
+    }
+    if (known.name !== name || !haveSameOrigin(known.history.cluster, cluster))
+      this.world.violated(
+        'ClusterIsolation',
+        `the group ${name} has a founder of another history of ${known.name}`,
+      )
+    return known
+  }
+
+  /** Checks that a replica starts on the disk on which it first started, and never after its deletion. */
+  replicaOpened(id: NodeId, label: string, database: Database): void {
+    const known = this.#databases.get(id)
+    if (known === null) this.world.violated('GroupLifecycle', `${label} started after its deletion`)
+    if ((known ?? database) !== database)
+      this.world.violated('GroupLifecycle', `${label} has the id of a replica on another disk`)
+    this.#databases.set(id, database)
+  }
+
+  /** Checks that a host deletes a voter only together with its group. */
+  replicaDeleted(name: string, id: NodeId, log: AsyncStorage): void {
+    this.#databases.set(id, null)
+    if (!this.namesToDelete.has(name) && this.of(name, log)?.history.isVoter(id) === true)
+      this.world.violated('GroupLifecycle', `replica ${id} was deleted while it was a voter of ${name}`)
+  }
+}
+
+/** One group, from its creation to its deletion. A group that is recreated under the same name is another one. */
+export class Group {
+  readonly world: World
+  readonly app: Application
+  readonly name: string
+  readonly history: History
+  readonly clients: Clients
+  /** The replicas that take part in the group. */
+  running: readonly GroupMember[] = []
+  /** Whether a call of `deleteGroup` has succeeded for this group. */
+  isDeleted = false
+
+  constructor(world: World, app: Application, name: string, cluster: Cluster) {
+    this.world = world
+    this.app = app
+    this.name = name
+    this.history = new History(world, app, cluster)
+    this.clients = new Clients(this)
+  }
+
+  get histories(): readonly History[] {
+    return [this.history]
+  }
+
+  /** The replicas that consider themselves leaders. */
+  get leaders(): readonly GroupMember[] {
+    return this.running.filter(({ id, node }) => node.leader === id)
+  }
+
+  get isQuiesced(): boolean {
+    return this.running.length > 0 && this.running.every(({ node }) => node.status().isQuiesced)
+  }
+}

@@ -1,0 +1,392 @@
+/** The checks of a cluster of hosts that follow the fault phase. */
+
+import { isJoint } from '../../../core/conf-state.ts'
+import { catalogLog } from '../../../host/raft-host.ts'
+import type { Rng } from '../../env/rng.ts'
+import { describe, describeStatus } from '../describe.ts'
+import { endFaults } from '../nemesis.ts'
+import type { World } from '../world.ts'
+import type { HostComputer, HostDeployment, RunningHost } from './deployment.ts'
+import { logName } from './disk.ts'
+import type { Group, GroupMember } from './groups.ts'
+import type { Operator } from './operator.ts'
+
+/** The simulated time within which a healed cluster must complete each step. */
+const limitMs = 30_000
+const timeoutMs = 2_000
+
+/** Describes what has yet to happen, or is `null` if nothing has. */
+type Problem = string | null
+
+export class Healing {
+  readonly #deployment: HostDeployment
+  readonly #world: World
+  readonly #operator: Operator
+  readonly #rng: Rng
+
+  constructor(deployment: HostDeployment, operator: Operator) {
+    this.#deployment = deployment
+    this.#world = deployment.world
+    this.#operator = operator
+    this.#rng = deployment.world.rng.fork('healing')
+  }
+
+  async run(): Promise<void> {
+    const world = this.#world
+    const { all, groups } = this.#deployment
+    // All calls end first, so that no request helps the groups to recover.
+    world.faults.stop()
+    for (const { clients } of groups.all) await clients.stop()
+    await world.waitFor(() => this.#operator.pendingCalls === 0, limitMs)
+    endFaults(this.#deployment)
+    await this.#settle()
+    this.#checkNames()
+    if (all.some(({ wasWiped, running }) => wasWiped && running?.replicas.size !== 0))
+      world.cover('wiped host rebuilt')
+    if (all.slice(world.config.voters).some(({ running }) => running?.replicas.size !== 0))
+      world.cover('replica on a host that joined')
+    await this.#checkSilence()
+    await this.#serveAll()
+    await this.#replaceLeader()
+    await this.#checkDiskUse()
+    await this.#balanceAndDrain()
+    world.note('all hosts lose power')
+    for (const computer of all) computer.kill('powerLoss')
+    await this.#settle()
+    await this.#serveAll()
+    await this.#deleteGroups()
+    await this.#removeHost()
+    for (const computer of all) computer.isOff = true
+    await Promise.all(this.#deployment.running.map((process) => process.stop(false)))
+    await world.sleep(5)
+  }
+
+  /** Waits until the hosts match the catalog, and every group has converged and quiesced. It makes no call to a group. */
+  async #settle(): Promise<void> {
+    await this.#await(async () => {
+      for (const process of this.#deployment.running)
+        for (const { group, state } of process.host.replicas())
+          if (state === 'stopped' || state === 'failed')
+            await this.#operator.attempt(this.#operator.startGroup(process, group))
+      return (
+        firstProblem(this.#members, (computer) => this.#hostProblem(computer)) ??
+        firstProblem(this.#deployment.groups.active, (group) => this.#groupProblem(group))
+      )
+    })
+  }
+
+  #hostProblem({ number, name, running, disk }: HostComputer): Problem {
+    if (running?.host.health() !== 'ready') return `host ${number} does not become ready`
+    const { groups } = this.#deployment
+    const { host } = running
+    const catalog = host.groups()
+    if (describe(catalog) !== describe(this.#members[0]?.running?.host.groups()))
+      return `host ${number} has another catalog`
+    if (host.hosts().filter(({ role }) => role === 'voter').length !== this.#members.length)
+      return `host ${number} does not know all hosts as voters`
+    const moving = catalog.find(({ isMoving, hosts, target }) => isMoving || !haveSameItems(hosts, target))
+    if (moving !== undefined) return `the move of ${moving.name} does not complete`
+    const expected = catalog.filter(({ hosts }) => hosts.includes(name)).map((group) => group.name)
+    const replicas = host.replicas()
+    if (
+      !haveSameItems(
+        expected,
+        replicas.map(({ group }) => group),
+      )
+    )
+      return `the replicas of host ${number} do not match the catalog`
+    const members = new Set(groups.active.flatMap((group) => group.running.map(({ id }) => id)))
+    const absent = replicas.find(({ id }) => !members.has(id))
+    if (absent !== undefined)
+      return `the replica of ${absent.group} on host ${number} does not join its group`
+    if (
+      !haveSameItems(
+        [...disk.logs.keys()],
+        [catalogLog, ...replicas.map(({ group, id }) => logName(group, id))],
+      )
+    )
+      return `host ${number} keeps the logs ${[...disk.logs.keys()].join(', ')}`
+    if (disk.databases.size !== replicas.length)
+      return `host ${number} keeps the database of a deleted replica`
+    // Each log has at most one snapshot with data.
+    const snapshots = [...disk.logs.values()].map((log) => log.snapshot())
+    const stored = snapshots.filter((snapshot) => typeof snapshot === 'object' && snapshot.data.length > 0)
+    if (disk.snapshotFiles.length > stored.length) return `host ${number} keeps obsolete snapshot files`
+    return null
+  }
+
+  #groupProblem(group: Group): Problem {
+    const { name, running, history, isDeleted } = group
+    if (isDeleted) return `the deleted group ${name} does not stop`
+    const leader = leaderOf(running)
+    if (leader === undefined) return `${name} does not elect a leader`
+    if (leader.task?.isRunning !== true) return `the leader of ${name} does not start its whileLeader task`
+    const hosts = this.#deployment.running[0]?.host.groups().find((info) => info.name === name)?.hosts ?? []
+    for (const { node, label } of running) {
+      const { applied, confState } = node.status()
+      if (applied !== history.committed) return `${label} does not catch up`
+      if (
+        isJoint(confState) ||
+        !haveSameItems(
+          confState.voters,
+          running.map(({ id }) => id),
+        ) ||
+        !haveSameItems(
+          node.members().map((member) => member.name),
+          hosts,
+        )
+      )
+        return `the members of ${label} do not match the catalog`
+    }
+    return group.isQuiesced ? null : `${name} does not quiesce`
+  }
+
+  /** The catalog must agree with the responses that the operator has received. */
+  #checkNames(): void {
+    const catalog = this.#deployment.running[0]?.host.groups().map(({ name }) => name) ?? []
+    for (const [name, state] of this.#operator.names)
+      if (state !== 'unknown' && (state === 'exists') !== catalog.includes(name))
+        this.#world.violated(
+          'GroupLifecycle',
+          `the state of ${name} is '${state}', but the catalog has [${catalog.join()}]`,
+        )
+  }
+
+  /** Quiesced groups must stay silent, once the messages that were delayed during the faults have arrived. */
+  async #checkSilence(): Promise<void> {
+    const { groups } = this.#deployment
+    await this.#await(async () => {
+      const { messages } = groups
+      await this.#world.sleep(4 * this.#world.config.node.electionTimeoutMs)
+      return groups.messages === messages && groups.active.every(({ isQuiesced }) => isQuiesced)
+        ? null
+        : 'the idle groups do not stop sending messages'
+    })
+  }
+
+  /** Every group must accept a write, and every replica must then serve a read. */
+  async #serveAll(): Promise<void> {
+    await Promise.all(this.#deployment.groups.active.map((group) => this.#serve(group)))
+  }
+
+  async #serve(group: Group): Promise<void> {
+    const replicas = group.running
+    const succeeds = ({ call, node }: GroupMember, method: 'openSession' | 'barrier'): Promise<boolean> =>
+      this.#operator.attempt(call<unknown>(`${method}()`, timeoutMs, () => node[method]({ timeoutMs })))
+    await this.#await(async () => {
+      const leader = leaderOf(replicas)
+      return leader !== undefined && (await succeeds(leader, 'openSession'))
+        ? null
+        : `${group.name} does not accept writes`
+    })
+    for (const replica of replicas)
+      await this.#await(async () =>
+        (await succeeds(replica, 'barrier')) ? null : `${replica.label} does not serve reads`,
+      )
+    // These calls reveal state that the snapshots have lost.
+    group.clients.burst(2, this.#rng.fork('serve', this.#rng.next()))
+    await group.clients.stop()
+  }
+
+  /** The followers of a quiesced leader must replace it without a request, and it must not serve a stale read afterward. */
+  async #replaceLeader(): Promise<void> {
+    const world = this.#world
+    const { network } = this.#deployment.wire
+    await this.#settle()
+    const candidates = this.#deployment.groups.active.filter(({ running }) => running.length >= 3)
+    if (candidates.length === 0) return
+    const group = this.#rng.pick(candidates)
+    const leader = leaderOf(group.running) as GroupMember
+    const followers = group.running.filter((replica) => replica !== leader)
+    const computer = this.#deployment.all[leader.number - 1] as HostComputer
+    const process = computer.running as RunningHost
+    const how = this.#rng.pick([
+      'isolated',
+      'paused',
+      'paused',
+      'turned off',
+      'restarted',
+      'stopped',
+    ] as const)
+    const pauseMs = 20 * world.config.node.electionTimeoutMs
+    const resumesAt = world.time.now + pauseMs
+    world.note(`the quiesced leader, ${leader.label}, is ${how}`)
+    if (how === 'isolated' || how === 'paused') network.isolate(leader.number, true)
+    if (how === 'paused') process.clock.pause(pauseMs)
+    if (how === 'turned off' || how === 'restarted') computer.kill('powerLoss')
+    if (how === 'turned off') computer.isOff = true
+    if (how === 'stopped')
+      await process.call('stopGroup()', limitMs, () =>
+        process.host.stopGroup(group.name, { transfer: false }),
+      )
+    const voters = (): readonly GroupMember[] => (how === 'restarted' ? group.running : followers)
+    await this.#await(() =>
+      (leaderOf(voters()) ?? leader) === leader ? `${group.name} does not replace its quiesced leader` : null,
+    )
+    group.clients.burst(12, this.#rng.fork('replaced'))
+    await world.sleep(how === 'paused' ? Math.max(0, resumesAt - world.time.now - 1) : 200)
+    if (world.config.node.leases === true && leader.node.leader === leader.id)
+      world.cover('lease read on a replaced quiesced leader')
+    group.clients.probeAllNodes(this.#rng)
+    await group.clients.stop()
+    // The former leader returns to a group that has quiesced without it, and must catch up without a request.
+    await this.#await(() =>
+      voters().every(({ node }) => node.status().isQuiesced)
+        ? null
+        : `${group.name} does not quiesce without its former leader`,
+    )
+    world.cover(`quiesced leader ${how}`)
+    network.isolate(leader.number, false)
+    computer.isOff = false
+    computer.start()
+    await this.#settle()
+  }
+
+  /** One group writes several segments. The others are idle, and must not keep those segments from being deleted. */
+  async #checkDiskUse(): Promise<void> {
+    const { groups, all } = this.#deployment
+    for (const group of groups.active.slice(0, this.#rng.below(2)))
+      for (let round = 0; round < 4; round++) {
+        group.clients.burst(24, this.#rng.fork('disk use', round))
+        await group.clients.stop()
+      }
+    await this.#await(() =>
+      firstProblem(all, ({ number, disk: { excess } }) => excess && `host ${number} keeps ${excess}`),
+    )
+  }
+
+  async #balanceAndDrain(): Promise<void> {
+    const { groups, running } = this.#deployment
+    const process = this.#rng.pick(running)
+    const leads = (): readonly Group[] =>
+      groups.active.filter((group) => group.leaders.some(({ number }) => number === process.number))
+    if (this.#rng.below(2) === 0) {
+      await this.#await(async () => {
+        if (!(await this.#operator.attempt(this.#operator.balanceLeaders(process))))
+          return 'balanceLeaders does not succeed'
+        const counts = running.map(
+          ({ number }) => this.#deployment.leaders.filter((one) => one.number === number).length,
+        )
+        const load = ({ number }: GroupMember): number => counts[number - 1] as number
+        const uneven = groups.active.find(({ leaders, running: replicas }) =>
+          leaders.some((leader) => replicas.some((replica) => load(leader) - load(replica) > 1)),
+        )
+        return uneven === undefined
+          ? null
+          : `balanceLeaders does not transfer the leadership of ${uneven.name}`
+      })
+    } else {
+      await this.#await(async () => {
+        await this.#operator.attempt(this.#operator.drain(process))
+        const kept = leads().find((group) => group.running.length > 1)
+        return kept === undefined ? null : `drain does not transfer the leadership of ${kept.name}`
+      })
+    }
+  }
+
+  /** Deletes some groups and recreates one, while a host is disconnected. They must leave no file behind. */
+  async #deleteGroups(): Promise<void> {
+    const { groups, running, wire } = this.#deployment
+    const operator = this.#operator
+    const process = this.#rng.pick(running)
+    const catalog = (): readonly string[] => process.host.groups().map(({ name }) => name)
+    const absent = running.length >= 3 ? this.#rng.pick(running.filter((other) => other !== process)) : null
+    // The power loss has ended all calls whose outcome was unknown.
+    for (const name of catalog()) operator.names.set(name, 'exists')
+    if (absent !== null) wire.network.isolate(absent.number, true)
+    const names = this.#rng.subset(groups.active).map(({ name }) => name)
+    for (const name of names)
+      await this.#await(async () =>
+        (await operator.attempt(operator.delete(process, name))) ? null : `${name} cannot be deleted`,
+      )
+    for (const name of names.slice(0, 1))
+      await this.#await(async () => {
+        await operator.attempt(operator.create(process, name, this.#rng))
+        return catalog().includes(name) ? null : `${name} cannot be recreated`
+      })
+    await this.#world.sleep(300)
+    for (const [i, { clients }] of groups.active.entries()) clients.burst(2, this.#rng.fork('deleted', i))
+    await this.#world.sleep(100)
+    wire.network.heal()
+    await this.#settle()
+    this.#checkNames()
+  }
+
+  /** Moves all replicas away from a host and removes it. The others must then work without it. */
+  async #removeHost(): Promise<void> {
+    const { all, running } = this.#deployment
+    if (running.length < 2 || this.#rng.below(3) > 0) return
+    const { name, computer } = this.#rng.pick(running)
+    const process = this.#rng.pick(running.filter((other) => other.name !== name))
+    const { host } = process
+    const succeed = (method: string, start: () => Promise<unknown>): Promise<void> =>
+      this.#await(async () =>
+        (await this.#operator.attempt(process.call(method, timeoutMs, start)))
+          ? null
+          : `${method} does not succeed`,
+      )
+    this.#world.note(`the operator moves all replicas away from ${name} and removes it`)
+    for (const group of host.groups()) {
+      const hosts = new Set([...group.hosts.filter((other) => other !== name), process.name])
+      if (group.hosts.includes(name))
+        await succeed('setReplicas()', () => host.setReplicas(group.name, [...hosts], { timeoutMs }))
+    }
+    await succeed('removeHost()', () => host.removeHost(name, { timeoutMs }))
+    await this.#await(() =>
+      running.every((other) => other.name === name || other.host.hosts().length < all.length)
+        ? null
+        : `a host does not learn of the removal of ${name}`,
+    )
+    computer.isOff = true
+    computer.kill('crash')
+    this.#world.cover('host removed')
+    await this.#settle()
+    await this.#serveAll()
+  }
+
+  /** The computers whose hosts have not been removed. */
+  get #members(): readonly HostComputer[] {
+    return this.#deployment.all.filter(({ isOff }) => !isOff)
+  }
+
+  /** Repeats `check` until it finds no problem. */
+  async #await(check: () => Problem | Promise<Problem>): Promise<void> {
+    const deadline = this.#world.time.now + limitMs
+    for (let problem; (problem = await check()) !== null; await this.#world.sleep(100))
+      if (this.#world.time.now >= deadline)
+        this.#world.violated(
+          'Liveness',
+          [`${problem} within ${limitMs / 1000} s without faults`, ...this.#describeHosts()].join('\n  '),
+        )
+  }
+
+  #describeHosts(): readonly string[] {
+    return this.#deployment.all.flatMap(({ number, running }) => {
+      if (running === null) return `host ${number}: down`
+      const { host } = running
+      const catalog = host
+        .groups()
+        .map(({ name, hosts, target }) => `${name} [${hosts.join()}] → [${target.join()}]`)
+      const replicas = host.replicas().map(({ group, id, state, node }) => {
+        const name = `  replica ${id} of ${group}: ${state}`
+        if (node === null) return name
+        const status = node.status()
+        return `${name}, ${status.state}${status.isQuiesced ? ', quiesced' : ''}, ${describeStatus(status)}`
+      })
+      return [`host ${number}: ${host.health()}, ${catalog.join(', ')}`, ...replicas]
+    })
+  }
+}
+
+/** Returns the leader if it is one of the replicas, and all of them follow it. */
+function leaderOf(replicas: readonly GroupMember[]): GroupMember | undefined {
+  return replicas.find(({ id }) => replicas.every(({ node }) => node.leader === id))
+}
+
+function firstProblem<T>(items: readonly T[], check: (item: T) => Problem): Problem {
+  return items.reduce<Problem>((problem, item) => problem ?? check(item), null)
+}
+
+function haveSameItems<T>(a: readonly T[], b: readonly T[]): boolean {
+  return a.length === b.length && a.every((item) => b.includes(item))
+}

@@ -1,0 +1,129 @@
+/** One execution of a replica, from the call of the state machine factory until it stops. */
+
+import type { NodeId } from '../../../core/types.ts'
+import type { AsyncStorage } from '../../../storage/storage.ts'
+import type { Rng } from '../../env/rng.ts'
+import type { VirtualClock } from '../../env/virtual-clock.ts'
+import type { SimulatedNode } from '../clients.ts'
+import type { Computer } from '../computer.ts'
+import { Database } from '../database.ts'
+import { imageOf } from '../disk.ts'
+import { followNode, type History } from '../history.ts'
+import { LeaderTask } from '../leader-task.ts'
+import { ObservedMachine } from '../observed-machine.ts'
+import type { Process } from '../process.ts'
+import type { World } from '../world.ts'
+import type { HostDisk } from './disk.ts'
+import type { Group, GroupMember, Groups } from './groups.ts'
+
+type Owner = Process & { readonly computer: Computer & { readonly disk: HostDisk } }
+
+interface StoredReplica {
+  readonly groupName: string
+  readonly id: NodeId
+  readonly log: AsyncStorage
+}
+
+/** The exception of a state machine that is made to fail. */
+export const injectedFailure: Error = new Error('injected failure')
+
+export class ObservedReplica implements Omit<GroupMember, 'node'> {
+  readonly id: NodeId
+  readonly groupName: string
+  readonly number: number
+  readonly clock: VirtualClock
+  readonly computer: Owner['computer']
+  readonly machine: ObservedMachine
+  readonly call: Process['call']
+  readonly #groups: Groups
+  readonly #world: World
+  readonly #log: AsyncStorage
+  readonly #database: Database
+  node: SimulatedNode | null = null
+  task: LeaderTask | null = null
+  /** The group whose checkers follow this replica. `null` until the replica takes part in it. */
+  group: Group | null = null
+
+  constructor(groups: Groups, process: Owner, { groupName, id, log }: StoredReplica, rng: Rng) {
+    const { world, app } = groups
+    const { number, clock, computer } = process
+    this.id = id
+    this.groupName = groupName
+    this.number = number
+    this.clock = clock
+    this.computer = computer
+    this.call = process.call.bind(process)
+    this.#groups = groups
+    this.#world = world
+    this.#log = log
+    this.#database = computer.disk.databases.get(id) ?? new Database()
+    computer.disk.databases.set(id, this.#database)
+    groups.replicaOpened(id, this.label, this.#database)
+    this.machine = new ObservedMachine(world, app, {
+      number,
+      clock,
+      rng,
+      database: this.#database,
+      commands: () => this.#storedGroup?.history.commands ?? groups.initialStates,
+      duringRestore: () => {
+        if (world.faults.shouldInject('crashInRestore', rng, number))
+          process.killSoon('crash', 'crashes during a restore')
+      },
+    })
+  }
+
+  get history(): History | null {
+    return this.group?.history ?? null
+  }
+
+  get label(): string {
+    return `replica ${this.id} of ${this.groupName} on host ${this.number}`
+  }
+
+  started(node: SimulatedNode): void {
+    const history = (): History => this.#storedGroup?.history as History
+    this.node = node
+    this.#world.log(() => `${this.label} has started`)
+    followNode(this.#world, node, this.label, history)
+    node.on('clusterMismatch', ({ message }) =>
+      this.#world.violated('ClusterIsolation', `${this.label} reported a mismatch: ${message}`),
+    )
+    node.on('messageSent', ({ message }) => {
+      this.#groups.messages++
+      this.history?.durability.sent(this.id, message)
+    })
+    this.task = new LeaderTask(this.#world, this.number, node, history)
+    this.#world.observers.add(this.#observe)
+  }
+
+  stopped(): void {
+    const { group } = this
+    this.#world.observers.delete(this.#observe)
+    this.machine.discard()
+    if (group === null) return
+    group.history.logs.stopped(this.id)
+    group.running = group.running.filter((replica) => replica !== this)
+  }
+
+  get #storedGroup(): Group | null {
+    return this.group ?? this.#groups.of(this.groupName, this.#log)
+  }
+
+  readonly #observe = (): void => {
+    if (this.group === null) this.#attach()
+    this.task?.check()
+    this.computer.disk.checkRetention(this.#log, this.#database)
+  }
+
+  /** Attaches the checkers as soon as the replica takes part in its group, before it handles its first event. */
+  #attach(): void {
+    if (this.node?.status().state !== 'running') return
+    const { confState, applied } = this.node.status()
+    const group = this.#storedGroup as Group
+    const image = imageOf(this.#log)
+    this.group = group
+    group.running = [...group.running, this as GroupMember]
+    group.history.storages.set(this.id, image)
+    group.history.logs.started(this.id, image, confState, applied)
+  }
+}

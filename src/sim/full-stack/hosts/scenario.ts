@@ -1,0 +1,89 @@
+/** Runs hosts with several groups. */
+
+import type { Rng } from '../../env/rng.ts'
+import type { Application } from '../application.ts'
+import { startNemesis } from '../nemesis.ts'
+import type { Scenario } from '../scenario.ts'
+import type { World } from '../world.ts'
+import { HostDeployment } from './deployment.ts'
+import type { Groups } from './groups.ts'
+import { Healing } from './healing.ts'
+import { Operator } from './operator.ts'
+
+/** Situations that a large batch of runs must reach. */
+export const requiredCoverage: readonly string[] = [
+  'database resumed',
+  'fatal: WalError ERR_WAL_FAILED',
+  'fatal: WalError ERR_WAL_FULL',
+  'group created',
+  'group deleted',
+  'group recreated',
+  'host drained',
+  'host exited during a move',
+  'host removed',
+  'leaders balanced',
+  'lease read on a replaced quiesced leader',
+  'log deleted',
+  'move cancelled',
+  'move completed',
+  'power loss after relocation',
+  'quiesced group called during faults',
+  'quiesced leader isolated',
+  'quiesced leader paused',
+  'quiesced leader restarted',
+  'quiesced leader stopped',
+  'quiesced leader turned off',
+  'replica on a host that joined',
+  'replica stopped',
+  'snapshot installed',
+  'state machine failed',
+  'torn write dropped',
+  'wiped host rebuilt',
+]
+
+export function hostScenario(world: World, app: Application): Scenario {
+  const deployment = new HostDeployment(world, app)
+  const { groups } = deployment
+  const operator = new Operator(deployment)
+  return {
+    async run() {
+      operator.start()
+      for (let i = 0; i < world.config.clients; i++)
+        world.spawn(runClient(groups, world.rng.fork('client', i)))
+      startNemesis(deployment, {
+        burst(count, rng) {
+          const { active } = groups
+          for (const [i, { clients }] of active.entries())
+            clients.burst(Math.ceil(count / active.length), rng.fork('group', i))
+        },
+        probeAllNodes(rng) {
+          for (const { clients } of groups.active) clients.probeAllNodes(rng)
+        },
+      })
+      await world.sleep(world.config.faultPhaseMs)
+      await new Healing(deployment, operator).run()
+    },
+    histories: () => groups.all.map(({ history }) => history),
+    discard() {
+      for (const { process } of deployment.all)
+        for (const { machine } of process?.replicas.values() ?? []) machine.discard()
+    },
+  }
+}
+
+/** Calls one group at a time, with pauses in which it can quiesce. Older groups get most calls, so some others stay idle. */
+async function runClient(groups: Groups, rng: Rng): Promise<void> {
+  const { world } = groups
+  let turn = 0
+  const sleep = (meanMs: number): Promise<boolean> =>
+    world.sleep(rng.exponential(meanMs)).then(() => world.faults.isActive)
+  while (await sleep(8 * world.config.thinkMs)) {
+    const { active } = groups
+    const group = active[rng.below(1 + rng.below(active.length))]
+    if (group === undefined) continue
+    for (let count = rng.between(1, 16); count > 0 && (await sleep(20)); count--) {
+      if (group.isQuiesced) world.cover('quiesced group called during faults')
+      group.clients.burst(1, rng.fork('turn', turn++))
+    }
+  }
+}
