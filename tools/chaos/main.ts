@@ -53,8 +53,8 @@ await runProgram(
     .addOption(
       new Option(
         '--sharded',
-        'test examples/sharded-kv, by default with 4 nodes, 32 clients, --heartbeat-ms 100 and --election-ms 400',
-      ).implies({ nodes: 4, clients: 32, heartbeatMs: 100, electionMs: 400 }),
+        'test examples/sharded-kv, by default with 4 nodes, 64 clients, --heartbeat-ms 100 and --election-ms 400',
+      ).implies({ nodes: 4, clients: 64, heartbeatMs: 100, electionMs: 400 }),
     )
     .option('--minutes <number>', 'duration', positiveNumberArg, 1)
     .option('--nodes <count>', 'number of nodes', integerArg(3, 9), 5)

@@ -104,10 +104,11 @@ class ShardedKv extends ProcessCluster implements Service {
 
   /** Waits until all moves have completed, and every replica has served a linearizable read. */
   async waitUntilReady(): Promise<void> {
+    const available = new Set<string>()
     let problem: string | null = null
     try {
       await this.waitFor('all shards', async () =>
-        (problem = await this.#findProblem()) === null ? true : null,
+        (problem = await this.#findProblem(available)) === null ? true : null,
       )
     } catch (error) {
       throw this.signal.aborted ? error : new Error(`${(error as Error).message}: ${String(problem)}`)
@@ -126,7 +127,8 @@ class ShardedKv extends ProcessCluster implements Service {
     }
   }
 
-  async #findProblem(): Promise<string | null> {
+  /** @param available - the replicas that have already served a read, as `shard@host` */
+  async #findProblem(available: Set<string>): Promise<string | null> {
     const statuses = await this.#statuses()
     const groups = (await this.#get<GroupInfo[]>(1, '/shards')) ?? []
     const moving = groups.find(({ isMoving }) => isMoving)
@@ -139,17 +141,19 @@ class ShardedKv extends ProcessCluster implements Service {
       const { replicas, failed, moving: moves } = status
       if (replicas !== hosted.length || failed + moves > 0)
         return `${name} has ${replicas} of ${hosted.length} replicas, ${failed} failed and ${moves} moving`
-      const problems = await Promise.all(hosted.map((group) => this.#probe(id, group.name)))
+      const problems = await Promise.all(hosted.map((group) => this.#probe(id, group.name, available)))
       const problem = problems.find((text) => text !== null)
       if (problem !== undefined) return problem
     }
     return null
   }
 
-  async #probe(id: number, shard: string): Promise<string | null> {
+  async #probe(id: number, shard: string, available: Set<string>): Promise<string | null> {
+    const replica = `${shard}@${nodeName(id)}`
+    if (available.has(replica)) return null
     const response = await this.#request(id, `/kv/${probeKey(shard)}`, { redirect: 'manual' })
-    if (response?.status === 200 || response?.status === 404) return null
-    return `${shard} is unavailable on ${nodeName(id)}: ${JSON.stringify(response)}`
+    if (response?.status === 200 || response?.status === 404) available.add(replica)
+    return available.has(replica) ? null : `${replica} is unavailable: ${JSON.stringify(response)}`
   }
 
   /** Gives a shard three random hosts, which may replace several replicas at once. */
