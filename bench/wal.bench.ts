@@ -1,14 +1,14 @@
 /**
  * Compares durable appends to WalStorage with a preallocated raw file, lmdb, classic-level and better-sqlite3.
  * Each turn produces one sample per store. Within a turn, the stores alternate every few batches because disk
- * latency drifts. Also measures the time to open a log.
+ * latency drifts. Also measures the time to open a log, and a SharedWal with interleaved logs.
  */
 
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { WalStorage } from 'quorate/wal'
+import { SharedWal, WalStorage } from 'quorate/wal'
 import { installPackages } from './install.ts'
 import { atLeast, type Benchmark } from './report.ts'
 import { median, roundTo, spread } from './statistics.ts'
@@ -25,7 +25,7 @@ import {
   type Store,
 } from './wal-stores.ts'
 
-type WalResult = AppendResult | NotRunResult | OpenResult
+type WalResult = AppendResult | NotRunResult | OpenResult | SharedResult
 
 /** Sequential durable appends to one store. */
 interface AppendResult {
@@ -62,6 +62,18 @@ interface OpenResult {
   readonly spreadPercent: number
 }
 
+/** Many logs that each write one entry at a time, followed by a restart. */
+interface SharedResult {
+  readonly bench: 'wal'
+  readonly kind: 'shared'
+  readonly logs: number
+  readonly entriesPerLog: number
+  readonly writesPerSecond: number
+  readonly openMilliseconds: number
+  /** Time to read all entries after opening. */
+  readonly readMilliseconds: number
+}
+
 const turns = 9
 /** JIT compilation of the write path takes a few thousand batches. */
 const warmUpTurns = 30
@@ -78,6 +90,16 @@ export const walBenchmark: Benchmark<WalResult> = {
       const { entries, megabytes, milliseconds, spreadPercent } = result
       return [{ entries, MB: megabytes, 'ms to open': milliseconds, '± %': spreadPercent }]
     }
+    if (result.kind === 'shared')
+      return [
+        {
+          logs: result.logs,
+          entries: result.logs * result.entriesPerLog,
+          'writes/s': result.writesPerSecond,
+          'ms to open': result.openMilliseconds,
+          'ms to read': result.readMilliseconds,
+        },
+      ]
     const { mode, store } = result
     if (result.kind === 'not run') return [{ mode, store, 'not run': result.reason }]
     return [
@@ -105,6 +127,7 @@ async function run(report: (result: WalResult) => void): Promise<void> {
     for (const mode of ['synchronous', 'asynchronous'] as const)
       await benchAppend(join(folder, mode), mode, report)
     report(await benchOpen(join(folder, 'open')))
+    report(await benchShared(join(folder, 'shared')))
   } finally {
     fs.rmSync(folder, { recursive: true })
   }
@@ -222,6 +245,45 @@ async function benchOpen(directory: string): Promise<OpenResult> {
     megabytes: Math.round(directorySize(directory) / 1e6),
     milliseconds: Math.round(median(times)),
     spreadPercent: Math.round(spread(times) * 100),
+  }
+}
+
+async function benchShared(directory: string): Promise<SharedResult> {
+  const [logs, entriesPerLog] = [1000, 1000]
+  const options = { directory, cluster: 'bench', node: 1 }
+  const data = new Uint8Array(entryBytes).fill(1)
+  let wal = await SharedWal.open(options)
+  const names = Array.from({ length: logs }, (_, i) => `group-${i}`)
+  const started = performance.now()
+  await Promise.all(
+    names.map(async (name) => {
+      const log = wal.log(name)
+      for (let index = 1; index <= entriesPerLog; index++) {
+        const entries = [{ type: 'EntryNormal', term: 1, index, data }] as const
+        const hardState = { term: 1, vote: 1, commit: index - 1 }
+        await log.write({ hardState, entries, snapshot: null, mustSync: true })
+      }
+    }),
+  )
+  await wal.close()
+  const written = performance.now()
+  wal = await SharedWal.open(options)
+  const opened = performance.now()
+  for (const name of names) {
+    const { length } = wal.log(name).entries(1, entriesPerLog + 1, Infinity)
+    if (length !== entriesPerLog)
+      throw new Error(`Expected ${entriesPerLog} entries in ${name}, got ${length}`)
+  }
+  const read = performance.now()
+  await wal.close()
+  return {
+    bench: 'wal',
+    kind: 'shared',
+    logs,
+    entriesPerLog,
+    writesPerSecond: Math.round((1000 * logs * entriesPerLog) / (written - started)),
+    openMilliseconds: Math.round(opened - written),
+    readMilliseconds: Math.round(read - opened),
   }
 }
 

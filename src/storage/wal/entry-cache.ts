@@ -3,6 +3,7 @@
  * the newest ones.
  */
 
+import { invariant } from '../../core/errors.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
 import { runSync, type Steps } from '../fs/steps.ts'
@@ -207,6 +208,7 @@ export class ReadCache {
     }
     const { index: first } = entries[0] as Entry
     entries.length = Math.min(entries.length, request.limit - first)
+    invariant(request.lo < first + entries.length, 'the index locates every entry of a log')
     return { log, first, entries, size: buffer.length + (entries.length + 1) * entryOverhead }
   }
 

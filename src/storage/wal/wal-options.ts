@@ -24,8 +24,8 @@ export interface WalOptions {
   readonly segmentSize?: ByteCount | undefined
   /**
    * The memory for cached entries in bytes, including about 256 bytes of overhead per entry. All logs share it. Half holds
-   * the newest entries, and half those last read from disk.
-   * Entries that are not written yet and the result of the latest read are always kept.
+   * the newest entries, and half those last read from disk. Entries that are not written yet and the result of the latest
+   * read are always kept.
    * @defaultValue 32 MiB
    */
   readonly cacheSize?: ByteCount | undefined

@@ -39,7 +39,9 @@ async function expectDurable(disk: SimulatedFileSystem, wal: SharedWal): Promise
 
 /** Fills ten segments with the log `garbage`, and a small part of each with the log `kept`. */
 async function interleave(wal: SharedWal): Promise<void> {
-  await wal.log('kept').write(batchOf({ snapshot: snapshotAt(1, 1) }))
+  for (const name of ['idle', 'kept']) await wal.log(name).write(batchOf({ snapshot: snapshotAt(1, 1) }))
+  // The segment with the snapshots has the least live data, so it is relocated first.
+  await append(wal.log('garbage'), 2800)
   for (let i = 0; i < 30; i++)
     await Promise.all([append(wal.log('kept'), 50), append(wal.log('garbage'), 800)])
 }
@@ -126,7 +128,8 @@ describe('a write during relocation', () => {
   test.each(Object.keys(writes))('is not undone by a copy: %s', async (kind) => {
     const template = new SimulatedFileSystem()
     await interleave(await openSharedOn(template))
-    const reference = (await openSharedOn(afterKill(template))).log('kept')
+    const name = kind === 'vote' ? 'idle' : 'kept'
+    const reference = (await openSharedOn(afterKill(template))).log(name)
     await writes[kind]!(reference)
     for (let writeAt = 0; writeAt < 30; writeAt++) {
       const disk = afterKill(template)
@@ -136,14 +139,46 @@ describe('a write during relocation', () => {
         if (calls++ !== writeAt) return
         // The rotation for this entry keeps the next write in the queue for a while.
         void append(wal.log('other'), 3500)
-        writes[kind]!(wal.log('kept'))
+        writes[kind]!(wal.log(name))
       })
       await wal.deleteLog('garbage')
       await diskIdle()
-      expect(contentsOf(wal.log('kept'))).toBe(contentsOf(reference))
+      expect(contentsOf(wal.log(name))).toBe(contentsOf(reference))
       await expectDurable(disk, wal)
     }
   })
+})
+
+test('a compaction is durable before the segments that it frees are deleted', async () => {
+  const disk = new SimulatedFileSystem()
+  const wal = await openSharedOn(disk)
+  const log = wal.log('a')
+  for (let i = 0; i < 10; i++) await append(log, 1000)
+  await log.writeSnapshot(10, confState(), new Uint8Array(1))
+  log.compact(10)
+  await append(wal.log('b'), 10)
+  await diskIdle()
+  expect(segmentsOf(disk).length).toBeLessThan(3)
+  await expectDurable(disk, wal)
+})
+
+test.each(['rotation', 'restart'])('keeps a vote that is in the first record after a %s', async (event) => {
+  const disk = new SimulatedFileSystem()
+  let wal = await openSharedOn(disk)
+  const hardState = { term: 9, vote: 1, commit: 0 }
+  await append(wal.log('a'), 1500)
+  const vote = (): Promise<void> => wal.log('a').write(batchOf({ hardState }))
+  if (event === 'rotation')
+    await Promise.all([append(wal.log('b'), 1), vote(), append(wal.log('garbage'), 3000)])
+  else {
+    await vote()
+    await wal.close()
+    wal = await openSharedOn(disk)
+  }
+  for (let i = 0; i < 2; i++) await append(wal.log('garbage'), 3000)
+  await wal.deleteLog('garbage')
+  await wal.close()
+  expect((await openSharedOn(disk)).log('a').hardState()).toEqual(hardState)
 })
 
 test('relocates in steps, between which other writes complete', async () => {

@@ -220,12 +220,13 @@ describe('deleteLog', () => {
     await append(wal.log('idle'), 2500)
     await append(wal.log('deleted'))
     await wal.deleteLog('deleted')
-    for (const name of ['new', 'newer']) {
+    // After the first restart, the manifest holds the tombstone.
+    for (let restart = 0; restart < 2; restart++) {
       await wal.close()
       wal = await openSharedOn(disk)
-      await wal.log(name).write(vote)
     }
-    expect((await openSharedOn(disk.durableCopy())).logs()).toEqual(['idle', 'new', 'newer'])
+    await wal.log('new').write(vote)
+    expect((await openSharedOn(disk.durableCopy())).logs()).toEqual(['idle', 'new'])
   })
 })
 
