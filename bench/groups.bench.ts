@@ -37,7 +37,7 @@ type PartResult = IdleResult | ScaleResult | ThroughputResult | FailoverResult
 type GroupsResult = PartResult & { readonly bench: 'groups' }
 
 const full = {
-  idle: { settleMs: 30_000, windowMs: 20_000 },
+  idle: { settleMs: 25_000, windowMs: 15_000 },
   scale: { settleMs: 15_000, windowMs: 10_000 },
   throughput: { turns: 5, turnMs: 3000, warmUpMs: 2000, leadInMs: 1000 },
   failoverTurns: 3,
