@@ -4,10 +4,10 @@
 
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { deferred, promiseTry } from '../node/async.ts'
+import { deferred, promiseTry, settlesWithin } from '../node/async.ts'
 import { beginRequest, callOptionNames, resolveStopOptions, type StopOptions } from '../node/call-options.ts'
 import type { Driver } from '../node/driver.ts'
-import { OutcomeUnknownError, withoutFix } from '../node/errors.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/errors.ts'
 import { findMember, type Member, membersOf } from '../node/membership.ts'
 import type { Latency } from '../node/metrics.ts'
 import type { Health } from '../node/monitor.ts'
@@ -523,9 +523,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       if (driver.leader === driver.options.id) await admin.transferAsLeader(null, context).catch(() => {})
     }
     this.#options.resources.scheduler.remove(this.#tick)
-    await attempt(() =>
-      this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs })),
-    )
+    await attempt(async () => {
+      const closed = this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs }))
+      // A replica that is starting or being deleted has no timeout of its own.
+      if (await settlesWithin(driver.options.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
+      throw new ShutdownTimeoutError(driver.options.id, writeTimeoutMs)
+    })
     await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))
     this.#multiplexer.stop()
     if (this.#hasStarted) await attempt(() => this.#onStopped?.())

@@ -289,6 +289,9 @@ function logName({ group, id }: LocalReplica): string {
 function isStorageFailure(error: unknown): boolean {
   // An error of a state machine may wrap that of a log of its own.
   if (!isRaftError(error) || error.code === 'ERR_STATE_MACHINE') return false
+  // The log remains writable while the process is out of descriptors.
+  const { code } = (error.cause ?? {}) as { code?: unknown }
+  if (code === 'EMFILE' || code === 'ENFILE') return false
   return (
     ['ERR_WAL_FULL', 'ERR_WAL_FAILED', 'ERR_WAL_LOCKED'].includes(error.code) || isStorageFailure(error.cause)
   )

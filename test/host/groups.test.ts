@@ -1,5 +1,5 @@
 import { MemSharedStorage, type SharedStorage } from 'quorate'
-import { describe, expect } from 'vitest'
+import { describe, expect, vi } from 'vitest'
 import { WalError } from '../../src/storage/fs/wal-error.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'
@@ -280,6 +280,31 @@ describe('isolation between groups', () => {
     highest = 0
     await Promise.all(nodes.map((node) => node.snapshot()))
     expect(highest).toBe(2)
+  })
+
+  hostTest('a replica that cannot open a file does not stop the host', async (cluster) => {
+    const [a] = await cluster.found(['g0', 'g1'])
+    await a.stopGroup('g0')
+    const { storage } = cluster.machine('a')
+    const log = storage.log(storage.logs().find((name) => name.startsWith('g0@')) as string)
+    const cause = Object.assign(new Error('too many open files'), { code: 'EMFILE' })
+    const error = new WalError('ERR_WAL_FAILED', 'Cannot read a snapshot', {}, cause)
+    const spy = vi.spyOn(log, 'snapshot').mockImplementation(() => {
+      throw error
+    })
+    await expect(a.startGroup('g0')).rejects.toThrow('Cannot read a snapshot')
+    await (await a.group('g1')).propose('x')
+    spy.mockRestore()
+    await a.startGroup('g0')
+    expect(a.metrics().failed).toBe(0)
+  })
+
+  hostTest('stop does not wait longer than its timeouts for a replica that is starting', async (cluster) => {
+    const host = await cluster.start('a', { members: undefined, stateMachine: () => new Promise(() => {}) })
+    await host.createGroup('g')
+    await cluster.until(() => host.replicas().length === 1)
+    await expect(host.stop({ writeTimeoutMs: 1000 })).rejects.toMatchObject({ name: 'ShutdownTimeoutError' })
+    await host.stopped
   })
 
   hostTest('a full disk stops the host with the error of the storage', async (cluster) => {
