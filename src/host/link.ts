@@ -41,7 +41,7 @@ export interface LinkOptions {
   /** Reports that urgent messages may have been lost in either direction, or that the peer has restarted or returned. */
   readonly onInterrupted: () => void
   readonly initialEpoch: number
-  /** The election timeout. */
+  /** The election timeout, in heartbeat intervals. */
   readonly timeoutTicks: number
   /** A batch is sent once it has this size. */
   readonly batchBytes: number
@@ -60,7 +60,7 @@ const windowBytes = 4 * 2 ** 20
 const maxQueuedBytes = 64 * 2 ** 20
 /** Each request counts as at least this much, which bounds the number in flight. */
 const minRequestBytes = 2048
-const keepalivesPerTimeout = 4
+const keepalivesPerTimeout = 5
 /** A full window may take much longer than a heartbeat on a slow network. */
 const bulkTimeouts = 10
 
@@ -130,6 +130,7 @@ export class Link {
     return { response: new ByteWriter(8).uvarint(this.#epoch).view(), isCurrent }
   }
 
+  /** Call it once per heartbeat interval. */
   tick(): void {
     this.#ticks++
     for (const batch of this.#inFlight) if (this.#ticks >= batch.deadline) this.#failed(batch)

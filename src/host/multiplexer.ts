@@ -92,7 +92,7 @@ export class Multiplexer {
   start(catalog: Driver, serveHost: (request: Uint8Array) => Promise<Uint8Array>): void {
     this.#catalog = catalog
     this.#serveHost = serveHost
-    this.#options.resources.scheduler.add(this.#tick)
+    this.#options.resources.scheduler.add(this.#tick, false)
   }
 
   stop(): void {
@@ -208,7 +208,7 @@ export class Multiplexer {
           for (const [peer, route] of routes) if (route === host) handler.peerInterrupted(peer)
       },
       initialEpoch: randomId(random),
-      timeoutTicks: raft.electionTick,
+      timeoutTicks: Math.ceil(raft.electionTick / raft.heartbeatTick),
       batchBytes: this.#batchBytes,
     })
     this.#links.set(host, link)

@@ -168,10 +168,11 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     maxPendingBytes: undefined,
   })
   return {
-    catalog: { ...catalog, resources },
+    catalog: { ...catalog, resources, isHosted: true },
     replica: {
       ...replica,
       seeds: [],
+      isHosted: true,
       quiesceAfterMs: quiesceAfterMs ?? 3 * heartbeatIntervalMs,
       resources: createResources(
         resources.scheduler,

@@ -124,7 +124,6 @@ export interface HostMetrics {
 
 export const catalogLog = '.catalog'
 const defaultReplicas = 3
-const maxChangesPerTick = 100
 /** A move copies the state of a group, which may be large. */
 const defaultMoveTimeoutMs = 600_000
 const defaultBalanceTimeoutMs = 60_000
@@ -507,7 +506,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       return this.stopped
     }
     this.#hasStarted = true
-    this.#options.resources.scheduler.add(this.#tick)
+    const { scheduler } = this.#options.resources
+    scheduler.add(this.#tick)
+    driver.events.listen('on', 'applied', () => {
+      if (this.#stopping === null) scheduler.add(this.#tick)
+    })
     void this.#catchUp()
   }
 
@@ -557,18 +560,22 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   readonly #tick = (): void => {
-    if (!this.#isCatalogCurrent || !this.#driver.isServing) return
-    const { changed, groups } = this.#catalog
+    const { scheduler } = this.#options.resources
+    const { changed, groups, moving } = this.#catalog
+    const canAct = this.#isCatalogCurrent && this.#driver.isServing
+    scheduler.add(this.#tick, canAct && changed.size + moving.size > 0)
+    if (!canAct) return
     const self = { name: this.name, id: this.#driver.options.id }
-    let count = 0
+    let count = scheduler.admissions
     for (const name of changed) {
-      // A host that has lost its data finds thousands of changes at once.
-      if (count++ === maxChangesPerTick) break
+      if (count === 0) break
       if (groups.get(name)?.replicas.some((replica) => isLost(replica, self)) === true) {
         if (!this.#isReclaiming) void this.#reclaim(self)
         break
       }
       changed.delete(name)
+      if (!this.#replicas.isOutdated(name)) continue
+      count--
       void this.#replicas.synchronize(name)
     }
     this.#mover.tick()

@@ -82,6 +82,12 @@ export class Replicas {
     this.#hostId = hostId
   }
 
+  /** Returns whether `synchronize` may have something to do. */
+  isOutdated(name: string): boolean {
+    const replica = this.#replicas.get(name)
+    return replica?.id !== this.#assigned(name)?.id || replica?.state === 'starting'
+  }
+
   /** Creates, starts or deletes the replica of a group, as the catalog requires. */
   synchronize(name: string): Promise<void> {
     return this.#enqueue(name, () => this.#synchronize(name))
@@ -156,9 +162,7 @@ export class Replicas {
       }
       if (this.#isClosed) return
       const group = this.#catalog.groups.get(name)
-      const assigned = group?.replicas.find(
-        ({ host, state }) => host.id === this.#hostId && state !== 'leaving',
-      )
+      const assigned = this.#assigned(name)
       if (replica === undefined && assigned !== undefined) replica = this.#add(name, assigned.id)
       if (replica?.state === 'starting') await this.#start(replica, group)
     } catch (error) {
@@ -167,6 +171,13 @@ export class Replicas {
       this.#options.resources.log('error', failure.message, { group: name, err: failure })
       this.#failed(replica, failure)
     }
+  }
+
+  /** Returns the replica that the catalog has assigned to this host, unless it is leaving. */
+  #assigned(name: string): Replica | undefined {
+    return this.#catalog.groups
+      .get(name)
+      ?.replicas.find(({ host, state }) => host.id === this.#hostId && state !== 'leaving')
   }
 
   #add(group: string, id: NodeId): LocalReplica {

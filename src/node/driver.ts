@@ -112,6 +112,8 @@ export class Driver {
 
   // Scheduling.
   #ticking: 'off' | 'every-heartbeat' | 'every-tick' = 'off'
+  /** The conditions that do not need every tick. */
+  #longSleeps = 0
   #lastTickAt = 0
   #isScheduled = false
   /** Whether a mass timeout continues in the next turn of the event loop. */
@@ -330,8 +332,13 @@ export class Driver {
 
   /** Resolves after `ms` milliseconds, or when the node stops. */
   sleep(ms: number): Promise<void> {
-    this.#setTicking('every-tick')
-    return this.#conditions.sleep(ms)
+    const isLong = ms >= this.options.electionTimeoutMs
+    if (isLong) this.#startTicking()
+    else this.#setTicking('every-tick')
+    const slept = this.#conditions.sleep(ms)
+    if (!isLong) return slept
+    this.#longSleeps++
+    return slept.finally(() => this.#longSleeps--)
   }
 
   #when(condition: () => boolean): Promise<void> {
@@ -700,6 +707,8 @@ export class Driver {
     for (const report of batch.checksumReports) this.#compareChecksum(report)
     if (batch.needsChecksum && this.#checksums.requested(index)) void this.#spawn(this.#reportChecksum(index))
     this.events.enqueue('applied', { index })
+    // The followers of a catalog act on each entry, so they should learn soon that it is committed.
+    if (this.options.group === null) this.#setTicking('every-tick')
     this.#handleReadys()
   }
 
@@ -976,6 +985,8 @@ export class Driver {
     else if (this.options.group !== null && voters?.[0]?.id === id) this.#campaignAt = -Infinity
     this.#participation = 'active'
     this.#recordActivity()
+    if (voters !== null && this.options.isHosted)
+      this.#pollPeersAt = this.options.clock.now() + 2 * this.options.electionTimeoutMs
     this.#conflict = null
     this.wake()
   }
@@ -1184,8 +1195,7 @@ export class Driver {
   }
 
   #startTicking(): void {
-    if (this.#ticking === 'off')
-      this.#setTicking(this.options.group === null ? 'every-tick' : 'every-heartbeat')
+    if (this.#ticking === 'off') this.#setTicking(this.options.isHosted ? 'every-heartbeat' : 'every-tick')
   }
 
   readonly #tick = (): void => {
@@ -1203,8 +1213,8 @@ export class Driver {
 
   /** Ticks would dominate a host with many active groups, and their precision matters only for elections and retries. */
   #needsEveryTick(): boolean {
-    const { id, group, clock, electionTimeoutMs } = this.options
-    if (group === null || this.#conditions.size + this.#proposals.queued > 0) return true
+    const { id, isHosted, clock, electionTimeoutMs } = this.options
+    if (!isHosted || this.#conditions.size > this.#longSleeps || this.#proposals.queued > 0) return true
     const leader = this.#leader
     if (leader === id || this.isQuiesced) return false
     return leader === null || clock.now() - this.peers.lastSeen(leader) > electionTimeoutMs / 2
@@ -1224,14 +1234,24 @@ export class Driver {
   /** Ticks for the time that has passed. It precedes all input, so that a paused leader knows that its lease has expired. */
   #runOverdueTicks(): void {
     if (this.isQuiesced) return
-    const { id, clock, tickMs, raft } = this.options
+    const { clock, tickMs } = this.options
     const overdue = Math.floor((clock.now() - this.#lastTickAt) / tickMs)
     if (overdue <= 0) return
     this.#lastTickAt += overdue * tickMs
     if (this.#participation !== 'active') return
-    // A leader's lease depends on every tick (thesis §6.4.1). A follower first reads the heartbeats that arrived meanwhile.
-    const limit = this.#leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
+    const limit = this.#maxOverdueTicks()
     for (let count = Math.min(overdue, limit); count > 0; count--) this.#raw.tick()
+    // A lease depends on every tick (thesis §6.4.1).
+    if (overdue > limit) this.#raw.releaseLease()
+  }
+
+  #maxOverdueTicks(): number {
+    const { id, isHosted, raft } = this.options
+    // On an overloaded host, timeouts stretch with the turns of the event loop. An election takes about ten of them, and
+    // thousands of elections that time out and start again would never end the overload.
+    if (isHosted) return this.#leader === null && this.#ticking === 'every-tick' ? 2 : raft.heartbeatTick + 2
+    // A follower first reads the heartbeats that arrived meanwhile.
+    return this.#leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
   }
 
   #runPeriodicWork(): void {
@@ -1351,6 +1371,17 @@ export class Driver {
     // The leader's silence counts toward the election timeout, except for the time that it needs to resume if it is alive.
     const limit = raft.electionTick - 2 * raft.heartbeatTick
     for (let count = Math.min(missedTicks, limit); count > 0; count--) this.#raw.tick()
+    this.#resumePeers()
+  }
+
+  /** Asks a quiesced leader to resume. An unsolicited heartbeat response has no other effect, and costs less than a hello. */
+  #resumePeers(): void {
+    const { id, clock, storage, electionTimeoutMs } = this.options
+    const term = storage.hardState()?.term ?? 0
+    if (term === 0) return
+    this.#pollPeersAt = clock.now() + 2 * electionTimeoutMs
+    const peers = this.membership.confState.voters.filter((voter) => voter !== id)
+    this.#transmit(peers.map((to) => ({ type: 'MsgHeartbeatResp', from: id, to, term, context: null })))
   }
 
   // Failure and shutdown.

@@ -267,6 +267,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly seeds: readonly string[]
   /** The name of the group if the node is a replica on a host, otherwise `null`. */
   readonly group: string | null
+  /** Whether the node is a replica or the catalog of a host. */
+  readonly isHosted: boolean
   /** `Infinity` unless the node is a replica on a host, which detects the failures of its peers. */
   readonly quiesceAfterMs: number
   readonly resources: Resources
@@ -378,6 +380,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     ...placement,
     storage: toAsyncStorage(options.storage),
     group: null,
+    isHosted: false,
     quiesceAfterMs: Infinity,
     resources: createResources(new Scheduler(options.clock, tickMs), log, Infinity, Infinity),
     latencies: createLatencies(),

@@ -2,10 +2,10 @@
 
 import { type Clock, timeSliceMs } from './clock.ts'
 
-/** The largest number of tickers at which paced callbacks still run at full speed. */
-const maxTickers = 1000
-/** The paced callbacks per tick. The minimum guarantees progress on a host whose groups are all busy. */
-const pacing = { min: 4, max: 100 }
+/** The number of awake replicas above which further ones are admitted slowly. */
+const maxTickers = 500
+/** The replicas that are admitted per tick. The minimum guarantees progress on a host whose groups are all busy. */
+const admissions = { min: 2, max: 25 }
 
 /** Added to the budget for each further driver. With a fixed budget, the heartbeats of many groups would starve their commands. */
 const extraBudgetMs = 0.05
@@ -18,16 +18,27 @@ export class Scheduler {
   budgetMs: number = timeSliceMs
   readonly #clock: Clock
   readonly #tickMs: number
-  /** The value tells whether a ticker needs every tick. */
-  readonly #tickers = new Map<() => void, boolean>()
+  readonly #tickers = new Set<() => void>()
+  /** Those of the tickers that need every tick. */
+  readonly #preciseTickers = new Set<() => void>()
+  #isLate = false
   #heartbeatAt = -Infinity
   readonly #paced = new Set<() => void>()
   #deferred: (() => void)[] = []
-  #cancelTimer: (() => void) | null = null
+  #timer: { readonly dueAt: number; readonly cancel: () => void } | null = null
 
   constructor(clock: Clock, tickMs: number) {
     this.#clock = clock
     this.#tickMs = tickMs
+  }
+
+  /**
+   * The number of replicas that may be resumed or created in this tick. It drops under load, because elections that take
+   * longer than their timeout only cause more elections.
+   */
+  get admissions(): number {
+    const room = this.#isLate ? 0 : maxTickers - this.#tickers.size
+    return Math.max(admissions.min, Math.min(admissions.max, room))
   }
 
   /** Invokes `callback` after the other input of this turn of the event loop. Callbacks run in order, within the budget. */
@@ -37,11 +48,13 @@ export class Scheduler {
 
   /** Invokes `ticker` until it is removed: at each tick, or else once per heartbeat interval, together with all such tickers. */
   add(ticker: () => void, needsEveryTick = true): void {
-    this.#tickers.set(ticker, needsEveryTick)
+    this.#tickers.add(ticker)
+    if (needsEveryTick) this.#preciseTickers.add(ticker)
+    else this.#preciseTickers.delete(ticker)
     this.#updateTimer()
   }
 
-  /** Invokes `callback` once at a later tick. A limited number run per tick, so that elections do not all start at once. */
+  /** Invokes `callback` once at a later tick. {@link Scheduler.admissions} of them run per tick. */
   pace(callback: () => void): void {
     this.#paced.add(callback)
     this.#updateTimer()
@@ -49,6 +62,7 @@ export class Scheduler {
 
   /** Removes a ticker or a paced callback. */
   remove(callback: () => void): void {
+    this.#preciseTickers.delete(callback)
     if (this.#tickers.delete(callback) || this.#paced.delete(callback)) this.#updateTimer()
   }
 
@@ -65,26 +79,29 @@ export class Scheduler {
   }
 
   readonly #tick = (): void => {
-    this.#cancelTimer = null
+    const now = this.#clock.now()
+    this.#isLate = now - (this.#timer?.dueAt ?? now) > this.#tickMs
+    this.#timer = null
+    const isHeartbeat = now >= this.#heartbeatAt - this.#tickMs / 2
+    if (isHeartbeat) this.#heartbeatAt = now + ticksPerHeartbeat * this.#tickMs
     this.#updateTimer()
-    let count = Math.max(pacing.min, Math.min(pacing.max, maxTickers - this.#tickers.size))
+    let count = this.admissions
     for (const callback of this.#paced) {
       if (count-- === 0) break
       this.remove(callback)
       callback()
     }
-    const now = this.#clock.now()
-    const isHeartbeat = now >= this.#heartbeatAt
-    if (isHeartbeat) this.#heartbeatAt = now + (ticksPerHeartbeat - 0.1) * this.#tickMs
-    for (const [ticker, needsEveryTick] of this.#tickers) if (needsEveryTick || isHeartbeat) ticker()
+    for (const ticker of isHeartbeat ? this.#tickers : this.#preciseTickers) ticker()
   }
 
   #updateTimer(): void {
-    if (this.#tickers.size + this.#paced.size > 0)
-      this.#cancelTimer ??= this.#clock.setTimer(this.#tickMs, this.#tick)
-    else {
-      this.#cancelTimer?.()
-      this.#cancelTimer = null
-    }
+    const isEmpty = this.#tickers.size + this.#paced.size === 0
+    const isPrecise = this.#preciseTickers.size + this.#paced.size > 0
+    if (!isEmpty && !isPrecise && this.#timer !== null) return
+    const now = this.#clock.now()
+    const delayMs = isPrecise ? this.#tickMs : Math.max(this.#tickMs, this.#heartbeatAt - now)
+    if (!isEmpty && (this.#timer?.dueAt ?? Infinity) <= now + delayMs) return
+    this.#timer?.cancel()
+    this.#timer = isEmpty ? null : { dueAt: now + delayMs, cancel: this.#clock.setTimer(delayMs, this.#tick) }
   }
 }
