@@ -58,17 +58,21 @@ export async function runChaos(
   )
   const start = performance.now()
   const elapsedSeconds = (): number => (performance.now() - start) / 1000
-  const isDone = (): boolean => elapsedSeconds() >= minutes * 60 || cluster.signal.aborted
+  // A cluster that does not recover from a wipe ends the run early.
+  let wipeError = null as string | null
+  const isDone = (): boolean =>
+    elapsedSeconds() >= minutes * 60 || cluster.signal.aborted || wipeError !== null
 
   const progress = setInterval(() => {
     log(`${Math.round(elapsedSeconds())} s: ${nemesis.total} faults, ${formatCounts(workload.counts)}`)
   }, 5000).unref()
-  await Promise.all([nemesis.run(isDone), workload.run(clients, isDone)])
+  const faults = nemesis.run(isDone).catch((error: unknown) => (wipeError = (error as Error).message))
+  await Promise.all([faults, workload.run(clients, isDone)])
   clearInterval(progress)
   const seconds = Math.round(elapsedSeconds())
 
   log('All faults are healed. Waiting for the replicas to converge.')
-  const recoveryError = await checkRecovery(service, workload)
+  const recoveryError = wipeError ?? (await checkRecovery(service, workload))
   workload.close()
   const operations = workload.recorder.operations()
   if (history !== undefined) writeFileSync(history, formatHistory(operations))
