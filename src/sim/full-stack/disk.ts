@@ -14,7 +14,7 @@ import type { Database } from './database.ts'
 import { toRandom, type World } from './world.ts'
 
 /** A fault that may legitimately stop a process, or keep it from starting. */
-type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE'
+type DiskFault = 'EIO' | 'ENOSPC' | 'EMFILE' | 'corruption'
 
 /** The process that uses a disk. */
 export interface DiskUser {
@@ -85,8 +85,10 @@ export abstract class Disk<W extends Wal = Wal> {
   explains(error: unknown, isStarting: boolean): boolean {
     const { exposedTo } = this
     const code = isRaftError(error) ? error.code : null
+    const isSnapshotCorrupt = code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(describeCause(error))
+    if (isSnapshotCorrupt && this.#repairSnapshots()) exposedTo.add('corruption')
     return (
-      (code === 'ERR_WAL_CORRUPT' && /snapshot/i.test(describeCause(error)) && this.#repairSnapshots()) ||
+      (isSnapshotCorrupt && exposedTo.has('corruption')) ||
       (code === 'ERR_WAL_FULL' && exposedTo.has('ENOSPC')) ||
       (code === 'ERR_WAL_FAILED' && (exposedTo.has('EIO') || (exposedTo.has('EMFILE') && isStarting)))
     )

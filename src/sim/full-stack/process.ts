@@ -34,6 +34,8 @@ export abstract class Process implements DiskUser {
   /** The calls that have not settled, each with a function that fails it when the process exits. */
   readonly #calls = new Set<{ readonly name: string; isStarted: boolean; readonly abandon: () => void }>()
   protected isStopping = false
+  /** The sum of the timeouts that the service applies in turn while it stops. */
+  protected readonly stopLimitMs: number = 3_000
 
   constructor(world: World, wire: Wire, computer: Supervisor, rng: Rng) {
     const log = (_: object, message: string): void => world.log(() => `node ${this.number}: ${message}`)
@@ -93,7 +95,7 @@ export abstract class Process implements DiskUser {
     if (service === null || this.isStopping) return
     this.isStopping = true
     try {
-      await this.call('stop()', 3_000, () =>
+      await this.call('stop()', this.stopLimitMs, () =>
         service.stop({ transfer, timeoutMs: 500, writeTimeoutMs: 2_000 }),
       )
       await this.call('close() of the storage', 60_000, () => disk.close())

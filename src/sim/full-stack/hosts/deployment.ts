@@ -78,6 +78,7 @@ export class HostProcess extends Process {
   readonly computer: HostComputer
   /** The replicas that have been given a state machine and have not stopped, by id. */
   readonly replicas: Map<NodeId, ObservedReplica> = new Map()
+  protected override readonly stopLimitMs = 6_000
   readonly #deployment: HostDeployment
   readonly #explainedErrors = new WeakSet<Error>()
   #replicaStarts = 0
@@ -178,6 +179,9 @@ export class HostProcess extends Process {
     const log = wal.log(logName(group, id))
     const replica = new ObservedReplica(groups, this, { groupName: group, id, log }, rng)
     if (this.replicas.has(id)) this.world.violated('GroupLifecycle', `${replica.label} runs twice`)
+    // After a crash, the host could not tell that it has a database to delete.
+    if (!wal.logs().includes(logName(group, id)))
+      this.world.violated('GroupLifecycle', `${replica.label} has a database, but no log`)
     this.replicas.set(id, replica)
     return replica
   }
@@ -188,12 +192,13 @@ export class HostProcess extends Process {
     if (this.replicas.has(id)) world.violated('GroupLifecycle', `${label} was deleted while it was running`)
     world.log(() => `${label} is deleted`)
     this.#deployment.groups.replicaDeleted(group, id, wal.log(logName(group, id)))
+    const { syncMs } = world.config
+    await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(syncMs), resolve))
+    this.computer.disk.databases.delete(id)
     if (world.faults.shouldInject('powerLossInDeletion', rng, this.number))
-      world.after(rng.exponential(3 * world.config.syncMs), () =>
+      this.clock.schedule(rng.exponential(rng.pick([1, 1_000 * syncMs, 3_000 * syncMs])), () =>
         this.killSoon('powerLoss', 'loses power during a deletion'),
       )
-    await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(world.config.syncMs), resolve))
-    this.computer.disk.databases.delete(id)
   }
 
   async #deleteLog(wal: SharedWal, name: string): Promise<void> {
