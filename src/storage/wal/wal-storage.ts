@@ -7,8 +7,6 @@ import { closeWal, openWal, type Wal } from './wal.ts'
 import { WalLog } from './wal-log.ts'
 import { resolveWalOptions, type WalOptions } from './wal-options.ts'
 
-export type { WalOptions }
-
 /**
  * A write-ahead log on disk (docs/reference/storage-format.md). It supports both synchronous and asynchronous writes, but
  * not at the same time. It keeps an index and a bounded cache in memory, and reads other entries from disk synchronously.
