@@ -224,6 +224,10 @@ export class Replicas {
       await release().catch(() => {})
       throw error
     }
+    // A joining replica learns the membership only from its first snapshot.
+    parts.driver.peers.introduce(
+      (record?.replicas ?? []).map(({ id: peer, host }) => ({ id: peer, name: host.name, address: null })),
+    )
     const node: AnyNode = RaftNode.fromParts(parts)
     replica.running = { node, ...parts }
     replica.state = 'running'

@@ -36,10 +36,14 @@ export const systemClock: Clock = {
 /** The longest time that a node works on one backlog before it yields to the event loop. */
 export const timeSliceMs = 4
 
+/** A call of `getRandomValues` takes microseconds, whatever its size. */
+const pool = /* @__PURE__ */ new Uint32Array(256)
+let poolSize = 0
+
 /** The default source of randomness. Unlike `Math.random`, it cannot be seeded or mocked to repeat across processes. */
 export function systemRandom(): number {
-  const [value = 0] = crypto.getRandomValues(new Uint32Array(1))
-  return value / 2 ** 32
+  if (poolSize === 0) poolSize = crypto.getRandomValues(pool).length
+  return (pool[--poolSize] as number) / 2 ** 32
 }
 
 /** The exclusive upper bound of random ids. The sum of two ids is still a safe integer. */

@@ -474,7 +474,8 @@ export class Driver {
   markRemoved(): void {
     if (this.#isRemoved || this.#isStopped()) return
     this.#isRemoved = true
-    this.log('warn', 'this node has been removed from the cluster and refuses all requests')
+    if (this.options.group !== null) this.log('info', 'this replica has been removed from its group')
+    else this.log('warn', 'this node has been removed from the cluster and refuses all requests')
     this.events.enqueue('removed', { term: this.status().term })
     this.#reads.cancelAll(removal)
     this.wake()
@@ -958,7 +959,9 @@ export class Driver {
     const voters = this.#identity.initialVoters
     if (voters !== null) {
       await this.#verifyInitialState()
-      this.log('info', 'founding a new cluster', { clusterId: this.status().clusterId })
+      this.log('info', `founding a new ${this.options.group === null ? 'cluster' : 'group'}`, {
+        clusterId: this.status().clusterId,
+      })
       await this.#applier.initialize(initialMembership(voters))
       const initial = await this.#retry('store the initial snapshot', () => this.#snapshotter.saveInitial())
       await storage.write({

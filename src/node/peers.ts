@@ -41,7 +41,7 @@ export class Peers {
   }
 
   /** Passes addresses to the transport. Each is used until the membership records a new one. */
-  introduce(members: readonly Member[]): void {
+  introduce(members: readonly Omit<Member, 'role'>[]): void {
     const { id: self, group, transport } = this.#options
     for (const { id, name, address } of members) {
       this.#names.set(id, name)
