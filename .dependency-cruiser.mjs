@@ -28,7 +28,7 @@ const rules = [
   layer('host/', core, interfaces, 'codec/', 'node/', 'recovery/', 'storage/mem-storage'),
   layer('events/', core, interfaces, 'node/'),
   layer('recovery/', core, interfaces, 'node/'),
-  layer('server/', 'node/', 'host/', 'recovery/', 'storage/', 'transport/tcp/'),
+  layer('server/', interfaces, 'node/', 'host/', 'recovery/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),
   layer('sim/', 'core/', 'codec/', 'node/', 'host/', 'recovery/', 'storage/', interfaces, 'testing/linearizability/'),
   layer('sim/raw-node/', 'core/', 'sim/(env/|checkers/|shrinker)', interfaces, 'testing/linearizability/'),
