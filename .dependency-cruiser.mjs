@@ -30,7 +30,17 @@ const rules = [
   layer('recovery/', core, interfaces, 'node/'),
   layer('server/', interfaces, 'node/', 'host/', 'recovery/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),
-  layer('sim/', 'core/', 'codec/', 'node/', 'host/', 'recovery/', 'storage/', interfaces, 'testing/linearizability/'),
+  layer(
+    'sim/',
+    'core/',
+    'codec/',
+    'node/',
+    'host/',
+    'recovery/',
+    'storage/',
+    interfaces,
+    'testing/linearizability/',
+  ),
   layer('sim/raw-node/', 'core/', 'sim/(env/|checkers/|shrinker)', interfaces, 'testing/linearizability/'),
   { name: 'no-cycles', from: { path: '^src/' }, to: { circular: true } },
   {

@@ -109,7 +109,7 @@ export class Balancer {
 }
 
 /** Moves one leadership at a time to its least loaded candidate, for as long as that reduces a difference. */
-export function planTransfers(reports: readonly LeaderReport[]): readonly Transfer[] {
+function planTransfers(reports: readonly LeaderReport[]): readonly Transfer[] {
   const loads = new Map(
     reports.map(({ host, isDraining, groups }) => [host, isDraining ? Infinity : groups.length]),
   )

@@ -36,7 +36,7 @@ export class Budget {
 }
 
 /** Limits the number of concurrent operations. Callers poll it at each tick. */
-export class Slots {
+class Slots {
   readonly #limit: number
   #used = 0
 
