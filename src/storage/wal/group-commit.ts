@@ -47,7 +47,7 @@ export class GroupCommitter {
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** Called after each asynchronous record. */
+  /** Called after each asynchronous record, and after a compaction. */
   onWritten: (() => void) | null = null
 
   constructor(context: CommitContext) {
@@ -108,6 +108,10 @@ export class GroupCommitter {
     this.#context.index.compact(log.indexed, upTo)
     this.#compacted ??= new Set()
     this.#compacted.add(log)
+    if (!this.#context.dropsInBackground) return
+    // An idle host may not write another record for a long time.
+    this.flush()
+    this.onWritten?.()
   }
 
   /** Starts writing if a change is waiting or a segment can be dropped. */

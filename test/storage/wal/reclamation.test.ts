@@ -85,6 +85,23 @@ test('copies neither a log that compacts normally nor a large idle one', async (
   expect(wal.stats().segments).toBeLessThan(segments + 4)
 })
 
+test.each(['whole', 'shared'])(
+  'frees %s segments after a compaction without further writes',
+  async (kind) => {
+    const disk = new SimulatedFileSystem()
+    const wal = await openSharedOn(disk)
+    const log = wal.log('garbage')
+    if (kind === 'shared') await interleave(wal)
+    else for (let i = 0; i < 30; i++) await append(log, 1000)
+    await log.writeSnapshot(log.lastIndex(), confState(), new Uint8Array(1))
+    await diskIdle()
+    log.compact(log.lastIndex())
+    await diskIdle()
+    expect(segmentsOf(disk).length).toBeLessThan(6)
+    await expectDurable(disk, wal)
+  },
+)
+
 test('frees the space of a deleted log without further writes', async () => {
   const disk = new SimulatedFileSystem()
   const wal = await openSharedOn(disk, { cacheSize: 0 })
