@@ -88,7 +88,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
           `Group ${name} was deleted`,
           'Pass `reuseName: true` to `createGroup` to create an empty group with this name',
         ]
-      : ['unknown', `Group ${name} does not exist`, 'Create it with `createGroup`']
+      : ['unknown', `Group ${name} does not exist`, 'Check the name; `groups()` lists the groups']
   }
 
   apply(command: CatalogCommand): Refusal | null {
@@ -146,7 +146,13 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     isRestored,
   }: Extract<CatalogCommand, { type: 'create' }>): Refusal | null {
     if (this.#groups.has(name))
-      return ['exists', `Group ${name} already exists`, 'Choose another name, or pass `ifNotExists: true`']
+      return [
+        'exists',
+        `Group ${name} already exists`,
+        isRestored
+          ? 'Choose another name, or delete that group first'
+          : 'Choose another name, or pass `ifNotExists: true`',
+      ]
     // A late retry of the request that created a group must not replace the deleted one with an empty one.
     if (this.#deleted.has(name) && !reuseName) return this.missing(name)
     this.#deleted.delete(name)
@@ -207,7 +213,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
     if (busy !== undefined)
       return [
         'moving',
-        `Host ${busy.name} is still giving up its replica of group ${group.name}`,
+        `Host ${busy.name} is still removing its earlier replica of group ${group.name}`,
         'Retry when that move is complete',
       ]
     const replicas = group.replicas.map((replica) =>

@@ -9,9 +9,10 @@ export class GroupError extends RaftError {
    * - `unknown`: no group has had this name.
    * - `not-hosted`: the host has no replica of the group. {@link GroupError.hosts} lists those that do.
    * - `stopped`: this host's replica was stopped or has failed. The failure is the `cause`.
-   * - `no-state-machine`: the `stateMachine` function returned `undefined` or threw. The replica's data is kept.
+   * - `no-state-machine`: the `stateMachine` function returned `undefined` or threw. The replica's data is kept. Thrown by
+   *   `startGroup`, and the `cause` of `stopped` otherwise.
    * - `unknown-host`: a host is not a member of the cluster.
-   * - `moving`: the host is still giving up an earlier replica of the group.
+   * - `moving`: the host is still removing an earlier replica of the group.
    * - `host-in-use`: the host has a replica that the request requires it not to have.
    */
   readonly reason:

@@ -92,6 +92,11 @@ export class Link {
     return this.#isUp
   }
 
+  /** Whether the peer has been heard from since this host started. */
+  get hasResponded(): boolean {
+    return this.#peerEpoch !== null
+  }
+
   metrics(name: string): HostPeerMetrics {
     return { name, isReachable: this.#isUp, ...this.#sent, queuedBytes: this.#budget.total }
   }

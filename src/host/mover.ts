@@ -49,17 +49,19 @@ export class Mover {
       if (
         !this.#steps.has(name) &&
         !this.#retryAt.has(name) &&
-        this.#canAdvance(catalog.groups.get(name) as Group)
+        this.#canAdvance(catalog.groups.get(name) as Group, running)
       )
         void this.#run(name, running)
     }
   }
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
-  #canAdvance(group: Group): boolean {
+  #canAdvance(group: Group, { driver }: RunningReplica): boolean {
+    const pending = pendingReplicas(group, driver)
     return (
       inState(group, 'leaving').length > 0 ||
-      inState(group, 'joining').every(({ host }) => this.#multiplexer.isReachable(host.name))
+      pending.length === 0 ||
+      pending.some(({ host }) => this.#multiplexer.isReachable(host.name))
     )
   }
 
@@ -95,9 +97,11 @@ export class Mover {
     }
   }
 
-  async #addJoining(group: Group, { admin }: RunningReplica, context: RequestContext): Promise<void> {
-    for (const { id, host } of inState(group, 'joining'))
-      await admin.changeAsLeader({ add: id, name: host.name }, null, context)
+  async #addJoining(group: Group, { driver, admin }: RunningReplica, context: RequestContext): Promise<void> {
+    for (const { id, host } of pendingReplicas(group, driver))
+      if (this.#multiplexer.isReachable(host.name))
+        await admin.changeAsLeader({ add: id, name: host.name }, null, context)
+    if (pendingReplicas(group, driver).length > 0) return
     await this.#client.propose(
       { type: 'joined', group: group.name, id: group.id, version: group.version },
       context,
@@ -131,4 +135,9 @@ export class Mover {
 
 function inState({ replicas }: Group, state: Replica['state']): readonly Replica[] {
   return replicas.filter((replica) => replica.state === state)
+}
+
+/** Returns the joining replicas that are not voters yet. */
+function pendingReplicas(group: Group, driver: Driver): readonly Replica[] {
+  return inState(group, 'joining').filter(({ id }) => !driver.membership.confState.voters.includes(id))
 }

@@ -48,7 +48,7 @@ export class Multiplexer {
     ids: new Map(),
   }
 
-  /** @param options - of the catalog's node, with the host's transport */
+  /** @param options - with the host's own transport */
   constructor(options: ResolvedNodeOptions) {
     this.#options = options
     this.#transport = options.transport
@@ -188,7 +188,7 @@ export class Multiplexer {
     if (link !== undefined) return link
     if (this.#catalog === null || host === this.#options.name || !this.#hostIds().has(host)) return null
     const { random, raft, resources } = this.#options
-    let wasUp = true
+    let isReportedLost = false
     link = new Link({
       send: (body, signal, isUrgent) =>
         this.#requestByName(
@@ -198,12 +198,17 @@ export class Multiplexer {
           isUrgent,
         ),
       onInterrupted: () => {
-        const isUp = link?.isUp === true
-        if (isUp !== wasUp)
-          resources.log(isUp ? 'info' : 'warn', `${isUp ? 'regained' : 'lost'} contact with host ${host}`, {
-            peer: host,
-          })
-        wasUp = isUp
+        // A host that has just joined is refused until the others have learned of it.
+        const isLost = link?.isUp === false && link.hasResponded
+        if (isLost !== isReportedLost)
+          resources.log(
+            isLost ? 'warn' : 'info',
+            `${isLost ? 'lost' : 'regained'} contact with host ${host}`,
+            {
+              peer: host,
+            },
+          )
+        isReportedLost = isLost
         for (const { handler, routes } of this.#endpoints.values())
           for (const [peer, route] of routes) if (route === host) handler.peerInterrupted(peer)
       },

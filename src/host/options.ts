@@ -4,6 +4,7 @@ import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
+import type { Log } from '../node/logger.ts'
 import {
   assertKnownOptions,
   nodeOptionNames,
@@ -167,8 +168,9 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     maxPendingEntries: undefined,
     maxPendingBytes: undefined,
   })
+  const catalogLog: Log = (level, message, fields) => resources.log(level, `catalog: ${message}`, fields)
   return {
-    catalog: { ...catalog, resources, isHosted: true },
+    catalog: { ...catalog, resources: { ...resources, log: catalogLog }, isHosted: true },
     replica: {
       ...replica,
       seeds: [],

@@ -61,7 +61,7 @@ export interface ReplicaInfo<Node> {
 export interface CreateGroupOptions extends CallOptions {
   /**
    * The names of the hosts that get a replica. A majority of them must be running before the group can elect a leader.
-   * @defaultValue this host and the two that follow it in order of name, or all hosts if there are fewer
+   * @defaultValue this host and the two that follow it in order of name, preferring hosts that are not known to be down
    */
   readonly hosts?: readonly string[] | undefined
   /**
@@ -76,7 +76,7 @@ export interface CreateGroupOptions extends CallOptions {
   readonly reuseName?: boolean | undefined
   /**
    * The output of {@link RaftNode.backup}, as the initial state. This host restores it, so it must be among `hosts`; the
-   * others then copy the state, as in a move. If the restore fails, the group is not created. If this host crashes during
+   * others then copy the state, as in a move, until `isMoving` is false. If the restore fails, the group is not created. If this host crashes during
    * it, delete the group and repeat the call. The timeout does not apply to reading the backup.
    */
   readonly backup?: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array | undefined
@@ -124,6 +124,7 @@ export interface HostMetrics {
 
 export const catalogLog = '.catalog'
 const defaultReplicas = 3
+const recreateAdvice = 'delete the group, and create it from a backup with `reuseName`'
 /** A move copies the state of a group, which may be large. */
 const defaultMoveTimeoutMs = 600_000
 const defaultBalanceTimeoutMs = 60_000
@@ -159,6 +160,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   #stopping: Promise<void> | null = null
   #hasStarted = false
   #isCatalogCurrent = false
+  #isReady = false
   #isReclaiming = false
 
   private constructor(
@@ -192,7 +194,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   ): Promise<RaftHost<Command, Result, Query, QueryResult>> {
     const input = options as AnyHostOptions
     const resolved = resolveHostOptions(input)
-    const multiplexer = new Multiplexer(resolved.catalog)
+    const multiplexer = new Multiplexer(resolved.replica)
     const { maxMessageBytes } = multiplexer
     if (resolved.replica.maxCommandBytes + 2048 > maxMessageBytes)
       throw new OptionsError(
@@ -249,6 +251,9 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       'backup',
     ])
     const { ifNotExists = false, reuseName = false, backup } = options
+    // A Node.js stream that fails before it is read would crash the process. Reading it reports the error.
+    const stream = backup as { on?: (event: 'error', listener: () => void) => unknown } | undefined
+    stream?.on?.('error', () => {})
     for (const [option, value] of Object.entries({ ifNotExists, reuseName }))
       if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
     if (options.hosts !== undefined) checkHostNames(options.hosts)
@@ -369,8 +374,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       defaultMoveTimeoutMs,
     )
     const { from, to } = options
-    checkHostNames([from, to])
-    await this.#driver.barrier('linearizable', context)
+    if (typeof from !== 'string') throw new OptionsError('from', 'the name of a host', from)
+    if (typeof to !== 'string' || to === from)
+      throw new OptionsError('to', 'the name of a host other than `from`', to)
+    await this.#readCatalog(options)
     // Otherwise a misspelled `from` could pass for a move that is complete.
     if (!this.#findGroup(name).target.includes(from)) this.#findHost(from)
     return this.#move({ type: 'move', group: name, from, to: this.#findHost(to) }, context)
@@ -389,7 +396,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     checkGroupName(name)
     checkHostNames(hosts)
     const context = beginRequest(this.#driver, options, callOptionNames, defaultMoveTimeoutMs)
-    await this.#driver.barrier('linearizable', context)
+    await this.#readCatalog(options)
     return this.#move(
       { type: 'place', group: name, hosts: hosts.map((host) => this.#findHost(host)) },
       context,
@@ -421,7 +428,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first.
+   * Removes a host from the cluster, like `changeMembership({ remove })` of a node. Move its replicas away first. A removed
+   * host stops any replicas that it still has.
    * @throws GroupError (`unknown-host`, `host-in-use`)
    */
   async removeHost(name: string, options: CallOptions = {}): Promise<void> {
@@ -434,8 +442,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     if (groups.length > 0)
       throw new GroupError(
         'host-in-use',
-        `Cannot remove host ${name}, which has replicas of ${groups.length} groups, such as ${groups[0]?.name}`,
-        'Move them with `moveReplica` first',
+        `Cannot remove host ${name}, which has a replica of group ${groups[0]?.name} (${groups.length} in total)`,
+        'Move its replicas with `moveReplica` first',
       )
     await this.#member.admin.changeMembership({ remove: id }, null, context)
   }
@@ -445,9 +453,18 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     return membersOf(this.#driver.membership)
   }
 
-  /** Returns the health of this host's copy of the catalog. Each replica has its own {@link RaftNode.health}. */
+  /**
+   * Returns the health of the catalog on this host. It stays `starting` until the host has created the replicas that the
+   * catalog assigns to it, and each stored replica has found its leader or lacks a quorum. After that, a group without a
+   * leader does not affect it; see {@link HostMetrics.leaderless}.
+   */
   health(): Health {
-    return this.#stopping === null ? this.#driver.health() : 'stopped'
+    if (this.#stopping !== null) return 'stopped'
+    const health = this.#driver.health()
+    if (health !== 'ready') return health
+    this.#isReady ||=
+      this.#isCatalogCurrent && this.#catalog.changed.size === 0 && this.#replicas.haveSettled()
+    return this.#isReady ? 'ready' : 'starting'
   }
 
   /** Returns totals over all replicas. It does not resume quiesced groups. */
@@ -497,6 +514,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const driver = this.#driver
     const stopAfterFailure = (): void => void this.stop({ transfer: false, timeoutMs: 0 }).catch(() => {})
     driver.events.listen('on', 'fatal', stopAfterFailure)
+    // A removed host receives no further changes, and would keep serving groups that have been deleted or restored since.
+    const stopReplicas = (): void =>
+      void this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
+    driver.events.listen('on', 'removed', stopReplicas)
+    if (driver.health() === 'removed') stopReplicas()
     if (driver.failure === null) {
       this.#multiplexer.start(driver, (request) => this.#balancer.serve(request))
       await this.#replicas.open()
@@ -532,8 +554,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       if (await settlesWithin(driver.options.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
       throw new ShutdownTimeoutError(driver.options.id, writeTimeoutMs)
     })
-    await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))
     this.#multiplexer.stop()
+    await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))
     if (this.#hasStarted) await attempt(() => this.#onStopped?.())
     if (driver.failure === null) this.#stopped.resolve()
     else this.#stopped.reject(driver.failure)
@@ -565,6 +587,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const canAct = this.#isCatalogCurrent && this.#driver.isServing
     scheduler.add(this.#tick, canAct && changed.size + moving.size > 0)
     if (!canAct) return
+    // This ends `starting` at the first opportunity, rather than at the application's next call.
+    if (!this.#isReady) this.health()
     const self = { name: this.name, id: this.#driver.options.id }
     let count = scheduler.admissions
     for (const name of changed) {
@@ -585,11 +609,24 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   async #reclaim(host: HostRef): Promise<void> {
     const driver = this.#driver
     this.#isReclaiming = true
-    driver.log('warn', 'this host has lost its data; copying its replicas from the other hosts')
+    this.#options.resources.log(
+      'warn',
+      'this host has lost its data; its replicas will be replaced with copies from the other hosts',
+    )
     await this.#propose({ type: 'reclaim', host }, driver.backgroundContext(driver.options.timeoutMs)).catch(
       () => {},
     )
+    for (const group of this.#catalog.groups.values())
+      if (activeHosts(group).length === 0)
+        this.#options.resources.log('error', `no host has the data of this group; ${recreateAdvice}`, {
+          group: group.name,
+        })
     this.#isReclaiming = false
+  }
+
+  /** Waits until the catalog is current. The long default timeout of a move does not apply to this. */
+  #readCatalog({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Promise<unknown> {
+    return this.#driver.barrier('linearizable', this.#driver.context(timeoutMs, signal))
   }
 
   async #propose(command: CatalogCommand, context: RequestContext): Promise<void> {
@@ -607,10 +644,14 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     } catch (error) {
       const context = this.#driver.context(this.#options.timeoutMs)
       await this.#propose({ type: 'abandon', group: name, id }, context).catch((err: unknown) =>
-        this.#driver.log('error', `cannot undo the failed restore; delete the group: ${withoutFix(err)}`, {
-          group: name,
-          err,
-        }),
+        this.#options.resources.log(
+          'error',
+          `cannot undo the failed restore; delete the group: ${withoutFix(err)}`,
+          {
+            group: name,
+            err,
+          },
+        ),
       )
       throw error
     }
@@ -626,8 +667,13 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     await this.#driver.until(
       () => !this.#catalog.moving.has(name),
       context,
-      (cancellation) =>
-        unknownOutcomeError(`The move of group ${name} was started and continues`, cancellation),
+      ({ message, cause }) =>
+        new OutcomeUnknownError(
+          `The move of group ${name} is not complete: ${message}`,
+          cause,
+          null,
+          'It continues in the background; repeat the call to wait for it',
+        ),
     )
     const info = this.#describe(this.#findGroup(name))
     const { hosts } = info
@@ -636,7 +682,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
         ? hosts.includes(command.to.name) && !hosts.includes(command.from)
         : hosts.length === command.hosts.length && command.hosts.every((host) => hosts.includes(host.name))
     if (isReached) return info
-    throw new OutcomeUnknownError(`Another request has moved group ${name} to hosts ${hosts.join(', ')}`)
+    throw new OutcomeUnknownError(
+      `Another request has moved group ${name} to hosts ${hosts.join(', ')}`,
+      undefined,
+      null,
+      'Check `groups()`',
+    )
   }
 
   /** Returns the node of a running replica, unless the catalog says that it is still joining or already leaving. */
@@ -654,8 +705,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const group = this.#catalog.groups.get(name)
     const replica = this.#replicas.all.get(name)
     const hosts = group === undefined ? [] : activeHosts(group).filter((host) => host !== this.name)
-    const fix =
-      hosts.length > 0 ? `Send the request to one of ${hosts.join(', ')}` : 'No other host has a replica'
+    const fix = hosts.length > 0 ? `Send the request to ${hosts.join(' or ')}` : 'No other host has a replica'
     const isListed =
       replica !== undefined &&
       (findReplica(group, replica.id)?.state === 'active' || !this.#catalog.hasAssigned(replica.id))
@@ -665,12 +715,13 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       return new GroupError(
         'stopped',
         `The replica of group ${name} on host ${this.name} ${state}`,
-        `${fix}, or call \`startGroup\``,
+        `${fix}; \`startGroup\` starts this one`,
         { hosts, cause },
       )
     }
     if (group === undefined) return refusalToError(this.#catalog.missing(name))
-    return new GroupError('not-hosted', `Host ${this.name} does not serve group ${name}`, fix, { hosts })
+    const advice = hosts.length > 0 ? fix : `No host has its data; ${recreateAdvice}`
+    return new GroupError('not-hosted', `Host ${this.name} does not serve group ${name}`, advice, { hosts })
   }
 
   /** @throws GroupError unless this host has a replica of the group, in any state */
@@ -705,7 +756,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       .map(({ name }) => name)
       .sort()
     const index = names.indexOf(this.name)
-    return [...names.slice(index), ...names.slice(0, index)].slice(0, defaultReplicas)
+    const isDown = (host: string): number => Number(!this.#multiplexer.isReachable(host))
+    return [...names.slice(index), ...names.slice(0, index)]
+      .sort((a, b) => isDown(a) - isDown(b))
+      .slice(0, defaultReplicas)
   }
 
   #describe(group: Group): GroupInfo {

@@ -82,6 +82,18 @@ export class Replicas {
     this.#hostId = hostId
   }
 
+  /** Returns whether no replica is starting, or looking for the leader of a group that may still have a quorum. */
+  haveSettled(): boolean {
+    if (this.#operations.size > 0) return false
+    for (const { running } of this.#replicas.values()) {
+      if (running === null || running.driver.cluster === null) continue
+      const health = running.driver.health()
+      if (running.driver.activeLeader === null && (health === 'starting' || health === 'electing'))
+        return false
+    }
+    return true
+  }
+
   /** Returns whether `synchronize` may have something to do. */
   isOutdated(name: string): boolean {
     const replica = this.#replicas.get(name)
@@ -247,7 +259,7 @@ export class Replicas {
       },
     )
     if (stateMachine === undefined)
-      throw new GroupError('no-state-machine', `${problem} does not know it`, fix)
+      throw new GroupError('no-state-machine', `${problem} returned undefined`, fix)
     return stateMachine
   }
 

@@ -1291,10 +1291,18 @@ export class Driver {
 
   #expireRequests(): void {
     const { clock } = this.options
-    const isNew = this.#participation === 'waiting'
-    const explanation = this.#conflict ?? (isNew ? 'this node has not founded or joined a cluster' : null)
-    this.#isExpiring = !this.#waiters.expire(clock.now(), explanation)
+    this.#isExpiring = !this.#waiters.expire(clock.now(), this.#conflict ?? this.#explainDelay())
     if (this.#isExpiring) clock.defer(() => this.#expireRequests())
+  }
+
+  #explainDelay(): string | null {
+    const { group, isHosted } = this.options
+    const isNew = this.#participation === 'waiting'
+    if (group !== null) return isNew ? `group ${group} is waiting for a majority of its hosts` : null
+    if (isNew) return 'this node has not founded or joined a cluster'
+    return isHosted && this.activeLeader === null
+      ? 'the catalog has no leader; it needs a majority of the voting hosts'
+      : null
   }
 
   /** Transfers leadership, because heartbeats would otherwise keep a leader with a stalled disk in office. */
@@ -1420,7 +1428,11 @@ export class Driver {
     if (this.#isStopped()) return
     const error = isRaftError(thrown) ? thrown : new Error(describeCause(thrown), { cause: thrown })
     this.#failure = error
-    this.log('error', `the node has stopped: ${error.message}`, { err: error })
+    const subject =
+      this.options.group === null
+        ? 'the node has stopped'
+        : 'the replica has stopped, until `startGroup` is called'
+    this.log('error', `${subject}: ${error.message}`, { err: error })
     this.#shutDown({ reason: 'stopped', message: `the node stopped: ${withoutFix(error)}`, cause: error })
     this.events.enqueue('fatal', { error })
     this.events.flush()

@@ -105,13 +105,14 @@ export class OutcomeUnknownError extends RaftError {
   /** `'session-expired'` if the session is closed or has discarded the result. Retrying will not help. */
   readonly reason: 'session-expired' | null
 
-  constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null) {
+  constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null, fix?: string) {
     super(
       'ERR_OUTCOME_UNKNOWN',
       what,
-      reason === null
-        ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey` or a `requestId`'
-        : 'The command may have been applied; retrying will not help',
+      fix ??
+        (reason === null
+          ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey` or a `requestId`'
+          : 'The command may have been applied; retrying will not help'),
       undefined,
       cause,
     )

@@ -100,7 +100,7 @@ export class Monitor {
 
   /** Reports lost and regained peers. @param leader - the leader, if the node has recently heard from it */
   check(leader: NodeId | null): void {
-    const { id, clock, electionTimeoutMs } = this.#options
+    const { id, group, clock, electionTimeoutMs } = this.#options
     this.#leaderlessSince = leader === null ? (this.#leaderlessSince ?? clock.now()) : null
     if (this.hasNoQuorum !== this.#hasReportedNoQuorum) {
       this.#hasReportedNoQuorum = this.hasNoQuorum
@@ -108,7 +108,8 @@ export class Monitor {
       if (leader === null) this.#log('warn', problem)
       else this.#log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
     }
-    if (leader !== id || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
+    // A host reports a lost peer once for all groups.
+    if (leader !== id || group !== null || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
     for (const peer of memberIds(this.#membership.confState)) {
       const isLost = peer !== id && !this.#peers.isActive(peer)
       // A member that was added just now has not had the time to respond.

@@ -99,10 +99,56 @@ describe('moving replicas', () => {
     cluster.crash('a')
     cluster.machine('a').storage = new MemSharedStorage()
     const a = await cluster.start('a')
-    await cluster.until(() => a.metrics().replicas === 4)
-    await cluster.quiesced()
+    await cluster.until(() => a.health() === 'ready')
+    expect(a.metrics().replicas).toBe(4)
+    await cluster.until(() => a.metrics().moving === 0)
     cluster.crash('b')
     for (const name of groupNames(4)) expect(await (await a.group(name)).read(null)).toEqual([name])
+  })
+
+  hostTest('reports a group whose only replica was on a lost disk', async (cluster) => {
+    const [, b] = await cluster.found()
+    await b.createGroup('g', { hosts: ['a'] })
+    cluster.crash('a')
+    cluster.machine('a').storage = new MemSharedStorage()
+    const a = await cluster.start('a')
+    await cluster.until(() => a.health() === 'ready')
+    expect(cluster.machine('a').logs.join()).toContain('g: no host has the data of this group')
+    await expect(a.group('g')).rejects.toThrow(/from a backup/)
+  })
+
+  hostTest('adds the replicas whose hosts are up while another is down', async (cluster) => {
+    const [a] = await cluster.found()
+    await a.createGroup('g', { hosts: ['a'] })
+    cluster.crash('c')
+    await expect(a.setReplicas('g', ['c', 'b', 'a'], { timeoutMs: 25_000 })).rejects.toThrow(
+      /continues in the background/,
+    )
+    const voters = (await a.group('g')).members().filter(({ role }) => role === 'voter')
+    expect(voters.map(({ name }) => name)).toEqual(['a', 'b'])
+  })
+
+  hostTest('places a new group on hosts that are up', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    await cluster.start('d')
+    cluster.crash('b')
+    await cluster.sleep(3000)
+    expect((await a.createGroup('h')).hosts).toEqual(['a', 'c', 'd'])
+  })
+
+  hostTest('removed hosts that return stop serving their groups', async (cluster) => {
+    const [a] = await cluster.found()
+    const start = () => Promise.all(['d', 'e'].map((name) => cluster.start(name, { role: 'learner' })))
+    await start()
+    await a.createGroup('g', { hosts: ['a', 'd', 'e'] })
+    await cluster.quiesced()
+    for (const name of ['d', 'e']) cluster.crash(name)
+    await a.deleteGroup('g')
+    for (const name of ['d', 'e']) await a.removeHost(name)
+    const returned = await start()
+    await cluster.until(() => returned.every((host) => host.health() === 'removed'))
+    for (const host of returned) await expect(host.group('g')).rejects.toMatchObject({ reason: 'removed' })
+    await cluster.until(() => cluster.replicas('g').length === 0)
   })
 
   hostTest('rejects invalid moves and direct membership changes', async (cluster) => {
@@ -127,8 +173,8 @@ describe('leaders', () => {
     expect(await b.balanceLeaders()).toEqual({ a: 1, b: 6, c: 6 })
     await a.deleteGroup('sole')
     await a.stop()
-    await cluster.start('a')
-    await cluster.quiesced()
+    const restarted = await cluster.start('a')
+    await cluster.until(() => restarted.health() === 'ready')
     expect(await b.balanceLeaders()).toEqual({ a: 4, b: 4, c: 4 })
   })
 

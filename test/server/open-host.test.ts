@@ -1,6 +1,6 @@
 /** Hosts on real sockets and directories. */
 
-import { existsSync } from 'node:fs'
+import { createReadStream, existsSync } from 'node:fs'
 import { openHost, type OpenHostOptions, openNode, recoverCluster } from 'quorate/node'
 import { expect, onTestFinished, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -70,6 +70,15 @@ test('a host and a node cannot join each other', async () => {
   await expect(
     openNode({ ...common, ...joining, join: [hostAddress], stateMachine: counter() }),
   ).rejects.toMatchObject(rejection)
+})
+
+test('rejects a backup file that does not exist', async () => {
+  const directory = temporaryDirectory()
+  const host = await open({ name: 'a', directory })
+  await expect(host.createGroup('g', { backup: createReadStream(`${directory}/missing`) })).rejects.toThrow(
+    /ENOENT/,
+  )
+  expect(host.groups()).toEqual([])
 })
 
 test.each<[object, RegExp]>([
