@@ -45,7 +45,7 @@ export type CatalogCommand =
       readonly isRestored: boolean
     }
   | { readonly type: 'delete'; readonly group: string }
-  /** Deletes a group whose restore has failed, and leaves its name free. */
+  /** Deletes a group whose restore has failed, and leaves its name as it was. */
   | { readonly type: 'abandon'; readonly group: string; readonly id: NodeId }
   | { readonly type: 'place'; readonly group: string; readonly hosts: readonly HostRef[] }
   | { readonly type: 'move'; readonly group: string; readonly from: string; readonly to: HostRef }
@@ -155,7 +155,6 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       ]
     // A late retry of the request that created a group must not replace the deleted one with an empty one.
     if (this.#deleted.has(name) && !reuseName) return this.missing(name)
-    this.#deleted.delete(name)
     // The first founder campaigns first, so rotating the order spreads the leaders.
     const offset = isRestored ? 0 : this.#groups.size % hosts.length
     const ordered = [...hosts.slice(offset), ...hosts.slice(0, offset)]

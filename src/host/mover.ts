@@ -5,7 +5,7 @@
  */
 
 import type { Driver } from '../node/driver.ts'
-import { withoutFix } from '../node/errors.ts'
+import { RefusedError, withoutFix } from '../node/errors.ts'
 import type { RequestContext } from '../node/waiters.ts'
 import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
@@ -118,10 +118,15 @@ export class Mover {
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
-      return void (await admin.transferAsLeader(await driver.findTransferee(staying), context))
+      const successor = await driver.findTransferee(staying)
+      if (successor === null)
+        throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
+      return void (await admin.transferAsLeader(successor, context))
     }
     // An earlier step may have timed out after appending a change that adds one of these replicas.
     await driver.barrier(driver.status().lastIndex, context)
+    // Removing an active voter before an inactive one may leave no quorum.
+    leaving.sort((a, b) => Number(driver.peers.isActive(a)) - Number(driver.peers.isActive(b)))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
     // A follower that has not applied the removal may still need the vote of a replica that is about to be deleted.
     const request = { type: 'readyToLead', index: driver.applied.index } as const

@@ -65,7 +65,8 @@ export interface RaftHostOptions<Command, Result, Query = void, QueryResult = ne
    */
   readonly quiesceAfterMs?: number | undefined
   /**
-   * Maximum number of snapshots that the host takes at once. The same number may be sent, and received.
+   * Maximum number of snapshots that the host takes at once. The same number may be sent, and received. A snapshot that
+   * has taken more than a minute no longer counts.
    * @defaultValue 4
    */
   readonly maxConcurrentSnapshots?: number | undefined

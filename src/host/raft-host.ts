@@ -14,7 +14,7 @@ import type { Health } from '../node/monitor.ts'
 import type { CallOptions, ResolvedNodeOptions } from '../node/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import { type NodeParts, startMember } from '../node/start.ts'
-import { refusalError, type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
+import { type Cancellation, refusalError, type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
 import { Balancer } from './balancer.ts'
 import {
   activeHosts,
@@ -76,8 +76,8 @@ export interface CreateGroupOptions extends CallOptions {
   readonly reuseName?: boolean | undefined
   /**
    * The output of {@link RaftNode.backup}, as the initial state. This host restores it, so it must be among `hosts`; the
-   * others then copy the state, as in a move, until `isMoving` is false. If the restore fails, the group is not created. If this host crashes during
-   * it, delete the group and repeat the call. The timeout does not apply to reading the backup.
+   * others then copy the state, as in a move, until `isMoving` is false. If the restore fails, the group is not created. After a crash or an
+   * OutcomeUnknownError, repeat the call on the same host. The timeout does not apply to reading the backup.
    */
   readonly backup?: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array | undefined
 }
@@ -160,6 +160,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   #stopping: Promise<void> | null = null
   #hasStarted = false
   #isCatalogCurrent = false
+  /** The time from which stored replicas are served even if the catalog has no quorum. */
+  #serveStoredAt = Infinity
   #isReady = false
   #isReclaiming = false
 
@@ -186,7 +188,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /**
    * Starts a host and its stored replicas. A new host founds or joins its cluster as {@link RaftNode.start} does, and
-   * fails in the same ways. A replica that cannot start does not prevent the others: it is logged, and listed as `failed`
+   * fails in the same ways. A replica that takes longer than an election timeout to load continues in the background. One
+   * that cannot start is logged, and listed as `failed`
    * by {@link RaftHost.replicas}.
    */
   static async start<Command, Result, Query = void, QueryResult = never>(
@@ -256,9 +259,15 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     stream?.on?.('error', () => {})
     for (const [option, value] of Object.entries({ ifNotExists, reuseName }))
       if (typeof value !== 'boolean') throw new OptionsError(option, 'true or false', value)
+    if (ifNotExists && backup !== undefined)
+      throw new OptionsError('ifNotExists', 'omitted with `backup`', ifNotExists)
     if (options.hosts !== undefined) checkHostNames(options.hosts)
     await this.#driver.barrier('linearizable', context)
-    if (ifNotExists && this.#catalog.groups.has(name)) return this.#describe(this.#findGroup(name))
+    this.#markCatalogCurrent()
+    const existing = this.#catalog.groups.get(name)
+    if (existing !== undefined && ifNotExists) return this.#describe(existing)
+    if (existing !== undefined && backup !== undefined && this.#replicas.awaitsRestore(existing))
+      return this.#restore(existing, backup)
     const names = options.hosts ?? this.#defaultHosts()
     const isRestored = backup !== undefined
     if (isRestored && !names.includes(this.name))
@@ -272,8 +281,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       if (!(ifNotExists && error instanceof GroupError && error.reason === 'exists')) throw error
       return this.#describe(this.#findGroup(name))
     }
-    if (isRestored) await this.#restore(this.#findGroup(name), backup)
-    return this.#describe(this.#findGroup(name))
+    const group = this.#findGroup(name)
+    return isRestored ? this.#restore(group, backup) : this.#describe(group)
   }
 
   /**
@@ -309,19 +318,20 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     options: CallOptions = {},
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
     const serving = this.#servingNode(name)
-    if (serving !== null) return serving
+    if (serving !== null && this.#canServe()) return serving
     checkGroupName(name)
     const driver = this.#driver
     const context = beginRequest(driver, options)
+    const notStarted = (cancellation: Cancellation): Error =>
+      refusalError(`The replica of group ${name} has not started`, cancellation)
+    const state = this.#replicas.all.get(name)?.state
+    const isStored = state !== undefined && !this.#isCatalogCurrent
     // The group may have been created or moved here just now, through another host.
     const isExpected = this.#catalog.groups.get(name)?.target.includes(this.name) ?? true
-    const hasStopped = ['stopped', 'failed'].includes(this.#replicas.all.get(name)?.state ?? '')
-    if (isExpected && !hasStopped) {
-      await driver.barrier('linearizable', context)
-      this.#markCatalogCurrent()
-      await driver.race(this.#replicas.synchronize(name), context, (cancellation) =>
-        refusalError(`The replica of group ${name} has not started`, cancellation),
-      )
+    if ((isStored || isExpected) && state !== 'stopped' && state !== 'failed') {
+      if (isStored) await driver.until(() => this.#canServe(), context, notStarted)
+      else await driver.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
+      await driver.race(this.#replicas.synchronize(name), context, notStarted)
     }
     const node = this.#servingNode(name)
     if (node !== null) return node
@@ -528,6 +538,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       return this.stopped
     }
     this.#hasStarted = true
+    this.#serveStoredAt = this.#options.clock.now() + 4 * this.#options.electionTimeoutMs
     const { scheduler } = this.#options.resources
     scheduler.add(this.#tick)
     driver.events.listen('on', 'applied', () => {
@@ -637,10 +648,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     if (refusal !== null) throw refusalToError(refusal)
   }
 
-  async #restore({ name, id }: Group, backup: NonNullable<CreateGroupOptions['backup']>): Promise<void> {
-    this.#markCatalogCurrent()
+  async #restore({ name, id }: Group, backup: NonNullable<CreateGroupOptions['backup']>): Promise<GroupInfo> {
     try {
       await this.#replicas.restore(name, id, backup)
+      return this.#describe(this.#findGroup(name))
     } catch (error) {
       const context = this.#driver.context(this.#options.timeoutMs)
       await this.#propose({ type: 'abandon', group: name, id }, context).catch((err: unknown) =>
@@ -688,6 +699,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       null,
       'Check `groups()`',
     )
+  }
+
+  /** A stored group may have been deleted while this host was down, so a restarted host first tries to reach the catalog. */
+  #canServe(): boolean {
+    return this.#isCatalogCurrent || this.#options.clock.now() >= this.#serveStoredAt
   }
 
   /** Returns the node of a running replica, unless the catalog says that it is still joining or already leaving. */

@@ -2,7 +2,7 @@
 
 import { describeCause, isRaftError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { promiseTry } from '../node/async.ts'
+import { promiseTry, settlesWithin } from '../node/async.ts'
 import type { Driver } from '../node/driver.ts'
 import { RefusedError } from '../node/errors.ts'
 import { Identity, markDeleted, readMetadata } from '../node/identity.ts'
@@ -43,6 +43,7 @@ export class Replicas {
   readonly #operations = new Map<string, Promise<void>>()
   /** This host's id, once its copy of the catalog is at least as recent as any that it has acted on before a restart. */
   #hostId: NodeId | null = null
+  readonly #restoring = new Set<string>()
   #isClosed = false
 
   constructor(
@@ -71,7 +72,12 @@ export class Replicas {
     }
     // All hosts resume their replicas in this order, so that the members of a group are awake at the same time.
     const replicas = [...this.#replicas.values()].sort((a, b) => a.id - b.id)
-    await forEachConcurrently(replicas, 32, ({ group }) => this.synchronize(group))
+    const { clock, electionTimeoutMs } = this.#options
+    await forEachConcurrently(replicas, 32, async ({ group }) => {
+      // A replica that takes long to load does not delay the host.
+      await settlesWithin(clock, electionTimeoutMs, this.synchronize(group))
+      await new Promise<void>((resolve) => clock.defer(resolve))
+    })
   }
 
   /**
@@ -116,8 +122,21 @@ export class Replicas {
     })
   }
 
+  /** Returns whether the first replica of a group without founders is on this host and empty, as after an interrupted restore. */
+  awaitsRestore({ name, id, founders, replicas }: Group): boolean {
+    const isHere =
+      founders.length === 0 &&
+      replicas.some((replica) => replica.id === id && replica.host.id === this.#hostId)
+    return (
+      isHere &&
+      !this.#restoring.has(name) &&
+      this.#callbacks.storage.log(logName({ group: name, id })).lastIndex() === 0
+    )
+  }
+
   /** Fills the first replica of a group that has no founders, and starts it. */
   restore(name: string, id: NodeId, backup: RestoreOptions['backup']): Promise<void> {
+    this.#restoring.add(name)
     return this.#enqueue(name, async () => {
       const { name: host, clock, random } = this.#options
       await this.#synchronize(name)
@@ -134,7 +153,7 @@ export class Replicas {
       Object.assign(replica, { state: 'starting', error: null })
       await this.#synchronize(name)
       if (replica.error !== null) throw replica.error
-    })
+    }).finally(() => this.#restoring.delete(name))
   }
 
   /** Stops a replica, and keeps it stopped until `restart`. */
@@ -308,7 +327,7 @@ export async function forEachConcurrently<T>(
   await Promise.all(Array.from({ length: Math.min(limit, items.length) }, work))
 }
 
-function logName({ group, id }: LocalReplica): string {
+function logName({ group, id }: Pick<LocalReplica, 'group' | 'id'>): string {
   return `${group}@${id}`
 }
 

@@ -372,7 +372,10 @@ export class Admin {
     const deadline = clock.now() + 2 * electionTimeoutMs
     const hasQuorum = (): boolean => {
       this.#assertLeader()
-      const active = driver.raw.status().progress.filter(({ recentActive }) => recentActive)
+      // Only ticks clear `recentActive`, so it is outdated after quiescence.
+      const active = driver.raw
+        .status()
+        .progress.filter(({ id, recentActive }) => recentActive && driver.peers.isActive(id))
       const inactive = [...voters].filter((voter) => voter !== self && !active.some(({ id }) => id === voter))
       if (2 * inactive.length < voters.size) return true
       if (clock.now() < deadline) return false

@@ -66,6 +66,7 @@ export interface NodeStatus extends Status {
   readonly isQuiesced: boolean
 }
 
+const maxSnapshotSlotMs = 60_000
 const maxBatchBytes = 4 * 1024 * 1024
 export const defaultWriteTimeoutMs = 10_000
 
@@ -635,6 +636,9 @@ export class Driver {
     if (leader === null) return
     this.#conflict = null
     this.#proposals.leaderElected(this.#lastStatus.term)
+    // A quiesced peer that the new leader cannot reach would otherwise never learn of this term.
+    if (this.options.quiesceAfterMs !== Infinity && leader !== this.options.id)
+      this.#resumePeers(this.#lastStatus.term)
     this.wake()
   }
 
@@ -1037,10 +1041,16 @@ export class Driver {
   #exclusively<T>(operation: () => Promise<T>): Promise<T> {
     this.#isTakingSnapshot = true
     this.wake()
-    const result = this.options.resources.snapshots.taking.run(operation).finally(() => {
+    const result = operation().finally(() => {
       this.#isTakingSnapshot = false
       this.wake()
     })
+    // A state machine that hangs must not keep the other groups of a host from compacting their logs.
+    const holdSlot = (): Promise<T> =>
+      this.race(result, this.backgroundContext(maxSnapshotSlotMs), (cancellation) =>
+        refusalError('The snapshot is not complete', cancellation),
+      )
+    this.options.resources.snapshots.taking.run(holdSlot).catch(() => {})
     void this.#spawn(Promise.allSettled([result]))
     return result
   }
@@ -1114,17 +1124,15 @@ export class Driver {
     const startedAt = clock.now()
     const peer = this.peers.nameOf(to)
     let snapshot = message.snapshot
-    let result = { type: 'cancelled' } as SendResult
+    let result: SendResult = { type: 'cancelled' }
     try {
+      const readable = await this.#readableSnapshot(snapshot, isNeeded)
       while (!slots.isAvailable && isNeeded()) await this.#when(() => slots.isAvailable || !isNeeded())
-      await slots.run(async () => {
-        const readable = await this.#readableSnapshot(snapshot, isNeeded)
-        if (readable === null) return
+      if (readable !== null) {
         snapshot = readable
-        result = await this.#snapshotSender.send({ ...message, snapshot }, (ms) =>
-          this.sleep(ms).then(isNeeded),
-        )
-      })
+        const pause = (ms: number): Promise<boolean> => this.sleep(ms).then(isNeeded)
+        result = await slots.run(() => this.#snapshotSender.send({ ...message, snapshot }, pause))
+      }
     } catch (error) {
       result = { type: 'failed', error }
     }
@@ -1372,7 +1380,7 @@ export class Driver {
     const { isQuiesced } = this
     this.#quiescence.recordActivity()
     if (!isQuiesced) return
-    const { clock, tickMs, raft, resources } = this.options
+    const { clock, tickMs, electionTimeoutMs, raft, resources, storage } = this.options
     resources.scheduler.remove(this.#resume)
     this.#startTicking()
     this.#raw.releaseLease()
@@ -1382,16 +1390,19 @@ export class Driver {
     // The leader's silence counts toward the election timeout, except for the time that it needs to resume if it is alive.
     const limit = raft.electionTick - 2 * raft.heartbeatTick
     for (let count = Math.min(missedTicks, limit); count > 0; count--) this.#raw.tick()
-    this.#resumePeers()
-  }
-
-  /** Asks a quiesced leader to resume. An unsolicited heartbeat response has no other effect, and costs less than a hello. */
-  #resumePeers(): void {
-    const { id, clock, storage, electionTimeoutMs } = this.options
     const term = storage.hardState()?.term ?? 0
     if (term === 0) return
+    // This makes the hello unnecessary that a replica without a leader sends, and costs much less.
     this.#pollPeersAt = clock.now() + 2 * electionTimeoutMs
-    const peers = this.membership.confState.voters.filter((voter) => voter !== id)
+    this.#resumePeers(term)
+  }
+
+  /** Resumes the peers other than an active leader. An unsolicited heartbeat response tells them nothing but the term. */
+  #resumePeers(term: Term): void {
+    const { id } = this.options
+    const peers = memberIds(this.membership.confState).filter(
+      (peer) => peer !== id && peer !== this.activeLeader,
+    )
     this.#transmit(peers.map((to) => ({ type: 'MsgHeartbeatResp', from: id, to, term, context: null })))
   }
 

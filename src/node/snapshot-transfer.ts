@@ -15,8 +15,6 @@ export type SendResult =
   /** `unreadable` means that the fault is in this node's copy of the snapshot. */
   | { readonly type: 'unreadable' | 'failed'; readonly error: unknown }
 
-const maxChunkBytes = 1024 * 1024
-
 /** How long the sender waits for a response, and the receiver for the next request. */
 function timeoutOf({ electionTimeoutMs }: ResolvedNodeOptions): number {
   return Math.max(5000, 10 * electionTimeoutMs)
@@ -38,7 +36,9 @@ export class SnapshotSender {
    * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
    */
   async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
-    const { clock, random, maxSnapshotRate, maxMessageBytes } = this.#options
+    const { clock, random, isHosted, maxSnapshotRate, maxMessageBytes } = this.#options
+    // The transfers of a host share a window with the entries of all its groups.
+    const maxChunkBytes = (isHosted ? 256 : 1024) * 1024
     const { to, term, session, snapshot } = message
     const chunkBytes = Math.ceil(Math.min(maxChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
     const transfer = randomId(random)

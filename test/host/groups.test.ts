@@ -1,8 +1,14 @@
-import { MemSharedStorage, type SharedStorage } from 'quorate'
+import { MemSharedStorage, OutcomeUnknownError, type SharedStorage } from 'quorate'
 import { describe, expect, vi } from 'vitest'
 import { WalError } from '../../src/storage/fs/wal-error.ts'
-import { ListMachine } from '../support/driver-cluster.ts'
+import { ListMachine, type TestNode } from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'
+
+async function backupOf(node: TestNode): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = []
+  for await (const chunk of node.backup()) chunks.push(chunk)
+  return Buffer.concat(chunks)
+}
 
 describe('creating and deleting groups', () => {
   hostTest(
@@ -146,15 +152,43 @@ describe('creating and deleting groups', () => {
 })
 
 describe('backups', () => {
+  hostTest('a repeated call completes a restore whose outcome was unknown', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    await (await a.group('g')).propose('x')
+    const backup = await backupOf(await a.group('g'))
+    let unknown = 0
+    for (let ms = 1; ms < 12; ms++) {
+      const controller = new AbortController()
+      void cluster.sleep(ms).then(() => controller.abort())
+      const first = await a
+        .createGroup(`r${ms}`, { backup, signal: controller.signal })
+        .catch((error: unknown) => error)
+      if (!(first instanceof OutcomeUnknownError)) continue
+      unknown++
+      await cluster.sleep(500)
+      await a.createGroup(`r${ms}`, { backup })
+      expect(await (await a.group(`r${ms}`)).read(null)).toEqual(['x'])
+      await expect(a.createGroup(`r${ms}`, { backup })).rejects.toMatchObject({ reason: 'exists' })
+    }
+    expect(unknown).toBeGreaterThan(0)
+  })
+
+  hostTest('the name of a deleted group stays protected after a failed restore', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    await a.deleteGroup('g')
+    await expect(a.createGroup('g', { reuseName: true, backup: new Uint8Array(9) })).rejects.toMatchObject({
+      code: 'ERR_BACKUP',
+    })
+    await expect(a.createGroup('g')).rejects.toMatchObject({ reason: 'deleted' })
+  })
+
   hostTest(
     'creates a group from a backup, and leaves the name free if the backup is corrupt',
     async (cluster) => {
       const [a, b] = await cluster.found(['g'])
       const node = await a.group('g')
       await node.propose('x')
-      const chunks: Uint8Array[] = []
-      for await (const chunk of node.backup()) chunks.push(chunk)
-      const backup = Buffer.concat(chunks)
+      const backup = await backupOf(node)
       await expect(b.createGroup('copy', { backup: backup.subarray(0, -1) })).rejects.toMatchObject({
         code: 'ERR_BACKUP',
       })
@@ -189,6 +223,28 @@ describe('stopping and restarting', () => {
     const restarted = await cluster.start('a')
     expect((await (await restarted.group('g')).propose('y')).result).toBe(2)
     await expect(restarted.createGroup('h')).rejects.toMatchObject({ code: 'ERR_REFUSED', reason: 'timeout' })
+  })
+
+  hostTest('a restarted host does not serve a group that was deleted while it was down', async (cluster) => {
+    const [a, , c] = await cluster.found()
+    await c.createGroup('g', { hosts: ['c'] })
+    await (await c.group('g')).propose('x')
+    cluster.crash('c')
+    await cluster.sleep(3000)
+    await a.deleteGroup('g')
+    await expect((await cluster.start('c')).group('g')).rejects.toMatchObject({ reason: 'deleted' })
+  })
+
+  hostTest('a replica that is slow to load does not delay the host', async (cluster) => {
+    await cluster.found(['g0', 'g1'])
+    cluster.crash('a')
+    const start = cluster.time.now
+    const a = await cluster.start('a', {
+      stateMachine: (group) => cluster.sleep(group === 'g0' ? 8000 : 1).then(() => new ListMachine()),
+    })
+    await (await a.group('g1')).propose('x')
+    expect(cluster.time.now - start).toBeLessThan(8000)
+    await (await a.group('g0')).propose('x')
   })
 
   hostTest('stops and starts one replica', async (cluster) => {
@@ -305,6 +361,18 @@ describe('isolation between groups', () => {
     await cluster.until(() => host.replicas().length === 1)
     await expect(host.stop({ writeTimeoutMs: 1000 })).rejects.toMatchObject({ name: 'ShutdownTimeoutError' })
     await host.stopped
+  })
+
+  hostTest('a snapshot that hangs does not block those of other groups for long', async (cluster) => {
+    const hanging = new ListMachine()
+    const stateMachine = (group: string) => (group === 'g0' ? hanging : new ListMachine())
+    const host = await cluster.start('a', { members: undefined, maxConcurrentSnapshots: 1, stateMachine })
+    for (const name of ['g0', 'g1']) await host.createGroup(name)
+    const [first, second] = await Promise.all([host.group('g0'), host.group('g1')])
+    await Promise.all([first.propose('x'), second.propose('x')])
+    hanging.snapshot = () => new Promise(() => {})
+    void first.snapshot()
+    await second.snapshot({ timeoutMs: 70_000 })
   })
 
   hostTest('a full disk stops the host with the error of the storage', async (cluster) => {

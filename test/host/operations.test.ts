@@ -151,6 +151,22 @@ describe('moving replicas', () => {
     await cluster.until(() => cluster.replicas('g').length === 0)
   })
 
+  hostTest('does not remove a voter that a quiesced group needs for its quorum', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    cluster.crash('c')
+    await cluster.sleep(10_000)
+    await expect(a.setReplicas('g', ['a', 'c'], { timeoutMs: 10_000 })).rejects.toThrow(/not complete/)
+    await (await a.group('g')).propose('x')
+  })
+
+  hostTest('removes dead replicas before live ones', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    cluster.crash('c')
+    await cluster.sleep(5000)
+    await a.setReplicas('g', ['a'], { timeoutMs: 10_000 })
+    await (await a.group('g')).propose('x')
+  })
+
   hostTest('rejects invalid moves and direct membership changes', async (cluster) => {
     const [a] = await cluster.found()
     await a.createGroup('g', { hosts: ['a'] })

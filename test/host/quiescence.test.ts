@@ -90,6 +90,26 @@ describe('quiescence', () => {
     await cluster.quiesced()
   })
 
+  hostTest('a leader that is cut off from one follower learns that it was replaced', async (cluster) => {
+    await cluster.found(groupNames(30))
+    cluster.cut('a', 'b')
+    await cluster.sleep(8000)
+    expect(cluster.hosts.reduce((sum, host) => sum + host.metrics().leaders, 0)).toBe(30)
+  })
+
+  hostTest('a follower that cannot reach a new leader catches up when the link returns', async (cluster) => {
+    const [a] = await cluster.found(['g'])
+    cluster.cut('b', 'c')
+    await cluster.sleep(3000)
+    await a.drain()
+    await cluster.leader('g')?.propose('x')
+    await cluster.sleep(8000)
+    cluster.network.heal()
+    await cluster.quiesced()
+    for (const node of cluster.replicas('g'))
+      expect(await node.read(null, { consistency: 'local' })).toEqual(['x'])
+  })
+
   hostTest('followers notice a leader whose host restarts at once', async (cluster) => {
     await cluster.found(groupNames(3))
     cluster.crash('a')

@@ -95,6 +95,12 @@ export class HostCluster {
     machine.host = null
   }
 
+  /** Drops all traffic between two hosts. */
+  cut(a: string, b: string): void {
+    this.network.cut(a, b)
+    this.network.cut(b, a)
+  }
+
   /** Returns the running replicas of a group. */
   replicas(group: string): TestNode[] {
     return this.hosts.flatMap((host) =>
