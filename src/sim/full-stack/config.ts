@@ -133,7 +133,7 @@ const hostSpecs = {
   balanceLeaders: frequent,
   drain: occasional,
   failedMachine: frequent,
-  powerLossInDeletion: { unit: 'ppm', rates: [200_000, 600_000] },
+  powerLossInDeletion: { unit: 'ppm', rates: [100_000, 400_000] },
   powerLossInReclamation: { unit: 'ppm', rates: [30_000, 100_000, 300_000] },
 } as const
 

@@ -26,6 +26,7 @@ export type Invariant =
   | 'ClusterIsolation'
   | 'RemovedNodeIsolation'
   | 'GroupLifecycle'
+  | 'Quiescence'
   | 'StorageDurability'
   | 'RequestCompletion'
   | 'BoundedResources'

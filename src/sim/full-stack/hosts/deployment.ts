@@ -56,6 +56,8 @@ export class HostDeployment {
 export class HostComputer extends Computer<HostProcess> {
   declare name: string
   readonly disk: HostDisk
+  /** Makes the host lose power once in a later deletion, even after the fault phase. */
+  losesPowerInDeletion = false
   readonly #deployment: HostDeployment
 
   constructor(deployment: HostDeployment, number: number) {
@@ -137,7 +139,7 @@ export class HostProcess extends Process {
       return this.failed(error)
     }
     world.log(() => `host ${this.number} has started`)
-    this.#checkFailedReplicas(this.host)
+    this.#checkReplicas(this.host)
     await this.host.stopped.catch((error: unknown) => this.failed(error))
   }
 
@@ -157,8 +159,8 @@ export class HostProcess extends Process {
     return [...this.replicas.values()].some(({ node }) => node !== null && node.leader !== null)
   }
 
-  /** Checks periodically that replicas fail only because of injected faults. */
-  #checkFailedReplicas(host: SimulatedHost): void {
+  /** Checks periodically that replicas fail only because of injected faults, and quiesce only without work. */
+  #checkReplicas(host: SimulatedHost): void {
     for (const { group, id, error } of host.replicas()) {
       if (error === null || this.#explainedErrors.has(error)) continue
       this.#explainedErrors.add(error)
@@ -170,7 +172,8 @@ export class HostProcess extends Process {
           error,
         )
     }
-    this.clock.setTimer(50, () => this.#checkFailedReplicas(host))
+    for (const replica of this.replicas.values()) replica.checkQuiescence()
+    this.clock.setTimer(50, () => this.#checkReplicas(host))
   }
 
   #openReplica(wal: SharedWal, group: string, id: NodeId): ObservedReplica {
@@ -192,13 +195,9 @@ export class HostProcess extends Process {
     if (this.replicas.has(id)) world.violated('GroupLifecycle', `${label} was deleted while it was running`)
     world.log(() => `${label} is deleted`)
     this.#deployment.groups.replicaDeleted(group, id, wal.log(logName(group, id)))
-    const { syncMs } = world.config
-    await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(syncMs), resolve))
+    await new Promise<void>((resolve) => this.clock.setTimer(rng.exponential(world.config.syncMs), resolve))
     this.computer.disk.databases.delete(id)
-    if (world.faults.shouldInject('powerLossInDeletion', rng, this.number))
-      this.clock.schedule(rng.exponential(rng.pick([1, 1_000 * syncMs, 3_000 * syncMs])), () =>
-        this.killSoon('powerLoss', 'loses power during a deletion'),
-      )
+    this.#maybeLosePower()
   }
 
   async #deleteLog(wal: SharedWal, name: string): Promise<void> {
@@ -211,5 +210,15 @@ export class HostProcess extends Process {
     this.#deployment.groups.of(group, log)?.history.storages.set(id, copyImage(imageOf(log)))
     await disk.deleteLog(name)
     this.world.cover('log deleted')
+    this.#maybeLosePower()
+  }
+
+  /** Called after each step of a deletion. */
+  #maybeLosePower(): void {
+    const { world, computer, rng } = this
+    const isForced = computer.losesPowerInDeletion && rng.below(2) === 0
+    if (!isForced && !world.faults.shouldInject('powerLossInDeletion', rng, this.number)) return
+    computer.losesPowerInDeletion = false
+    this.killSoon('powerLoss', 'loses power during a deletion')
   }
 }

@@ -47,6 +47,7 @@ export class Healing {
       world.cover('replica on a host that joined')
     await this.#checkSilence()
     await this.#serveAll()
+    await this.#delayFollower()
     await this.#replaceLeader()
     await this.#checkDiskUse()
     await this.#balanceAndDrain()
@@ -188,6 +189,19 @@ export class Healing {
     await group.clients.stop()
   }
 
+  /** A follower that misses the last writes before its group becomes idle must catch up without a request. */
+  async #delayFollower(): Promise<void> {
+    const group = this.#deployment.groups.active.find(({ running }) => running.length >= 3)
+    const [leader] = group?.leaders ?? []
+    const follower = group?.running.find((replica) => replica !== leader)
+    if (leader === undefined || follower === undefined) return
+    this.#world.note(`${follower.label} is paused during a write`)
+    follower.clock.pause(this.#rng.between(1, 4) * this.#world.config.node.electionTimeoutMs)
+    await this.#operator.attempt(
+      leader.call('openSession()', timeoutMs, () => leader.node.openSession({ timeoutMs })),
+    )
+  }
+
   /** The followers of a quiesced leader must replace it without a request, and it must not serve a stale read afterward. */
   async #replaceLeader(): Promise<void> {
     const world = this.#world
@@ -307,8 +321,10 @@ export class Healing {
     await this.#world.sleep(300)
     for (const [i, { clients }] of groups.active.entries()) clients.burst(2, this.#rng.fork('deleted', i))
     await this.#world.sleep(100)
+    if (absent !== null) absent.computer.losesPowerInDeletion = true
     wire.network.heal()
     await this.#settle()
+    if (absent !== null) absent.computer.losesPowerInDeletion = false
     this.#checkNames()
   }
 

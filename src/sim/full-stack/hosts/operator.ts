@@ -190,14 +190,16 @@ export class Operator {
       move = call(process, 'moveReplica', (options) => host.moveReplica(name, { ...options, from, to }))
     } else if (hosts === null) return
     else move = setReplicas(hosts)
-    const isCancelled = rng.below(3) === 0 && original.length >= (this.#mayWipe ? minVotersForWipe : 1)
-    const completed = this.attempt(move.then(() => world.cover('move completed')))
-    world.spawn(completed)
-    if (!isCancelled) return
-    await world.sleep(rng.exponential(rng.pick([30, 300])))
+    world.spawn(this.attempt(move.then(() => world.cover('move completed'))))
+    const isCancelled = rng.below(2) === 0 && original.length >= (this.#mayWipe ? minVotersForWipe : 1)
+    const next = isCancelled ? original : this.#pickHosts(process, rng)
+    if (next === null || rng.below(3) === 0) return
+    // The new target may arrive at any step of the move, each of which takes a few round trips.
+    const { minDelayMs, meanDelayMs, syncMs } = world.config
+    await world.sleep(rng.between(0, 40 * (minDelayMs + meanDelayMs + syncMs)))
     if (!host.groups().some((group) => group.name === name && group.isMoving)) return
-    await setReplicas(original)
-    world.cover('move cancelled')
+    await setReplicas(next)
+    world.cover(isCancelled ? 'move cancelled' : 'move redirected')
   }
 
   async #stopGroup(process: RunningHost, rng: Rng): Promise<void> {

@@ -39,6 +39,7 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
   readonly #world: World
   readonly #log: AsyncStorage
   readonly #database: Database
+  #hadFollowerBehind = false
   node: SimulatedNode | null = null
   task: LeaderTask | null = null
   /** The group whose checkers follow this replica. `null` until the replica takes part in it. */
@@ -103,6 +104,19 @@ export class ObservedReplica implements Omit<GroupMember, 'node'> {
     if (group === null) return
     group.history.logs.stopped(this.id)
     group.running = group.running.filter((replica) => replica !== this)
+  }
+
+  /** Checks that a quiesced leader has no active follower that is behind. It may take until the next check to resume. */
+  checkQuiescence(): void {
+    const { node } = this
+    const followers = node?.leader === this.id && node.status().isQuiesced ? node.metrics().followers : []
+    const behind = followers.find(({ isActive, lagEntries }) => isActive && lagEntries > 0)
+    if (behind !== undefined && this.#hadFollowerBehind)
+      this.#world.violated(
+        'Quiescence',
+        `${this.label} has quiesced as the leader, although ${behind.name} is active and behind`,
+      )
+    this.#hadFollowerBehind = behind !== undefined
   }
 
   get #storedGroup(): Group | null {

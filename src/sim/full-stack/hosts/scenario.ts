@@ -26,6 +26,7 @@ export const requiredCoverage: readonly string[] = [
   'log deleted',
   'move cancelled',
   'move completed',
+  'move redirected',
   'power loss after relocation',
   'quiesced group called during faults',
   'quiesced leader isolated',
