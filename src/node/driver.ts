@@ -41,6 +41,7 @@ import { Reads, type ReadTarget } from './reads.ts'
 import { RpcClient, type SnapshotRequest } from './rpc.ts'
 import { type SendResult, SnapshotReceiver, SnapshotSender } from './snapshot-transfer.ts'
 import { isMarker, type SnapshotResult, Snapshotter } from './snapshotter.ts'
+import { TieBreaker } from './tie-breaker.ts'
 import {
   abortCancellation,
   type Cancellation,
@@ -91,6 +92,8 @@ export class Driver {
   readonly #leaderTasks: LeaderTasks
   readonly #monitor: Monitor
   readonly #quiescence: Quiescence
+  /** `null` unless the node is a replica on a host. */
+  readonly #tieBreaker: TieBreaker | null
   /** Replaced once, when the state has been loaded. */
   #raw: RawNode
 
@@ -164,6 +167,7 @@ export class Driver {
     this.#checksums = new Checksums(options)
     this.#leaderTasks = new LeaderTasks(options, this.log, () => this.wake())
     this.#monitor = new Monitor(options, this.peers, this.log)
+    this.#tieBreaker = group === null ? null : new TieBreaker(options)
     this.#quiescence = new Quiescence(options, this.peers)
     this.#raw = this.#createRawNode(undefined)
     this.#lastStatus = this.#raw.status()
@@ -635,6 +639,7 @@ export class Driver {
     this.#reads.requeue()
     if (leader === null) return
     this.#conflict = null
+    this.#tieBreaker?.recordLeader()
     this.#proposals.leaderElected(this.#lastStatus.term)
     // A quiesced peer that the new leader cannot reach would otherwise never learn of this term.
     if (this.options.quiesceAfterMs !== Infinity && leader !== this.options.id)
@@ -850,6 +855,9 @@ export class Driver {
     const { quiesce = false } = message
     if (!quiesce && (type !== 'MsgHeartbeatResp' || this.isQuiesced)) this.#recordActivity()
     this.peers.recordMessage(from)
+    if (type === 'MsgPreVote' && this.#tieBreaker?.contests(message, this.#raw.status()) === true)
+      return void this.#raw.campaign()
+    if (type === 'MsgPreVoteResp' && !message.reject && this.#tieBreaker?.isYielding === true) return
     this.#step(message)
     if (type === 'MsgHeartbeatResp') this.#quiescence.recordResponse(message)
     else if (quiesce && type === 'MsgHeartbeat') this.#quiesceAsFollower(message)
@@ -1023,6 +1031,7 @@ export class Driver {
           this.#monitor.commitLatency.committed(event.to)
         } else if (event.type === 'snapshotWithheld') this.#snapshotter.request()
         else if (event.type === 'electionStarted' && !event.preVote) this.#monitor.electionStarted(event.term)
+        else if (event.type === 'voteGranted' && event.preVote) this.#tieBreaker?.recordGrant()
         this.events.enqueueTrace(event)
         raft.trace?.(event)
       },

@@ -110,6 +110,18 @@ describe('quiescence', () => {
       expect(await node.read(null, { consistency: 'local' })).toEqual(['x'])
   })
 
+  hostTest('the elections after the failure of a host have no split votes', async (cluster) => {
+    const [, b, c] = await cluster.found(groupNames(60))
+    const terms = groupNames(60).map((name) => cluster.leader(name)?.status().term ?? 0)
+    cluster.latencyMs = 100
+    cluster.crash('a')
+    await cluster.until(() => b.metrics().leaders + c.metrics().leaders === 60)
+    const elections = groupNames(60).map(
+      (name, i) => (cluster.leader(name)?.status().term ?? 0) - (terms[i] ?? 0),
+    )
+    expect(Math.max(...elections)).toBe(1)
+  })
+
   hostTest('followers notice a leader whose host restarts at once', async (cluster) => {
     await cluster.found(groupNames(3))
     cluster.crash('a')

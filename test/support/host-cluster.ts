@@ -35,8 +35,12 @@ export function hostTest(title: string, body: (cluster: HostCluster) => Promise<
 
 export class HostCluster {
   readonly time = new VirtualTime()
-  readonly network = new MemNetwork({ schedule: (deliver) => this.time.scheduler.after(1000, deliver) })
+  readonly network = new MemNetwork({
+    schedule: (deliver) => this.time.scheduler.after(1000 * this.latencyMs, deliver),
+  })
   readonly machines = new Map<string, Machine>()
+  /** The one-way delay of the network. */
+  latencyMs = 1
   /** The options of every later start. */
   options: HostOptions = {}
   readonly #clock = this.time.createClock()
