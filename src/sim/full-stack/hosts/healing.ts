@@ -49,6 +49,7 @@ export class Healing {
     await this.#serveAll()
     await this.#delayFollower()
     await this.#replaceLeader()
+    await this.#cancelMove()
     await this.#checkDiskUse()
     await this.#balanceAndDrain()
     world.note('all hosts lose power')
@@ -256,6 +257,29 @@ export class Healing {
     await this.#settle()
   }
 
+  /** A move that is cancelled while its new replica is catching up must leave the group with its earlier members. */
+  async #cancelMove(): Promise<void> {
+    const world = this.#world
+    const { running } = this.#deployment
+    const process = this.#rng.pick(running)
+    const { host } = process
+    const to = running.find((other) => other !== process)
+    const group = host.groups().find(({ hosts }) => to !== undefined && !hosts.includes(to.name))
+    if (to === undefined || group === undefined || running.length < 3) return
+    const { name, hosts } = group
+    world.note(`${name} starts to move to ${to.name}, whose disk is stalled, and the move is cancelled`)
+    to.computer.disk.stall(1_000)
+    const move = { from: this.#rng.pick(hosts), to: to.name, timeoutMs }
+    const moved = this.#operator.attempt(
+      process.call('moveReplica()', timeoutMs, () => host.moveReplica(name, move)),
+    )
+    world.spawn(moved)
+    await world.sleep(this.#rng.between(100, 1_200))
+    await this.#succeed(process, 'setReplicas()', () => host.setReplicas(name, hosts, { timeoutMs }))
+    await moved
+    await this.#settle()
+  }
+
   /** One group writes several segments. The others are idle, and must not keep those segments from being deleted. */
   async #checkDiskUse(): Promise<void> {
     const { groups, all } = this.#deployment
@@ -335,19 +359,15 @@ export class Healing {
     const { name, computer } = this.#rng.pick(running)
     const process = this.#rng.pick(running.filter((other) => other.name !== name))
     const { host } = process
-    const succeed = (method: string, start: () => Promise<unknown>): Promise<void> =>
-      this.#await(async () =>
-        (await this.#operator.attempt(process.call(method, timeoutMs, start)))
-          ? null
-          : `${method} does not succeed`,
-      )
     this.#world.note(`the operator moves all replicas away from ${name} and removes it`)
     for (const group of host.groups()) {
       const hosts = new Set([...group.hosts.filter((other) => other !== name), process.name])
       if (group.hosts.includes(name))
-        await succeed('setReplicas()', () => host.setReplicas(group.name, [...hosts], { timeoutMs }))
+        await this.#succeed(process, 'setReplicas()', () =>
+          host.setReplicas(group.name, [...hosts], { timeoutMs }),
+        )
     }
-    await succeed('removeHost()', () => host.removeHost(name, { timeoutMs }))
+    await this.#succeed(process, 'removeHost()', () => host.removeHost(name, { timeoutMs }))
     await this.#await(() =>
       running.every((other) => other.name === name || other.host.hosts().length < all.length)
         ? null
@@ -363,6 +383,15 @@ export class Healing {
   /** The computers whose hosts have not been removed. */
   get #members(): readonly HostComputer[] {
     return this.#deployment.all.filter(({ isOff }) => !isOff)
+  }
+
+  /** Repeats a call until it succeeds. */
+  #succeed(process: RunningHost, method: string, start: () => Promise<unknown>): Promise<void> {
+    return this.#await(async () =>
+      (await this.#operator.attempt(process.call(method, timeoutMs, start)))
+        ? null
+        : `${method} does not succeed`,
+    )
   }
 
   /** Repeats `check` until it finds no problem. */
