@@ -45,6 +45,7 @@ export class Healing {
       world.cover('wiped host rebuilt')
     if (all.slice(world.config.voters).some(({ running }) => running?.replicas.size !== 0))
       world.cover('replica on a host that joined')
+    await this.#ensureGroup()
     await this.#checkSilence()
     await this.#serveAll()
     await this.#delayFollower()
@@ -152,6 +153,17 @@ export class Healing {
           'GroupLifecycle',
           `the state of ${name} is '${state}', but the catalog has [${catalog.join()}]`,
         )
+  }
+
+  /** The faults may have prevented every creation, or the operator may have deleted every group. */
+  async #ensureGroup(): Promise<void> {
+    const { groups, running } = this.#deployment
+    if (groups.active.length > 0) return
+    const process = this.#rng.pick(running)
+    await this.#succeed(process, 'createGroup()', () =>
+      process.host.createGroup('last', { ifNotExists: true, timeoutMs }),
+    )
+    await this.#settle()
   }
 
   /** Quiesced groups must stay silent, once the messages that were delayed during the faults have arrived. */
