@@ -127,7 +127,7 @@ export class Driver {
 
   // Leadership.
   #leader: NodeId | null = null
-  /** Without a leader, the time at which the node next asks its peers whether it is still a member. */
+  /** Without a leader, the time at which the node next contacts its peers. */
   #pollPeersAt = -Infinity
   /** The time at which the first founder of a new group next campaigns. */
   #campaignAt = Infinity
@@ -530,7 +530,7 @@ export class Driver {
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
     if (!this.#isStarted() || this.options.mixedCluster)
       throw new RefusedError('stopped', `Node ${this.options.id} does not accept identity checks`)
-    // A peer without a leader sends a hello, and needs a quiesced leader to resume its heartbeats.
+    // A peer that has just founded or joined the group needs a quiesced leader to resume its heartbeats.
     this.#recordActivity()
     this.#quiescence.recordContact()
     await this.#spawn(this.#receiveHello(peer, hello))
@@ -642,8 +642,7 @@ export class Driver {
     this.#tieBreaker?.recordLeader()
     this.#proposals.leaderElected(this.#lastStatus.term)
     // A quiesced peer that the new leader cannot reach would otherwise never learn of this term.
-    if (this.options.quiesceAfterMs !== Infinity && leader !== this.options.id)
-      this.#resumePeers(this.#lastStatus.term)
+    if (this.options.quiesceAfterMs !== Infinity && leader !== this.options.id) this.#resumePeers()
     this.wake()
   }
 
@@ -1000,8 +999,6 @@ export class Driver {
     else if (this.options.group !== null && voters?.[0]?.id === id) this.#campaignAt = -Infinity
     this.#participation = 'active'
     this.#recordActivity()
-    if (voters !== null && this.options.isHosted)
-      this.#pollPeersAt = this.options.clock.now() + 2 * this.options.electionTimeoutMs
     this.#conflict = null
     this.wake()
   }
@@ -1292,8 +1289,10 @@ export class Driver {
       // No further entries will arrive.
       if (!this.#applier.hasBacklog) this.#proposals.cancelAll(removal)
     } else if (now >= this.#pollPeersAt && (this.#leader === null || !this.peers.isActive(this.#leader))) {
-      // The leader may be silent because this node was removed, which only a peer can reveal.
       this.#pollPeersAt = now + 2 * electionTimeoutMs
+      // A replica's leader may be silent because it has quiesced. It learns of a removal from the catalog.
+      if (this.options.group !== null) return this.#resumePeers()
+      // The leader may be silent because this node was removed, which only a peer can reveal.
       for (const peer of memberIds(this.membership.confState)) this.greet(peer)
     }
   }
@@ -1389,7 +1388,7 @@ export class Driver {
     const { isQuiesced } = this
     this.#quiescence.recordActivity()
     if (!isQuiesced) return
-    const { clock, tickMs, electionTimeoutMs, raft, resources, storage } = this.options
+    const { clock, tickMs, raft, resources } = this.options
     resources.scheduler.remove(this.#resume)
     this.#startTicking()
     this.#raw.releaseLease()
@@ -1399,16 +1398,13 @@ export class Driver {
     // The leader's silence counts toward the election timeout, except for the time that it needs to resume if it is alive.
     const limit = raft.electionTick - 2 * raft.heartbeatTick
     for (let count = Math.min(missedTicks, limit); count > 0; count--) this.#raw.tick()
-    const term = storage.hardState()?.term ?? 0
-    if (term === 0) return
-    // This makes the hello unnecessary that a replica without a leader sends, and costs much less.
-    this.#pollPeersAt = clock.now() + 2 * electionTimeoutMs
-    this.#resumePeers(term)
+    this.#pollPeersAt = -Infinity
   }
 
   /** Resumes the peers other than an active leader. An unsolicited heartbeat response tells them nothing but the term. */
-  #resumePeers(term: Term): void {
-    const { id } = this.options
+  #resumePeers(): void {
+    const { id, term } = this.#raw.status()
+    if (term === 0) return
     const peers = memberIds(this.membership.confState).filter(
       (peer) => peer !== id && peer !== this.activeLeader,
     )
