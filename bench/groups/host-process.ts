@@ -58,6 +58,7 @@ const startup: Startup = { openMs: performance.now() - startedAt, createMs: isNe
 let elections: { preVotes: number; elections: number } | null = null
 let load: Promise<Turn> | null = null
 let isLoadStopped = false
+let sequence = 0
 
 await serve(versions, {
   status,
@@ -132,7 +133,6 @@ function status(): Status {
 function proposer(bytes: number): () => Promise<unknown> {
   const led = ledNodes()
   if (led.length === 0) throw new Error(`Cannot propose: ${options.name} leads no group`)
-  let sequence = 0
   return () => (led[sequence++ % led.length] as Node).propose(nextPayload(bytes))
 }
 

@@ -30,6 +30,7 @@ export interface ScaleResult {
   readonly sizes: readonly [Size, Size, Size]
 }
 
+const maxQuiescenceMs = 120_000
 const maxKilobytesPerGroup = 30
 /** The ratio up to which a quantity counts as constant. */
 const maxGrowth = 1.1
@@ -40,6 +41,12 @@ export function measureSize(library: Library, { settleMs, windowMs }: IdleSchedu
     const { nodes } = cluster
     const createMs = Math.max(...(await requestAll(nodes, 'startup', 'createMs')))
     const { commands, hash } = await cluster.waitForIdenticalStates('any commands', () => true)
+    const deadline = performance.now() + maxQuiescenceMs
+    while (
+      performance.now() < deadline &&
+      Math.min(...(await requestAll(nodes, 'quiesced', 'quiesced'))) < cluster.groups
+    )
+      await sleep(1000)
     await sleep(settleMs)
     const usage = await measureUsage(nodes, windowMs)
     const heapBytes = sum(await requestAll(nodes, 'heap', 'heapBytes')) / nodes.length

@@ -26,8 +26,10 @@ const pollMs = 100
 /** A cluster is idle if its processes together use less than this fraction of a core. */
 const idleCpu = 0.1
 const maxIdlePolls = 30
+/** The heartbeats of many more active groups would saturate three processes on a small machine. */
+const maxGroupsAtOnce = 1000
 
-/** Starts three processes. Resolves once each group has received one proposal. */
+/** Starts three processes. Resolves after as many proposals as there are groups, in rotation. */
 export async function startCluster(start: StartNode, library: Library): Promise<StartedCluster> {
   const { name, command, settings } = library
   const groups = settings?.groups ?? 1
@@ -39,7 +41,8 @@ export async function startCluster(start: StartNode, library: Library): Promise<
   const nodes = [0, 1, 2].map(open)
   const cluster = new Cluster(name, nodes, groups)
   const [hello] = await Promise.all(nodes.map((node) => node.receive(parseHello)))
-  await cluster.run({ inFlight: groups, payloadBytes: 100 }, 0)
+  for (let written = 0; written < groups; written += maxGroupsAtOnce)
+    await cluster.run({ inFlight: Math.min(groups, maxGroupsAtOnce), payloadBytes: 100 }, 0)
   return { cluster, hello: hello as Hello, restart: (index) => (nodes[index] = open(index)) }
 }
 

@@ -1,0 +1,41 @@
+import { expect, test } from 'vitest'
+import { Catalog, type Group } from '../../src/host/catalog.ts'
+
+const [a, b, c] = [
+  { name: 'a', id: 1 },
+  { name: 'b', id: 2 },
+  { name: 'c', id: 3 },
+] as const
+
+function create(catalog: Catalog, group: string) {
+  return catalog.apply({ type: 'create', group, hosts: [a], reuseName: false, isRestored: false })
+}
+
+test('ignores the completion of a move whose target has changed since', () => {
+  const catalog = new Catalog()
+  create(catalog, 'g')
+  catalog.apply({ type: 'place', group: 'g', hosts: [b] })
+  const { id, version } = catalog.groups.get('g') as Group
+  catalog.apply({ type: 'place', group: 'g', hosts: [c] })
+  catalog.apply({ type: 'joined', group: 'g', id, version })
+  expect(catalog.groups.get('g')?.replicas.map(({ state }) => state)).toEqual([
+    'active',
+    'leaving',
+    'joining',
+  ])
+})
+
+test('a snapshot carries the groups, the moves, the deleted names and the next id', () => {
+  const [leader, follower] = [new Catalog(), new Catalog()]
+  for (const catalog of [leader, follower]) create(catalog, 'old')
+  follower.changed.clear()
+  leader.apply({ type: 'delete', group: 'old' })
+  create(leader, 'g')
+  leader.apply({ type: 'move', group: 'g', from: 'a', to: b })
+  follower.restore(leader.snapshot())
+  expect([...follower.changed].sort()).toEqual(['g', 'old'])
+  expect([...follower.moving]).toEqual(['g'])
+  expect(create(follower, 'old')?.[0]).toBe('deleted')
+  for (const catalog of [leader, follower]) create(catalog, 'next')
+  expect(follower.groups).toEqual(leader.groups)
+})
