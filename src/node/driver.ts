@@ -1403,6 +1403,7 @@ export class Driver {
 
   /** Resumes the peers other than an active leader. An unsolicited heartbeat response tells them nothing but the term. */
   #resumePeers(): void {
+    if (this.#participation !== 'active') return
     const { id, term } = this.#raw.status()
     if (term === 0) return
     const peers = memberIds(this.membership.confState).filter(

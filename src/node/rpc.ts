@@ -122,7 +122,7 @@ export interface DecodedRequest {
 export function encodeRequest({ request, fingerprint, payloads }: DecodedRequest): Uint8Array {
   let size = 128
   for (const payload of payloads) size += payload.length + 4
-  const writer = new ByteWriter(size).text(JSON.stringify({ fingerprint, ...request }))
+  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint }))
   for (const payload of payloads) writer.bytes(payload)
   return writer.view()
 }

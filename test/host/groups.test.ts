@@ -54,6 +54,17 @@ describe('creating and deleting groups', () => {
     })
   })
 
+  hostTest(
+    'a group is founded even if restoring its initial state takes several timeouts',
+    async (cluster) => {
+      cluster.options = {
+        stateMachine: () => Object.assign(new ListMachine(), { restore: () => cluster.sleep(3000) }),
+      }
+      const [a] = await cluster.found(['g'])
+      await (await a.group('g')).propose('x')
+    },
+  )
+
   hostTest('concurrent creations on different hosts yield one group', async (cluster) => {
     const hosts = await cluster.found()
     const results = await Promise.allSettled(hosts.map((host) => host.createGroup('g')))
