@@ -73,7 +73,7 @@ export class Mover {
     const controller = new AbortController()
     const step = { group: undefined as Group | undefined, controller }
     const context = driver.context(stepTimeouts * electionTimeoutMs, controller.signal)
-    // Only within one term is the record certain to be as recent as any that an earlier leader has acted on.
+    // After a term change, another leader may have acted on a newer record, so the step is cancelled.
     const abort = (): void => controller.abort()
     node.on('termChanged', abort)
     this.#steps.set(name, step)

@@ -147,6 +147,7 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   assertInteger('maxConcurrentSnapshots', maxConcurrentSnapshots, 1)
   assertInteger('maxHostPendingBytes', maxHostPendingBytes, 1)
 
+  // Validation requires these two options. The host replaces both when it starts each node.
   const placeholders = { storage: new MemStorage(), stateMachine: new Catalog() }
   const replica = resolveNodeOptions({
     ...shared,

@@ -41,7 +41,7 @@ export class Replicas {
   readonly #replicas = new Map<string, LocalReplica>()
   /** The last queued operation on each group. */
   readonly #operations = new Map<string, Promise<void>>()
-  /** This host's id, once its copy of the catalog is at least as recent as any that it has acted on before a restart. */
+  /** This host's id, or `null` until the catalog has caught up. No replica is created before then. */
   #hostId: NodeId | null = null
   readonly #restoring = new Set<string>()
   #isClosed = false
