@@ -2,7 +2,7 @@
 
 import type { Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { readHeader, speedUp, waitForLeader, Site, pauseAndHash } from './site.ts'
+import { freePlay, readHeader, speedUp, waitForLeader, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -39,7 +39,7 @@ describe('in-flight messages', () => {
   })
 
   test('drags a message with an imprecise touch', async () => {
-    const page = await site.open('', {
+    const page = await site.open(freePlay, {
       viewport: { width: 390, height: 844 },
       hasTouch: true,
       isMobile: true,
@@ -160,7 +160,7 @@ test('keeps a node isolated when a second node is isolated', async () => {
 })
 
 test('opens the inspector and scrolls to its top when a node is selected', async () => {
-  const page = await site.open('', { viewport: { width: 1280, height: 600 } })
+  const page = await site.open(freePlay, { viewport: { width: 1280, height: 600 } })
   await waitForLeader(page)
   await page.locator('#panel-0').evaluate((panel) => {
     panel.scrollTop = 200
@@ -197,7 +197,7 @@ test('links each safety property to its section of the paper', async () => {
 })
 
 test('does not animate messages when reduced motion is preferred', async () => {
-  const page = await site.open('', { reducedMotion: 'reduce' })
+  const page = await site.open(freePlay, { reducedMotion: 'reduce' })
   await waitForLeader(page)
   await pauseAndHash(page)
   // Capture the canvas at two times with no send or arrival between them.

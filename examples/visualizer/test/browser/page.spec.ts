@@ -8,7 +8,7 @@ import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { toFragment, serializeRun } from '../../session/link.ts'
-import { readHeader, speedUp, waitForLeader, readLogs, Site, pauseAndHash } from './site.ts'
+import { freePlay, readHeader, speedUp, waitForLeader, readLogs, Site, pauseAndHash } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -106,14 +106,14 @@ describe('the page', () => {
   })
 
   test.each([1440, 1100, 700])('keeps the header buttons visible at width %i', async (width) => {
-    const page = await site.open('', { viewport: { width, height: 800 } })
+    const page = await site.open(freePlay, { viewport: { width, height: 800 } })
     const box = await page.getByRole('button', { name: 'Help (?)' }).boundingBox()
     expect((box?.x ?? Infinity) + (box?.width ?? 0)).toBeLessThanOrEqual(width)
     await page.context().close()
   })
 
   test('keeps the controls on one line on a small screen', async () => {
-    const page = await site.open('', { viewport: { width: 1024, height: 700 } })
+    const page = await site.open(freePlay, { viewport: { width: 1024, height: 700 } })
     await pauseAndHash(page)
     const rows = await page
       .locator('.playback > *')
@@ -300,7 +300,7 @@ describe('accessibility', () => {
   test.each(['light', 'dark'] as const)(
     'has no serious axe violations in the %s theme',
     async (colorScheme) => {
-      const page = await site.open('', { colorScheme })
+      const page = await site.open(freePlay, { colorScheme })
       await waitForLeader(page)
       await pauseAndHash(page)
       for (const tab of ['Inspect', 'Dashboard', 'Lessons']) {
@@ -314,7 +314,7 @@ describe('accessibility', () => {
   )
 
   test('fits a phone and supports touch with reduced motion', async () => {
-    const page = await site.open('', {
+    const page = await site.open(freePlay, {
       viewport: { width: 390, height: 844 },
       reducedMotion: 'reduce',
       hasTouch: true,

@@ -5,6 +5,9 @@ import { chromiumPath, launch } from '../../../../test/support/browser/chromium.
 
 const root = new URL('../../../../', import.meta.url).pathname
 
+/** The link to the default run. Without a link, the page opens on the introduction. */
+export const freePlay = '#seed=7'
+
 /** Serves the output of `vite build` and opens it in Chromium. */
 export class Site {
   readonly #server: PreviewServer
@@ -35,7 +38,7 @@ export class Site {
     return new Site(server, await launch(path))
   }
 
-  async open(hash = '', options: BrowserContextOptions = {}): Promise<Page> {
+  async open(hash = freePlay, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
     const page = await context.newPage()
     page.on('console', (message) => {

@@ -4,7 +4,7 @@ import { deflateRawSync } from 'node:zlib'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { toFragment, serializeRun } from '../../session/link.ts'
-import { waitForLeader, Site } from './site.ts'
+import { freePlay, waitForLeader, Site } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -100,7 +100,7 @@ describe.each([
   })
 
   test('fits the space-time diagram to the screen width', async () => {
-    const page = await site.open('', { viewport: { width, height } })
+    const page = await site.open(freePlay, { viewport: { width, height } })
     await waitForLeader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
     // Poll, because each redraw replaces the SVG element.
@@ -114,7 +114,7 @@ describe.each([
   })
 
   test('scrolls the actions of the selected node into view', async () => {
-    const page = await site.open('', { viewport: { width, height } })
+    const page = await site.open(freePlay, { viewport: { width, height } })
     await waitForLeader(page)
     await page.locator('.node[data-node="2"]').click()
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('Node n2')
