@@ -26,8 +26,8 @@ export class EtcdCluster {
   readonly #exited: Promise<unknown>
 
   constructor(program: string, directory: string, basePort: number) {
-    const clientUrl = (id: number): string => `http://127.0.0.1:${basePort + id}`
-    const peerUrl = (id: number): string => `http://127.0.0.1:${basePort + 1000 + id}`
+    const clientUrl = (id: number): string => `http://127.0.0.1:${basePort + id - 1}`
+    const peerUrl = (id: number): string => `http://127.0.0.1:${basePort + 1000 + id - 1}`
     this.#program = program
     this.#endpoints = ids.map(clientUrl)
     this.#processes = ids.map((id) => {

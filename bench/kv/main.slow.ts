@@ -58,7 +58,7 @@ test.each([
   [`${shortSoak} --join-mb=1`, 4],
 ])('%s exits with 2 if node %i cannot start', async (args, id) => {
   const port = randomBasePort()
-  await stubServer({}, port + id)
+  await stubServer({}, port + id - 1)
   expectExit(
     await runFromSource(`bench ${args} --port=${port}`),
     2,

@@ -3,7 +3,7 @@ export interface Address {
   readonly port: number
 }
 
-/** Parses `name:9001`, `10.0.0.1:9001` or `[::1]:9001`. Returns `null` for invalid input. */
+/** Parses `name:9000`, `10.0.0.1:9000` or `[::1]:9000`. Returns `null` for invalid input. */
 export function parseAddress(text: string): Address | null {
   const [, host, digits] = /^([!-~]{1,255}):(\d{1,5})$/.exec(text) ?? []
   const port = Number(digits)

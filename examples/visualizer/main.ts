@@ -155,7 +155,7 @@ function replay({ recording, at }: SharedRun): void {
 
 function watchLive(hosts: readonly string[]): void {
   if (hosts.length === 0)
-    return showNotice('List the node addresses, as in #live=127.0.0.1:8001,127.0.0.1:8002')
+    return showNotice('List the node addresses, as in #live=127.0.0.1:8000,127.0.0.1:8001')
   app.attach(new LiveSource(hosts.slice(0, 9), showNotice))
 }
 

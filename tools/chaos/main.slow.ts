@@ -52,7 +52,7 @@ test('exits with 2 on an invalid option', async () => {
 
 test('exits with 2 if a node cannot start', async () => {
   const port = randomBasePort()
-  await stubServer({}, port + 1)
+  await stubServer({}, port)
   expectExit(
     await runFromSource(`chaos --nodes=3 --port=${port}`),
     2,

@@ -8,7 +8,7 @@ import type { TimingOptions } from './options.ts'
 export interface LocalClusterOptions extends TimingOptions {
   /** Number of founders. Nodes are numbered from 1, and node N is named `nN`. */
   readonly nodes: number
-  /** Base port from which the nodes' ports are derived. */
+  /** HTTP port of the first node. The other ports are derived from it. */
   readonly port: number
   readonly directory: string
 }
@@ -26,11 +26,11 @@ export function dataDirectory(directory: string, id: number): string {
 }
 
 export function httpAddress(basePort: number, id: number): Address {
-  return { host: '127.0.0.1', port: basePort + id }
+  return { host: '127.0.0.1', port: basePort + id - 1 }
 }
 
 export function raftAddress(basePort: number, id: number): Address {
-  return { host: '127.0.0.1', port: basePort + 1000 + id }
+  return httpAddress(basePort + 1000, id)
 }
 
 /**

@@ -19,7 +19,7 @@ export function positiveNumberArg(text: string): number {
 
 export function addressArg(text: string): Address {
   const address = parseAddress(text.trim())
-  if (address === null) throw new InvalidArgumentError('Expected an address such as 127.0.0.1:9001.')
+  if (address === null) throw new InvalidArgumentError('Expected an address such as 127.0.0.1:9000.')
   return address
 }
 
@@ -34,18 +34,18 @@ export function membersArg(text: string): Record<string, string> {
   return members
 }
 
-/** In a local cluster, node N serves HTTP on this port plus N. */
+/** In a local cluster, n1 serves HTTP on this port, n2 on the next, and so on. */
 export const defaultBasePort = 8000
 
-const defaultEndpoints = [1, 2, 3, 4, 5].map((id) => ({ host: '127.0.0.1', port: defaultBasePort + id }))
+const defaultEndpoints = [0, 1, 2, 3, 4].map((i) => ({ host: '127.0.0.1', port: defaultBasePort + i }))
 
 export const endpointsOption = new Option('--at <host:port,...>', 'HTTP addresses of the nodes')
   .env('QUORATE_KV')
   .argParser((text) => (text === '' ? defaultEndpoints : text.split(',').map(addressArg)))
-  .default(defaultEndpoints, '127.0.0.1:8001 to 8005')
+  .default(defaultEndpoints, '127.0.0.1:8000 to 8004')
 
 export function basePortOption(defaultPort: number): Option {
-  return new Option('--port <base>', 'node N uses port base+N for HTTP and base+1000+N for Raft')
+  return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')
     .argParser(integerArg(1, 60_000))
     .default(defaultPort)
 }

@@ -49,7 +49,7 @@ export function addStartCommand(program: Command): Command {
     .addOption(
       new Option('--http <host:port>', 'HTTP bind address')
         .argParser(addressArg)
-        .default({ host: '127.0.0.1', port: defaultBasePort + 1 }, '127.0.0.1:8001'),
+        .default({ host: '127.0.0.1', port: defaultBasePort }, '127.0.0.1:8000'),
     )
     .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
     .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)

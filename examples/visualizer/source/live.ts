@@ -117,7 +117,7 @@ export class LiveSource implements Source {
     try {
       socket = new WebSocket(`ws://${feed.host}/events${resumeQuery}`)
     } catch {
-      this.#onNotice(`Invalid node address "${feed.host}": expected host:port, such as 127.0.0.1:8001`)
+      this.#onNotice(`Invalid node address "${feed.host}": expected host:port, such as 127.0.0.1:8000`)
       return
     }
     feed.socket = socket

@@ -98,7 +98,7 @@ describe('up', () => {
     const port = randomBasePort()
     const up = new TestProcess([bundle, ...upArgs(port)])
     onTestFinished(async () => void (await up.kill()))
-    const endpoints = `127.0.0.1:${port + 1},127.0.0.1:${port + 2}`
+    const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
     await eventually(
       async () => (await run('put', 'a', '1', '--at', endpoints)).code === 0,
       () => up.output,
@@ -106,12 +106,14 @@ describe('up', () => {
     expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
     expect(await up.kill(signal)).toBe(exitCode)
     for (const id of [1, 2])
-      await eventually(async () => (await fetchStatus({ host: '127.0.0.1', port: port + id }, 5000)) === null)
+      await eventually(
+        async () => (await fetchStatus({ host: '127.0.0.1', port: port + id - 1 }, 5000)) === null,
+      )
   })
 
   test('exits with 2 if a node cannot start', async () => {
     const port = randomBasePort()
-    await stubServer({}, port + 1)
+    await stubServer({}, port)
     expectExit(await run(...upArgs(port)), 2, 'node n1 cannot start: listen EADDRINUSE')
   })
 })
