@@ -2,7 +2,6 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { deflateRawSync, gzipSync } from 'node:zlib'
 import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
@@ -284,8 +283,9 @@ describe('the page', () => {
 })
 
 test('keeps the compressed page under 150 kB', () => {
-  const folder = fileURLToPath(new URL('../../../../dist-visualizer/', import.meta.url))
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((file) => file.isFile())
+  const files = readdirSync(site.folder, { recursive: true, withFileTypes: true }).filter((file) =>
+    file.isFile(),
+  )
   // WOFF2 is already compressed.
   const compressedSize = (path: string): number => {
     const bytes = readFileSync(path)

@@ -1,40 +1,42 @@
-import { existsSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
-import { preview, type PreviewServer } from 'vite'
+import { build, preview, type PreviewServer } from 'vite'
 import { chromiumPath, launch } from '../../../../test/support/browser/chromium.ts'
 
-const root = new URL('../../../../', import.meta.url).pathname
+const configFile = fileURLToPath(new URL('../../../../vite.config.ts', import.meta.url))
 
 /** The link to the default run. Without a link, the page opens on the introduction. */
 export const freePlay = '#seed=7'
 
-/** Serves the output of `vite build` and opens it in Chromium. */
+/** Builds the page into a temporary folder, serves it and opens it in Chromium. */
 export class Site {
   readonly #server: PreviewServer
   readonly #browser: Browser
   readonly address: string
+  /** The folder that contains the built page. */
+  readonly folder: string
   /** Console errors, warnings and uncaught exceptions from all pages. */
   readonly errors: string[] = []
 
   private constructor(server: PreviewServer, browser: Browser) {
     this.#server = server
     this.#browser = browser
+    this.folder = server.config.build.outDir
     const address = server.httpServer.address()
     if (address === null || typeof address === 'string') throw new Error('the server has no port')
     this.address = `http://127.0.0.1:${address.port}/`
   }
 
   static async start(): Promise<Site> {
-    if (!existsSync(`${root}dist-visualizer/index.html`))
-      throw new Error('The visualizer is not built; run `npm run visualizer:test`')
     const path = chromiumPath()
     if (path === null) throw new Error('Chromium not found; install it or set CHROMIUM_PATH')
-    const server = await preview({
-      root: `${root}examples/visualizer`,
-      configFile: `${root}vite.config.ts`,
-      preview: { port: 0, strictPort: true },
-      logLevel: 'error',
-    })
+    const outDir = mkdtempSync(join(tmpdir(), 'quorate-visualizer-'))
+    const config = { configFile, build: { outDir }, logLevel: 'error' } as const
+    await build(config)
+    const server = await preview({ ...config, preview: { port: 0, strictPort: true } })
     return new Site(server, await launch(path))
   }
 
@@ -54,6 +56,7 @@ export class Site {
   async stop(): Promise<void> {
     await this.#browser.close()
     await this.#server.close()
+    rmSync(this.folder, { recursive: true })
   }
 }
 
