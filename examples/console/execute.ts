@@ -3,6 +3,7 @@
 import { InputError, type CommandResult } from './command.ts'
 import { commands } from './commands/index.ts'
 import { findCommand } from './commands/help.ts'
+import { splitCommands } from './quoting.ts'
 import type { Session } from './session.ts'
 
 const maxLineLength = 1000
@@ -17,7 +18,7 @@ export function execute(session: Session, line: string, print: (line: string) =>
   if (text.length > maxLineLength)
     throw new InputError(`line too long: ${text.length} characters, limit ${maxLineLength}`)
   if (/\p{Cc}/u.test(text.replaceAll('\t', ' '))) throw new InputError('control characters are not allowed')
-  for (const command of text.split(' ; ')) {
+  for (const command of splitCommands(text)) {
     const { lines, pending, shouldQuit } = executeOne(session, command.trim())
     for (const output of lines) print(output)
     if (pending !== undefined) session.waitFor(pending)
@@ -33,7 +34,7 @@ function executeOne(session: Session, text: string): CommandResult {
 
 /** Returns the completions and the word being completed, as `readline` expects. */
 export function complete(session: Session, line: string): [string[], string] {
-  const args = (line.split(' ; ').at(-1) ?? '').trimStart().split(/\s+/)
+  const args = (splitCommands(line).at(-1) ?? '').trimStart().split(/\s+/)
   const word = args.at(-1) ?? ''
   const command = commands.find(({ name }) => name === args[0])
   const choices =

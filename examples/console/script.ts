@@ -1,5 +1,6 @@
 /** Non-interactive mode: runs commands from a file or pipe. */
 
+import { pluralize } from '../scenarios/format.ts'
 import { InputError } from './command.ts'
 import { execute } from './execute.ts'
 import type { Session } from './session.ts'
@@ -34,7 +35,7 @@ export async function runScript(
       output.print(`! line ${lineNumber}: ${error.message}`)
     }
   }
-  if (failed > 0) output.printError(`${failed} command(s) failed`)
+  if (failed > 0) output.printError(`${pluralize(failed, 'command')} failed`)
   return failed
 }
 

@@ -6,6 +6,8 @@ export type Command =
   | { readonly op: 'delete'; readonly key: string }
   /** A missing key counts as 0. Not idempotent, so a lost or duplicated command shows in the total. */
   | { readonly op: 'increment'; readonly key: string; readonly by: number }
+  /** Appends text to a list, without interpreting it. */
+  | { readonly op: 'append'; readonly text: string }
 
 /** Thrown when a command cannot be decoded. */
 export class CommandError extends Error {
@@ -25,7 +27,11 @@ export function encodeCommand(command: Command): Uint8Array {
 export function decodeCommand(bytes: Uint8Array): Command {
   const value = parse(bytes)
   if (!isRecord(value)) throw new CommandError('expected an object')
-  const { op, key } = value
+  const { op, key, text } = value
+  if (op === 'append') {
+    if (typeof text !== 'string') throw new CommandError('`text` must be a string')
+    return { op, text }
+  }
   if (typeof key !== 'string' || key === '') throw new CommandError('`key` must be a non-empty string')
   if (op === 'delete') return { op, key }
   if (op === 'put') {
@@ -37,11 +43,12 @@ export function decodeCommand(bytes: Uint8Array): Command {
     if (!Number.isSafeInteger(by)) throw new CommandError('`by` must be an integer')
     return { op, key, by: by as number }
   }
-  throw new CommandError('`op` must be put, delete or increment')
+  throw new CommandError('`op` must be put, delete, increment or append')
 }
 
 /** Formats a command for display. */
 export function formatCommand(command: Command): string {
+  if (command.op === 'append') return `"${command.text}"`
   if (command.op === 'put') return `put ${command.key}=${command.value}`
   return command.op === 'delete' ? `delete ${command.key}` : `increment ${command.key} by ${command.by}`
 }

@@ -1,16 +1,17 @@
-/** The replicated state machine: a string map with no knowledge of Raft (§2). */
+/** The replicated state machine: a string map and a list of texts, with no knowledge of Raft (§2). */
 
 import type { StateMachine } from 'quorate'
 
 import { type Command, CommandError, decodeCommand } from './command.ts'
 
-/** The key's new value (`null` if deleted), or the reason the command was rejected. */
+/** The stored value or text (`null` after a delete), or the reason the command was rejected. */
 export type ApplyResult =
   | { readonly value: string | null; readonly error?: undefined }
   | { readonly error: string; readonly value?: undefined }
 
 export class KvStore implements StateMachine<Uint8Array, ApplyResult> {
   #pairs = new Map<string, string>()
+  #texts: string[] = []
 
   /**
    * Applies a committed command. An invalid command returns an error. Throwing would crash every node,
@@ -34,17 +35,28 @@ export class KvStore implements StateMachine<Uint8Array, ApplyResult> {
     return [...this.#pairs].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
+  /** Returns the appended texts, oldest first. */
+  texts(): readonly string[] {
+    return this.#texts
+  }
+
   /** Serializes the store. Equal stores produce identical bytes. */
   snapshot(): Uint8Array {
-    return new TextEncoder().encode(JSON.stringify(this.pairs()))
+    return new TextEncoder().encode(JSON.stringify({ pairs: this.pairs(), texts: this.#texts }))
   }
 
   /** Replaces the contents. A new cluster starts from a zero-length snapshot. */
   restore(snapshot: Uint8Array): void {
-    this.#pairs = snapshot.length === 0 ? new Map<string, string>() : new Map(readPairs(snapshot))
+    const { pairs, texts } = snapshot.length === 0 ? { pairs: [], texts: [] } : parseSnapshot(snapshot)
+    this.#pairs = new Map(pairs)
+    this.#texts = texts
   }
 
   #run(command: Command): ApplyResult {
+    if (command.op === 'append') {
+      this.#texts.push(command.text)
+      return { value: command.text }
+    }
     const { key } = command
     if (command.op === 'delete') {
       this.#pairs.delete(key)
@@ -63,13 +75,7 @@ export class KvStore implements StateMachine<Uint8Array, ApplyResult> {
   }
 }
 
-function readPairs(snapshot: Uint8Array): (readonly [string, string])[] {
-  const pairs: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(snapshot))
-  if (!Array.isArray(pairs) || !pairs.every(isPair))
-    throw new Error('Invalid snapshot: expected an array of string pairs')
-  return pairs
-}
-
-function isPair(value: unknown): value is readonly [string, string] {
-  return Array.isArray(value) && value.length === 2 && value.every((part) => typeof part === 'string')
+/** The bytes come from `KvStore.snapshot` on this node or a peer, so they need no validation. */
+function parseSnapshot(snapshot: Uint8Array): { pairs: [string, string][]; texts: string[] } {
+  return JSON.parse(new TextDecoder().decode(snapshot)) as ReturnType<typeof parseSnapshot>
 }

@@ -7,6 +7,7 @@ import type { DemoNode } from '../../scenarios/node.ts'
 import type { Read } from '../../scenarios/reads.ts'
 import { formatNodes } from '../../scenarios/format.ts'
 import { type Command, InputError } from '../command.ts'
+import { isQuoted, unquote } from '../quoting.ts'
 import type { PendingOperation, Session } from '../session.ts'
 import { checkArgCount, requireLeader, runningNode, targetNames } from '../arguments.ts'
 
@@ -15,12 +16,11 @@ export const submit: Command = {
   usage: 'submit COMMAND',
   summary: 'propose a command on the leader',
   details: [
+    'submit "TEXT"        appends the text to the state of every node; the quotes are optional',
     'submit KEY=VALUE     stores a value',
     'submit delete KEY    deletes a key',
-    'submit TEXT          increments the counter named TEXT',
   ],
   run(session, _args, text) {
-    if (text === '') throw new InputError('usage: submit COMMAND')
     const command = parseCommand(text)
     const leader = requireLeader(session)
     const { index, term, dropped } = session.cluster.act(leader, () => leader.propose(command))
@@ -28,7 +28,7 @@ export const submit: Command = {
       throw new InputError(`node ${leader.id} dropped the proposal: ${dropped ?? 'not the leader'}`)
     return {
       lines: [`node ${leader.id} appends entry ${index} of term ${term}: ${formatCommand(command)}`],
-      pending: waitForCommit(session, { index, term }, command.key),
+      pending: waitForCommit(session, { index, term }, command),
     }
   },
 }
@@ -51,19 +51,24 @@ export const read: Command = {
       : targetNames(session),
 }
 
-/** Parses `a=1` as a put, `delete a` as a delete, and anything else as an increment. */
-function parseCommand(text: string): KvCommand {
-  const [, key = '', value = ''] = /^([^\s=]+)=(.*)$/s.exec(text) ?? []
-  if (key !== '') return { op: 'put', key, value }
-  const [, deletedKey] = /^delete\s+(\S+)$/.exec(text) ?? []
-  return deletedKey === undefined ? { op: 'increment', key: text, by: 1 } : { op: 'delete', key: deletedKey }
+/** Parses `a=1` as a put, `delete a` as a delete, and quoted or any other input as text. */
+function parseCommand(input: string): KvCommand {
+  if (!isQuoted(input)) {
+    const [, key, value = ''] = /^([^\s=]+)=(.*)$/s.exec(input) ?? []
+    if (key !== undefined) return { op: 'put', key, value: unquote(value) }
+    const [, deletedKey] = /^delete\s+(\S+)$/.exec(input) ?? []
+    if (deletedKey !== undefined) return { op: 'delete', key: deletedKey }
+  }
+  const text = unquote(input)
+  if (text.trim() === '') throw new InputError(`the command is empty; usage: ${submit.usage}`)
+  return { op: 'append', text }
 }
 
 /** Waits until the entry is committed or a different entry commits at its index. */
 function waitForCommit(
   session: Session,
   { index, term }: { index: LogIndex; term: Term },
-  key: string,
+  command: KvCommand,
 ): PendingOperation {
   const { cluster } = session
   return {
@@ -72,10 +77,7 @@ function waitForCommit(
         if (node.status().applied < index) continue
         if (cluster.storage(node.id).term(index) !== term)
           return [`entry ${index} of term ${term} is lost: a different entry was committed at that index`]
-        const value = node.store.get(key)
-        return [
-          `entry ${index} is committed at tick ${cluster.now}: ${value === null ? `no ${key}` : `${key}=${value}`}`,
-        ]
+        return [`entry ${index} is committed at tick ${cluster.now}: ${formatCommand(command)}`]
       }
       return null
     },

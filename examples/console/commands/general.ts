@@ -2,18 +2,21 @@
 
 import { type Command, InputError, sanitize } from '../command.ts'
 import { type PrintableType, printableTypes } from '../format-event.ts'
-import { statusTable } from '../status-table.ts'
+import { formatStatus } from '../format-status.ts'
 import { checkArgCount, parseNodeId, targetNames, parseInteger } from '../arguments.ts'
 
 export const status: Command = {
   name: 'status',
   usage: 'status [NODE]',
-  summary: 'show the role, term, vote, commit index, data and log of each node',
-  details: ['The log column shows the last entries: their index range, then [term] and command for each.'],
+  summary: 'show the role, term, vote, commit index, log and state of each node',
+  details: [
+    'The log column shows the last entries: their index range, then [term] and command for each.',
+    'The state lists the stored values, then the submitted texts. Nodes with equal states share a list.',
+  ],
   run(session, args) {
     checkArgCount(args, 0, 1, status.usage)
     const ids = args[0] === undefined ? session.ids : [parseNodeId(session, args[0])]
-    return { lines: [`tick ${session.cluster.now}`, ...statusTable(session, ids)] }
+    return { lines: [`tick ${session.cluster.now}`, ...formatStatus(session, ids)] }
   },
   complete: targetNames,
 }

@@ -8,23 +8,27 @@ test('commits a write and elects a new leader after a crash', async () => {
   expect(out.join('\n')).toMatchInlineSnapshot(`
     "  tick 18: node 1 leads term 1
     > submit x
-    node 1 appends entry 3 of term 1: increment x by 1
-    entry 3 is committed at tick 59: x=1
+    node 1 appends entry 3 of term 1: "x"
+    entry 3 is committed at tick 59: "x"
     > status
     tick 96
-      node  role      term  vote  commit  applied  data  log
-      1     leader    1     1     3       3        x=1   2-3: [1] (empty), [1] increment x by 1
-      2     follower  1     1     3       3        x=1   2-3: [1] (empty), [1] increment x by 1
-      3     follower  1     1     3       3        x=1   2-3: [1] (empty), [1] increment x by 1
+      node  role      term  vote  commit  applied  log
+      1     leader    1     1     3       3        2-3: [1] (empty), [1] "x"
+      2     follower  1     1     3       3        2-3: [1] (empty), [1] "x"
+      3     follower  1     1     3       3        2-3: [1] (empty), [1] "x"
+      state of nodes 1, 2 and 3:
+        "x"
     > kill leader
     node 1 is down
       tick 171: node 2 leads term 3
     > status
     tick 210
-      node  role      term  vote  commit  applied  data  log
-      1     down      1     1     -       -        -     2-3: [1] (empty), [1] increment x by 1
-      2     leader    3     2     4       4        x=1   2-4: [1] (empty), [1] increment x by 1, [3] (empty)
-      3     follower  3     2     4       4        x=1   2-4: [1] (empty), [1] increment x by 1, [3] (empty)
+      node  role      term  vote  commit  applied  log
+      1     down      1     1     -       -        2-3: [1] (empty), [1] "x"
+      2     leader    3     2     4       4        2-4: [1] (empty), [1] "x", [3] (empty)
+      3     follower  3     2     4       4        2-4: [1] (empty), [1] "x", [3] (empty)
+      state of nodes 2 and 3:
+        "x"
     > quit"
   `)
   expect({ errors, failed }).toEqual({ errors: [], failed: 0 })
@@ -39,19 +43,22 @@ test('overwrites the uncommitted entry of an isolated leader', async () => {
       tick 113: node 2 leads term 4
     entry 3 of term 1 is lost: a different entry was committed at that index
     tick 152
-      node  role           term  vote  commit  applied  data  log
-      1     pre-candidate  1     1     2       2        -     2-3: [1] (empty), [1] put y=1
-      2     leader         4     2     3       3        -     2-3: [1] (empty), [4] (empty)
-      3     follower       4     2     3       3        -     2-3: [1] (empty), [4] (empty)
+      node  role           term  vote  commit  applied  log
+      1     pre-candidate  1     1     2       2        2-3: [1] (empty), [1] put y=1
+      2     leader         4     2     3       3        2-3: [1] (empty), [4] (empty)
+      3     follower       4     2     3       3        2-3: [1] (empty), [4] (empty)
+      state of nodes 1, 2 and 3: empty
     node 2 appends entry 4 of term 4: put y=2
-    entry 4 is committed at tick 191: y=2
+    entry 4 is committed at tick 191: put y=2
     network healed
     node 1 reads y=2, as of entry 4 (tick 272)
     tick 305
-      node  role      term  vote  commit  applied  data  log
-      1     follower  4     -     4       4        y=2   2-4: [1] (empty), [4] (empty), [4] put y=2
-      2     leader    4     2     4       4        y=2   2-4: [1] (empty), [4] (empty), [4] put y=2
-      3     follower  4     2     4       4        y=2   2-4: [1] (empty), [4] (empty), [4] put y=2"
+      node  role      term  vote  commit  applied  log
+      1     follower  4     -     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
+      2     leader    4     2     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
+      3     follower  4     2     4       4        2-4: [1] (empty), [4] (empty), [4] put y=2
+      state of nodes 1, 2 and 3:
+        y=2"
   `)
 })
 
@@ -66,7 +73,7 @@ test('stops a line at the first failed command', async () => {
   const { out } = await runConsole('submit a ; kill 9 ; submit b\nsubmit c;d')
   expect(out.filter((line) => line.includes('appends'))).toHaveLength(2)
   expect(out).toContain("! line 1: unknown node '9'; choose from leader, follower, 1, 2, 3")
-  expect(out.at(-1)).toContain(': c;d=1')
+  expect(out.at(-1)).toContain(': "c;d"')
 })
 
 test('loses the leader without a quorum and commits a pending write when the quorum returns', async () => {
@@ -75,12 +82,13 @@ test('loses the leader without a quorum and commits a pending write when the quo
     node 2 is down
     node 3 is down
     tick 144
-      node  role           term  vote  commit  applied  data  log
-      1     pre-candidate  1     1     2       2        -     2-2: [1] (empty)
-      2     down           1     1     -       -        -     2-2: [1] (empty)
-      3     down           1     1     -       -        -     2-2: [1] (empty)"
+      node  role           term  vote  commit  applied  log
+      1     pre-candidate  1     1     2       2        2-2: [1] (empty)
+      2     down           1     1     -       -        2-2: [1] (empty)
+      3     down           1     1     -       -        2-2: [1] (empty)
+      state of node 1: empty"
   `)
-  const lines = await outputOf('kill 2 ; kill 3 ; submit z ; restart\nread z')
+  const lines = await outputOf('kill 2 ; kill 3 ; submit z=1 ; restart\nread z')
   expect(lines.at(-1)).toContain('reads z=1, ')
 })
 
@@ -97,26 +105,27 @@ test('adds a voter and a learner, removes a node and transfers leadership', asyn
     node 1 transfers leadership to node 4
       tick 189: node 4 leads term 2
     tick 228
-      node  role      term  vote  commit  applied  data  log
-      1     follower  2     4     7       7        -     …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      3     follower  2     4     7       7        -     …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      4     leader    2     4     7       7        -     …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
-      5     learner   2     -     7       7        -     …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)"
+      node  role      term  vote  commit  applied  log
+      1     follower  2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
+      3     follower  2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
+      4     leader    2     4     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
+      5     learner   2     -     7       7        …4-7: [1] AddNode 4, [1] AddLearnerNode 5, [1] RemoveNode 2, [2] (empty)
+      state of nodes 1, 3, 4 and 5: empty"
   `)
 })
 
 test('delays commits by the link latency', async () => {
   expect((await outputOf('delay leader 4\nsubmit a=1\ndelay 1 2 7\ndelay off\nsubmit a=2')).join('\n'))
     .toMatchInlineSnapshot(`
-    "  tick 18: node 1 leads term 1
-    messages to and from node 1 take 4 ticks
-    node 1 appends entry 3 of term 1: put a=1
-    entry 3 is committed at tick 120: a=1
-    messages from node 1 to 2 take 7 ticks
-    messages take 1 tick
-    node 1 appends entry 4 of term 1: put a=2
-    entry 4 is committed at tick 290: a=2"
-  `)
+      "  tick 18: node 1 leads term 1
+      messages to and from node 1 take 4 ticks
+      node 1 appends entry 3 of term 1: put a=1
+      entry 3 is committed at tick 120: put a=1
+      messages from node 1 to 2 take 7 ticks
+      messages take 1 tick
+      node 1 appends entry 4 of term 1: put a=2
+      entry 4 is committed at tick 290: put a=2"
+    `)
 })
 
 test('prints only the selected event types', async () => {
@@ -132,12 +141,12 @@ test('prints only the selected event types', async () => {
       tick 95: node 2 appends entry 3 of term 1: put a=1
       tick 95: node 3 appends entry 3 of term 1: put a=1
       tick 96: node 1 commits entry 3
-    entry 3 is committed at tick 96: a=1
+    entry 3 is committed at tick 96: put a=1
       tick 97: node 2 commits entry 3
       tick 97: node 3 commits entry 3
     events: off
     node 1 appends entry 4 of term 1: put b=1
-    entry 4 is committed at tick 172: b=1
+    entry 4 is committed at tick 172: put b=1
     events: off"
   `)
   const all = await outputOf('events all\ntick')
@@ -147,22 +156,59 @@ test('prints only the selected event types', async () => {
   expect(on.some((line) => line.includes('MsgHeartbeat'))).toBe(false)
 })
 
-test('counts each increment once after a restart replays the log', async () => {
-  const lines = await outputOf(
-    'submit x\nsubmit x\nkill 1\nkill 2\nkill 3\nrestart\nsubmit x\nread x 1\nread x 2\nread x 3',
-  )
-  expect(lines.filter((line) => line.includes(' reads x=3, '))).toHaveLength(3)
+test('applies each text once after a restart replays the log', async () => {
+  const { session } = await runConsole('submit x\nsubmit x\nkill 1\nkill 2\nkill 3\nrestart\nsubmit y')
+  expect(session.cluster.nodes.map(({ store }) => store.texts().join())).toEqual(['x,x,y', 'x,x,y', 'x,x,y'])
 })
 
-test('stores and deletes values, and accepts arbitrary text as a key', async () => {
-  const lines = await outputOf(
-    'submit a=b=c d\nread a\nsubmit delete a\nread a\nsubmit transfer $100 from Alice to Bob',
-  )
+test('shows submitted text in the log and the state of every node', async () => {
+  const script = `submit "CREATE TABLE users"\nsubmit "INSERT INTO users VALUES (1, 'Alice')"  \nstatus\nquit`
+  expect((await outputOf(script, 5)).join('\n')).toMatchInlineSnapshot(`
+    "  tick 14: node 5 leads term 1
+    node 5 appends entry 3 of term 1: "CREATE TABLE users"
+    entry 3 is committed at tick 55: "CREATE TABLE users"
+    node 5 appends entry 4 of term 1: "INSERT INTO users VALUES (1, 'Alice')"
+    entry 4 is committed at tick 94: "INSERT INTO users VALUES (1, 'Alice')"
+    tick 131
+      node  role      term  vote  commit  applied  log
+      1     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      2     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      3     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      4     follower  1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      5     leader    1     5     4       4        2-4: [1] (empty), [1] "CREATE TABLE users", [1] "INSERT INTO users VALU…
+      state of nodes 1, 2, 3, 4 and 5:
+        "CREATE TABLE users"
+        "INSERT INTO users VALUES (1, 'Alice')""
+  `)
+})
+
+test.each([
+  ['transfer $100 from Alice to Bob', ['transfer $100 from Alice to Bob']],
+  ['UPDATE t SET a=1', ['UPDATE t SET a=1']],
+  [`"  two  spaces "`, ['  two  spaces ']],
+  [`'single "double"'`, ['single "double"']],
+  [String.raw`"say \"hi\" C:\temp\\"`, ['say "hi" C:\\temp\\']],
+  ['"a=1" ; submit "delete a"', ['a=1', 'delete a']],
+  ['"BEGIN ; COMMIT" ; submit next', ['BEGIN ; COMMIT', 'next']],
+  [`it's ; submit Bob's`, [`it's`, `Bob's`]],
+  ['"héllo 世界 👨‍👩‍👧 # no comment"', ['héllo 世界 👨‍👩‍👧 # no comment']],
+])('submit %s replicates %j', async (input, texts) => {
+  const { session } = await runConsole(`submit ${input}`)
+  expect(session.cluster.nodes.map(({ store }) => store.texts())).toEqual([texts, texts, texts])
+})
+
+test('shortens a log entry between characters', async () => {
+  const lines = await outputOf(`submit ${'👍🏽'.repeat(30)}\nstatus 1`)
+  expect(lines.at(-3)).toContain(`"${'👍🏽'.repeat(22)}…`)
+})
+
+test('stores and deletes values', async () => {
+  const lines = await outputOf('submit a=b=c d\nread a\nsubmit a="x ; y"\nread a\nsubmit delete a\nread a')
   expect(lines.filter((line) => line.includes('node 1 reads'))).toEqual([
     expect.stringContaining('reads a=b=c d, '),
+    expect.stringContaining('reads a=x ; y, '),
     expect.stringContaining('reads no a, '),
   ])
-  expect(lines.at(-1)).toContain('transfer $100 from Alice to Bob=1')
 })
 
 test('produces the same output only for the same seed', async () => {
@@ -188,6 +234,6 @@ test('help lists and describes every command', async () => {
 test('the README transcript matches the real output', async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
   const transcript = readme.split(/^```.*\n/m).find((block) => block.startsWith('3 nodes'))
-  const { out } = await runConsole('submit x\nkill leader')
+  const { out } = await runConsole(transcript!.match(/(?<=^> ).*/gm)!.join('\n'))
   expect(transcript).toBe(["3 nodes, seed 9; 'help' lists the commands", ...out, ''].join('\n'))
 })

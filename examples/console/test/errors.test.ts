@@ -6,6 +6,11 @@ import { runConsole } from './run-console.ts'
 test.each([
   ['foo', "unknown command 'foo'; choose from submit, read, "],
   ['submit', 'usage: submit COMMAND'],
+  ['submit ""', 'the command is empty'],
+  ["submit ' '", 'the command is empty'],
+  ['submit "CREATE TABLE', 'text that starts with " must end with it'],
+  ['submit "', 'text that starts with " must end with it'],
+  ['submit "a\\"', 'text that starts with " must end with it'],
   ['read', 'usage: read KEY [NODE]'],
   ['read a 1 2', 'usage: read KEY [NODE]'],
   ['status 4', "unknown node '4'; choose from leader, follower, 1, 2, 3"],
@@ -46,9 +51,9 @@ test.each([
   expect(out.find((item) => item.startsWith('!'))).toMatch(/^! line 3: /)
   expect(out.find((item) => item.startsWith('!'))).toContain(message)
   expect(failed).toBe(1)
-  expect(errors).toEqual(['1 command(s) failed'])
+  expect(errors).toEqual(['1 command failed'])
   // The failed command had no effect, and the script continued.
-  for (const node of session.cluster.nodes) expect(node.store.pairs()).toEqual([['after', '1']])
+  for (const node of session.cluster.nodes) expect(node.store.texts()).toEqual(['after'])
 })
 
 test.each([
@@ -106,9 +111,9 @@ test('converges after any sequence of commands', async () => {
       const { session } = await runConsole(`${lines.join('\n')}\n${recovery}`, nodes, seed)
       const { cluster } = session
       for (const { winners } of cluster.elections.all()) expect(winners.length).toBeLessThanOrEqual(1)
-      const stores = cluster.nodes.map(({ store }) => JSON.stringify(store.pairs()))
+      const stores = cluster.nodes.map(({ store }) => JSON.stringify([store.pairs(), store.texts()]))
       expect(new Set(stores).size).toBe(1)
-      expect(stores[0]).toContain('["end","1"]')
+      expect(stores[0]).toContain('"end"')
     },
   )
   await fc.assert(property, { numRuns: Number(process.env['QUORATE_RUNS'] ?? 15) })

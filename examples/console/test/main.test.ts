@@ -51,9 +51,9 @@ test('runs a piped script and exits with 0', async () => {
 test('continues after errors in a CRLF script with no final newline, and exits with 1', async () => {
   const { code, out, error } = await run('foo\r\n\r\nsubmit x\r\nkill 9', '--nodes', '5', '--seed', '3')
   expect(code).toBe(1)
-  expect(error).toBe('2 command(s) failed\n')
+  expect(error).toBe('2 commands failed\n')
   expect(out).toContain('! line 1: unknown command')
-  expect(out).toContain(': x=1\n')
+  expect(out).toContain(': "x"\n')
   expect(out).toMatch(/! line 4: unknown node '9'; .*\n$/)
 })
 
@@ -202,7 +202,7 @@ test.runIf(process.platform === 'linux')(
     child.stdin.write('x\r')
     await vi.waitFor(
       () => {
-        expect(screen).toMatch(/entry 3 is committed at tick \d+: x=1/)
+        expect(screen).toMatch(/entry 3 is committed at tick \d+: "x"/)
       },
       { timeout: 30_000 },
     )

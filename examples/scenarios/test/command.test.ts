@@ -9,6 +9,7 @@ describe('commands', () => {
     [{ op: 'put', key: 'clé', value: '' }, 'put clé='],
     [{ op: 'delete', key: 'a' }, 'delete a'],
     [{ op: 'increment', key: 'a', by: -2 }, 'increment a by -2'],
+    [{ op: 'append', text: 'CREATE TABLE users' }, '"CREATE TABLE users"'],
   ]
 
   test.each(commands)('round-trips and formats %j', (command, text) => {
@@ -27,8 +28,9 @@ describe('commands', () => {
     ['{"op":"put","key":"a"}', '`value` must be a string'],
     ['{"op":"put","key":"a","value":1}', '`value` must be a string'],
     ['{"op":"increment","key":"a","by":0.5}', '`by` must be an integer'],
-    ['{"op":"drop","key":"a"}', '`op` must be put, delete or increment'],
-    ['{"key":"a"}', '`op` must be put, delete or increment'],
+    ['{"op":"append"}', '`text` must be a string'],
+    ['{"op":"drop","key":"a"}', '`op` must be put, delete, increment or append'],
+    ['{"key":"a"}', '`op` must be put, delete, increment or append'],
   ])('rejects %j', (text, reason) => {
     expect(() => decodeCommand(bytes(text))).toThrow(new CommandError(reason))
   })
