@@ -23,7 +23,7 @@ async function bench<Report>(args: string): Promise<Report> {
 
 test('measures the throughput of a running cluster', async () => {
   const cluster = await TestCluster.start(1)
-  const report = await bench<ThroughputReport>(`--at=${cluster.endpoints} --seconds=1 --connections=8`)
+  const report = await bench<ThroughputReport>(`--endpoints=${cluster.endpoints} --seconds=1 --connections=8`)
   expect(report.puts).toBeGreaterThan(10)
   expect(report.failed).toBe(0)
   expect(report.p99).toBeGreaterThanOrEqual(report.p50)

@@ -22,7 +22,7 @@ import { measureThroughput } from './throughput.ts'
 
 interface Options extends SoakOptions, TimingOptions {
   readonly json?: true
-  readonly at: readonly Address[]
+  readonly endpoints: readonly Address[]
   readonly seconds: number
   readonly bytes: number
   readonly keys: number
@@ -60,8 +60,15 @@ const program = createProgram('kv bench')
     return options.kills === undefined ? throughput(options) : failover(options, options.kills)
   })
 
-async function throughput({ at, leader, connections = 64, seconds, keys, bytes }: Options): Promise<void> {
-  const addresses = (await discoverNodes(at, 2000))
+async function throughput({
+  endpoints,
+  leader,
+  connections = 64,
+  seconds,
+  keys,
+  bytes,
+}: Options): Promise<void> {
+  const addresses = (await discoverNodes(endpoints, 2000))
     .filter(({ status }) => (leader ? status?.role === 'leader' : status !== null))
     .flatMap(({ address }) => address ?? [])
   if (addresses.length === 0) throw new CommandFailure(`No ${leader ? 'leader' : 'node'} is available`)

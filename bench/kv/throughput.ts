@@ -2,6 +2,7 @@
 
 import autocannon from 'autocannon'
 import { type Address, formatAddress } from '../../examples/kv/address.ts'
+import { tokenHeaders } from '../../examples/kv/token.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 
 export interface Load {
@@ -42,6 +43,7 @@ export async function measureThroughput(options: ThroughputOptions): Promise<Thr
       {
         // autocannon accepts a list of URLs, but its type declarations do not.
         url: addresses.map((address) => `http://${formatAddress(address)}`) as unknown as string,
+        headers: tokenHeaders(),
         connections,
         duration: warmUpSeconds + options.seconds,
         sampleInt: 100,

@@ -11,6 +11,10 @@ export function parseAddress(text: string): Address | null {
   return { host: host.replace(/^\[(.+)\]$/, '$1'), port }
 }
 
+export function isLoopback(host: string): boolean {
+  return /^(localhost|127(\.\d+){3}|::1)$/i.test(host)
+}
+
 export function formatAddress({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }

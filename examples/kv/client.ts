@@ -4,6 +4,7 @@ import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:ht
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Address, formatAddress } from './address.ts'
 import type { NodeStatus } from './api.ts'
+import { tokenHeaders } from './token.ts'
 
 export interface KvRequest {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -37,6 +38,7 @@ export class UnreachableError extends Error {}
 export class NodeClient {
   readonly address: Address
   readonly #agent = new Agent({ keepAlive: true })
+  readonly #tokenHeaders = tokenHeaders()
 
   constructor(address: Address) {
     this.address = address
@@ -46,7 +48,8 @@ export class NodeClient {
   request({ body, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
     return new Promise((resolve, reject) => {
       let sent = false
-      const request = httpRequest({ ...this.address, ...options, agent: this.#agent })
+      const headers = { ...this.#tokenHeaders, ...options.headers }
+      const request = httpRequest({ ...this.address, ...options, headers, agent: this.#agent })
       const timer = setTimeout(() => {
         request.destroy(new Error(`timed out after ${Math.round(timeoutMs)} ms`))
       }, timeoutMs)
@@ -67,8 +70,8 @@ export class NodeClient {
         response.on('error', fail)
         response.on('end', () => {
           clearTimeout(timer)
-          const { statusCode: status = 0, headers } = response
-          resolve({ status, headers, body: Buffer.concat(chunks), node: this })
+          const { statusCode: status = 0 } = response
+          resolve({ status, headers: response.headers, body: Buffer.concat(chunks), node: this })
         })
       })
       request.end(body)

@@ -2,6 +2,7 @@
 
 import { addClusterCommands } from './cli/cluster.ts'
 import { addKeyCommands } from './cli/keys.ts'
+import { addGlobalOptions } from './cli/options.ts'
 import { createProgram, runProgram } from './cli/program.ts'
 import { addStartCommand } from './cli/start.ts'
 import { addUpCommand } from './cli/up.ts'
@@ -10,6 +11,7 @@ import { addWatchCommand } from './cli/watch.ts'
 const program = createProgram('kv').description(
   'A key-value store replicated with Raft. To try it, run: npm run kv -- up',
 )
+addGlobalOptions(program)
 addUpCommand(program)
 addStartCommand(program)
 addKeyCommands(program)

@@ -50,8 +50,8 @@ export function addClusterCommands(program: Command): void {
     .action(snapshotAll)
 }
 
-async function printStatus({ at, timeout, json }: ClientOptions & { json?: true }): Promise<void> {
-  const nodes = await discoverNodes(at, timeout * 1000)
+async function printStatus({ endpoints, timeout, json }: ClientOptions & { json?: true }): Promise<void> {
+  const nodes = await discoverNodes(endpoints, timeout * 1000)
   if (json) {
     const rows = nodes.map(({ name, address, status }) => ({
       name,
@@ -86,8 +86,8 @@ function printMembers(response: KvResponse): void {
   console.log(formatTable(['node', 'role', 'raft', 'http', 'id'], rows).join('\n'))
 }
 
-async function snapshotAll({ at, timeout }: ClientOptions): Promise<void> {
-  for (const { name, address, status } of await discoverNodes(at, timeout * 1000)) {
+async function snapshotAll({ endpoints, timeout }: ClientOptions): Promise<void> {
+  for (const { name, address, status } of await discoverNodes(endpoints, timeout * 1000)) {
     try {
       if (address === null || status === null) throw new Error('unreachable')
       const client = new NodeClient(address)

@@ -1,7 +1,9 @@
 /** Argument parsers and options shared by several commands. */
 
-import { InvalidArgumentError, Option } from 'commander'
+import { readFileSync } from 'node:fs'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { type Address, formatAddress, parseAddress } from '../address.ts'
+import { tokenVariable } from '../token.ts'
 
 export function integerArg(min: number, max: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
@@ -39,10 +41,41 @@ export const defaultBasePort = 8000
 
 const defaultEndpoints = [0, 1, 2, 3, 4].map((i) => ({ host: '127.0.0.1', port: defaultBasePort + i }))
 
-export const endpointsOption = new Option('--at <host:port,...>', 'HTTP addresses of the nodes')
-  .env('QUORATE_KV')
-  .argParser((text) => (text === '' ? defaultEndpoints : text.split(',').map(addressArg)))
+const endpointsVariable = 'QUORATE_KV_ENDPOINTS'
+
+function endpointsArg(text: string): Address[] {
+  if (text === '') return defaultEndpoints
+  if (text.includes('https://')) throw new InvalidArgumentError('The client does not support HTTPS.')
+  return text.split(',').map((endpoint) => addressArg(endpoint.trim().replace(/^http:\/\/|\/$/g, '')))
+}
+
+export const endpointsOption = new Option('--endpoints <host:port,...>', 'HTTP addresses of the nodes')
+  .env(endpointsVariable)
+  .argParser(endpointsArg)
   .default(defaultEndpoints, '127.0.0.1:8000 to 8004')
+
+export const tokenFileOption = new Option(
+  '--token-file <file>',
+  `file with the token of the HTTP API (default: $${tokenVariable})`,
+)
+
+/**
+ * Accepts `--endpoints` and `--token-file` before or after the command. The values are passed on in the environment,
+ * so that they also reach the processes that `up` and `bench` start.
+ */
+export function addGlobalOptions(program: Command): void {
+  program
+    .addOption(endpointsOption)
+    .addOption(tokenFileOption)
+    .hook('preSubcommand', () => {
+      const { endpoints, tokenFile } = program.opts<{ endpoints: Address[]; tokenFile?: string }>()
+      process.env[endpointsVariable] = endpoints.map(formatAddress).join(',')
+      if (tokenFile === undefined) return
+      const token = readFileSync(tokenFile, 'utf8')
+      if (token.trim() === '') throw new Error(`The token file ${tokenFile} is empty`)
+      process.env[tokenVariable] = token
+    })
+}
 
 export function basePortOption(defaultPort: number): Option {
   return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')

@@ -2,10 +2,18 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { type Command, Option } from 'commander'
-import { type Address, formatAddress } from '../address.ts'
+import { type Address, formatAddress, isLoopback } from '../address.ts'
 import type { HttpServer } from '../server/http.ts'
 import type { Service, ServiceOptions } from '../server/service.ts'
-import { addressArg, defaultBasePort, integerArg, membersArg, type TimingOptions } from './options.ts'
+import { readToken, tokenVariable } from '../token.ts'
+import {
+  addressArg,
+  defaultBasePort,
+  integerArg,
+  membersArg,
+  tokenFileOption,
+  type TimingOptions,
+} from './options.ts'
 import { CommandFailure, requestShutdown, shutdownRequested } from './program.ts'
 
 export interface StartOptions
@@ -53,6 +61,7 @@ export function addStartCommand(program: Command): Command {
     )
     .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
     .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
+    .addOption(tokenFileOption)
     .option('--cluster <name>', 'cluster name; peers with another name are rejected', 'kv')
     .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
     .option('--election-ms <ms>', 'election timeout, the same on all nodes (default: 1000)', integerArg(1))
@@ -84,11 +93,16 @@ async function start(options: StartOptions): Promise<void> {
   void shutdownRequested.then(() => service ?? process.exit())
   try {
     const serviceOptions = toServiceOptions(options)
+    const token = readToken()
+    if (token === undefined && !isLoopback(http.host))
+      throw new Error(
+        `the HTTP address ${formatAddress(http)} is not a loopback address, so the API needs a token. Set ${tokenVariable}, or pass --token-file`,
+      )
     await checkAddressIsFree(http)
     service = await startService(serviceOptions)
     // The node can fail while the HTTP server is starting. That error is reported below.
     service.node.stopped.catch(requestShutdown)
-    server = await startHttpServer(service, http, [http.host, advertiseHttp.host, ...allowHost])
+    server = await startHttpServer(service, http, [http.host, advertiseHttp.host, ...allowHost], token)
   } catch (error) {
     if (options.exitWithParent) process.stdin.destroy()
     await service?.node.stop()

@@ -35,7 +35,7 @@ async function up(options: TimingOptions & { nodes: number; port: number; data?:
   const endpoints = nodeIds(nodes).map((id) => formatAddress(httpAddress(port, id)))
   console.log(`Starting ${nodes} nodes in ${directory}. Ctrl-C stops them and keeps the data.`)
   console.log(`Live view: npm run visualizer, then ${visualizerUrl}#live=${endpoints.join(',')}`)
-  if (port !== defaultBasePort) console.log(`Pass --at ${endpoints[0]} to other commands.`)
+  if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints[0]} to other commands.`)
 
   const thisProgram = [...process.execArgv, process.argv[1] as string]
   const exitCodes = await Promise.all(

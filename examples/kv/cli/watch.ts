@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import type { Address } from '../address.ts'
 import { discoverNodes, findLeader, mergeEndpoints, reachableStatuses } from './cluster-status.ts'
 import { formatDashboard, formatLogLine } from './dashboard.ts'
-import { endpointsOption, integerArg } from './options.ts'
+import { endpointsOption, integerArg, tokenFileOption } from './options.ts'
 import { shutdownSignal } from './program.ts'
 import { Sampler } from './sampler.ts'
 
@@ -22,14 +22,20 @@ export function addWatchCommand(program: Command): void {
       'Show a live dashboard, or one line per second if stdout is not a terminal. Exits with 1 if the last sample has no leader.',
     )
     .addOption(endpointsOption)
+    .addOption(tokenFileOption)
     .option('--seconds <count>', 'exit after this time', integerArg(1))
     .action(watch)
 }
 
-async function watch({ at, seconds = Infinity }: { at: Address[]; seconds?: number }): Promise<void> {
+async function watch({
+  endpoints,
+  seconds = Infinity,
+}: {
+  endpoints: Address[]
+  seconds?: number
+}): Promise<void> {
   const { stdout } = process
   const sampler = new Sampler()
-  let endpoints = at
   let nodes = await discoverNodes(endpoints, 2000)
   if (stdout.isTTY) stdout.write(enterAlternateScreen)
   try {

@@ -1,14 +1,46 @@
 /** Checks that apply to every request before it reaches a route. */
 
+import { createHash, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import type { FastifyInstance } from 'fastify'
+import { isLoopback } from '../address.ts'
+import { tokenVariable } from '../token.ts'
 import { HttpError } from './errors.ts'
 
-const loopbackHosts = new Set(['localhost', '127.0.0.1', '::1'])
 const upgradeTimeoutMs = 1000
 const maxQueuedRequests = 128
+
+/**
+ * Requires `Authorization: Bearer <token>` on all routes except `openRoutes`. A browser cannot set headers on a
+ * WebSocket, so it may offer the subprotocols `bearer` and the percent-encoded token instead. A query parameter would end
+ * up in the logs of proxies.
+ */
+export function requireToken(app: FastifyInstance, token: string, openRoutes: readonly string[]): void {
+  // Hashes have equal lengths, so the time of the comparison reveals nothing about the token.
+  const hash = (text: string): Buffer => createHash('sha256').update(text).digest()
+  const expected = hash(encodeURIComponent(token))
+
+  app.addHook('onRequest', ({ headers, routeOptions }, reply, done) => {
+    if (openRoutes.includes(routeOptions.url ?? '')) return done()
+    const bearer = /^Bearer +(.+)$/i.exec(headers.authorization ?? '')?.[1]
+    const received =
+      bearer === undefined
+        ? /^bearer, *(.+)$/.exec(headers['sec-websocket-protocol'] ?? '')?.[1]
+        : encodeURIComponent(bearer)
+    if (received !== undefined && timingSafeEqual(hash(received), expected)) return done()
+    reply.header('www-authenticate', 'Bearer')
+    throw new HttpError(
+      401,
+      'ERR_TOKEN',
+      `The API token is ${received === undefined ? 'missing' : 'wrong'}`,
+      {
+        fix: `Set ${tokenVariable} or --token-file to the cluster's token, or send "Authorization: Bearer TOKEN"`,
+      },
+    )
+  })
+}
 
 /**
  * Keeps foreign web pages from using the API through a visitor's browser.
@@ -26,11 +58,7 @@ export function checkHostAndOrigin(app: FastifyInstance, allowedHosts: readonly 
       throw new HttpError(403, 'ERR_HOST', `Host '${host}' is not allowed`, {
         fix: 'Use an IP address, or start the node with --allow-host',
       })
-    if (
-      origin !== undefined &&
-      !loopbackHosts.has(hostname(origin)) &&
-      origin.replace(/^https?:\/\//, '') !== host
-    )
+    if (origin !== undefined && !isLoopback(hostname(origin)) && origin.replace(/^https?:\/\//, '') !== host)
       throw new HttpError(403, 'ERR_ORIGIN', `Origin '${origin}' is not allowed`)
     done()
   })

@@ -4,7 +4,7 @@ import { fastify } from 'fastify'
 import { EventFeed } from 'quorate/events'
 import type { Address } from '../address.ts'
 import { HttpError, notReadyError, sendError } from './errors.ts'
-import { checkHostAndOrigin, restrictUpgrades, serializePipelinedRequests } from './guards.ts'
+import { checkHostAndOrigin, requireToken, restrictUpgrades, serializePipelinedRequests } from './guards.ts'
 import { Metrics } from './metrics.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
@@ -26,11 +26,13 @@ const closeTimeoutMs = 500
 /**
  * Serves the HTTP API of `service`.
  * @param allowedHosts - names to accept in the Host header, besides `localhost` and IP addresses
+ * @param token - the token that clients must send, if any
  */
 export async function startHttpServer(
   service: Service,
   address: Address,
   allowedHosts: readonly string[],
+  token?: string,
 ): Promise<HttpServer> {
   const app = fastify({
     bodyLimit: 64 * 1024,
@@ -58,6 +60,7 @@ export async function startHttpServer(
   await app.register(websocket, { options: { maxPayload: 1024 } })
   restrictUpgrades(app, '/events')
   checkHostAndOrigin(app, allowedHosts)
+  if (token !== undefined) requireToken(app, token, ['/health', '/ready'])
   serializePipelinedRequests(app)
 
   let draining = false

@@ -81,7 +81,7 @@ test('responds with 503 after the node is removed from the cluster', async () =>
     expect([status, text]).toEqual([503, expect.stringContaining('"health":"removed"')])
   }
   await eventually(() => cluster.process(removedId).output.includes('has been removed from the cluster'))
-  const status = await run('status', '--timeout=1', '--at', cluster.httpAddress(removedId))
+  const status = await run('status', '--timeout=1', '--endpoints', cluster.httpAddress(removedId))
   expect(status.output).toMatch(/ removed +[\da-f]{13}$/m)
   expect((await cluster.request(remainingId, 'PUT', '/kv/a', 'x')).status).toBe(201)
 })
@@ -94,7 +94,7 @@ test('logs a conflict between founders whose --members differ, and starts once t
 
   cluster.startNode(2, cluster.membersArg([1, 2, 3]))
   for (const id of [1, 2]) await eventually(() => cluster.process(id).output.includes('has the founders'))
-  const status = await run('status', '--timeout=1', '--at', cluster.endpoints)
+  const status = await run('status', '--timeout=1', '--endpoints', cluster.endpoints)
   expectExit(status, 1, /^n1 .* none$/m)
 
   await cluster.process(2).kill()

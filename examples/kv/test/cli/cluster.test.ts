@@ -15,7 +15,7 @@ import { nodeStatus } from '../support/node-status.ts'
 
 test('changes members, transfers leadership and takes snapshots, even with a node down', async () => {
   const cluster = await TestCluster.start(3, 1)
-  const kv = (...args: string[]) => run(...args, '--at', cluster.endpoints)
+  const kv = (...args: string[]) => run(...args, '--endpoints', cluster.endpoints)
   cluster.startNode(4, '--learner')
   await cluster.ready(4)
   await cluster.converged([1, 4])
@@ -36,7 +36,8 @@ test('changes members, transfers leadership and takes snapshots, even with a nod
 
 test('counts a node with two HTTP addresses once', async () => {
   const cluster = await TestCluster.start(1)
-  const kv = (...args: string[]) => run(...args, `--at=localhost:${cluster.httpPort(1)},${cluster.endpoints}`)
+  const kv = (...args: string[]) =>
+    run(...args, `--endpoints=localhost:${cluster.httpPort(1)},${cluster.endpoints}`)
   await cluster.announced(1)
   expectExit(await kv('members'), 0, cluster.endpoints)
   expectExit(await kv('status'), 0, '1 of 1 nodes reachable')
@@ -50,7 +51,7 @@ test('abandons a pending request on Ctrl-C', async () => {
   const command = new TestProcess([
     bundle,
     'members',
-    `--at=127.0.0.1:${(server.address() as AddressInfo).port}`,
+    `--endpoints=127.0.0.1:${(server.address() as AddressInfo).port}`,
   ])
   await once(server, 'request')
   expect(await command.kill('SIGINT')).toBe(2)
@@ -60,14 +61,14 @@ test('abandons a pending request on Ctrl-C', async () => {
 test.each(['status', 'watch', 'snapshot', 'members', 'transfer'])(
   '%s exits with 2 if the server is not a KV node',
   async (command) => {
-    expectExit(await run(command, '--at', await stubServer()), 2, 'not a KV node')
+    expectExit(await run(command, '--endpoints', await stubServer()), 2, 'not a KV node')
   },
 )
 
 test('status prints the error of a node that is not a member', async () => {
   const address = await stubServer({ '/members': [503, { error: 'Not a member', fix: 'Try another node' }] })
   expectExit(
-    await run('status', '--timeout=1', '--at', address),
+    await run('status', '--timeout=1', '--endpoints', address),
     2,
     `${address}: Not a member. Try another node`,
   )
@@ -79,7 +80,7 @@ test('exits with 1 if there is no leader or a snapshot fails', async () => {
     '/status': [200, nodeStatus(1, { leader: null })],
     '/snapshot': [500, { error: 'Disk full' }],
   })
-  expectExit(await run('status', '--at', address), 1, /^n2 +unknown +unreachable/m)
-  expectExit(await run('status', '--json', '--at', address), 1, '"status":null')
-  expectExit(await run('snapshot', '--at', address), 1, `node n1: ${address}: Disk full`)
+  expectExit(await run('status', '--endpoints', address), 1, /^n2 +unknown +unreachable/m)
+  expectExit(await run('status', '--json', '--endpoints', address), 1, '"status":null')
+  expectExit(await run('snapshot', '--endpoints', address), 1, `node n1: ${address}: Disk full`)
 })

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const cluster = await TestCluster.create(3, 0, afterAll)
-const kv = (command: string, ...args: string[]) => run(command, '--at', cluster.endpoints, ...args)
+const kv = (command: string, ...args: string[]) => run(command, '--endpoints', cluster.endpoints, ...args)
 
 beforeAll(() => cluster.startAll())
 
@@ -21,10 +21,10 @@ test('puts, gets, swaps and deletes a key', async () => {
 
 test('passes a binary value through stdin and stdout unchanged', async () => {
   const input = Buffer.of(0xff, 0xfe, 0, 1, 0x0a)
-  spawnSync(process.execPath, [bundle, 'put', 'bytes', '-', '--at', cluster.endpoints], { input })
-  expect(spawnSync(process.execPath, [bundle, 'get', 'bytes', '--at', cluster.endpoints]).stdout).toEqual(
-    input,
-  )
+  spawnSync(process.execPath, [bundle, 'put', 'bytes', '-', '--endpoints', cluster.endpoints], { input })
+  expect(
+    spawnSync(process.execPath, [bundle, 'get', 'bytes', '--endpoints', cluster.endpoints]).stdout,
+  ).toEqual(input)
   expect(JSON.parse((await kv('get', 'bytes', '--json')).output)).toMatchObject({
     key: 'bytes',
     base64: '//4AAQo=',
@@ -51,7 +51,10 @@ test('does not wait for a stalled node that is listed first', async () => {
   cluster.process(stalled).child.kill('SIGSTOP')
   onTestFinished(() => void cluster.process(stalled).child.kill('SIGCONT'))
   // Waiting for this timeout would exceed the test's.
-  const options = [`--at=${cluster.httpAddress(stalled)},${cluster.httpAddress(leader)}`, '--timeout=60']
+  const options = [
+    `--endpoints=${cluster.httpAddress(stalled)},${cluster.httpAddress(leader)}`,
+    '--timeout=60',
+  ]
   expectExit(await run('put', 'a', 'b', ...options), 0, 'created')
   expectExit(await run('get', 'a', ...options), 0, /^b$/)
 }, 50_000)

@@ -21,8 +21,8 @@ test.each([
   ['unknown', "unknown command 'unknown'"],
   ['get', "missing required argument 'key'"],
   ['get a --unknown', "unknown option '--unknown'"],
-  ['get a --at here', 'Expected an address'],
-  ['get a --at 127.0.0.1:1', 'To start a cluster'],
+  ['get a --endpoints here', 'Expected an address'],
+  ['get a --endpoints 127.0.0.1:1', 'To start a cluster'],
   ['put a b --if-absent --if-version 1', 'cannot be used with'],
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
@@ -100,7 +100,7 @@ describe('up', () => {
     onTestFinished(async () => void (await up.kill()))
     const endpoints = `127.0.0.1:${port},127.0.0.1:${port + 1}`
     await eventually(
-      async () => (await run('put', 'a', '1', '--at', endpoints)).code === 0,
+      async () => (await run('put', 'a', '1', '--endpoints', endpoints)).code === 0,
       () => up.output,
     )
     expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)

@@ -77,7 +77,7 @@ test('scales a sparkline to its maximum', () => {
 
 test('prints one plain line per second without a terminal', async () => {
   const cluster = await TestCluster.start(1)
-  const result = await run('watch', '--at', cluster.endpoints, '--seconds=2')
+  const result = await run('watch', '--endpoints', cluster.endpoints, '--seconds=2')
   expectExit(
     result,
     0,

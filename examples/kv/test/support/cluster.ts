@@ -138,7 +138,7 @@ export class TestCluster {
     return cluster
   }
 
-  /** The value for `--at`. */
+  /** The value for `--endpoints`. */
   get endpoints(): string {
     return this.#voters.map((id) => this.httpAddress(id)).join(',')
   }
@@ -230,12 +230,14 @@ export class TestCluster {
   /** Sends a request on a new connection. POST bodies are sent as JSON. */
   async request(id: number, ...[method, path, body, headers]: RequestArgs): Promise<TestResponse> {
     const contentType = method === 'POST' && body !== undefined ? { 'content-type': 'application/json' } : {}
+    const token = this.env['QUORATE_KV_TOKEN']
+    const authorization = token === undefined ? {} : { authorization: `Bearer ${token}` }
     const outgoing = request({
       host: this.host(id).http,
       port: this.httpPort(id),
       method,
       path,
-      headers: { connection: 'keep-alive', ...contentType, ...headers },
+      headers: { connection: 'keep-alive', ...contentType, ...authorization, ...headers },
       agent: false,
       signal: AbortSignal.timeout(20_000),
     })
