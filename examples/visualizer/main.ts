@@ -3,6 +3,7 @@
 import type { Recording } from 'quorate/sim/raw-node'
 import { App } from './app.ts'
 import { bindKeys } from './keys.ts'
+import { introduction } from './lessons/introduction.ts'
 import { Header } from './panels/header.ts'
 import { Controls } from './panels/controls.ts'
 import { BranchPicker } from './panels/branch-picker.ts'
@@ -19,11 +20,9 @@ import { initSplitter } from './panels/splitter.ts'
 import { onThemeChange, restoreTheme, switchTheme } from './panels/theme.ts'
 import { Tools } from './panels/tools.ts'
 import { shareUrl, type Route, LinkError, parseRoute, type SharedRun } from './session/link.ts'
-import { firstElectionTime, defaultRecording } from './session/default-run.ts'
+import { firstElectionTime, defaultRecording, defaultSeed } from './session/default-run.ts'
 import { LiveSource } from './source/live.ts'
 import { StagePointer } from './stage/pointer.ts'
-
-const defaultSeed = 7
 
 restoreTheme()
 const app = new App(defaultRecording(defaultSeed))
@@ -61,8 +60,8 @@ const sidebar = new Sidebar(app, [
   {
     name: 'Lessons',
     element: lessonPanel.element,
-    draw: (frame) => {
-      lessonPanel.draw(frame)
+    draw: () => {
+      lessonPanel.draw()
     },
   },
 ])
@@ -129,9 +128,11 @@ async function openCurrentUrl(): Promise<void> {
 }
 
 function openRoute(route: Route): void {
-  if (route.kind === 'default') return
   hideNotice()
+  if (lessonPanel.isActive) sidebar.show(0)
   switch (route.kind) {
+    case 'default':
+      return openLesson(introduction.name)
     case 'seed':
       return start(defaultRecording(route.seed))
     case 'live':

@@ -1,17 +1,24 @@
-/** All lessons, in the recommended order. */
+/** All lessons, in the recommended order. Each may use the words that earlier ones define. */
 
-import { election, partition, preVote } from './elections.ts'
+import { election } from './election.ts'
+import { figure8 } from './figure-8.ts'
+import { introduction } from './introduction.ts'
+import { jointConsensus } from './joint-consensus.ts'
 import type { Lesson } from './lesson.ts'
-import { figure8, replication, snapshot } from './replication.ts'
-import { joint, read } from './membership-and-reads.ts'
+import { linearizableRead } from './linearizable-read.ts'
+import { partition } from './partition.ts'
+import { preVote } from './pre-vote.ts'
+import { replication } from './replication.ts'
+import { snapshot } from './snapshot.ts'
 
 export const lessons: readonly Lesson[] = [
+  introduction,
   election,
   replication,
-  figure8,
   partition,
   preVote,
+  figure8,
   snapshot,
-  joint,
-  read,
+  jointConsensus,
+  linearizableRead,
 ]

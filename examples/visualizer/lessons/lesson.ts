@@ -1,96 +1,121 @@
-/** A lesson is a scripted run with explanations attached to selected events. */
+/** A lesson is a scripted run that pauses at each step to explain the state of the cluster. */
 
-import {
-  type Action,
-  faultFreeConfig,
-  type Recording,
-  InteractiveSim,
-  type SimConfig,
-} from 'quorate/sim/raw-node'
-import { encodeKey, encodeValue } from '../session/key-codec.ts'
+import { type Action, InteractiveSim, type Recording, type SimConfig } from 'quorate/sim/raw-node'
 import type { TraceRecord } from '../trace/record.ts'
-import { Trace } from '../trace/trace.ts'
-import type { ClusterView } from '../trace/view.ts'
+import type { Check } from './checks.ts'
+import type { Cue } from './cues.ts'
+
+/** A statement about the run, followed by the checks that prove it at the step's pause. */
+export type Claim = readonly [text: string, check: Check, ...checks: Check[]]
+
+/**
+ * A part of a caption. A plain string is a general statement about Raft, and must not name a node, a term,
+ * an index or a value. Asterisks mark a word where it is defined, as in `*leader*`.
+ */
+export type Sentence = Claim | string
 
 export interface Step {
   readonly title: string
-  readonly text: string
-  /** Selects the step's trigger: the first matching record after the previous step's trigger. */
-  readonly when: (record: TraceRecord, view: ClusterView) => boolean
-  /** Microseconds from the trigger to the pause, so that its effect is visible. */
-  readonly delay: number
+  /** The title of an earlier step. The run returns to that step's pause and takes a different course. */
+  readonly rewindTo?: string
+  /** What happens between the previous pause and this one. */
+  readonly cues: readonly Cue[]
+  readonly caption: readonly Sentence[]
 }
 
 export interface Lesson {
   /** As in `#lesson=name`. */
   readonly name: string
   readonly title: string
-  readonly intro: string
+  /** Shown in the list of lessons. */
+  readonly summary: string
   /** The relevant sections of the paper or thesis. */
   readonly section: string
-  readonly recording: Recording
+  readonly config: SimConfig
   readonly steps: readonly Step[]
-  /** Checks the final state. Used by the tests. */
-  readonly checkFinalState: (view: ClusterView) => boolean
 }
 
-export function step(title: string, text: string, when: Step['when'], delayMs: number): Step {
-  return { title, text, when, delay: delayMs * 1000 }
+/** The point at which a step pauses. Times are in microseconds. */
+export interface Pause {
+  readonly step: Step
+  /** Shared by all steps up to the next rewind. */
+  readonly recording: Recording
+  /** The time of the pause that the step continues from. */
+  readonly from: number
+  readonly at: number
 }
 
-type ScriptLine = readonly [seconds: number, action: Action]
-
-export function scenario(seed: number, config: Partial<SimConfig>, lines: readonly ScriptLine[]): Recording {
-  return {
-    config: { ...faultFreeConfig(seed), ...config },
-    excludedFaults: [],
-    script: lines.map(([seconds, action]) => ({ at: Math.round(seconds * 1_000_000), action })),
-    checkRecovery: false,
-  }
+export function textOf(sentence: Sentence): string {
+  return typeof sentence === 'string' ? sentence : sentence[0]
 }
 
-/** Returns the action that submits a command such as `x=5`. */
-export function submit(text: string, node: number | 'leader' = 'leader'): Action {
-  const [name = '', value = ''] = text.split('=')
-  return { kind: 'submit', node, key: encodeKey(name) ?? 0, value: encodeValue(value) ?? 1 }
-}
-
-/** Matches a core trace event, optionally on one node. */
-export function traced(type: string, node: number | null = null): Step['when'] {
-  return (record) =>
-    record.type === 'traced' && record.event.type === type && (node === null || record.node === node)
-}
-
-export function actionTaken(kind: Action['kind']): Step['when'] {
-  return (record) => record.type === 'action' && record.action.kind === kind && record.refused === null
-}
-
-/** Matches the sending of a message of this type. */
-export function sent(type: string): Step['when'] {
-  return (record) => record.type === 'sent' && record.message.type === type
-}
-
-const maxDuration = 20_000_000
-
-/** Runs a lesson and returns the pause time of each step, stopping at a step that never triggers. */
-export function runLesson({ recording, steps }: Lesson): {
-  readonly pauseTimes: readonly number[]
-  readonly trace: Trace
-} {
-  const trace = new Trace()
-  const sim = new InteractiveSim(recording, (record) => {
-    trace.push(record)
-  })
-  const pauseTimes: number[] = []
-  let scanned = 0
-  while (pauseTimes.length < steps.length && sim.now < maxDuration && !sim.isFinished) {
-    sim.run(sim.now + 20_000)
-    for (; scanned < trace.records.length && pauseTimes.length < steps.length; scanned++) {
-      const record = trace.records[scanned] as TraceRecord
-      const next = steps[pauseTimes.length] as Step
-      if (next.when(record, trace.viewAfter(scanned + 1))) pauseTimes.push(record.at + next.delay)
+/**
+ * Runs a lesson and returns the pause of each step.
+ * @throws Error if an action is rejected, or if an awaited event does not happen
+ */
+export function runLesson({ name, config, steps }: Lesson): readonly Pause[] {
+  const pauses: Pause[] = []
+  let run = new Run({ config, excludedFaults: [], script: [], checkRecovery: false }, 0)
+  for (const step of steps) {
+    const where = `Lesson "${name}", step "${step.title}"`
+    if (step.rewindTo !== undefined) {
+      const target = pauses.find((pause) => pause.step.title === step.rewindTo)
+      if (target === undefined) throw new Error(`${where}: there is no earlier step "${step.rewindTo}"`)
+      run = new Run(target.recording, target.at)
     }
+    const from = run.now
+    for (const [index, cue] of step.cues.entries()) {
+      const error = run.perform(cue)
+      if (error !== null) throw new Error(`${where}, cue ${index + 1}: ${error}`)
+    }
+    pauses.push({ step, recording: run.recording, from, at: run.now })
   }
-  sim.run(Math.max(sim.now, (pauseTimes.at(-1) ?? 0) + 400_000))
-  return { pauseTimes, trace }
+  return pauses
+}
+
+/** The precision with which a run stops after an awaited event. */
+const pollInterval = 1000
+const maxWait = 10_000_000
+
+/** A simulation that is advanced by cues. */
+class Run {
+  /** Its script grows as actions are performed. */
+  readonly recording: Recording
+  readonly #sim: InteractiveSim
+  readonly #records: TraceRecord[] = []
+
+  /** Replays `recording` up to `until` and discards its later actions. */
+  constructor(recording: Recording, until: number) {
+    const script = recording.script.filter(({ at }) => at <= until)
+    this.#sim = new InteractiveSim({ ...recording, script }, (record) => {
+      this.#records.push(record)
+    })
+    this.recording = this.#sim.recording
+    this.#sim.run(until)
+  }
+
+  get now(): number {
+    return this.#sim.now
+  }
+
+  /** Returns the reason if the cue fails, or `null`. */
+  perform(cue: Cue): string | null {
+    if (typeof cue === 'object') return this.#act(cue)
+    if (typeof cue === 'number') {
+      this.#sim.run(this.now + cue * 1000)
+      return null
+    }
+    for (let waited = 0; waited < maxWait; waited += pollInterval) {
+      this.#records.length = 0
+      this.#sim.run(this.now + pollInterval)
+      if (this.#records.some(cue)) return null
+    }
+    return `the event did not happen within ${maxWait / 1_000_000} s`
+  }
+
+  #act(action: Action): string | null {
+    // An action at the time of the previous pause would already be visible in that pause.
+    this.#sim.run(this.now + 1)
+    return this.#sim.act(action)
+  }
 }

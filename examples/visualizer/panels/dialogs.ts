@@ -61,7 +61,7 @@ export function helpDialog(): HTMLDialogElement {
 }
 
 export function introLink(): HTMLElement {
-  return h('p', {}, h('a', { href: '#lesson=election' }, 'New to Raft? Start with the first lesson.'))
+  return h('p', {}, h('a', { href: '#lesson=introduction' }, 'New to Raft? Start with the introduction.'))
 }
 
 /** Opens a dialog with the link and, if there is one, the equivalent command line. */

@@ -2,18 +2,19 @@
 
 import type { App, Frame } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
-import { type Lesson, runLesson, type Step } from '../lessons/lesson.ts'
-import { h } from './dom.ts'
+import { type Lesson, type Pause, runLesson, type Step, textOf } from '../lessons/lesson.ts'
+import { freePlayLink } from '../session/default-run.ts'
+import { byId, h, setText } from './dom.ts'
 
-const defaultSlowdown = 12
+const defaultSlowdown = 14
 /** The longest real time to play between two steps. */
-const maxStepWait = 6_000_000
+const maxStepWait = 5_000_000
 
 interface ActiveLesson {
   readonly lesson: Lesson
-  readonly pauseTimes: readonly number[]
-  /** The current step, or -1 before the first. */
-  step: number
+  readonly pauses: readonly Pause[]
+  /** The index of the step whose caption is shown. */
+  index: number
 }
 
 export class LessonPanel {
@@ -21,184 +22,180 @@ export class LessonPanel {
   readonly #app: App
   #active: ActiveLesson | null = null
   #renderKey = ''
-  /** Set while this panel opens a run, so that it ignores its own `onSwitch` callback. */
-  #isOpening = false
 
   constructor(app: App) {
     this.#app = app
     app.onSwitch(() => {
       // Opening another run ends the lesson.
-      if (!this.#isOpening && app.simulated?.recording.config !== this.#active?.lesson.recording.config)
-        this.#active = null
+      if (app.simulated?.recording.config !== this.#active?.lesson.config) this.#active = null
     })
   }
 
-  /** Starts a lesson. Returns false if the name is unknown. */
+  get isActive(): boolean {
+    return this.#active !== null
+  }
+
+  /** Whether the page shows exactly the state that the current step describes. */
+  get isAtStep(): boolean {
+    const pause = this.#active?.pauses[this.#active.index]
+    return pause !== undefined && this.#isReplaying(pause) && this.#app.player.t === pause.at
+  }
+
+  /** Opens a lesson at its first step. Returns false if the name is unknown. */
   start(name: string): boolean {
     const lesson = lessons.find((item) => item.name === name)
     if (lesson === undefined) return false
-    this.#isOpening = true
-    this.#app.open(lesson.recording, 0)
-    this.#isOpening = false
-    this.#active = { lesson, pauseTimes: runLesson(lesson).pauseTimes, step: -1 }
+    this.#active = { lesson, pauses: runLesson(lesson), index: 0 }
     this.#app.player.slowdown = defaultSlowdown
-    this.#goTo(0, true)
+    this.#showStep(this.#active, 0)
     return true
   }
 
   /** Pauses playback when it reaches the next step. Called every frame. */
   pauseAtStep({ t }: Frame): void {
     const active = this.#active
-    if (active === null || !this.#app.player.isPlaying || this.#hasBranched()) return
-    const next = active.pauseTimes[active.step + 1]
-    if (next === undefined || t < next) return
-    active.step++
-    this.#app.player.isPlaying = false
-    this.#app.seek(next)
+    const next = active?.pauses[active.index + 1]
+    if (active === null || next === undefined) return
+    if (this.#isPlayingTo(next) && t >= next.at) this.#showStep(active, active.index + 1)
   }
 
-  draw({ t }: Frame): void {
+  draw(): void {
     const active = this.#active
-    const key = `${active?.lesson.name} ${active?.step} ${this.#hasBranched()} ${this.#app.player.isPlaying} ${active === null ? 0 : (active.pauseTimes[active.step] ?? 0) > t}`
+    const key = active === null ? 'list' : `${active.lesson.name} ${active.index} ${this.#stateOf(active)}`
     if (key === this.#renderKey) return
     this.#renderKey = key
-    const wasFocused = this.element.contains(document.activeElement)
-    this.element.replaceChildren(...(active === null ? this.#renderList() : this.#renderLesson(active)))
-    if (wasFocused) {
-      const continueButton = this.element.querySelector<HTMLElement>('#continue')
-      ;(continueButton ?? this.element.querySelector('button'))?.focus()
-    }
-    this.#scroll()
+    const focused = this.element.contains(document.activeElement) ? document.activeElement : null
+    this.element.replaceChildren(...(active === null ? this.#renderList() : [this.#renderLesson(active)]))
+    if (focused === null) return
+    // Rendering has removed the focused button.
+    const candidates = [`[id="${focused.id}"]:enabled`, '#continue', 'button']
+    const [button] = candidates.flatMap((selector) => this.element.querySelector<HTMLElement>(selector) ?? [])
+    button?.focus()
   }
 
-  /** Scrolls the current step into view. */
-  #scroll(): void {
-    const current = this.element.querySelector<HTMLElement>('.now')
-    const isBelowFold =
-      current !== null && current.offsetTop + current.offsetHeight > this.element.clientHeight
-    this.element.scrollTop = isBelowFold ? current.offsetTop - 6 : 0
-  }
-
-  /** Returns whether the user has left the lesson's branch. */
-  #hasBranched(): boolean {
-    return this.#app.simulated === null || this.#app.branches.active.id !== 0
-  }
-
-  #renderList(): HTMLElement[] {
-    return [
-      h('h2', {}, 'Eight short lessons'),
-      h('p', {}, 'Each lesson is a real run. You can pause, inspect any node and change what happens.'),
-      h(
-        'ol',
-        { class: 'lesson-list' },
-        ...lessons.map(({ name, title, intro, section }) =>
-          h(
-            'li',
-            {},
-            h(
-              'button',
-              { onclick: () => void this.start(name), 'data-lesson': name },
-              h('b', {}, title),
-              h('span', {}, intro),
-              h('small', {}, section),
-            ),
-          ),
-        ),
-      ),
-    ]
-  }
-
-  #renderLesson(active: ActiveLesson): HTMLElement[] {
-    const { lesson, step } = active
-    const isLast = step >= lesson.steps.length - 1
-    const leave = (): void => {
-      this.#active = null
-      this.#renderKey = ''
-      this.#app.redraw()
-    }
-    return [
-      h('button', { class: 'plain', onclick: leave }, '← all lessons'),
-      h('h2', {}, lesson.title),
-      h('p', {}, lesson.intro),
-      h('ol', { class: 'steps' }, ...lesson.steps.map((item, index) => this.#renderStep(item, index, step))),
-      this.#hasBranched() ? this.#renderReturnPrompt(step) : this.#renderButtons(lesson, step, isLast),
-      isLast
-        ? h(
-            'p',
-            {},
-            'Lesson complete. Now experiment: crash a node, cut a link, or rewind and try something else.',
-          )
-        : h('span', {}),
-    ]
-  }
-
-  #renderStep({ title, text }: Step, index: number, current: number): HTMLElement {
-    const jumpToStep = (): void => {
-      this.#goTo(index, false)
-    }
-    return h(
-      'li',
-      {
-        class: index === current ? 'now' : index < current ? 'past' : '',
-        'aria-current': index === current ? 'step' : null,
-      },
-      h('button', { class: 'plain', onclick: jumpToStep }, title),
-      index === current ? h('p', {}, text) : null,
+  /** Returns whether the page shows the pause's recording, without any action by the user. */
+  #isReplaying({ recording }: Pause): boolean {
+    const script = this.#app.simulated?.recording.script
+    return (
+      script?.length === recording.script.length && script.every((item, i) => item === recording.script[i])
     )
   }
 
-  #renderReturnPrompt(step: number): HTMLElement {
-    const back = (): void => {
-      this.#app.selectBranch(0)
-      this.#goTo(Math.max(0, step), false)
-    }
-    return h(
-      'p',
-      {},
-      'You have branched off from the lesson. ',
-      h('button', { onclick: back }, 'Back to the lesson'),
-    )
+  #isPlayingTo(pause: Pause | undefined): boolean {
+    return pause !== undefined && this.#app.player.isPlaying && this.#isReplaying(pause)
   }
 
-  #renderButtons(lesson: Lesson, step: number, isLast: boolean): HTMLElement {
-    const back = (): void => {
-      this.#goTo(step - 1, false)
-    }
-    const forward = (): void => {
-      if (isLast) return this.#startNextLesson(lesson)
-      this.#playToNextStep()
-    }
-    return h(
-      'div',
-      { class: 'actions' },
-      h('button', { disabled: step <= 0, onclick: back }, 'Back'),
-      h('button', { class: 'main', id: 'continue', onclick: forward }, isLast ? 'Next lesson' : 'Continue'),
-    )
+  #stateOf({ pauses, index }: ActiveLesson): 'at-step' | 'playing' | 'away' {
+    if (this.#isPlayingTo(pauses[index + 1])) return 'playing'
+    return this.isAtStep ? 'at-step' : 'away'
   }
 
-  /** Plays to the next step. Speeds up over long gaps unless the user has slowed playback down. */
-  #playToNextStep(): void {
+  /** Pauses the pause's recording at the time `t`. */
+  #seek(pause: Pause, t: number): void {
+    if (!this.#isReplaying(pause)) this.#app.open(pause.recording, t)
+    this.#app.player.isPlaying = false
+    this.#app.seek(t)
+  }
+
+  #showStep(active: ActiveLesson, index: number): void {
+    const pause = active.pauses[index] as Pause
+    active.index = index
+    this.#seek(pause, pause.at)
+    const { title, caption } = pause.step
+    const text = caption.map(textOf).join(' ').replaceAll('*', '')
+    setText(byId('live-region'), `Step ${index + 1} of ${active.pauses.length}: ${title}. ${text}`)
+  }
+
+  /** Plays to the next step, or jumps there if playback is already under way. */
+  #continue(active: ActiveLesson, next: Pause): void {
+    if (this.#isPlayingTo(next) || next.from === next.at) return this.#showStep(active, active.index + 1)
     const { player } = this.#app
-    const next = this.#active?.pauseTimes[this.#active.step + 1] ?? player.t
+    this.#seek(next, next.from)
+    // Speed up over a long gap, unless the user has slowed playback down.
     if (player.slowdown <= defaultSlowdown)
-      player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next - player.t))
+      player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next.at - next.from))
     player.isPlaying = true
+  }
+
+  #showList(): void {
+    this.#active = null
     this.#app.redraw()
   }
 
-  #startNextLesson({ name }: Lesson): void {
-    const index = lessons.findIndex((lesson) => lesson.name === name)
-    this.start(lessons[(index + 1) % lessons.length]?.name ?? '')
+  #renderList(): HTMLElement[] {
+    const item = ({ name, title, summary, section }: Lesson): HTMLElement =>
+      h(
+        'button',
+        { onclick: () => void this.start(name), 'data-lesson': name },
+        h('b', {}, title),
+        h('span', {}, summary),
+        h('small', {}, section),
+      )
+    return [
+      h('h2', {}, 'Lessons'),
+      h(
+        'p',
+        {},
+        'Each lesson is a real run: you can inspect any node and change what happens. Section numbers refer to the Raft paper and to Ongaro’s thesis.',
+      ),
+      h('ol', { class: 'lesson-list' }, ...lessons.map((lesson) => h('li', {}, item(lesson)))),
+    ]
   }
 
-  #goTo(step: number, isPlaying: boolean): void {
-    const active = this.#active
-    if (active === null) return
-    const at = active.pauseTimes[step] ?? 0
-    // When playing, start shortly before the step and let playback reach it.
-    active.step = isPlaying ? step - 1 : step
-    this.#app.player.isPlaying = isPlaying
-    this.#app.seek(isPlaying ? Math.max(0, at - 300_000) : at)
-    this.#renderKey = ''
+  #renderLesson(active: ActiveLesson): HTMLElement {
+    const { lesson, index } = active
+    const step = lesson.steps[index] as Step
+    const state = this.#stateOf(active)
+    const stepButton = (target: number, label: string, props = {}): HTMLElement =>
+      h('button', { ...props, onclick: () => this.#showStep(active, target) }, label)
+    return h(
+      'div',
+      { class: 'lesson', 'data-state': state },
+      h(
+        'div',
+        { class: 'lesson-heading' },
+        h('h2', {}, lesson.title),
+        h('small', {}, `${index + 1} of ${lesson.steps.length}`),
+        h('button', { id: 'all-lessons', class: 'plain', onclick: () => this.#showList() }, 'All lessons'),
+      ),
+      h('div', { class: 'step' }, h('h3', {}, step.title), h('p', {}, ...renderCaption(step))),
+      h(
+        'div',
+        { class: 'actions' },
+        state === 'away'
+          ? stepButton(index, 'Return to this step', { id: 'back' })
+          : stepButton(index - 1, 'Back', { id: 'back', disabled: index === 0 }),
+        this.#renderContinue(active, state === 'playing'),
+        h('a', { href: freePlayLink }, 'Skip to free play'),
+      ),
+      h(
+        'ol',
+        { class: 'steps', 'aria-label': 'Steps' },
+        ...lesson.steps.map(({ title }, i) =>
+          h(
+            'li',
+            { 'aria-current': i === index ? 'step' : null },
+            stepButton(i, title, { id: `step-${i}`, class: 'plain' }),
+          ),
+        ),
+      ),
+    )
   }
+
+  #renderContinue(active: ActiveLesson, isPlaying: boolean): HTMLElement {
+    const button = (label: string, onclick: () => void): HTMLElement =>
+      h('button', { class: 'main', id: 'continue', onclick }, label)
+    const nextPause = active.pauses[active.index + 1]
+    if (nextPause !== undefined)
+      return button(isPlaying ? 'Jump ahead' : 'Continue', () => this.#continue(active, nextPause))
+    const nextLesson = lessons[lessons.indexOf(active.lesson) + 1]
+    if (nextLesson === undefined) return button('Finish', () => this.#showList())
+    return button('Next lesson', () => void this.start(nextLesson.name))
+  }
+}
+
+/** Returns the caption's text, with each word that it defines in a `dfn` element. */
+function renderCaption({ caption }: Step): (HTMLElement | string)[] {
+  const parts = caption.map(textOf).join(' ').split('*')
+  return parts.map((part, index) => (index % 2 === 0 ? part : h('dfn', {}, part)))
 }

@@ -1,12 +1,15 @@
-/** The run that the page opens with. */
+/** The run for free play, which has no script. */
 
 import { faultFreeConfig, type Recording, InteractiveSim } from 'quorate/sim/raw-node'
+
+export const defaultSeed = 7
+export const freePlayLink = `#seed=${defaultSeed}`
 
 export function defaultRecording(seed: number): Recording {
   return { config: faultFreeConfig(seed), excludedFaults: [], script: [], checkRecovery: false }
 }
 
-/** Returns a time at which the first vote requests are in flight, so that the page opens mid-election. */
+/** Returns a time at which the first vote requests are in flight, so that the run opens mid-election. */
 export function firstElectionTime(recording: Recording): number {
   const electionTimes: number[] = []
   const sim = new InteractiveSim(recording, (record) => {

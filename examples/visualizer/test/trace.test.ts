@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { InteractiveSim } from 'quorate/sim/raw-node'
-import { runLesson } from '../lessons/lesson.ts'
-import { figure8 } from '../lessons/replication.ts'
+import { type Pause, runLesson } from '../lessons/lesson.ts'
+import { figure8 } from '../lessons/figure-8.ts'
 import { firstElectionTime, defaultRecording } from '../session/default-run.ts'
 import { SimSource } from '../source/simulated.ts'
 import { describeRecord } from '../trace/describe.ts'
@@ -92,7 +92,10 @@ describe('view(t)', () => {
 })
 
 test('records the first index of a log truncation', () => {
-  const { nodes } = runLesson(figure8).trace.view(Infinity)
+  const { recording, at } = runLesson(figure8).find(({ step }) => step.title.includes('overwritten')) as Pause
+  const source = new SimSource(recording)
+  source.advance(at)
+  const { nodes } = source.trace.view(at)
   const truncated = nodes.filter(({ truncatedAt }) => truncatedAt > 0)
   expect(new Set(truncated.map(({ truncatedFrom }) => truncatedFrom))).toEqual(new Set([3]))
 })

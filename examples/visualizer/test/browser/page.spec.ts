@@ -205,44 +205,12 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test('opens the first lesson from the help dialog, even if the URL is unchanged', async () => {
-    const page = await site.open()
-    for (let attempt = 0; attempt < 2; attempt++) {
-      await page.keyboard.press('?')
-      await page.getByRole('dialog').getByRole('link', { name: 'New to Raft?' }).click()
-      await expect.poll(() => page.locator('.lessons h2').innerText()).toBe('How a leader is elected')
-      expect(await page.getByRole('dialog').count()).toBe(0)
-      await page.getByRole('button', { name: '← all lessons' }).click()
-      await expect.poll(() => page.locator('.lessons h2').innerText()).toBe('Eight short lessons')
-    }
-    await page.context().close()
-  })
-
   test('shows the first-lesson link until a node is selected', async () => {
     const page = await site.open()
     const introLink = page.locator('#side').getByRole('link', { name: 'New to Raft?' })
     await introLink.waitFor()
     await page.locator('.node[data-node="1"]').click()
     await expect.poll(() => introLink.count()).toBe(0)
-    await page.context().close()
-  })
-
-  test('shows a lesson, step by step', async () => {
-    const page = await site.open('#lesson=replication')
-    const currentStep = page.locator('.steps .now button')
-    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).toBe('The leader appends an entry')
-    await page.locator('#continue').click()
-    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).toBe('The leader sends the entry')
-    await page.context().close()
-  })
-
-  test('speeds through a long gap between lesson steps', async () => {
-    const page = await site.open('#lesson=pre-vote')
-    const currentStep = page.locator('.steps .now button')
-    await page.getByRole('button', { name: 'The pre-vote fails' }).click()
-    await expect.poll(() => currentStep.innerText()).toBe('The pre-vote fails')
-    await page.locator('#continue').click()
-    await expect.poll(() => currentStep.innerText(), { timeout: 15_000 }).not.toBe('The pre-vote fails')
     await page.context().close()
   })
 

@@ -78,27 +78,6 @@ describe.each([
     await page.context().close()
   })
 
-  test('advances a lesson with the keyboard and keeps the step visible', async () => {
-    const page = await site.open('#lesson=election', { viewport: { width, height } })
-    const currentStep = page.locator('.steps .now')
-    const continueButton = page.locator('#continue')
-    await expect.poll(() => currentStep.count(), { timeout: 20_000 }).toBe(1)
-    await continueButton.focus()
-    const firstStep = await currentStep.innerText()
-    await page.keyboard.press('Enter')
-    await expect.poll(() => currentStep.innerText(), { timeout: 20_000 }).not.toBe(firstStep)
-    expect(await page.evaluate(() => document.activeElement?.id)).toBe('continue')
-    // The step title and the button are both visible.
-    const controls = await page.locator('#controls').boundingBox()
-    const [title, button] = [
-      await currentStep.locator('button').boundingBox(),
-      await continueButton.boundingBox(),
-    ]
-    expect((button?.y ?? Infinity) + (button?.height ?? 0)).toBeLessThanOrEqual(controls?.y ?? 0)
-    expect((title?.y ?? Infinity) + (title?.height ?? 0)).toBeLessThanOrEqual(button?.y ?? 0)
-    await page.context().close()
-  })
-
   test('fits the space-time diagram to the screen width', async () => {
     const page = await site.open(freePlay, { viewport: { width, height } })
     await waitForLeader(page)

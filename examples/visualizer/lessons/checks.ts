@@ -1,0 +1,201 @@
+/** The vocabulary for checking a caption against the state at which its step pauses. */
+
+import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate'
+import { decodeValue } from '../session/key-codec.ts'
+import { slotAt } from '../trace/log.ts'
+import type { TraceRecord } from '../trace/record.ts'
+import { type ClusterView, nodeOf, type NodeView } from '../trace/view.ts'
+import type { EventFilter } from './cues.ts'
+
+/** The run at a step's pause. */
+export interface Scene {
+  /** The time of the pause in microseconds. */
+  readonly t: number
+  readonly view: ClusterView
+  /** All records up to the pause. */
+  readonly records: readonly TraceRecord[]
+  /** The records since the previous pause. */
+  readonly recent: readonly TraceRecord[]
+}
+
+/** The tests require that `actual` returns a value deeply equal to `expected`. */
+export interface Check {
+  readonly actual: (scene: Scene) => unknown
+  readonly expected: unknown
+}
+
+type Nodes = number | readonly number[]
+
+export function check<T>(actual: (scene: Scene) => T, expected: NoInfer<T>): Check {
+  return { actual, expected }
+}
+
+/** Checks the same property on each of the nodes. */
+export function each<T>(nodes: Nodes, property: (node: NodeView) => T, expected: NoInfer<T>): Check {
+  const ids = [nodes].flat()
+  return check(
+    ({ view }) => view.nodes.filter(({ id }) => ids.includes(id)).map((node) => [node.id, property(node)]),
+    ids.map((id) => [id, expected]),
+  )
+}
+
+/** Checks that exactly these nodes satisfy the condition. */
+function only(nodes: Nodes, condition: (node: NodeView) => boolean): Check {
+  return check(({ view }) => view.nodes.filter(condition).map(({ id }) => id), [nodes].flat())
+}
+
+/** The nodes are running, with this role and term. */
+export function role(nodes: Nodes, name: RoleName, term: number): Check {
+  return each(nodes, ({ isUp, status }) => (isUp ? [status?.role, status?.term] : 'down'), [name, term])
+}
+
+/** Exactly these nodes are down. */
+export function down(nodes: Nodes): Check {
+  return only(nodes, ({ isUp }) => !isUp)
+}
+
+/** Exactly these nodes have granted the candidate their vote in this term, including the candidate. */
+export function votes(candidate: number, term: number, voters: Nodes): Check {
+  return check(({ records }) => {
+    const ids = records.flatMap((record) =>
+      record.type === 'status' && record.status.term === term && record.status.vote === candidate
+        ? [record.node]
+        : [],
+    )
+    return sortedSet(ids)
+  }, [voters].flat())
+}
+
+/** Exactly these nodes have refused the candidate their vote in this term, for this reason. */
+export function refusals(candidate: number, term: number, voters: Nodes, reason: VoteRejectReason): Check {
+  return check(({ records }) => {
+    const ids = records.flatMap((record) => {
+      if (record.type !== 'traced' || record.event.type !== 'voteRejected') return []
+      const { event } = record
+      return event.candidate === candidate && event.voteTerm === term && event.reason === reason
+        ? [record.node]
+        : []
+    })
+    return sortedSet(ids)
+  }, [voters].flat())
+}
+
+/** Exactly these nodes have the entry in their logs. `text` is a command, or `empty`. */
+export function holds(nodes: Nodes, index: number, term: number, text: string): Check {
+  return only(nodes, ({ log }) => {
+    const slot = slotAt(log, index)
+    return slot?.term === term && (slot.kind === 'empty' ? 'empty' : slot.text) === text
+  })
+}
+
+/** The logs of the nodes end with an entry of this index and term. */
+export function logEnds(nodes: Nodes, index: number, term: number): Check {
+  return each(nodes, ({ log }) => [log.last, slotAt(log, log.last)?.term], [index, term])
+}
+
+/** The logs of the nodes are on disk up to this index. */
+export function durable(nodes: Nodes, index: number): Check {
+  return each(nodes, (node) => node.durable, index)
+}
+
+export function commitIndex(nodes: Nodes, index: number): Check {
+  return each(nodes, ({ commit }) => commit, index)
+}
+
+/** The state machines of the nodes have this value of x. */
+export function value(nodes: Nodes, expected: number | null): Check {
+  return each(nodes, valueOf, expected)
+}
+
+function valueOf({ log, applied }: NodeView): number | null {
+  for (let index = applied; index > log.base; index--) {
+    const slot = slotAt(log, index)
+    if (slot?.kind === 'command') return Number(slot.text.slice(2))
+  }
+  return null
+}
+
+/** The leader knows that exactly these nodes, itself included, store its log up to this index. */
+export function knownToStore(leader: number, index: number, nodes: Nodes): Check {
+  return check(
+    ({ view }) =>
+      nodeOf(view, leader)
+        ?.status?.progress.filter(({ match }) => match >= index)
+        .map(({ id }) => id),
+    [nodes].flat(),
+  )
+}
+
+/** A message that has been in flight for less than this time is still drawn at its sender. */
+const minVisibleFlight = 5000
+
+/** Messages of this type that satisfy the condition are visibly in flight to exactly these nodes. */
+export function inFlight<Type extends PeerMessage['type']>(
+  type: Type,
+  from: number,
+  to: Nodes,
+  condition: (message: Extract<PeerMessage, { type: Type }>) => boolean = () => true,
+): Check {
+  return check(({ view, t }) => {
+    const matching = view.flights.filter(
+      ({ message, sentAt }) =>
+        t - sentAt >= minVisibleFlight &&
+        message.type === type &&
+        message.from === from &&
+        condition(message as Extract<PeerMessage, { type: Type }>),
+    )
+    return sortedSet(matching.map((flight) => flight.to))
+  }, [to].flat())
+}
+
+/** A condition for {@link inFlight}: the append contains the entry at this index. */
+export function carries(index: number): (message: MsgApp) => boolean {
+  return ({ entries }) => entries.some((entry) => entry.index === index)
+}
+
+/** The node can reach exactly these nodes, itself included. */
+export function reaches(node: number, nodes: Nodes): Check {
+  return check(
+    ({ view }) =>
+      view.nodes
+        .map(({ id }) => id)
+        .filter((id) => !view.links.some(({ from, to, isCut }) => isCut && from === node && to === id)),
+    [nodes].flat(),
+  )
+}
+
+/** Clients have received exactly these responses since the previous pause. */
+export function responses(...expected: ('written' | `read ${number}` | 'lost' | 'unknown')[]): Check {
+  return check<string[]>(
+    ({ recent }) =>
+      recent.flatMap((record) => {
+        if (record.type !== 'responded') return []
+        const { status, value: result } = record.response
+        if (status !== 'done') return [status]
+        return [record.request === 'submit' ? 'written' : `read ${decodeValue(Number(result))}`]
+      }),
+    expected,
+  )
+}
+
+/** The event has happened since the previous pause. */
+export function happened(event: EventFilter): Check {
+  return check(({ recent }) => recent.some(event), true)
+}
+
+/** The event has happened this many times since the previous pause. */
+export function count(event: EventFilter, times: number): Check {
+  return check(({ recent }) => recent.filter(event).length, times)
+}
+
+/** The cluster has this configuration. `outgoing` lists the old voters of a joint configuration. */
+export function members(voters: number[], learners: number[] = [], outgoing: number[] = []): Check {
+  return check<readonly (readonly number[])[]>(
+    ({ view: { config } }) => [config.voters, config.learners, config.votersOutgoing],
+    [voters, learners, outgoing],
+  )
+}
+
+function sortedSet(ids: readonly number[]): number[] {
+  return [...new Set(ids)].sort((a, b) => a - b)
+}

@@ -1,0 +1,158 @@
+/** The introduction and the lessons. */
+
+import type { Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { figure8 } from '../../lessons/figure-8.ts'
+import { lessons } from '../../lessons/index.ts'
+import { runLesson } from '../../lessons/lesson.ts'
+import { SimSource } from '../../source/simulated.ts'
+import { stateHash } from '../../trace/view.ts'
+import { Site, waitForLeader } from './site.ts'
+
+let site: Site
+beforeAll(async () => {
+  site = await Site.start()
+})
+afterAll(async () => {
+  await site.stop()
+})
+afterEach(() => {
+  expect(site.errors.splice(0)).toEqual([])
+})
+
+/** Waits until the page is paused at the step with this title. */
+async function expectStep(page: Page, title: string): Promise<void> {
+  const heading = page.locator('.lesson[data-state="at-step"] h3')
+  await expect.poll(() => heading.allInnerTexts(), { timeout: 20_000 }).toEqual([title])
+}
+
+describe('the introduction', () => {
+  test('opens without a link, and can be skipped', async () => {
+    const page = await site.open('')
+    await expectStep(page, 'Why consensus?')
+    await page.getByRole('link', { name: 'Skip to free play' }).click()
+    await expect.poll(() => page.getByRole('tab', { selected: true }).innerText()).toBe('Inspect')
+    expect(await page.locator('#play').getAttribute('aria-label')).toBe('Pause')
+    await waitForLeader(page)
+    await page.goBack()
+    await expectStep(page, 'Why consensus?')
+    await page.context().close()
+  })
+
+  test('does not open from a link to a run', async () => {
+    const page = await site.open('#seed=3')
+    await waitForLeader(page)
+    expect(await page.locator('.lesson').count()).toBe(0)
+    await page.context().close()
+  })
+
+  test('opens from the help dialog, even if the URL is unchanged', async () => {
+    const page = await site.open()
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await page.keyboard.press('?')
+      await page.getByRole('dialog').getByRole('link', { name: 'New to Raft?' }).click()
+      await expectStep(page, 'Why consensus?')
+      expect(await page.getByRole('dialog').count()).toBe(0)
+      await page.getByRole('button', { name: 'All lessons' }).click()
+      await expect.poll(() => page.locator('.lesson-list button').count()).toBe(lessons.length)
+    }
+    await page.context().close()
+  })
+})
+
+test('plays to the next step from the keyboard, and announces it', async () => {
+  const page = await site.open('#lesson=replication')
+  await expectStep(page, 'The leader appends an entry')
+  await page.locator('#continue').focus()
+  await page.keyboard.press('Enter')
+  await expectStep(page, 'The leader sends the entry')
+  expect(await page.evaluate(() => document.activeElement?.id)).toBe('continue')
+  expect(await page.locator('#live-region').textContent()).toBe(
+    `Step 2 of 6: The leader sends the entry. ${await page.locator('.step p').innerText()}`,
+  )
+  await page.context().close()
+})
+
+test('speeds through a long gap between steps', async () => {
+  const page = await site.open('#lesson=pre-vote')
+  await page.getByRole('button', { name: 'A follower is cut off' }).click()
+  await page.locator('#continue').click()
+  expect(await page.evaluate('visualizer.player.slowdown')).toBeLessThan(3)
+  await page.context().close()
+})
+
+test('shows the tested state at every step of figure 8, forward and back across the rewind', async () => {
+  const page = await site.open('#lesson=figure-8')
+  // Playback overshoots a pause by more at a higher speed.
+  await page.getByLabel('Speed').fill('88')
+  const states = runLesson(figure8).map(({ step, recording, at }) => {
+    const source = new SimSource(recording)
+    source.advance(at)
+    return { title: step.title, hash: stateHash(source.trace.view(at)) }
+  })
+  for (const [button, order] of [
+    ['#continue', states],
+    ['#back', states.toReversed()],
+  ] as const)
+    for (const [index, { title, hash }] of order.entries()) {
+      if (index > 0) await page.locator(button).click()
+      await expectStep(page, title)
+      await expect.poll(() => page.locator('#state').textContent()).toBe(`state ${hash}`)
+    }
+  await page.context().close()
+})
+
+test('marks a caption as out of date after an action or a seek, and returns to its step', async () => {
+  const page = await site.open('#lesson=replication')
+  await expectStep(page, 'The leader appends an entry')
+  const hash = await page.locator('#state').textContent()
+  const submit = (): Promise<void> => page.getByRole('button', { name: 'Submit' }).click()
+  const stepForward = (): Promise<void> => page.getByRole('button', { name: 'Next event' }).click()
+  for (const leaveStep of [submit, stepForward]) {
+    await leaveStep()
+    await page.getByRole('button', { name: 'Return to this step' }).click()
+    await expectStep(page, 'The leader appends an entry')
+    await expect.poll(() => page.locator('#state').textContent()).toBe(hash)
+  }
+  await page.context().close()
+})
+
+/** Visits every step of every lesson, and lists the parts that are not entirely visible. */
+function findHiddenParts(): { titles: string[]; problems: string[] } {
+  const { visualizer } = globalThis as unknown as { visualizer: { draw(now: number): void } }
+  const get = (selector: string): HTMLElement => document.querySelector(selector) as HTMLElement
+  const titles: string[] = []
+  const problems: string[] = []
+  while (document.querySelector('.lesson') !== null) {
+    const title = get('.step h3').textContent
+    titles.push(title)
+    for (const selector of ['#stage', '#logs', '.step p', '#back', '#continue', '.lesson a', '#play']) {
+      const part = get(selector)
+      const { left, right, top, bottom } = part.getBoundingClientRect()
+      const isCovered = [top + 2, bottom - 2].some(
+        (y) => !part.contains(document.elementFromPoint((left + right) / 2, y)),
+      )
+      if (isCovered || left < 0 || right > innerWidth) problems.push(`${title}: ${selector}`)
+    }
+    // The second click jumps to the step instead of playing to it.
+    do {
+      get('#continue').click()
+      visualizer.draw(performance.now())
+    } while (document.querySelector('.lesson[data-state="playing"]') !== null)
+  }
+  return { titles, problems }
+}
+
+test.each([
+  [390, 844],
+  [768, 1024],
+  [1440, 900],
+])('shows the stage, logs, caption and buttons of every step together at %i by %i', async (width, height) => {
+  const page = await site.open('', { viewport: { width, height } })
+  await expectStep(page, 'Why consensus?')
+  await page.evaluate(() => document.fonts.ready)
+  const { titles, problems } = await page.evaluate(findHiddenParts)
+  expect(titles).toEqual(lessons.flatMap(({ steps }) => steps.map(({ title }) => title)))
+  expect(problems).toEqual([])
+  await page.context().close()
+})
