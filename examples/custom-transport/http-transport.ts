@@ -1,124 +1,132 @@
-import { Agent, createServer, type IncomingMessage, type Server } from 'node:http'
+import { once } from 'node:events'
+import { Agent, createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { buffer, text } from 'node:stream/consumers'
-import type { NodeId, TransportMessage, Transport, TransportHandler } from 'quorate'
-import { fromJson } from './json-message.ts'
-import { type Destination, post } from './post.ts'
-import { SendQueue } from './send-queue.ts'
+import type { NodeId, Transport, TransportHandler, TransportMessage } from 'quorate'
+import { Credential } from './credential.ts'
+import { fromJson, toJson } from './json-message.ts'
+import { type HttpResponse, post } from './post.ts'
 import { type Route, routeOf, routes } from './routes.ts'
+import { SendQueue } from './send-queue.ts'
 
 const maxBodyBytes = 64 * 2 ** 20
 
-/** `/request/<from>/<to>`. The body is the request, and the body of a 200 response is the response. */
-const requestPath = /^\/request\/(\d+)\/(\d+)$/
+/** `/raft/request/<to>`. The body is the request, and the body of a 200 response is the response. */
+const requestPath = /^\/raft\/request\/(\d+)$/
+const describePath = '/raft/describe'
 
-/** Sends batches of messages as JSON over HTTP, without TLS or authentication. Addresses are URLs. */
+export interface HttpTransportOptions {
+  /** The addresses of the other nodes. A named `RaftNode` supplies them through `setPeer` instead. */
+  readonly peers?: ReadonlyMap<NodeId, string>
+  /** Peers with another cluster name are rejected. */
+  readonly cluster?: string | undefined
+  /** A random string that all members share. Without it, any host that reaches the port can write to the log. */
+  readonly secret?: string | undefined
+  /** If `false`, the transport opens no port, and the application passes requests for `/raft/` to `handle`. */
+  readonly listen?: boolean
+  /** Called when a peer starts to reject this node, which requires a change of configuration. */
+  readonly onRejected?: (error: Error) => void
+}
+
+/** Sends batches of messages as JSON over HTTP, without encryption. Addresses have the form `host:port`. */
 export class HttpTransport implements Transport {
   readonly advertisedAddress: string
   readonly #peers: Map<NodeId, string>
-  readonly #server: Server
+  readonly #credential: Credential
+  readonly #onRejected: HttpTransportOptions['onRejected']
+  readonly #server: Server | null
   readonly #agent = new Agent({ keepAlive: true })
   readonly #queues = new Map<string, SendQueue>()
+  /** The addresses that rejected the latest request. */
+  readonly #rejecting = new Set<string>()
   #self: NodeId = 0
   #handler: TransportHandler | null = null
 
-  /**
-   * @param address - The URL to listen on, such as `http://127.0.0.1:7000`.
-   * @param peers - The URLs of the other nodes. A named `RaftNode` supplies them through `setPeer` instead.
-   */
-  constructor(address: string, peers: ReadonlyMap<NodeId, string> = new Map()) {
+  /** @param address - The address at which peers reach this node, such as `127.0.0.1:7000`. */
+  constructor(address: string, options: HttpTransportOptions = {}) {
+    const { peers, cluster = '', secret = '', listen = true, onRejected } = options
     this.advertisedAddress = address
     this.#peers = new Map(peers)
-    this.#server = createServer((request, response) => {
-      void this.#serve(request).then((result) =>
-        typeof result === 'number' ? response.writeHead(result).end() : response.end(result),
-      )
-      response.on('error', () => {})
-    })
+    this.#credential = new Credential(cluster, secret)
+    this.#onRejected = onRejected
+    this.#server = listen ? createServer((request, response) => this.handle(request, response)) : null
   }
 
-  start(self: NodeId, handler: TransportHandler): Promise<void> {
+  async start(self: NodeId, handler: TransportHandler): Promise<void> {
+    if (this.#server !== null) {
+      const { hostname, port } = new URL(`http://${this.advertisedAddress}`)
+      await once(this.#server.listen(Number(port || 80), hostname.replaceAll(/[[\]]/g, '')), 'listening')
+    }
     this.#self = self
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject)
-      const { host, port } = this.#destinationAt(this.advertisedAddress)
-      this.#server.listen(port, host, () => {
-        this.#handler = handler
-        resolve()
-      })
-    })
+    this.#handler = handler
   }
 
   send(messages: readonly TransportMessage[]): void {
-    if (this.#handler !== null) for (const message of messages) this.#queueFor(message)?.add(message)
+    if (this.#handler === null) return
+    for (const message of messages)
+      if (!this.#queueFor(message.to, routeOf(message)).add(message))
+        setImmediate(() => this.#onSent(message.to, [message], false))
   }
 
   async request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
     const fail = (reason: string, mayHaveArrived: boolean, cause?: unknown): never => {
       throw Object.assign(new Error(`Request to node ${to} failed: ${reason}`, { cause }), { mayHaveArrived })
     }
-    const destination = this.#destinationOf(to) ?? fail('its address is unknown', false)
+    const address = this.#peers.get(to) ?? fail('its address is unknown', false)
     if (this.#handler === null) fail('the transport is not running', false)
-    const { status, body } = await post(destination, `/request/${this.#self}/${to}`, request, signal).catch(
-      (error: unknown) =>
-        fail(String(error), (error as NodeJS.ErrnoException).code !== 'ECONNREFUSED', error),
+    const { status, body } = await this.#post(address, `/raft/request/${to}`, request, signal).catch(
+      (error: unknown) => {
+        const { message, code } = error as NodeJS.ErrnoException
+        return fail(message, code !== 'ECONNREFUSED' && !(error instanceof RejectedError), error)
+      },
     )
     // Any status other than 200 and 500 means that the peer did not call its handler.
     return status === 200 ? body : fail(`HTTP status ${status}`, status === 500)
   }
 
   async discover(address: string, signal?: AbortSignal): Promise<Uint8Array> {
-    const { status, body } = await post(this.#destinationAt(address), '/describe', '', signal)
+    const { status, body } = await this.#post(address, describePath, '', signal)
     if (status === 200) return body
-    // A 404 means that the server is not a node, so retrying cannot help.
-    throw Object.assign(new Error(`Cannot discover ${address}: HTTP status ${status}`), {
-      isPermanent: status === 404,
-    })
+    throw new Error(`Cannot discover ${address}: HTTP status ${status}`)
   }
 
   setPeer(id: NodeId, address: string): void {
     this.validateAddress(id, address)
-    if (this.#peers.get(id) === address) return
     this.#peers.set(id, address)
-    for (const route of routes) this.#queues.delete(`${id} ${route}`)
   }
 
   validateAddress(_id: NodeId, address: string): void {
-    if (!URL.canParse(address)) throw new TypeError(`Expected a URL, got "${address}"`)
+    if (!isAddress(address))
+      throw new TypeError(`Expected an address of the form host:port, got "${address}"`)
   }
 
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#handler = null
     this.#agent.destroy()
-    return new Promise((resolve) => {
-      this.#server.close(() => resolve())
-      this.#server.closeAllConnections()
-    })
+    if (this.#server?.listening !== true) return
+    this.#server.close().closeAllConnections()
+    await once(this.#server, 'close')
   }
 
-  #destinationOf(id: NodeId): Destination | undefined {
-    const address = this.#peers.get(id)
-    return address === undefined ? undefined : this.#destinationAt(address)
+  /** Responds to a peer's HTTP request. */
+  handle(request: IncomingMessage, response: ServerResponse): void {
+    void this.#serve(request).then((result) =>
+      typeof result === 'number' ? response.writeHead(result).end() : response.end(result),
+    )
   }
 
-  #destinationAt(address: string): Destination {
-    const { hostname, port } = new URL(address)
-    return { host: hostname, port: Number(port || 80), agent: this.#agent }
-  }
-
-  #queueFor(message: TransportMessage): SendQueue | undefined {
-    const { to } = message
-    const destination = this.#destinationOf(to)
-    if (destination === undefined) return void setImmediate(() => this.#onSent(to, [message], false))
-    const route = routeOf(message)
+  #queueFor(to: NodeId, route: Route): SendQueue {
     const key = `${to} ${route}`
-    let queue = this.#queues.get(key)
-    if (queue === undefined) {
-      queue = new SendQueue(destination, route, (messages, isDelivered) => {
-        this.#onSent(to, messages, isDelivered)
-      })
-      this.#queues.set(key, queue)
-    }
+    const queue = this.#queues.get(key) ?? new SendQueue((batch) => this.#sendBatch(to, route, batch))
+    this.#queues.set(key, queue)
     return queue
+  }
+
+  async #sendBatch(to: NodeId, route: Route, messages: readonly TransportMessage[]): Promise<void> {
+    if (this.#handler === null) return
+    const address = this.#peers.get(to)
+    const response =
+      address === undefined ? null : await this.#post(address, route, toJson(messages)).catch(() => null)
+    this.#onSent(to, messages, response?.status === 204)
   }
 
   #onSent(to: NodeId, messages: readonly TransportMessage[], isDelivered: boolean): void {
@@ -127,16 +135,53 @@ export class HttpTransport implements Transport {
       if (type === 'MsgSnap') this.#handler?.snapshotSent(to, isDelivered ? 'finish' : 'failure')
   }
 
+  /** @throws RejectedError if the server is not a member of this cluster */
+  async #post(
+    address: string,
+    path: string,
+    body: Uint8Array | string,
+    signal?: AbortSignal,
+  ): Promise<HttpResponse> {
+    const reject = (reason: string): never => {
+      const error = new RejectedError(`${address} ${reason}`)
+      if (!this.#rejecting.has(address)) this.#onRejected?.(error)
+      this.#rejecting.add(address)
+      throw error
+    }
+    const headers = {
+      authorization: this.#credential.header,
+      'raft-sender-id': this.#self,
+      'raft-sender-address': this.advertisedAddress,
+    }
+    const response = await post(`http://${address}${path}`, body, {
+      agent: this.#agent,
+      headers,
+      signal,
+    }).catch((error: unknown) => {
+      // The HTTP parser reports this code if the response does not start with "HTTP/".
+      if ((error as NodeJS.ErrnoException).code !== 'HPE_INVALID_CONSTANT') throw error
+      return reject('does not speak HTTP; all nodes must use the same transport')
+    })
+    if (response.status === 404) reject('does not serve /raft/; all nodes must use the same transport')
+    if (response.status === 403) reject('has another secret or cluster name')
+    this.#rejecting.delete(address)
+    return response
+  }
+
   /** Returns a response body, or the HTTP status of a response without one. */
   async #serve(request: IncomingMessage): Promise<Uint8Array | number> {
-    if (request.url === '/describe') return this.#describe()
-    const ids = requestPath.exec(request.url ?? '')
-    if (ids === null && !routes.includes(request.url as Route)) return 404
-    if (request.method !== 'POST') return 405
-    if (Number(request.headers['content-length'] ?? Infinity) > maxBodyBytes) return 413
-    return ids === null
-      ? this.#receive(request)
-      : this.#handleRequest(Number(ids[1]), Number(ids[2]), request)
+    const { method, url = '', headers } = request
+    if (!this.#credential.accepts(headers)) return 403
+    const [, to] = requestPath.exec(url) ?? []
+    if (to === undefined && url !== describePath && !routes.includes(url as Route)) return 404
+    if (method !== 'POST') return 405
+    if (Number(headers['content-length'] ?? Infinity) > maxBodyBytes) return 413
+    if (this.#handler === null) return 503
+    if (url === describePath) return this.#describe()
+    const [from, address] = [Number(headers['raft-sender-id']), String(headers['raft-sender-address'])]
+    // The local log may be too old to have the address of a leader that has joined or moved since.
+    if (from > 0 && isAddress(address)) this.#peers.set(from, address)
+    return to === undefined ? this.#receive(request) : this.#handleRequest(from, Number(to), request)
   }
 
   #describe(): Uint8Array | number {
@@ -169,4 +214,13 @@ export class HttpTransport implements Transport {
       return 400
     }
   }
+}
+
+class RejectedError extends Error {
+  /** Tells `RaftNode` that retrying cannot help. */
+  readonly isPermanent = true
+}
+
+function isAddress(address: string): boolean {
+  return /^[^/@]+:\d+$/.test(address) && URL.canParse(`http://${address}`)
 }

@@ -16,11 +16,11 @@ function freePort(): Promise<number> {
 }
 
 const peers = new Map<NodeId, string>()
-for (const id of ids) peers.set(id, `http://127.0.0.1:${await freePort()}`)
+for (const id of ids) peers.set(id, `127.0.0.1:${await freePort()}`)
 
 const members = [...peers].map(([id, address]) => {
   const storage = MemStorage.bootstrap({ voters: ids })
-  const transport = new HttpTransport(address, peers)
+  const transport = new HttpTransport(address, { peers })
   return { id, storage, node: new RawNode({ id, storage }), transport, value: '' }
 })
 

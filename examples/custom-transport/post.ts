@@ -1,10 +1,9 @@
-import { type Agent, type IncomingMessage, request, type RequestOptions } from 'node:http'
+import { type IncomingMessage, request, type RequestOptions } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 
-export interface Destination {
-  readonly host: string
-  readonly port: number
-  readonly agent: Agent
+export interface HttpResponse {
+  readonly status: number
+  readonly body: Buffer
 }
 
 /** Socket timeout in milliseconds, for calls without an abort signal. */
@@ -12,22 +11,16 @@ const timeout = 2000
 
 /** Sends one POST and reads the response. It never retries, so the body arrives at most once. */
 export async function post(
-  destination: Destination,
-  path: string,
+  url: string,
   body: Uint8Array | string,
-  signal?: AbortSignal,
-): Promise<{ readonly status: number | undefined; readonly body: Uint8Array }> {
-  const options: RequestOptions = {
-    ...destination,
-    method: 'POST',
-    path,
-    ...(signal ? { signal } : { timeout }),
-  }
+  options: Pick<RequestOptions, 'agent' | 'headers' | 'signal'>,
+): Promise<HttpResponse> {
+  const { signal } = options
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    const outgoing = request(options, resolve)
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`POST ${path} timed out after ${timeout} ms`)))
+    const outgoing = request(url, { ...options, method: 'POST', ...(signal ? {} : { timeout }) }, resolve)
+    outgoing.on('timeout', () => outgoing.destroy(new Error(`POST ${url} timed out after ${timeout} ms`)))
     outgoing.on('error', reject)
     outgoing.end(body)
   })
-  return { status: response.statusCode, body: await buffer(response) }
+  return { status: response.statusCode ?? 0, body: await buffer(response) }
 }

@@ -1,45 +1,30 @@
 import type { TransportMessage } from 'quorate'
-import { toJson } from './json-message.ts'
-import { type Destination, post } from './post.ts'
-import type { Route } from './routes.ts'
 
 /** Messages beyond this limit are dropped. Raft tolerates message loss. */
 const maxPending = 1000
 
-/** Batches the messages for one route of one peer, with one POST in flight at a time. */
+/** Batches the messages for one route of one peer, with one batch in flight at a time. */
 export class SendQueue {
-  readonly #destination: Destination
-  readonly #route: Route
-  readonly #onSent: (messages: readonly TransportMessage[], isDelivered: boolean) => void
+  readonly #sendBatch: (messages: readonly TransportMessage[]) => Promise<void>
   #pending: TransportMessage[] = []
   #isFlushing = false
 
-  /** @param onSent - receives the outcome of each batch; never called synchronously from `add` */
-  constructor(
-    destination: Destination,
-    route: Route,
-    onSent: (messages: readonly TransportMessage[], isDelivered: boolean) => void,
-  ) {
-    this.#destination = destination
-    this.#route = route
-    this.#onSent = onSent
+  /** @param sendBatch - must not reject; never called synchronously from `add` */
+  constructor(sendBatch: (messages: readonly TransportMessage[]) => Promise<void>) {
+    this.#sendBatch = sendBatch
   }
 
-  add(message: TransportMessage): void {
-    if (this.#pending.length >= maxPending) return void setImmediate(() => this.#onSent([message], false))
+  /** Queues a message. Returns `false` if the queue is full. */
+  add(message: TransportMessage): boolean {
+    if (this.#pending.length >= maxPending) return false
     this.#pending.push(message)
-    if (this.#isFlushing) return
+    if (!this.#isFlushing) setImmediate(() => void this.#flush())
     this.#isFlushing = true
-    setImmediate(() => void this.#flush())
+    return true
   }
 
   async #flush(): Promise<void> {
-    while (this.#pending.length > 0) {
-      const messages = this.#pending
-      this.#pending = []
-      const response = await post(this.#destination, this.#route, toJson(messages)).catch(() => null)
-      this.#onSent(messages, response?.status === 204)
-    }
+    while (this.#pending.length > 0) await this.#sendBatch(this.#pending.splice(0))
     this.#isFlushing = false
   }
 }

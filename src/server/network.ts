@@ -11,6 +11,7 @@ import {
   type PeerAddress,
 } from '../transport/tcp/address.ts'
 import type { TcpOptions } from '../transport/tcp/options.ts'
+import type { Transport } from '../transport/transport.ts'
 import type { TlsFiles } from './tls-files.ts'
 
 /** How a member reaches its peers. Addresses have the form `host:port`, such as `app-0.app:7000` or `[::1]:7000`. */
@@ -55,17 +56,18 @@ export interface NetworkOptions {
         'cluster' | 'name' | 'listen' | 'advertise' | 'peers' | 'secret' | 'tls' | 'insecure' | 'onError'
       >
     | undefined
+  /**
+   * A transport to use instead of TCP, or a function that wraps the TCP transport, for example to delay messages.
+   *
+   * A replacement needs `advertisedAddress`, `request`, `discover` and `setPeer`, and defines the form of the addresses in
+   * `members` and `join`. It must authenticate peers and reject other clusters itself, so `listen`, `advertise`,
+   * `secret`, `tls`, `insecure` and `tcp` must be omitted. Its `stop` may be called before `start`, and more than once.
+   */
+  readonly transport?: Transport | ((tcp: Transport) => Transport) | undefined
 }
 
-/** Without `members` and `join`, which are options of RaftNode too. */
-export const networkOptionNames: readonly string[] = [
-  'listen',
-  'advertise',
-  'secret',
-  'tls',
-  'insecure',
-  'tcp',
-]
+/** The options that only the TCP transport uses. */
+export const tcpOptionNames = ['listen', 'advertise', 'secret', 'tls', 'insecure', 'tcp'] as const
 
 /** An address, with the option that it came from. */
 interface Setting extends PeerAddress {

@@ -8,7 +8,7 @@ import { isObject } from '../core/validate.ts'
 import { systemClock } from '../node/clock.ts'
 import { isEmpty } from '../node/identity.ts'
 import { finalConfState } from '../node/join.ts'
-import { createLog } from '../node/logger.ts'
+import { createLog, type Log } from '../node/logger.ts'
 import type { RaftNodeOptions } from '../node/options.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { WalOptions, WalStorage } from '../storage/wal/index.ts'
@@ -21,7 +21,7 @@ import {
   toWalOptions,
   withAdvanced,
 } from './directory.ts'
-import { type NetworkOptions, networkOptionNames, resolveAddresses } from './network.ts'
+import { type NetworkOptions, tcpOptionNames, resolveAddresses } from './network.ts'
 import { TlsLoader } from './tls-files.ts'
 
 type MemberOptions = DirectoryOptions &
@@ -46,7 +46,7 @@ interface MemberKind<Options, Storage, Member> {
   start(options: StartOptions<Options>, storage: Storage): Promise<Member>
 }
 
-const excluded = new Set(['id', 'bootstrap', 'storage', 'transport', 'mixedCluster', 'name'])
+const excluded = new Set(['id', 'bootstrap', 'storage', 'mixedCluster', 'name'])
 
 export async function openMember<
   Options extends MemberOptions,
@@ -55,7 +55,7 @@ export async function openMember<
 >(options: Options, kind: MemberKind<Options, Storage, Member>): Promise<Member> {
   const optionNames = [
     ...directoryOptionNames,
-    ...networkOptionNames,
+    ...tcpOptionNames,
     ...kind.optionNames.filter((name) => !excluded.has(name)),
   ]
   if (!isObject(options))
@@ -63,31 +63,14 @@ export async function openMember<
   // The value is omitted because the option may be a misspelled `secret`.
   for (const option in options)
     if (!optionNames.includes(option)) throw unknownOptionError(option, optionNames, redacted)
-  const { directory, cluster, wal, listen, advertise, secret, tls, insecure, tcp = {}, ...rest } = options
-  const { name, members, join, logger, clock = systemClock, onStopped } = options
+  const { name, directory, cluster, wal, members, logger, clock = systemClock, onStopped } = options
   const walOptions = toWalOptions({ name, directory, cluster, wal })
   const log = createLog(name, clock, logger)
-  const addresses = resolveAddresses(name, { listen, advertise, members, join, secret, tls, insecure })
-  const advertisedPort = addresses.advertise?.port
-  if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
-    log(
-      'warn',
-      `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
-    )
-  const tlsLoader = tls === undefined ? null : new TlsLoader(tls, walOptions.cluster, name)
-  const transport = new TcpTransport(
-    withAdvanced('tcp', tcp, {
-      ...addresses,
-      cluster: walOptions.cluster,
-      name,
-      secret,
-      insecure,
-      tls: await tlsLoader?.load(),
-      onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
-    }),
-  )
+  const network = await createNetwork(options, walOptions.cluster, log)
+  const { transport } = network
   // Invalid options must not leave a directory behind.
-  const startOptions = { ...rest, transport } as StartOptions<Options>
+  const shared = Object.entries(options).filter(([option]) => kind.optionNames.includes(option))
+  const startOptions = { ...Object.fromEntries(shared), transport } as StartOptions<Options>
   kind.validate(startOptions)
 
   const isNew = !existsSync(walOptions.directory)
@@ -99,7 +82,7 @@ export async function openMember<
     log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
   const membershipLog = kind.membershipLog(storage)
   const closing = new AbortController()
-  void tlsLoader?.watch((credentials) => transport.setTls(credentials), log, closing.signal)
+  network.watchTls?.(closing.signal)
   const close = async (): Promise<void> => {
     closing.abort()
     await transport.stop()
@@ -107,11 +90,7 @@ export async function openMember<
   }
   try {
     // A free port on loopback is the default only for a lone node. Peers expect a member at its recorded address.
-    if (
-      listen === undefined &&
-      addresses.advertise === undefined &&
-      memberIds(finalConfState(membershipLog)).length > 1
-    )
+    if (network.usesDefaultAddress && memberIds(finalConfState(membershipLog)).length > 1)
       throw new OptionsError(
         'listen',
         'set on a member of a cluster with peers',
@@ -138,5 +117,48 @@ export async function openMember<
       log('warn', 'cannot clean up after the failed start', { err })
     }
     throw error
+  }
+}
+
+interface Network {
+  readonly transport: Transport
+  /** Whether the transport listens on a free loopback port, because the options give it no address. */
+  readonly usesDefaultAddress: boolean
+  /** Reloads the TLS files when they change, until `signal` aborts. */
+  readonly watchTls?: (signal: AbortSignal) => void
+}
+
+async function createNetwork(options: MemberOptions, cluster: string, log: Log): Promise<Network> {
+  const { name, members, listen, advertise, secret, tls, insecure, tcp = {}, transport: custom } = options
+  if (custom !== undefined && typeof custom !== 'function') {
+    if (!isObject(custom)) throw new OptionsError('transport', 'a transport or a function', custom)
+    for (const option of tcpOptionNames)
+      if (options[option] !== undefined)
+        throw new OptionsError(option, 'omitted with `transport`', redacted, 'It applies only to TCP')
+    return { transport: custom, usesDefaultAddress: false }
+  }
+  const addresses = resolveAddresses(name, options)
+  const advertisedPort = addresses.advertise?.port
+  if (advertise === undefined && advertisedPort !== undefined && advertisedPort !== addresses.listen.port)
+    log(
+      'warn',
+      `listening on ${listen}, but peers dial ${members?.[name]} from \`members\`; pass \`advertise\` to confirm or change that address`,
+    )
+  const tlsLoader = tls === undefined ? null : new TlsLoader(tls, cluster, name)
+  const transport = new TcpTransport(
+    withAdvanced('tcp', tcp, {
+      ...addresses,
+      cluster,
+      name,
+      secret,
+      insecure,
+      tls: await tlsLoader?.load(),
+      onError: (error: Error, peer: number | null) => void log('warn', error.message, { err: error, peer }),
+    }),
+  )
+  return {
+    transport: custom === undefined ? transport : custom(transport),
+    usesDefaultAddress: listen === undefined && addresses.advertise === undefined,
+    watchTls: (signal) => void tlsLoader?.watch((credentials) => transport.setTls(credentials), log, signal),
   }
 }

@@ -17,8 +17,8 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
     > {}
 
 /**
- * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP. `node.stop()` closes
- * everything, as does a failure of the node.
+ * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP, or over the given
+ * `transport`. `node.stop()` closes everything, as does a failure of the node.
  *
  * With an empty directory, the node founds a cluster with `members`, joins one through `join`, or without either becomes
  * a single-node cluster that others can join. Later starts resume from the directory, so the same options work every time.

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { inspect } from 'node:util'
+import { TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { until } from '../support/recorder.ts'
 import { counter, foundCluster, freeAddress, Member, secret, untilMembers } from './nodes.ts'
@@ -60,6 +61,12 @@ test.each<[string, object, RegExp]>([
     { join: ['b.internal:7000'], secret },
     /that b\.internal can reach/,
   ],
+  ['a name as `transport`', { transport: 'http' }, /`transport` to be a transport or a function/],
+  [
+    'a TCP option beside `transport`',
+    { transport: {}, listen: undefined, secret },
+    /`secret` to be omitted with `transport`/,
+  ],
   ['a short secret', { secret: 'horse' }, /at least 16 characters/],
   ['a derived option in `tcp`', { tcp: { secret } }, /`tcp.secret` to be omitted/],
   ['an invalid option in `tcp`', { tcp: { maxMessageBytes: 1 } }, /`maxMessageBytes`/],
@@ -78,6 +85,32 @@ test('listens on all interfaces and advertises another address', async () => {
   await (await Member.create('b', { secret, join: [a.address] })).open()
   await untilMembers(node, 'a:voter b:voter')
   expect(node.members()[0]?.address).toBe(a.address)
+})
+
+test('uses a given transport, and stops it', async () => {
+  const a = await Member.create('a')
+  const [address, port] = [a.address, Number(a.address.split(':')[1])]
+  const transport = new TcpTransport({ cluster: 'quorate', name: 'a', listen: { host: '127.0.0.1', port } })
+  const node = await a.open({ transport, listen: undefined, tcp: undefined })
+  await (await Member.create('b', { join: [address] })).open()
+  await untilMembers(node, 'a:voter b:voter')
+  await node.stop()
+  await occupy(address)
+})
+
+test('uses the result of a function that wraps the TCP transport', async () => {
+  const a = await Member.create('a')
+  const node = await a.open({
+    transport: (tcp) => ({
+      advertisedAddress: 'wrapped:1',
+      start: (id, handler) => tcp.start(id, handler),
+      send: (messages) => tcp.send(messages),
+      request: (...args) => tcp.request!(...args),
+      stop: () => tcp.stop(),
+    }),
+  })
+  await until(() => node.members()[0]?.address === 'wrapped:1', 'the address of the wrapper')
+  await expect(occupy(a.address)).rejects.toMatchObject({ code: 'EADDRINUSE' })
 })
 
 test('rejects a port that is in use, and opens once it is free', async () => {

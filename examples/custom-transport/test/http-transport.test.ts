@@ -1,16 +1,29 @@
 import { setTimeout } from 'node:timers/promises'
-import { MemStorage, type NodeId, RaftNode } from 'quorate'
+import { MemStorage, type NodeId, RaftNode, type TransportMessage } from 'quorate'
 import { transportSuite } from 'quorate/testing'
-import { describe, expect, onTestFinished, test } from 'vitest'
-import { HttpTransport } from '../http-transport.ts'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Credential } from '../credential.ts'
+import { HttpTransport, type HttpTransportOptions } from '../http-transport.ts'
 import { fromJson, toJson } from '../json-message.ts'
 import { freePorts } from '../../../test/support/tcp-network.ts'
-import { Recorder } from '../../../test/support/recorder.ts'
+import { Recorder, until } from '../../../test/support/recorder.ts'
 import { runExample } from '../../../test/support/child.ts'
 
 async function freeAddresses(count: number): Promise<string[]> {
-  return (await freePorts(count)).map((port) => `http://127.0.0.1:${port}`)
+  return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
 }
+
+async function startTransport(id: NodeId, options: HttpTransportOptions = {}) {
+  const [address = ''] = await freeAddresses(1)
+  const [transport, recorder] = [new HttpTransport(address, options), new Recorder()]
+  onTestFinished(() => transport.stop())
+  await transport.start(id, recorder)
+  return { address, transport, recorder }
+}
+
+const heartbeat = (from: NodeId, to: NodeId) => ({ type: 'MsgHeartbeat', from, to }) as TransportMessage
+
+const authorization = new Credential('', '').header
 
 describe('HttpTransport', () => {
   transportSuite({
@@ -18,7 +31,7 @@ describe('HttpTransport', () => {
     create: async (ids) => {
       const free = await freeAddresses(ids.length)
       const peers = new Map(ids.map((id, index) => [id, free[index]!]))
-      return { open: (id) => new HttpTransport(peers.get(id)!, peers) }
+      return { open: (id) => new HttpTransport(peers.get(id)!, { peers }) }
     },
     wait: setTimeout,
     timeoutMs: 5000,
@@ -37,15 +50,43 @@ describe('HttpTransport', () => {
       421,
     ],
   ])('rejects %s', async (_, { path, method, body }, status) => {
-    const [address = ''] = await freeAddresses(1)
-    const transport = new HttpTransport(address)
-    const recorder = new Recorder()
-    await transport.start(1, recorder)
-    const init = { method, body }
-    const response = await fetch(address + path, init)
+    const { address, recorder } = await startTransport(1)
+    const response = await fetch(`http://${address}${path}`, { method, body, headers: { authorization } })
     expect(response.status).toBe(status)
     expect(recorder.received).toEqual([])
-    await transport.stop()
+  })
+
+  test.each([
+    ['a member', { authorization }, 204],
+    ['a client without the credential', {}, 403],
+    ['a web page', { authorization, origin: 'http://localhost' }, 403],
+  ])('responds to %s', async (_, headers, status) => {
+    const { address, recorder } = await startTransport(1)
+    const body = toJson([heartbeat(2, 1)])
+    const response = await fetch(`http://${address}/raft/AppendEntries`, { method: 'POST', body, headers })
+    expect([response.status, recorder.received.length]).toEqual([status, status === 204 ? 1 : 0])
+  })
+
+  test.each([{ secret: 'other' }, { cluster: 'other' }])(
+    'reports once that a peer has %o',
+    async (options) => {
+      const { address } = await startTransport(1, options)
+      const onRejected = vi.fn<(error: Error) => void>()
+      const { transport } = await startTransport(2, { peers: new Map([[1, address]]), onRejected })
+      const message = `${address} has another secret or cluster name`
+      await expect(transport.discover(address)).rejects.toMatchObject({ message, isPermanent: true })
+      await expect(transport.request(1, Uint8Array.of(1))).rejects.toMatchObject({ mayHaveArrived: false })
+      expect(onRejected).toHaveBeenCalledOnce()
+    },
+  )
+
+  test('learns the address of a peer from its requests', async () => {
+    const follower = await startTransport(1)
+    const leader = await startTransport(2, { peers: new Map([[1, follower.address]]) })
+    leader.transport.send([heartbeat(2, 1)])
+    await until(() => follower.recorder.received.length === 1, 'the message')
+    follower.transport.send([heartbeat(1, 2)])
+    await until(() => leader.recorder.received.length === 1, 'the response')
   })
 
   test('encodes a Buffer payload as bytes', () => {
@@ -60,7 +101,7 @@ describe('HttpTransport', () => {
       const node = await RaftNode.start<string, number, null, number>({
         id,
         storage: new MemStorage(),
-        transport: new HttpTransport(peers.get(id)!, peers),
+        transport: new HttpTransport(peers.get(id)!, { peers }),
         bootstrap: id === 1 ? { voters: [1] } : undefined,
         timeoutMs: 30_000,
         stateMachine: {
