@@ -13,6 +13,7 @@ import { byId, h } from './panels/dom.ts'
 import { Drawer } from './panels/drawer.ts'
 import { icon } from './panels/icons.ts'
 import { Inspector } from './panels/inspector.ts'
+import { initLegend } from './panels/legend.ts'
 import { LessonPanel } from './panels/lesson-panel.ts'
 import { hideNotice, showNotice } from './panels/notice.ts'
 import { Sidebar } from './panels/sidebar.ts'
@@ -74,6 +75,7 @@ app.onSelect = ({ flight = null }) => {
 }
 for (const panel of [header, controls, picker, tools, drawer, sidebar]) app.add(panel)
 initSplitter()
+initLegend(helpDialog)
 bindKeys(app, controls, {
   t: switchTheme,
   '?': () => helpDialog(),

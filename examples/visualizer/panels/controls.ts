@@ -141,7 +141,7 @@ export class Controls implements Panel {
     this.#form.hidden = frame.source.kind === 'live'
     this.#slider.disabled = frame.source.kind === 'live'
     // Hashing reads every log, so do it only while paused.
-    setText(this.#stateHash, player.isPlaying ? '' : `state ${stateHash(frame.view)}`)
+    setText(this.#stateHash, player.isPlaying ? '' : `hash ${stateHash(frame.view)}`)
     this.timeline.draw(frame)
   }
 

@@ -2,8 +2,9 @@
 
 import type { Frame } from '../app.ts'
 import { bucketDuration, type Sample } from '../trace/time-series.ts'
-import { commitOf, leaderOf, termOf } from '../trace/view.ts'
-import { h, s } from './dom.ts'
+import { type ClusterView, commitOf, leaderOf, termOf } from '../trace/view.ts'
+import { renderChart } from './chart.ts'
+import { h } from './dom.ts'
 
 /** The time range of the charts. */
 const windowMicros = 20_000_000
@@ -14,23 +15,23 @@ export class Dashboard {
   readonly element = h('div', { class: 'dashboard' })
   #lastDrawMs = -Infinity
   #drawnAt = -1
+  #drawnView: ClusterView | null = null
 
   draw(frame: Frame): void {
     const now = performance.now()
-    if (frame.t === this.#drawnAt || now - this.#lastDrawMs < redrawIntervalMs) return
+    const isCurrent = frame.t === this.#drawnAt && frame.view === this.#drawnView
+    if (isCurrent || now - this.#lastDrawMs < redrawIntervalMs) return
     this.#lastDrawMs = now
     this.#drawnAt = frame.t
+    this.#drawnView = frame.view
     this.element.replaceChildren(...tiles(frame), ...charts(frame), ...replication(frame))
   }
 }
 
-function tiles({ view, source, t }: Frame): HTMLElement[] {
-  const { elections, messages } = source.trace.series
+function tiles(frame: Frame): HTMLElement[] {
+  const { view, source, t } = frame
+  const { elections } = source.trace.series
   const recentElections = elections.filter((at) => at <= t && at > t - minuteMicros).length
-  const bucketIndex = Math.floor(t / bucketDuration)
-  const bucketsPerSecond = Math.round(1_000_000 / bucketDuration)
-  let sent = 0
-  for (let i = Math.max(0, bucketIndex - bucketsPerSecond); i < bucketIndex; i++) sent += messages[i] ?? 0
   const leader = leaderOf(view)
   const tile = (name: string, value: string, className = ''): HTMLElement =>
     h('div', { class: `tile ${className}` }, h('span', {}, name), h('b', {}, value))
@@ -40,32 +41,31 @@ function tiles({ view, source, t }: Frame): HTMLElement[] {
       { class: 'tiles' },
       tile('Leader', leader === null ? 'none' : `n${leader.id}`, leader === null ? 'bad' : 'good'),
       tile('Term', String(termOf(view))),
-      tile('Elections / min', String(recentElections)),
-      tile('Messages / s', String(sent)),
+      tile('Elections, last minute', String(recentElections)),
+      tile('Messages per second', String(messageRate(frame, t))),
     ),
   ]
 }
 
-function charts({ source, t }: Frame): HTMLElement[] {
-  const { terms, commits, messages } = source.trace.series
-  const span = { from: Math.max(0, t - windowMicros), to: Math.max(t, windowMicros) }
-  const first = Math.floor(span.from / bucketDuration)
-  const counts = Array.from({ length: Math.floor(windowMicros / bucketDuration / 2) }, (_, i) => {
-    const bucketIndex = first + 2 * i
-    return bucketIndex * bucketDuration > t
-      ? 0
-      : (messages[bucketIndex] ?? 0) + (messages[bucketIndex + 1] ?? 0)
-  })
-  const upTo = (samples: typeof terms): typeof terms => samples.filter(({ at }) => at <= t)
+function charts(frame: Frame): HTMLElement[] {
+  const { source, t } = frame
+  const { terms, commits } = source.trace.series
+  const span = { from: Math.max(0, t - windowMicros), to: Math.max(t, windowMicros), now: t }
+  const rates: Sample[] = []
+  for (let at = span.from - (span.from % bucketDuration); at <= t; at += bucketDuration)
+    rates.push({ at, value: messageRate(frame, at) })
   return [
-    figure('Term', stepChart(upTo(terms), span, t, 'var(--msg-vote)')),
-    figure('Committed', stepChart(upTo(commits), span, t, 'var(--leader)')),
-    figure('Messages', barChart(counts, 'var(--msg-other)')),
-  ]
+    { title: 'Term', unit: 'highest of any node', color: 'var(--msg-vote)', samples: terms },
+    { title: 'Committed', unit: 'log index', color: 'var(--leader)', samples: commits },
+    { title: 'Traffic', unit: 'messages per second', color: 'var(--follower)', samples: rates },
+  ].map((chart) => renderChart(chart, span))
 }
 
-function figure(name: string, chart: SVGElement): HTMLElement {
-  return h('figure', {}, h('figcaption', {}, name, h('small', {}, 'the last 20 s')), chart)
+/** Returns the number of messages sent in the second before `at`. */
+function messageRate({ source }: Frame, at: number): number {
+  const end = Math.floor(at / bucketDuration)
+  const start = Math.max(0, end - 1_000_000 / bucketDuration)
+  return source.trace.series.messages.slice(start, end).reduce((sum, count) => sum + count, 0)
 }
 
 function replication({ view }: Frame): HTMLElement[] {
@@ -92,56 +92,10 @@ function replication({ view }: Frame): HTMLElement[] {
             h('em', { class: 'durable', style: `width: ${percent(durable)}` }),
             h('em', { class: 'commit', style: `width: ${percent(nodeCommit)}` }),
           ),
-          h('small', {}, isUp ? (log.last === last ? 'no lag' : `−${last - log.last}`) : 'down'),
+          h('small', {}, isUp ? (log.last === last ? 'up to date' : `${last - log.last} behind`) : 'down'),
         ),
       ),
     ),
-    h('p', { class: 'note' }, 'Solid: committed. Medium: durable. Light: appended.'),
+    h('p', { class: 'note' }, 'Solid: committed. Medium: on disk. Faint: only in memory.'),
   ]
-}
-
-/** A time range. */
-interface Span {
-  readonly from: number
-  readonly to: number
-}
-
-const [width, height] = [320, 54]
-
-/** Draws a step function up to `now`. */
-function stepChart(samples: readonly Sample[], span: Span, now: number, color: string): SVGElement {
-  const shown = samples.filter(({ at }) => at <= span.to)
-  const inside = shown.filter(({ at }) => at >= span.from)
-  const before = shown.findLast(({ at }) => at < span.from)?.value ?? 0
-  const values = [before, ...inside.map(({ value }) => value)]
-  const [low, high] = [Math.min(...values), Math.max(...values)]
-  const y = (value: number): number => height - 5 - ((value - low) / Math.max(1, high - low)) * (height - 12)
-  const x = (at: number): number => ((at - span.from) / (span.to - span.from)) * width
-  let d = `M0 ${y(before).toFixed(1)}`
-  for (const { at, value } of inside) d += `H${x(at).toFixed(1)}V${y(value).toFixed(1)}`
-  d += `H${x(Math.min(span.to, now)).toFixed(1)}`
-  return chartSvg(
-    s('path', { d, fill: 'none', stroke: color, 'stroke-width': 2, 'stroke-linejoin': 'round' }),
-  )
-}
-
-function barChart(counts: readonly number[], color: string): SVGElement {
-  const max = Math.max(1, ...counts)
-  const barWidth = width / Math.max(1, counts.length)
-  let d = ''
-  for (const [index, count] of counts.entries()) {
-    if (count === 0) continue
-    const barHeight = (count / max) * (height - 8)
-    d += `M${(index * barWidth + barWidth / 2).toFixed(1)} ${height}v${(-barHeight).toFixed(1)}`
-  }
-  return chartSvg(s('path', { d, stroke: color, 'stroke-width': Math.max(1, barWidth - 1).toFixed(1) }))
-}
-
-function chartSvg(content: SVGElement): SVGElement {
-  return s(
-    'svg',
-    { class: 'chart', viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: 'none', 'aria-hidden': 'true' },
-    s('path', { d: `M0 ${height - 0.5}H${width}`, stroke: 'var(--line)' }),
-    content,
-  )
 }

@@ -1,8 +1,8 @@
 /** The help and share dialogs. */
 
 import { keyTable } from '../keys.ts'
-import { legend } from '../stage/message-style.ts'
 import { h } from './dom.ts'
+import { fullLegend } from './legend.ts'
 
 /** Opens the legend and the list of shortcuts. */
 export function helpDialog(): HTMLDialogElement {
@@ -14,33 +14,8 @@ export function helpDialog(): HTMLDialogElement {
       'Each node runs the quorate library in this page, on a simulated network and disk. A run is determined by its seed and your actions, so a link reproduces it exactly.',
     ),
     introLink(),
-    h(
-      'ul',
-      { class: 'legend' },
-      ...legend.map(({ style, text }) =>
-        h(
-          'li',
-          {},
-          h('i', {
-            class: `swatch ${style.shape} ${style.isResponse ? 'response' : ''}`,
-            style: `--swatch-color: var(${style.colorVar})`,
-          }),
-          text,
-        ),
-      ),
-      h('li', {}, h('i', { class: 'swatch ring leader' }), 'leader: double ring, star'),
-      h('li', {}, h('i', { class: 'swatch ring candidate' }), 'candidate: dashed ring'),
-      h(
-        'li',
-        {},
-        h('i', { class: 'swatch ring follower' }),
-        'follower; its outer ring is the election timer',
-      ),
-      h('li', {}, h('i', { class: 'swatch hatch' }), 'hatched: not synced to disk yet'),
-      h('li', {}, h('i', { class: 'swatch pale' }), 'pale: not known to be committed'),
-      h('li', {}, '✓ 2 ▸ 3: commit index 2, last index 3'),
-      h('li', {}, '■ 5: a snapshot that covers the log up to index 5'),
-    ),
+    ...fullLegend(),
+    h('h3', {}, 'Keyboard'),
     h(
       'table',
       { class: 'keys' },

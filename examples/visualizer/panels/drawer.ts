@@ -1,4 +1,4 @@
-/** The drawer that replaces the logs with the event list or the space-time diagram. */
+/** The drawer with the event list or the space-time diagram. It replaces the logs where both do not fit. */
 
 import type { App, Frame, Panel } from '../app.ts'
 import { describeRecord, type Description, type Topic, topics } from '../trace/describe.ts'
@@ -10,6 +10,16 @@ const maxRows = 160
 /** Bounds the search for rows that match the filters. */
 const maxScanned = 6000
 const redrawIntervalMs = 300
+
+const topicLabels: Readonly<Record<Topic, string>> = {
+  election: 'Elections',
+  log: 'Log',
+  message: 'Messages',
+  node: 'Crashes',
+  member: 'Members',
+  action: 'Actions',
+  other: 'Errors',
+}
 
 type Mode = 'events' | 'space-time'
 
@@ -45,7 +55,8 @@ export class Drawer implements Panel {
   toggle(mode: Mode): void {
     this.#mode = this.#mode === mode ? null : mode
     this.#element.hidden = this.#mode === null
-    byId('logs').hidden = this.#mode !== null
+    setAttr(byId('lower'), 'data-drawer', this.#mode ?? 'closed')
+    setAttr(this.#element, 'aria-label', this.#mode === 'space-time' ? 'Space-time' : 'Events')
     this.#renderKey = ''
     this.#lastDrawMs = -Infinity
     for (const [index, name] of (['events', 'space-time'] as const).entries()) {
@@ -54,13 +65,13 @@ export class Drawer implements Panel {
     }
     if (this.#mode === 'events') this.#element.replaceChildren(this.#filters(), this.#list)
     if (this.#mode === 'space-time') this.#element.replaceChildren(this.#zoomControls(), this.#diagram)
-    this.#app.stage.measure()
     this.#app.redraw()
   }
 
   draw(frame: Frame): void {
-    if (this.#mode === null || performance.now() - this.#lastDrawMs < redrawIntervalMs) return
-    const key = `${this.#mode} ${frame.t} ${[...this.#hiddenTopics].join()} ${this.#nodeFilter} ${this.#span} ${frame.source.trace.records.length}`
+    const isThrottled = this.#app.player.isPlaying && performance.now() - this.#lastDrawMs < redrawIntervalMs
+    if (this.#mode === null || isThrottled) return
+    const key = `${this.#mode} ${frame.t} ${[...this.#hiddenTopics].join()} ${this.#nodeFilter} ${this.#span} ${frame.source.trace.records.length} ${this.#element.clientWidth}`
     if (key === this.#renderKey) return
     this.#renderKey = key
     this.#lastDrawMs = performance.now()
@@ -100,7 +111,7 @@ export class Drawer implements Panel {
         },
       },
       h('time', {}, formatTime(at)),
-      h('span', {}, text),
+      h('span', { title: text }, text),
     )
   }
 
@@ -124,7 +135,7 @@ export class Drawer implements Panel {
         const button = h(
           'button',
           { 'aria-pressed': this.#hiddenTopics.has(topic) ? 'false' : 'true' },
-          topic,
+          topicLabels[topic],
         )
         button.addEventListener('click', () => {
           if (!this.#hiddenTopics.delete(topic)) this.#hiddenTopics.add(topic)

@@ -6,7 +6,8 @@ import { styleOf } from '../stage/message-style.ts'
 import { nodeStateOf } from '../stage/node-glyph.ts'
 import { formatEntries, messageFields, formatMessage } from '../stage/format-message.ts'
 import { slotOf } from '../trace/log.ts'
-import { type FlightView, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
+import { valuesOf, versionOf } from '../trace/state-machine.ts'
+import { type FlightView, isStale, leaderOf, nodeOf, type NodeView } from '../trace/view.ts'
 import { formatTime } from './controls.ts'
 import { introLink } from './dialogs.ts'
 import { h, setText } from './dom.ts'
@@ -67,6 +68,7 @@ export class Inspector {
     const focusedControl = before !== this.#actions && before.contains(activeElement) ? activeElement : null
     const { status } = node
     const ready = summarizeReady(node)
+    const stale = isStale(node, view)
     const head = this.#section('head', [node.id, nodeState], () => [
       h(
         'h2',
@@ -88,6 +90,11 @@ export class Inspector {
       ...(this.#showsIntro(frame) ? [this.#introLink] : []),
       head,
       this.#actions,
+      this.#section(
+        'state',
+        [versionOf(node.state), node.state?.key, node.state?.value, node.isUp, stale],
+        () => renderState(node, stale),
+      ),
       this.#section('ready', ready, () => renderReady(ready)),
       this.#section('progress', progress, () => renderProgress(progress)),
       this.#status,
@@ -152,7 +159,7 @@ export class Inspector {
         'h2',
         {},
         h('span', { class: 'message-dot', style: `background: var(${styleOf(message).colorVar})` }),
-        message.type,
+        capitalize(styleOf(message).name),
         h('small', {}, state),
       ),
       h('p', { class: 'description' }, `n${from} → n${to}, ${formatMessage(message)}`),
@@ -165,7 +172,12 @@ export class Inspector {
             h('button', { class: 'danger', onclick: act('drop', 0) }, 'Drop'),
           )
         : h('div', {}),
-      table([['sent', formatTime(sentAt)], ['arrival', formatTime(arrival)], ...messageFields(message)]),
+      table([
+        ['type', message.type],
+        ['sent', formatTime(sentAt)],
+        ['arrival', formatTime(arrival)],
+        ...messageFields(message),
+      ]),
       h(
         'button',
         {
@@ -206,7 +218,7 @@ export class Inspector {
               `The paper: figure 3, and ${section}`,
             ),
           ),
-      h('p', {}, h('a', { href: source, target: '_blank', rel: 'noreferrer' }, 'View the source')),
+      h('p', { class: 'note' }, 'In the source: ', h('code', {}, source)),
       h(
         'button',
         {
@@ -254,7 +266,7 @@ export class Inspector {
         },
       },
       h('span', { class: 'message-dot', style: `background: var(${styleOf(message).colorVar})` }),
-      `${message.type} from n${message.from}`,
+      `${styleOf(message).name} from n${message.from}`,
       h('small', {}, isQueued ? 'queued' : `arrives ${formatTime(arrival)}`),
     )
   }
@@ -282,6 +294,33 @@ function omitTimer(name: string, value: unknown): unknown {
   return name === 'electionElapsed' ? 0 : value
 }
 
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1)
+}
+
+const maxListedKeys = 8
+
+/** Lists the node's values, each with the log entry that set it. */
+function renderState({ state, isUp }: NodeView, stale: boolean): HTMLElement[] {
+  if (!isUp) return []
+  const values = valuesOf(state)
+  const rows = values
+    .slice(0, maxListedKeys)
+    .map(({ key, value, index }) => [`${key}=${value}`, `set by entry ${index}`] as const)
+  return [
+    h(
+      'h3',
+      {},
+      'State machine',
+      h('small', {}, stale ? 'stale: behind another node' : 'the result of the applied entries'),
+    ),
+    rows.length === 0 ? h('p', { class: 'empty' }, 'No data yet.') : table(rows, 'fields values'),
+    ...(values.length > rows.length
+      ? [h('p', { class: 'note' }, `${values.length - rows.length} more keys`)]
+      : []),
+  ]
+}
+
 /** A node's pending work as text. An empty string means that the step has no work. */
 interface ReadySummary {
   readonly persist: string
@@ -304,7 +343,7 @@ function summarizeReady({ pendingIo, isUp, durable, log }: NodeView): ReadySumma
   ].filter((text) => text !== '')
   return {
     persist: persist.join('; '),
-    send: pendingIo.held.map(({ type, to }) => `${type} → n${to}`).join(', '),
+    send: pendingIo.held.map((message) => `${styleOf(message).name} to n${message.to}`).join(', '),
     apply: pendingIo.toApply.length === 0 ? '' : formatEntriesToApply(pendingIo.toApply),
     note:
       log.last > durable
@@ -317,11 +356,11 @@ function renderReady(summary: ReadySummary | null): HTMLElement[] {
   if (summary === null) return []
   const { persist, send, apply, note } = summary
   return [
-    h('h3', {}, 'Ready', h('small', {}, 'pending work')),
+    h('h3', {}, 'Pending work', h('small', {}, 'the library’s Ready')),
     h(
       'ol',
       { class: 'ready' },
-      readyStep('Persist', persist, 'Must be durable before dependent messages are sent (figure 2).'),
+      readyStep('Write to disk', persist, 'Must be durable before dependent messages are sent (figure 2).'),
       readyStep('Send after write', send, 'These messages wait for the pending write.'),
       readyStep('Apply', apply, 'Committed entries for the state machine, in order.'),
     ),
@@ -342,14 +381,14 @@ function formatEntriesToApply(entries: readonly Entry[]): string {
   return (
     entries
       .slice(0, 4)
-      .map((entry) => `${entry.index} ${slotOf(entry).text}`)
+      .map((entry) => `entry ${entry.index} (${slotOf(entry).text})`)
       .join(', ') + (entries.length > 4 ? ', …' : '')
   )
 }
 
 function renderProgress(progress: readonly ProgressStatus[]): HTMLElement[] {
   if (progress.length === 0) return []
-  const head = ['', 'match', 'next', 'state', 'in flight']
+  const head = ['node', 'has up to', 'send next', 'mode', 'in flight']
   return [
     h('h3', {}, 'Progress', h('small', {}, 'the leader’s view of each node')),
     h(
@@ -361,6 +400,12 @@ function renderProgress(progress: readonly ProgressStatus[]): HTMLElement[] {
   ]
 }
 
+const progressModes = {
+  StateProbe: ['probe', 'The leader is searching for the last entry that matches its own log'],
+  StateReplicate: ['replicate', 'The logs match, so the leader sends new entries without waiting'],
+  StateSnapshot: ['snapshot', 'The leader is sending a snapshot'],
+} as const
+
 function progressRow({
   id,
   match,
@@ -368,18 +413,16 @@ function progressRow({
   state,
   inflight,
   isLearner,
-  pendingSnapshot,
   recentActive,
 }: ProgressStatus): HTMLElement {
-  const text =
-    state === 'StateSnapshot' ? `snapshot ${pendingSnapshot ?? ''}` : state.replace('State', '').toLowerCase()
+  const [mode, title] = progressModes[state]
   return h(
     'tr',
     { class: recentActive ? '' : 'inactive' },
-    h('th', { scope: 'row' }, `n${id}${isLearner ? ' ○' : ''}`),
+    h('th', { scope: 'row' }, `n${id}${isLearner ? ' (learner)' : ''}`),
     h('td', {}, String(match)),
     h('td', {}, String(next)),
-    h('td', {}, text),
+    h('td', { title }, mode),
     h('td', {}, String(inflight.count)),
   )
 }
@@ -391,27 +434,28 @@ function renderStatus({ applied, durable }: NodeView, status: Status): HTMLEleme
   return table([
     ['role', status.role],
     ['term', String(status.term)],
-    ['vote', status.vote === null ? '–' : `n${status.vote}`],
+    ['voted for', status.vote === null ? '–' : `n${status.vote}`],
     ['leader', status.leader === null ? '–' : `n${status.leader}`],
-    ['commit / applied', `${status.commit} / ${applied}`],
+    ['committed up to', String(status.commit)],
+    ['applied up to', String(applied)],
     [
       'log',
       status.lastIndex < status.firstIndex
         ? `compacted up to ${status.lastIndex}`
-        : `${status.firstIndex}–${status.lastIndex}, durable ${durable}`,
+        : `${status.firstIndex}–${status.lastIndex}, on disk up to ${durable}`,
     ],
     ['election timeout', `${status.randomizedElectionTimeout} ticks`],
     ['voters', list(confState.voters)],
-    ...(confState.votersOutgoing.length > 0 ? [['outgoing', list(confState.votersOutgoing)] as const] : []),
+    ...(confState.votersOutgoing.length > 0 ? [['old voters', list(confState.votersOutgoing)] as const] : []),
     ['learners', list(confState.learners)],
-    ...(status.transferee === null ? [] : [['transferee', `n${status.transferee}`] as const]),
+    ...(status.transferee === null ? [] : [['transferring to', `n${status.transferee}`] as const]),
   ])
 }
 
-function table(rows: readonly (readonly [string, string])[]): HTMLElement {
+function table(rows: readonly (readonly [string, string])[], className = 'fields'): HTMLElement {
   return h(
     'table',
-    { class: 'fields' },
+    { class: className },
     h(
       'tbody',
       {},

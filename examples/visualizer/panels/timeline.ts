@@ -76,7 +76,7 @@ export class Timeline {
     this.#drawCursor(context, width, t)
     this.#canvas.setAttribute('aria-valuenow', String(Math.round(t / 1000)))
     this.#canvas.setAttribute('aria-valuemax', String(Math.round(source.endTime / 1000)))
-    this.#canvas.setAttribute('aria-valuetext', `${(t / 1_000_000).toFixed(2)} seconds`)
+    this.#canvas.setAttribute('aria-valuetext', `${(t / 1_000_000).toFixed(3)} seconds`)
   }
 
   #x(at: number, width: number): number {

@@ -3,7 +3,7 @@
 import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
 import type { FeedJson, FeedLine, FeedState } from 'quorate/events'
 import type { TraceRecord } from '../trace/record.ts'
-import { registerSlot } from '../trace/log.ts'
+import { registerSlot, type Slot } from '../trace/log.ts'
 
 export interface LiveSink {
   /** Appends a record with the current time. */
@@ -284,23 +284,28 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
   const bytes = json.data === null ? null : fromBase64(json.data.base64)
   const entry: Entry = { type: 'EntryNormal', index: json.index, term: json.term, data: bytes }
   if (bytes !== null && bytes.length > 0) {
-    const text = formatCommand(bytes) ?? `${json.data?.length ?? 0} B`
-    registerSlot(entry, { index: json.index, term: json.term, kind: 'command', text })
+    const command = describeCommand(bytes) ?? { text: `${json.data?.length ?? 0} bytes` }
+    registerSlot(entry, { index: json.index, term: json.term, kind: 'command', ...command })
   }
   return entry
 }
 
-/** Formats a command of examples/kv that was proposed without a session. Returns `null` for other data. */
-function formatCommand(data: Uint8Array): string | null {
+/** Describes a command of examples/kv that was proposed without a session. Returns `null` for other data. */
+function describeCommand(data: Uint8Array): Pick<Slot, 'text' | 'write'> | null {
   // The entry starts with a 6-byte timestamp and the proposer's tag (docs/reference/interop.md).
   const bytes = skipVarint(skipVarint(data.subarray(6)))
   const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
-  if (kind !== 0 || type === undefined || type > 2 || condition === undefined) return null
+  if (kind !== 0 || type === undefined || type > 3 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow
   const key = printableText(bytes.subarray(5, 5 + keyLength))
-  if (type === 1) return `−${key}`
-  if (type === 2) return `@${key}`
-  return condition === 0 ? `${key}=${printableText(bytes.subarray(5 + keyLength))}` : `${key}=…`
+  if (type === 2) return { text: `address ${key}` }
+  if (type === 3) return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
+  // The feed does not report whether a condition held.
+  if (condition !== 0)
+    return { text: type === 1 ? `del ${key} if…` : `${key}=… if…`, write: { key, value: '?' } }
+  if (type === 1) return { text: `del ${key}`, write: { key, value: null } }
+  const value = printableText(bytes.subarray(5 + keyLength))
+  return { text: `${key}=${value}`, write: { key, value } }
 }
 
 function skipVarint(bytes: Uint8Array): Uint8Array {

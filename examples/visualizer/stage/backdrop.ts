@@ -1,61 +1,130 @@
-/** The layer behind the nodes: configuration outlines and faulty links. */
+/** The layer behind the nodes: partition walls, configuration outlines and faulty links. */
 
-import { s } from '../panels/dom.ts'
+import { s, setAttr } from '../panels/dom.ts'
+import { formatCounts, type Side } from '../trace/partition.ts'
 import type { ClusterView, LinkView } from '../trace/view.ts'
-import { headingOn, hull, type Point, pointOn, radius, type Curve, curveBetween } from './geometry.ts'
+import {
+  type Box,
+  type Curve,
+  curveBetween,
+  headingOn,
+  hull,
+  type Layout,
+  type Point,
+  pointOn,
+  radius,
+  wallsOf,
+} from './geometry.ts'
 
-/** The width needed by the joint configuration's legend. */
-const legendWidth = 200
+/** The height of the heading above each side of a partition. */
+export const headingHeight = 34
+const brick = { width: 12, height: 9 }
 
 export class Backdrop {
-  readonly element = s('g', { 'aria-hidden': 'true' })
+  readonly element = s('g', { id: 'backdrop', role: 'img' })
   #renderKey = ''
 
-  draw(view: ClusterView, positions: ReadonlyMap<number, Point>, scale: number): void {
-    const { voters, votersOutgoing } = view.config
-    const links = view.links.map(
-      ({ from, to, isCut, loss, delay }) => `${from}>${to}${isCut}${loss}.${delay}`,
-    )
-    const coordinates = [...positions].map(([id, { x, y }]) => `${id}${x}${y}`)
-    const key = [voters.join(), votersOutgoing.join(), links.join(), coordinates.join(), scale].join('|')
+  draw(view: ClusterView, sides: readonly Side[], layout: Layout): void {
+    const { positions, scale, columns } = layout
+    const key = JSON.stringify([view.config, view.links, sides, [...positions], scale, columns])
     if (key === this.#renderKey) return
     this.#renderKey = key
-    const isJoint = votersOutgoing.length > 0
+    const hasWalls = columns.length > 0
+    const sideOf = (id: number): Side | undefined => sides.find(({ ids }) => ids.includes(id))
+    const links = view.links.filter(({ from, to }) => !hasWalls || sideOf(from) === sideOf(to))
     this.element.replaceChildren(
-      ...voterOutline(
-        voters,
-        positions,
-        isJoint ? 'quorum joint incoming' : 'quorum incoming',
-        scale * (radius + 33),
-      ),
-      ...(isJoint ? voterOutline(votersOutgoing, positions, 'quorum outgoing', scale * (radius + 41)) : []),
-      ...(isJoint ? jointLegend(positions) : []),
-      ...view.links.flatMap((link) => renderLink(link, view.links, positions, scale)),
+      ...columns.map((column, index) => renderSide(sides[index] as Side, column)),
+      ...wallsOf(layout).map((x) => renderWall(x, columns[0] as Box)),
+      ...(hasWalls ? [] : renderOutlines(view, layout)),
+      ...links.flatMap((link) => renderLink(link, links, positions, scale)),
+      ...(hasWalls ? [] : renderNote(view, sides, positions)),
     )
+    setAttr(this.element, 'aria-label', describeSides(sides))
   }
 }
 
-function voterOutline(
-  ids: readonly number[],
-  positions: ReadonlyMap<number, Point>,
-  className: string,
-  padding: number,
-): SVGElement[] {
-  const points = ids.flatMap((id) => positions.get(id) ?? [])
-  return points.length < 2 ? [] : [s('path', { class: className, d: hull(points, padding) })]
+function describeSides(sides: readonly Side[]): string {
+  const descriptions = sides.map(
+    (side) =>
+      `${side.ids.map((id) => `n${id}`).join(', ')}: ${side.hasMajority ? 'majority' : 'no majority'}, ${formatCounts(side)}`,
+  )
+  return `${sides.length > 1 ? 'Partition' : 'No partition'}. ${descriptions.join('. ')}`
 }
 
-/** Draws the legend to the left of the nodes, or in their center if it does not fit. */
-function jointLegend(positions: ReadonlyMap<number, Point>): SVGElement[] {
+function renderSide(side: Side, { x, y, width, height }: Box): SVGElement {
+  const counts = formatCounts(side)
+  const center = x + width / 2
+  // Compress text that is wider than its column.
+  const fit = (text: string, charWidth: number): Record<string, string | number> =>
+    text.length * charWidth > width - 20 ? { textLength: width - 20, lengthAdjust: 'spacingAndGlyphs' } : {}
+  const title = side.hasMajority ? 'Majority' : 'No majority'
+  return s(
+    'g',
+    { class: side.hasMajority ? 'side majority' : 'side' },
+    s('rect', { x: x + 2, y, width: width - 4, height, rx: 10 }),
+    s('text', { class: 'title', x: center, y: y + 16, ...fit(title, 6.6) }, title),
+    s('text', { x: center, y: y + 29, ...fit(counts, 5.4) }, counts),
+  )
+}
+
+function renderWall(x: number, { y, height }: Box): SVGElement {
+  const left = x - brick.width / 2
+  const rows = Math.round(height / brick.height)
+  const rowHeight = height / rows
+  const joints = Array.from(
+    { length: rows },
+    (_, row) =>
+      `M${left} ${y + row * rowHeight}h${brick.width}m${-brick.width * (row % 2 === 0 ? 0.33 : 0.67)} 0v${rowHeight}`,
+  )
+  return s(
+    'g',
+    { class: 'wall' },
+    s('rect', { x: left, y, width: brick.width, height, rx: 2 }),
+    s('path', { d: joints.join('') }),
+  )
+}
+
+/** Outlines the voters, unless every node is a voter of a simple configuration. */
+function renderOutlines({ config, nodes }: ClusterView, { positions, scale }: Layout): SVGElement[] {
+  const outline = (ids: readonly number[], className: string, padding: number): SVGElement[] => {
+    const points = ids.flatMap((id) => positions.get(id) ?? [])
+    return points.length < 2
+      ? []
+      : [s('path', { class: className, d: hull(points, scale * (radius + padding)) })]
+  }
+  if (config.votersOutgoing.length > 0)
+    return [
+      ...outline(config.voters, 'quorum joint incoming', 31),
+      ...outline(config.votersOutgoing, 'quorum outgoing', 37),
+    ]
+  return config.voters.length < nodes.length ? outline(config.voters, 'quorum incoming', 32) : []
+}
+
+/** Writes in the center of the nodes that there is no majority, or else what the joint outlines mean. */
+function renderNote(
+  { config }: ClusterView,
+  sides: readonly Side[],
+  positions: ReadonlyMap<number, Point>,
+): SVGElement[] {
   const points = [...positions.values()]
-  const [left, top] = [Math.min(...points.map(({ x }) => x)), Math.min(...points.map(({ y }) => y))]
-  const [right, bottom] = [Math.max(...points.map(({ x }) => x)), Math.max(...points.map(({ y }) => y))]
-  const isInside = left < legendWidth
-  const anchor = isInside
-    ? { x: (left + right) / 2, y: (top + bottom) / 2, 'text-anchor': 'middle' }
-    : { x: 16, y: bottom + 40 }
-  return ['— new voters', '- - old voters (both need a majority)'].map((text, line) =>
-    s('text', { ...anchor, class: 'quorum-name', y: anchor.y + 16 * line }, text),
+  const [first] = sides
+  if (first === undefined || points.length < 3 || config.voters.length === 0) return []
+  const majority = sides.find(({ hasMajority }) => hasMajority)
+  const names = (ids: readonly number[]): string => ids.map((id) => `n${id}`).join(' ')
+  const lines: [className: string, text: string][] = []
+  if (majority === undefined) {
+    lines.push(['warning', 'No majority'])
+    if (sides.length === 1) lines.push(['', `${formatCounts(first)} available`])
+  } else if (sides.length > 1) lines.push(['new', `Majority: ${names(majority.ids)}`])
+  else if (config.votersOutgoing.length > 0)
+    lines.push(
+      ['old', `old voters: ${names(config.votersOutgoing)}`],
+      ['new', `new voters: ${names(config.voters)}`],
+    )
+  const x = points.reduce((sum, point) => sum + point.x, 0) / points.length
+  const y = points.reduce((sum, point) => sum + point.y, 0) / points.length
+  return lines.map(([className, text], line) =>
+    s('text', { class: `note ${className}`, x, y: y + 8 + 15 * line }, text),
   )
 }
 
@@ -85,12 +154,12 @@ function renderLink(
   const { x, y } = isCutBothWays ? control : pointOn(curve, 0.5)
   const d = `M${curve.from.x} ${curve.from.y}Q${control.x} ${control.y} ${curve.to.x} ${curve.to.y}`
   const labels = [
-    loss > 0 ? `−${Math.round(loss / 10_000)} %` : '',
-    delay > 0 ? `+${Math.round(delay / 1000)} ms` : '',
+    loss > 0 ? `${Math.round(loss / 10_000)}% loss` : '',
+    delay > 0 ? `${Math.round(delay / 1000)} ms delay` : '',
   ]
   return [
     s('path', { class: isCut ? 'link cut' : 'link degraded', d }),
     ...(isCutBothWays ? [] : [arrowhead(curve, isCut)]),
-    s('text', { class: 'link-label', x, y }, isCut ? '✕' : labels.filter((text) => text !== '').join(' ')),
+    s('text', { class: 'link-label', x, y }, isCut ? '✕' : labels.filter((text) => text !== '').join(', ')),
   ]
 }

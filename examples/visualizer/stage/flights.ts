@@ -2,13 +2,21 @@
 
 import type { ClusterView, FlightView } from '../trace/view.ts'
 import { lossDuration } from '../trace/reduce.ts'
-import { ease, headingOn, pointOn, type Point, type Curve, curveBetween } from './geometry.ts'
+import {
+  ease,
+  fractionBeforeWall,
+  headingOn,
+  pointOn,
+  type Point,
+  type Curve,
+  curveBetween,
+} from './geometry.ts'
 import { type MessageStyle, styleOf, type Shape } from './message-style.ts'
 import type { Palette } from './palette.ts'
 
 /** The assumed flight time of a message that was dropped when it was sent. */
 const nominalFlightTime = 37_000
-/** The fraction of the path that such a message travels before it bursts. */
+/** The fraction of the path that such a message travels before it bursts, unless it meets a wall. */
 const burstFraction = 0.6
 /** The point at which the loss animation is frozen when motion is reduced. */
 const frozenAge = 0.45
@@ -21,6 +29,8 @@ export interface FlightScene {
   readonly positions: ReadonlyMap<number, Point>
   /** The scale factor of the nodes. */
   readonly scale: number
+  /** The x coordinates of the partition walls. */
+  readonly walls: readonly number[]
   readonly palette: Palette
   readonly reducedMotion: boolean
   readonly selected: number | null
@@ -69,7 +79,7 @@ export class FlightLayer {
       if (curve !== null)
         this.#drawLoss(
           curve,
-          loss.sentAt === loss.at,
+          loss.sentAt === loss.at ? (fractionBeforeWall(curve, scene.walls) ?? burstFraction) : null,
           scene.reducedMotion ? frozenAge : age,
           scene.palette[styleOf(loss.message).colorVar],
         )
@@ -157,10 +167,12 @@ export class FlightLayer {
     }
   }
 
-  #drawLoss(curve: Curve, droppedOnSend: boolean, age: number, color: string): void {
+  /** @param stop - For a message that was dropped when it was sent, the fraction of the curve to travel. */
+  #drawLoss(curve: Curve, stop: number | null, age: number, color: string): void {
     const context = this.#context
+    const droppedOnSend = stop !== null
     const travel = droppedOnSend ? Math.min(1, (age * lossDuration) / (nominalFlightTime * burstFraction)) : 1
-    const { x, y } = pointOn(curve, droppedOnSend ? burstFraction * ease(travel) : 0.94)
+    const { x, y } = pointOn(curve, droppedOnSend ? stop * ease(travel) : 0.94)
     context.strokeStyle = color
     context.lineWidth = 1.75
     if (travel < 1) {

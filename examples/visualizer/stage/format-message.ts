@@ -52,7 +52,7 @@ export function formatEntries(entries: readonly Entry[]): string {
   const [first] = entries
   if (first === undefined) return 'no entries'
   const slot = slotOf(first)
-  if (entries.length === 1) return `entry ${first.index} (${slot.kind === 'empty' ? 'empty' : slot.text})`
+  if (entries.length === 1) return `entry ${first.index} (${slot.text})`
   return `entries ${first.index}–${first.index + entries.length - 1}`
 }
 
@@ -78,5 +78,5 @@ function formatEntry(value: unknown): string {
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   if (!('index' in value) || !('term' in value)) return formatField({ ...value })
   const slot = slotOf(value as Entry)
-  return `${slot.index}/${slot.term} ${slot.text}`
+  return `entry ${slot.index} of term ${slot.term} (${slot.text})`
 }

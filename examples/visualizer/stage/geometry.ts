@@ -16,44 +16,115 @@ export interface Curve {
 /** The radius of a node at scale 1. */
 export const radius = 31
 /** The distance from a node's center to the stage edge, allowing for labels and configuration outlines. */
-const wideMargins = { top: 74, bottom: 74, side: 92 }
+const wideMargins = { top: 66, bottom: 72, side: 72 }
 /** On narrow screens, the outlines may touch the edge. */
-const narrowMargins = { top: 46, bottom: 60, side: 50 }
+const narrowMargins = { top: 46, bottom: 62, side: 54 }
+const columnMargins = { top: 46, bottom: 62, side: 64 }
+type Margins = typeof wideMargins
 /** A node's bounding box, including its timer, label and padding. */
-const nodeBox = { width: 92, height: 102 }
+const nodeBox = { width: 104, height: 104 }
 /** Labels are illegible below this scale. */
 const minScale = 0.62
-const minRadiusY = 50
+
+export interface Box extends Point {
+  readonly width: number
+  readonly height: number
+}
 
 export interface Layout {
-  readonly points: readonly Point[]
+  readonly positions: ReadonlyMap<number, Point>
   /** Less than 1 when the nodes must shrink to fit. */
   readonly scale: number
+  /** The column of each group. It is empty unless the groups are drawn side by side. */
+  readonly columns: readonly Box[]
 }
 
-/** Places nodes clockwise on an ellipse, starting at the top, and shrinks them until they fit. */
-export function layout(count: number, width: number, height: number): Layout {
-  let scale = 1
-  let points = ellipse(count, width, height, scale)
-  for (let tries = 0; tries < 8 && scale > minScale && isCrowded(points, { width, height, scale }); tries++) {
-    scale = Math.max(minScale, scale - 0.05)
-    points = ellipse(count, width, height, scale)
+const scales = [1, 0.95, 0.9, 0.85, 0.8, 0.75, 0.7, 0.66, minScale]
+
+/**
+ * Places each group of nodes in its own column, so that a straight wall separates any two groups. A single
+ * group, or groups that do not fit side by side, share one ellipse. Nodes shrink until they fit.
+ *
+ * @param headingHeight - The space to reserve at the top of each column.
+ */
+export function layout(groups: readonly (readonly number[])[], area: Box, headingHeight: number): Layout {
+  const ids = groups.flat().sort((a, b) => a - b)
+  const margins = area.width < 600 ? narrowMargins : wideMargins
+  const scale = scales.find((size) => fits(ids.length, area, size, margins)) ?? minScale
+  const points = ellipse(ids.length, area, scale, margins)
+  const ring = {
+    positions: new Map(ids.map((id, index) => [id, points[index] as Point])),
+    scale,
+    columns: [],
   }
-  return { points, scale }
+  return groups.length < 2 ? ring : (sideBySide(groups, ring, area, headingHeight) ?? ring)
 }
 
-function ellipse(count: number, width: number, height: number, scale: number): readonly Point[] {
-  if (count === 1) return [{ x: width / 2, y: height / 2 }]
-  const { top, bottom, side } = marginsOf(width)
-  const halfHeight = (height - (top + bottom) * scale) / 2
-  const rx = Math.max(60, Math.min(width / 2 - side * scale, Math.max(260, 1.75 * halfHeight)))
-  const ry = Math.max(minRadiusY, halfHeight)
-  const center = { x: width / 2, y: (height + (top - bottom) * scale) / 2 }
-  return spaceEvenly(count, rx, ry).map(({ x, y }) => ({ x: center.x + x, y: center.y + y }))
+function sideBySide(
+  groups: readonly (readonly number[])[],
+  ring: Layout,
+  area: Box,
+  headingHeight: number,
+): Layout | null {
+  const body = { ...area, y: area.y + headingHeight, height: area.height - headingHeight }
+  const home = (id: number): Point => ring.positions.get(id) as Point
+  const meanX = (ids: readonly number[]): number => sum(ids.map((id) => home(id).x)) / ids.length
+  const leftToRight = groups.toSorted((a, b) => meanX(a) - meanX(b))
+  for (const scale of scales.filter((size) => size <= ring.scale)) {
+    const widths = leftToRight.map(({ length }) => minColumnWidth(length, body, scale))
+    const spare = (area.width - sum(widths)) / groups.length
+    if (!(spare >= 0)) continue
+    const columns = widths.map((width, index) => ({
+      ...area,
+      x: area.x + sum(widths.slice(0, index)) + index * spare,
+      width: width + spare,
+    }))
+    const positions = leftToRight.flatMap((ids, index) => {
+      const { x, width } = columns[index] as Box
+      const points = ellipse(ids.length, { ...body, x, width }, scale, columnMargins)
+      return assignPoints(ids, points, home)
+    })
+    return {
+      positions: new Map(positions),
+      scale,
+      columns: groups.map((ids) => columns[leftToRight.indexOf(ids)] as Box),
+    }
+  }
+  return null
 }
 
-function marginsOf(width: number): typeof wideMargins {
-  return width < 600 ? narrowMargins : wideMargins
+function minColumnWidth(count: number, body: Box, scale: number): number {
+  for (let width = 2 * columnMargins.side * scale; width <= body.width; width += 8)
+    if (fits(count, { ...body, width }, scale, columnMargins)) return width
+  return Infinity
+}
+
+/** Keeps the clockwise order of the nodes, and picks the rotation that moves them the least. */
+function assignPoints(
+  ids: readonly number[],
+  points: readonly Point[],
+  home: (id: number) => Point,
+): (readonly [number, Point])[] {
+  const rotations = ids.map((_, shift) =>
+    ids.map((id, index) => [id, points[(index + shift) % points.length] as Point] as const),
+  )
+  const cost = (pairs: (typeof rotations)[number]): number =>
+    sum(pairs.map(([id, point]) => distance(home(id), point) ** 2))
+  return rotations.sort((a, b) => cost(a) - cost(b))[0] ?? []
+}
+
+/** Places points clockwise on an ellipse, starting at the top. */
+function ellipse(count: number, box: Box, scale: number, { top, bottom, side }: Margins): readonly Point[] {
+  const center = { x: box.x + box.width / 2, y: box.y + (box.height + (top - bottom) * scale) / 2 }
+  if (count === 1) return [center]
+  const ry = Math.max(1, (box.height - (top + bottom) * scale) / 2)
+  const rx = Math.max(1, Math.min(box.width / 2 - side * scale, Math.max(260, 1.75 * ry)))
+  // Two nodes that are too close above each other go on a diagonal.
+  const shift = count === 2 && 2 * ry < 1.6 * nodeBox.height * scale ? Math.min(rx, 70) : 0
+  return spaceEvenly(count, rx, ry).map(({ x, y }) => ({
+    x: center.x + x + shift * Math.sign(y),
+    y: center.y + y,
+  }))
 }
 
 /** Spaces points by arc length. Equal angles would crowd the ends of a flat ellipse. */
@@ -74,20 +145,23 @@ function spaceEvenly(count: number, rx: number, ry: number): readonly Point[] {
   })
 }
 
-/** Returns whether nodes at this scale overlap or exceed the stage height. */
-function isCrowded(
-  points: readonly Point[],
-  { width, height, scale }: { width: number; height: number; scale: number },
-): boolean {
-  const { top, bottom } = marginsOf(width)
-  if (height - (top + bottom) * scale < 2 * minRadiusY) return true
-  return points.some((a, index) =>
+/** Returns whether `count` nodes fit in `box` without overlap. */
+function fits(count: number, box: Box, scale: number, margins: Margins): boolean {
+  const freeHeight = box.height - (margins.top + margins.bottom) * scale
+  // On a flat ellipse, messages would pass through the nodes between their endpoints.
+  if (freeHeight < (count < 3 || scale === minScale ? 0 : nodeBox.height * scale)) return false
+  const points = ellipse(count, box, scale, margins)
+  return points.every((a, index) =>
     points
       .slice(index + 1)
-      .some(
-        (b) => Math.abs(a.x - b.x) < nodeBox.width * scale && Math.abs(a.y - b.y) < nodeBox.height * scale,
+      .every(
+        (b) => Math.abs(a.x - b.x) >= nodeBox.width * scale || Math.abs(a.y - b.y) >= nodeBox.height * scale,
       ),
   )
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
 }
 
 function distance(a: Point, b: Point): number {
@@ -105,6 +179,40 @@ export function curveBetween(a: Point, b: Point, scale: number): Curve {
     control,
     to: towards(b, control, scale * (radius + 12)),
   }
+}
+
+/** Returns the flattest curve from a point to a node that stays clear of the other nodes, if there is one. */
+export function curveAround(from: Point, node: Point, others: readonly Point[], scale: number): Curve {
+  const curves = [0, 0.12, -0.12, 0.25, -0.25, 0.4, -0.4].map((bend) => {
+    const control = {
+      x: (from.x + node.x) / 2 - (node.y - from.y) * bend,
+      y: (from.y + node.y) / 2 + (node.x - from.x) * bend,
+    }
+    return { from, control, to: towards(node, control, scale * (radius + 12)) }
+  })
+  const clearance = (curve: Curve): number =>
+    Math.min(
+      scale * (radius + 30),
+      ...samples.flatMap((fraction) => others.map((other) => distance(pointOn(curve, fraction), other))),
+    )
+  return curves.reduce((best, curve) => (clearance(curve) > clearance(best) ? curve : best))
+}
+
+const samples = Array.from({ length: 51 }, (_, step) => step / 50)
+
+/** Returns the fraction of a curve that comes before the first wall, or `null` if it crosses none. */
+export function fractionBeforeWall(curve: Curve, walls: readonly number[]): number | null {
+  const isBlocked = ({ x }: Point): boolean => walls.some((wall) => x < wall !== curve.from.x < wall)
+  const index = samples.findIndex((fraction) => isBlocked(pointOn(curve, fraction)))
+  return samples[index - 1] ?? null
+}
+
+/** Returns the x coordinate of each wall between two columns. */
+export function wallsOf({ columns }: Layout): readonly number[] {
+  return columns
+    .map(({ x }) => x)
+    .sort((a, b) => a - b)
+    .slice(1)
 }
 
 /** Returns the point at `fraction` (0 to 1) of a curve. */

@@ -1,11 +1,12 @@
 /** Draws the logs, one row per node, aligned by index. Only the visible columns are drawn. */
 
-import { slotAt } from '../trace/log.ts'
-import { type ClusterView, commitOf, leaderOf, type NodeView } from '../trace/view.ts'
+import { type Slot, slotAt } from '../trace/log.ts'
+import { type ClusterView, leaderOf, type NodeView } from '../trace/view.ts'
 import { type Palette, termColor } from './palette.ts'
 
-const labelWidth = 52
-const minCellWidth = 44
+const labelWidth = 62
+const minCellWidth = 66
+const axisHeight = 18
 /** How long a truncation stays highlighted. */
 const truncationDuration = 150_000
 
@@ -50,7 +51,7 @@ export class LogLayer {
   }
 
   draw(view: ClusterView, t: number, palette: Palette): void {
-    if (this.#isUnchanged(view, t, palette)) return
+    if (this.#size.width === 0 || this.#isUnchanged(view, t, palette)) return
     const context = this.#context
     const { width, height, ratio } = this.#size
     context.setTransform(ratio, 0, 0, ratio, 0, 0)
@@ -58,23 +59,22 @@ export class LogLayer {
     context.textBaseline = 'middle'
     this.#nodes = view.nodes
     const last = view.nodes.reduce((max, { log }) => Math.max(max, log.last), 0)
-    const columns = Math.max(4, Math.floor((width - labelWidth - 8) / minCellWidth))
-    const cellWidth = Math.min(58, (width - labelWidth - 8) / columns)
-    const end = Math.max(columns, last + 1) - Math.min(this.scrollOffset, Math.max(0, last - columns + 1))
-    const rowHeight = Math.min(34, (height - 22) / Math.max(1, view.nodes.length))
+    const columns = Math.max(3, Math.floor((width - labelWidth - 2) / minCellWidth))
+    const cellWidth = (width - labelWidth - 2) / columns
+    const end = Math.max(columns, last) - Math.min(this.scrollOffset, Math.max(0, last - columns))
+    const rowHeight = Math.min(34, (height - axisHeight - 2) / Math.max(1, view.nodes.length))
     this.#grid = {
       first: end - columns + 1,
       columns,
       cellWidth,
       rowHeight,
-      gap: rowHeight < 18 ? 1 : 3,
-      top: 20,
+      gap: rowHeight < 20 ? 1 : 2,
+      top: axisHeight,
     }
     this.#drawIndexAxis(palette)
     const leader = leaderOf(view)?.id
     for (const [rowIndex, node] of view.nodes.entries())
       this.#drawRow(node, rowIndex, t, palette, node.id === leader)
-    this.#drawCommit(view, palette)
   }
 
   /** Compares the inputs with the previous draw. The logs do not change in most frames. */
@@ -106,7 +106,7 @@ export class LogLayer {
     context.font = `500 10.5px ${palette['--font']}`
     context.fillStyle = palette['--text-3']
     context.textAlign = 'left'
-    context.fillText('index', 2, 9)
+    context.fillText('Log index', 4, 9)
     context.textAlign = 'center'
     for (let column = 0; column < columns; column++)
       if (first + column > 0)
@@ -118,14 +118,20 @@ export class LogLayer {
     const { first, columns, cellWidth, rowHeight, gap, top } = this.#grid
     const y = top + rowIndex * rowHeight
     const { log } = node
-    context.globalAlpha = node.isUp ? 1 : 0.45
+    if (!node.isUp) {
+      context.fillStyle = palette['--warn-background']
+      context.beginPath()
+      context.roundRect(0, y + 0.5, this.#size.width, rowHeight - 1, 4)
+      context.fill()
+    }
     context.font = `600 ${Math.min(12.5, rowHeight - 1)}px ${palette['--font']}`
     context.textAlign = 'left'
     context.fillStyle = palette['--text']
-    context.fillText(`n${node.id}`, 2, y + rowHeight / 2)
-    if (isLeader) {
-      context.fillStyle = palette['--leader']
-      context.fillText('★', 25, y + rowHeight / 2)
+    context.fillText(`n${node.id}`, 4, y + rowHeight / 2)
+    if (isLeader || !node.isUp) {
+      context.font = `600 10.5px ${palette['--font']}`
+      context.fillStyle = palette[isLeader ? '--leader' : '--warn']
+      context.fillText(isLeader ? 'leader' : 'down', 25, y + rowHeight / 2 + 0.5)
     }
     this.#drawSnapshot(node, y, palette)
     for (let column = 0; column < columns; column++) {
@@ -133,8 +139,13 @@ export class LogLayer {
       const slot = slotAt(log, index)
       if (slot === undefined) continue
       const x = labelWidth + column * cellWidth
-      const box = { x: x + 1, y: y + gap, w: cellWidth - 2, h: rowHeight - 2 * gap }
+      const box = { x: x + 1.5, y: y + gap, w: cellWidth - 3, h: rowHeight - 2 * gap }
       this.#drawCell(node, slot, box, palette)
+    }
+    const committedColumns = node.commit - first + 1
+    if (committedColumns >= 0 && committedColumns <= columns) {
+      context.fillStyle = palette['--text']
+      context.fillRect(labelWidth + committedColumns * cellWidth - 1, y, 2, rowHeight)
     }
     const age = (t - node.truncatedAt) / truncationDuration
     if (age >= 0 && age < 1 && node.truncatedFrom >= first) {
@@ -145,9 +156,10 @@ export class LogLayer {
     context.globalAlpha = 1
   }
 
+  /** A committed entry is filled, and an uncommitted one has only a dashed outline. */
   #drawCell(
     node: NodeView,
-    slot: { index: number; term: number; text: string; kind: string },
+    slot: Slot,
     box: { x: number; y: number; w: number; h: number },
     palette: Palette,
   ): void {
@@ -155,31 +167,48 @@ export class LogLayer {
     const { x, y, w, h } = box
     const color = palette[termColor(slot.term)]
     const isCommitted = slot.index <= node.commit
+    const inset = isCommitted ? 0 : 0.75
     context.beginPath()
-    context.roundRect(x, y, w, h, 4)
-    context.fillStyle = color
-    const rowAlpha = node.isUp ? 1 : 0.45
-    context.globalAlpha = rowAlpha * (isCommitted ? 1 : 0.42)
+    context.roundRect(x + inset, y + inset, w - 2 * inset, h - 2 * inset, 4)
+    context.fillStyle = isCommitted ? color : palette['--surface']
     context.fill()
     if (slot.index > node.durable) {
-      context.globalAlpha = rowAlpha * 0.8
       context.fillStyle = this.#hatching(palette)
       context.fill()
     }
-    context.globalAlpha = rowAlpha
     if (!isCommitted) {
-      context.strokeStyle = color
+      context.strokeStyle = `color-mix(in oklab, ${color} 80%, ${palette['--text']})`
       context.lineWidth = 1.5
+      context.setLineDash([4, 2.5])
       context.stroke()
+      context.setLineDash([])
     }
-    context.font = `${slot.kind === 'change' ? 600 : 500} ${Math.min(11, h)}px ${palette['--font']}`
+    context.fillStyle = palette[isCommitted ? '--term-text' : '--text']
+    const [termFont, textFont] = [
+      `500 9.5px ${palette['--font']}`,
+      `600 ${h < 16 ? 10 : 11.5}px ${palette['--font']}`,
+    ]
+    context.font = termFont
+    if (h >= 24) {
+      context.textAlign = 'center'
+      context.fillText(`term ${slot.term}`, x + w / 2, y + h / 2 - 5.5)
+      context.font = textFont
+      this.#fitText(slot.text, x + w / 2, y + h / 2 + 6, w - 6)
+      return
+    }
+    const term = `T${slot.term}`
+    const termWidth = context.measureText(term).width + 5
+    context.textAlign = 'left'
+    context.fillText(term, x + 4, y + h / 2 + 0.5)
+    context.font = textFont
     context.textAlign = 'center'
-    context.fillStyle = isCommitted ? palette['--term-text'] : palette['--text']
-    const label = slot.kind === 'empty' ? `T${slot.term}` : slot.text
-    // Truncate long labels. The tooltip shows the full text.
-    const maxChars = Math.floor((w - 6) / 5)
-    const text = label.length > maxChars + 1 ? `${label.slice(0, maxChars - 1)}…` : label
-    context.fillText(text, x + w / 2, y + h / 2 + 0.5, w - 6)
+    this.#fitText(slot.text, x + (w + termWidth) / 2, y + h / 2 + 0.5, w - termWidth - 6)
+  }
+
+  /** Compresses a text slightly, and truncates it if that is not enough. The tooltip shows all of it. */
+  #fitText(text: string, x: number, y: number, maxWidth: number): void {
+    const fitting = Math.floor((text.length * 1.15 * maxWidth) / this.#context.measureText(text).width)
+    this.#context.fillText(fitting < text.length ? `${text.slice(0, fitting - 1)}…` : text, x, y, maxWidth)
   }
 
   #drawSnapshot({ log, snapshot }: NodeView, y: number, palette: Palette): void {
@@ -188,45 +217,20 @@ export class LogLayer {
     const context = this.#context
     const width = Math.min(columns, log.base - first + 1) * cellWidth
     context.beginPath()
-    context.roundRect(labelWidth + 1, y + gap, width - 2, rowHeight - 2 * gap, 4)
+    context.roundRect(labelWidth + 1.5, y + gap, width - 3, rowHeight - 2 * gap, 4)
     context.fillStyle = palette['--line']
     context.fill()
-    context.strokeStyle = palette['--msg-snap']
-    context.lineWidth = 1.5
-    context.stroke()
     context.fillStyle = palette['--text-2']
     context.font = `500 ${Math.min(10.5, rowHeight - 3)}px ${palette['--font']}`
     context.textAlign = 'center'
-    const text = width > 90 ? `■ snapshot ${Math.max(snapshot, log.base)}` : `■ ${log.base}`
+    // A simulated cluster starts from a snapshot at index 1, which contains only the configuration.
+    const text =
+      log.base === 1 ? 'members' : width > 130 ? `snapshot up to ${Math.max(snapshot, log.base)}` : 'snapshot'
     context.fillText(text, labelWidth + width / 2, y + rowHeight / 2 + 0.5, width - 6)
   }
 
-  /** Draws one stepped line through the commit index of each node. */
-  #drawCommit(view: ClusterView, palette: Palette): void {
-    const context = this.#context
-    const { first, cellWidth, rowHeight, top, columns } = this.#grid
-    const x = (index: number): number =>
-      labelWidth + Math.min(columns, Math.max(0, index - first + 1)) * cellWidth
-    context.strokeStyle = palette['--text']
-    context.lineWidth = 2
-    context.lineJoin = 'round'
-    context.beginPath()
-    for (const [rowIndex, node] of view.nodes.entries()) {
-      const y = top + rowIndex * rowHeight
-      context.lineTo(x(node.commit), y + 1)
-      context.lineTo(x(node.commit), y + rowHeight - 1)
-    }
-    context.stroke()
-    const commit = commitOf(view)
-    context.fillStyle = palette['--text']
-    context.font = `600 10.5px ${palette['--font']}`
-    context.textAlign = x(commit) > this.#size.width - 90 ? 'right' : 'left'
-    if (view.nodes.length > 0)
-      context.fillText(' committed ', x(commit), top + view.nodes.length * rowHeight + 7)
-  }
-
   #hatching(palette: Palette): CanvasPattern | string {
-    const color = palette['--surface']
+    const color = palette['--line']
     if (this.#hatch !== null && this.#hatchColor === color) return this.#hatch
     const tile = document.createElement('canvas')
     tile.width = 6

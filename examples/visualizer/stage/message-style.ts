@@ -1,6 +1,6 @@
 /** Message styles. Both shape and color vary, so that color is not the only cue. */
 
-import type { PeerMessage } from 'quorate'
+import type { Message, PeerMessage } from 'quorate'
 
 export type Shape = 'triangle' | 'disc' | 'small' | 'square' | 'diamond' | 'star'
 
@@ -38,24 +38,20 @@ const styles: Readonly<Record<PeerMessage['type'], MessageStyle>> = {
   MsgReadIndex: { shape: 'diamond', colorVar: '--msg-read', isResponse: false, name: 'read request' },
   MsgReadIndexResp: { shape: 'diamond', colorVar: '--msg-read', isResponse: true, name: 'read response' },
   MsgTransferLeader: { shape: 'star', colorVar: '--msg-other', isResponse: false, name: 'transfer request' },
-  MsgTimeoutNow: { shape: 'star', colorVar: '--msg-vote', isResponse: false, name: 'TimeoutNow' },
+  MsgTimeoutNow: {
+    shape: 'star',
+    colorVar: '--msg-vote',
+    isResponse: false,
+    name: 'request to start an election',
+  },
 }
 
 const unknown: MessageStyle = { shape: 'small', colorVar: '--msg-other', isResponse: false, name: 'message' }
 
 /** Returns a message's style. A heartbeat that confirms a read is styled as a read. */
-export function styleOf(message: PeerMessage): MessageStyle {
+export function styleOf(message: Message): MessageStyle {
   const style = (styles as Readonly<Record<string, MessageStyle>>)[message.type] ?? unknown
   if ((message.type === 'MsgHeartbeat' || message.type === 'MsgHeartbeatResp') && message.context !== null)
     return { ...style, colorVar: '--msg-read', shape: 'diamond', name: `${style.name} for a read` }
   return style
 }
-
-export const legend: readonly { readonly style: MessageStyle; readonly text: string }[] = [
-  { style: styles.MsgVote, text: 'vote' },
-  { style: styles.MsgApp, text: 'append' },
-  { style: styles.MsgHeartbeat, text: 'heartbeat' },
-  { style: styles.MsgSnap, text: 'snapshot' },
-  { style: styles.MsgReadIndex, text: 'read' },
-  { style: styles.MsgAppResp, text: 'hollow: response' },
-]

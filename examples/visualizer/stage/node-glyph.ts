@@ -1,12 +1,16 @@
-/** The SVG drawing of a node: role, election timer, votes, disk and message queue. */
+/** The SVG drawing of a node: role, value, election timer, votes, disk and message queue. */
 
-import type { ClusterView, NodeView } from '../trace/view.ts'
+import { formatState } from '../trace/state-machine.ts'
+import { type ClusterView, isStale, type NodeView } from '../trace/view.ts'
 import { s, setText, setAttr } from '../panels/dom.ts'
 import { type Point, radius } from './geometry.ts'
 
 const timerRadius = radius + 7
 const voteRadius = radius + 17
 const maxQueueBars = 6
+/** The width available for the value below a node, and the average width of a character at full size. */
+const valueWidth = 100
+const charWidth = 6.3
 /** Text never shrinks below this fraction of its full size. */
 const minTextScale = 0.84
 
@@ -33,6 +37,41 @@ export function nodeStateOf(node: NodeView, { config }: ClusterView): NodeState 
   return isVoter || config.voters.length === 0 ? 'follower' : 'non-member'
 }
 
+/** Describes a node for screen readers and the tooltip. */
+export function describeNode(node: NodeView, view: ClusterView): string {
+  const value = node.isUp
+    ? `, ${isStale(node, view) ? 'stale ' : ''}state: ${formatState(node.state, 60)}`
+    : ''
+  return `term ${node.status?.term ?? 0}, log ends at ${node.log.last}, committed ${node.commit}${value}`
+}
+
+/** In a joint configuration, the outlines alone do not show clearly which followers join and leave. */
+function roleLabel({ id }: NodeView, nodeState: NodeState, { config }: ClusterView): string {
+  if (nodeState === 'leader') return '★ leader'
+  if (nodeState !== 'follower' || config.votersOutgoing.length === 0) return nodeState
+  if (!config.voters.includes(id)) return 'old voter'
+  return config.votersOutgoing.includes(id) ? nodeState : 'new voter'
+}
+
+/** A text on a rounded background. */
+class Pill {
+  readonly element: SVGElement
+  readonly #back = s('rect', {})
+  readonly #text = s('text', {})
+
+  constructor(className: string, y: number) {
+    const props = { class: className, 'aria-hidden': 'true', transform: `translate(0 ${y})` }
+    this.element = s('g', props, this.#back, this.#text)
+  }
+
+  draw(text: string, textScale: number): void {
+    const [width, height] = [(text.length * charWidth + 10) * textScale, 16 * textScale]
+    setText(this.#text, text)
+    const box = { x: -width / 2, y: -height / 2, width, height }
+    for (const [name, value] of Object.entries(box)) setAttr(this.#back, name, value.toFixed(1))
+  }
+}
+
 /** Returns the remaining fraction of the election timeout, or `null` if the timer is not shown. */
 function remainingTimeout(node: NodeView, t: number, tickMicros: number): number | null {
   const { status } = node
@@ -48,15 +87,14 @@ export class NodeGlyph {
   readonly #timer = s('circle', { class: 'timer', r: timerRadius, pathLength: 100 })
   readonly #name = s('text', { 'aria-hidden': 'true', class: 'name', y: -1 })
   readonly #term = s('text', { 'aria-hidden': 'true', class: 'term', y: 14 })
-  readonly #badge = s('text', { 'aria-hidden': 'true', class: 'badge', y: -radius + 4.5 })
-  readonly #indexLabel = s('text', { 'aria-hidden': 'true', class: 'foot', y: radius + 24 })
+  readonly #role = new Pill('role', -radius - 3)
+  readonly #value = new Pill('value', radius + 19)
   readonly #disk: SVGElement
   readonly #queue = s('g', { class: 'queue', transform: `translate(${-radius - 16} 0)` })
   readonly #votes = s('g', { class: 'votes' })
   #votesKey = ''
   #queueKey = ''
-  #labeledAt = -Infinity
-  #nodeState: NodeState | null = null
+  #textScale = 1
 
   constructor(id: number) {
     this.id = id
@@ -82,12 +120,11 @@ export class NodeGlyph {
       }),
       this.#name,
       this.#term,
-      s('circle', { class: 'badge-back', r: 9, cy: -radius }),
-      this.#badge,
+      this.#role.element,
       this.#disk,
       this.#queue,
       this.#votes,
-      this.#indexLabel,
+      this.#value.element,
     )
     setText(this.#name, `n${id}`)
   }
@@ -98,7 +135,8 @@ export class NodeGlyph {
       'transform',
       `translate(${x.toFixed(1)} ${y.toFixed(1)}) scale(${scale.toFixed(2)})`,
     )
-    setAttr(this.element, 'style', `--text-scale: ${Math.max(1, minTextScale / scale).toFixed(2)}`)
+    this.#textScale = Math.max(1, minTextScale / scale)
+    setAttr(this.element, 'style', `--text-scale: ${this.#textScale.toFixed(2)}`)
   }
 
   draw(
@@ -108,7 +146,7 @@ export class NodeGlyph {
     scene: { tickMicros: number; positions: ReadonlyMap<number, Point> },
   ): void {
     const nodeState = nodeStateOf(node, view)
-    const { status, log } = node
+    const { status } = node
     setAttr(this.element, 'data-state', nodeState)
     const remaining = remainingTimeout(node, t, scene.tickMicros)
     setAttr(
@@ -118,17 +156,20 @@ export class NodeGlyph {
     )
     setAttr(this.#timer, 'data-low', remaining !== null && remaining < 0.25 ? 'yes' : 'no')
     setText(this.#term, status === null ? '' : `term ${status.term}`)
-    setText(this.#badge, badges[nodeState])
-    setText(this.#indexLabel, node.isUp ? `✓ ${node.commit}  ▸ ${log.last}` : '')
+    this.#role.draw(roleLabel(node, nodeState, view), this.#textScale)
+    this.#drawValue(node, isStale(node, view))
     setAttr(this.#disk, 'data-disk', diskState(node))
     this.#drawVotes(node, scene.positions)
     this.#drawQueue(node)
-    const label = `n${node.id}, ${nodeState}, term ${status?.term ?? 0}, log ends at ${log.last}, committed ${node.commit}`
-    if (t - this.#labeledAt > 500_000 || t < this.#labeledAt || this.#nodeState !== nodeState) {
-      setAttr(this.element, 'aria-label', label)
-      this.#labeledAt = t
-      this.#nodeState = nodeState
-    }
+    setAttr(this.element, 'aria-label', `n${node.id}, ${nodeState}, ${describeNode(node, view)}`)
+  }
+
+  #drawValue({ state }: NodeView, stale: boolean): void {
+    const maxLength = Math.floor((valueWidth / this.#textScale - 10) / charWidth)
+    const text = formatState(state, maxLength - 1)
+    const marked = `${text} stale`
+    this.#value.draw(stale && state !== null && marked.length <= maxLength ? marked : text, this.#textScale)
+    setAttr(this.#value.element, 'data-value', stale ? 'stale' : state === null ? 'empty' : 'current')
   }
 
   #drawVotes(node: NodeView, positions: ReadonlyMap<number, Point>): void {
@@ -142,7 +183,7 @@ export class NodeGlyph {
         const voterPosition = positions.get(id)
         const angle =
           voterPosition === undefined || position === undefined || id === node.id
-            ? -Math.PI / 2 - 0.7
+            ? (3 * Math.PI) / 4
             : Math.atan2(voterPosition.y - position.y, voterPosition.x - position.x)
         const [x, y] = [voteRadius * Math.cos(angle), voteRadius * Math.sin(angle)]
         return granted
@@ -184,16 +225,4 @@ function diskState({ isUnreadable, condition, ignoresFsync, isUp, log, durable }
   if (condition.stalled) return 'stalled'
   if (ignoresFsync) return 'ignores-fsync'
   return isUp && log.last > durable ? 'unsynced' : 'clean'
-}
-
-const badges: Readonly<Record<NodeState, string>> = {
-  leader: '★',
-  candidate: '?',
-  'pre-candidate': '¿',
-  learner: 'L',
-  follower: '',
-  'non-member': '–',
-  paused: 'II',
-  down: '',
-  unreadable: '!',
 }

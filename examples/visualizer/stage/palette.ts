@@ -8,6 +8,7 @@ const names = [
   '--background',
   '--surface',
   '--warn',
+  '--warn-background',
   '--follower',
   '--candidate',
   '--leader',

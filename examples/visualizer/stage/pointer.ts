@@ -2,11 +2,11 @@
 
 import type { App } from '../app.ts'
 import { byId, h, s } from '../panels/dom.ts'
-import { slotAt } from '../trace/log.ts'
+import { type Slot, slotAt } from '../trace/log.ts'
 import { nodeOf, type NodeView } from '../trace/view.ts'
 import type { Point } from './geometry.ts'
 import { styleOf } from './message-style.ts'
-import { nodeStateOf } from './node-glyph.ts'
+import { describeNode, nodeStateOf } from './node-glyph.ts'
 import { formatMessage } from './format-message.ts'
 
 const dragThreshold = 6
@@ -185,13 +185,7 @@ export class StagePointer {
         : nodeState === 'follower'
           ? 'The outer ring is its election timer. When it expires, the node starts an election.'
           : ''
-    stage.showTooltip(
-      [
-        `n${node.id}: ${nodeState}`,
-        `term ${status?.term ?? 0}, log up to ${node.log.last}, committed ${node.commit}. ${hint}`,
-      ],
-      point,
-    )
+    stage.showTooltip([`n${node.id}: ${nodeState}`, describeNode(node, view), hint], point)
   }
 
   #hoverLogs(event: PointerEvent): void {
@@ -214,6 +208,7 @@ export class StagePointer {
 
 /** Returns the tooltip for a log index, or `null` if the log ends before it. */
 function entryTooltip({ id, log, commit, durable }: NodeView, index: number): string[] | null {
+  if (index === 1 && log.base === 1) return [`n${id}, index 1`, 'The initial list of members.']
   if (index <= log.base)
     return [
       `n${id}: a snapshot covers the log up to index ${log.base}`,
@@ -221,10 +216,20 @@ function entryTooltip({ id, log, commit, durable }: NodeView, index: number): st
     ]
   const slot = slotAt(log, index)
   if (slot === undefined) return null
-  const label = slot.kind === 'empty' ? 'no-op' : slot.text
   const state = index <= commit ? 'committed' : 'not known to be committed here'
   const disk = index <= durable ? 'durable' : 'not synced yet'
-  return [`n${id}, entry ${index} of term ${slot.term}: ${label}`, `${state}, ${disk}`]
+  return [
+    `n${id}, entry ${index} of term ${slot.term}: ${slot.text}`,
+    explainEntry(slot),
+    `${state}, ${disk}`,
+  ]
+}
+
+function explainEntry({ kind, write }: Slot): string {
+  if (kind === 'empty')
+    return 'A new leader appends this entry to commit the earlier ones. It changes no value.'
+  if (kind === 'change') return 'A membership change. It changes no value.'
+  return write === undefined ? 'A command.' : `Once committed, this command is applied to ${write.key}.`
 }
 
 function isInside({ x, y }: Point, outline: readonly Point[]): boolean {

@@ -1,12 +1,14 @@
-/** The main drawing area. Composes the node, message and log layers. */
+/** The main drawing area. Composes the node, client, message and log layers. */
 
 import type { SafetyProperty } from '../panels/indicators.ts'
 import { byId, h, s, setAttr } from '../panels/dom.ts'
 import { slotAt } from '../trace/log.ts'
+import { sidesOf } from '../trace/partition.ts'
 import type { ClusterView, FlightView } from '../trace/view.ts'
-import { Backdrop } from './backdrop.ts'
+import { Backdrop, headingHeight } from './backdrop.ts'
+import { ClientLayer } from './client-layer.ts'
 import { FlightLayer } from './flights.ts'
-import { layout, type Point, radius } from './geometry.ts'
+import { type Box, ease, type Layout, layout, type Point, radius, wallsOf } from './geometry.ts'
 import { LogLayer } from './logs.ts'
 import { NodeGlyph } from './node-glyph.ts'
 import { type Palette, readPalette } from './palette.ts'
@@ -18,34 +20,46 @@ export interface Selection {
   readonly property: SafetyProperty | null
 }
 
+/** How long nodes take to move to a new layout. */
+const moveDurationMs = 400
+/** From this stage width, the toolbar and the client are beside the nodes instead of above them. */
+const wideStage = 860
+
 export class Stage {
   readonly element = byId('stage')
   readonly scene = byId('scene')
   readonly flights = new FlightLayer(byId('flights') as HTMLCanvasElement)
   readonly logs = new LogLayer(byId('log-canvas') as HTMLCanvasElement)
-  readonly #logBox = byId('logs')
+  readonly #client = new ClientLayer()
   readonly #backdrop = new Backdrop()
   readonly #nodes = s('g', {})
   readonly #glyphs = new Map<number, NodeGlyph>()
   #palette: Palette = readPalette()
-  #positions = new Map<number, Point>()
-  #scale = 1
+  /** The layout on screen, which differs from the target while the nodes move. */
+  #layout: Layout = { positions: new Map(), scale: 1, columns: [] }
+  #target = this.#layout
+  #move: { readonly from: Layout; readonly startMs: number } | null = null
+  /** The groups of nodes for which the target was computed, or `null` after a resize. */
+  #groupsKey: string | null = null
   #size = { width: 0, height: 0 }
-  #logHeight = 0
+  #area: Box = { x: 0, y: 0, width: 0, height: 0 }
+  #clientOrigin: Point = { x: 0, y: 0 }
+  #lastInputs: readonly unknown[] = []
   hovered: number | null = null
   dragged: (Point & { readonly id: number }) | null = null
   readonly #reducedMotion = matchMedia('(prefers-reduced-motion: reduce)')
 
   constructor() {
-    this.scene.append(this.#backdrop.element, this.#nodes)
-    new ResizeObserver(() => {
-      this.measure()
-    }).observe(this.element)
-    this.measure()
+    this.scene.append(this.#backdrop.element, this.#client.paths, this.#nodes, this.#client.labels)
+    const observer = new ResizeObserver(() => {
+      this.#measure()
+    })
+    for (const element of [this.element, byId('log-canvas')]) observer.observe(element)
+    this.#measure()
   }
 
   get positions(): ReadonlyMap<number, Point> {
-    return this.#positions
+    return this.#layout.positions
   }
 
   /** Reloads the colors after a theme change. */
@@ -53,7 +67,7 @@ export class Stage {
     this.#palette = readPalette()
   }
 
-  measure(): void {
+  #measure(): void {
     const { width, height } = this.element.getBoundingClientRect()
     this.#size = { width, height }
     const ratio = Math.min(2, devicePixelRatio)
@@ -61,33 +75,60 @@ export class Stage {
     this.scene.setAttribute('viewBox', `0 0 ${width} ${height}`)
     const canvas = byId('log-canvas').getBoundingClientRect()
     this.logs.resize(canvas.width, canvas.height, ratio)
-    this.#arrange([...this.#glyphs.keys()])
+    const isWide = width >= wideStage
+    this.element.classList.toggle('wide', isWide)
+    const client = byId('client')
+    const { offsetLeft, offsetTop, offsetWidth, offsetHeight } = client
+    this.#clientOrigin = isWide
+      ? { x: offsetLeft, y: offsetTop + offsetHeight / 2 }
+      : { x: offsetLeft + offsetWidth / 2, y: offsetTop + offsetHeight }
+    // The caption takes two lines on narrow screens.
+    const bottom = height - (width < 600 ? 44 : 38)
+    const [left, top, right] = isWide ? [130, 10, offsetLeft - 24] : [2, 44, width - 2]
+    this.#area = { x: left, y: top, width: right - left, height: bottom - top }
+    this.#groupsKey = null
   }
 
   draw(view: ClusterView, t: number, tickMicros: number, selection: Selection): void {
     this.#syncGlyphs(view)
+    this.logs.draw(view, t, this.#palette)
+    const reducedMotion = this.#reducedMotion.matches
+    // While playback is paused, most frames are identical.
+    const inputs = [view, t, selection, this.hovered, this.dragged, this.#palette, this.#size, reducedMotion]
+    if (this.#move === null && inputs.every((input, index) => input === this.#lastInputs[index])) return
+    this.#lastInputs = inputs
+    const sides = sidesOf(view)
+    this.#arrange(
+      sides.map(({ ids }) => ids),
+      reducedMotion,
+    )
+    const { positions, scale } = this.#layout
     for (const node of view.nodes) {
       const glyph = this.#glyphs.get(node.id)
-      glyph?.draw(node, view, t, { tickMicros, positions: this.#positions })
+      glyph?.draw(node, view, t, { tickMicros, positions })
       glyph?.element.classList.toggle('selected', selection.node === node.id)
     }
-    this.#backdrop.draw(view, this.#positions, this.#scale)
+    this.#backdrop.draw(view, sides, this.#layout)
+    this.#client.draw(view.requests, t, this.#clientOrigin, this.#layout, reducedMotion)
     this.flights.draw(view, t, {
-      positions: this.#positions,
-      scale: this.#scale,
+      positions,
+      scale,
+      walls: wallsOf(this.#layout),
       palette: this.#palette,
-      reducedMotion: this.#reducedMotion.matches,
+      reducedMotion,
       selected: selection.flight,
       hovered: this.hovered,
       dragged: this.dragged,
     })
-    this.logs.draw(view, t, this.#palette)
   }
 
   /** Describes the last entries of each log for screen readers. */
   describeLogs({ nodes }: ClusterView): void {
     const summaries = nodes.map(({ id, log, commit, isUp }) => {
-      const last = [log.last - 2, log.last - 1, log.last].flatMap((index) => slotAt(log, index)?.text ?? [])
+      const last = [log.last - 2, log.last - 1, log.last].flatMap((index) => {
+        const slot = slotAt(log, index)
+        return slot === undefined ? [] : `${slot.text} (term ${slot.term})`
+      })
       return `n${id}${isUp ? '' : ' (down)'}: … ${last.join(', ')}, up to ${log.last}, committed ${commit}`
     })
     setAttr(byId('log-canvas'), 'aria-label', `Logs; the arrow keys scroll. ${summaries.join('; ')}`)
@@ -95,8 +136,8 @@ export class Stage {
 
   /** Returns the closest node whose edge is within `margin` pixels of a point. */
   nodeAt({ x, y }: Point, margin: number): number | null {
-    let [nearest, distance] = [null as number | null, this.#scale * radius + margin]
-    for (const [id, position] of this.#positions) {
+    let [nearest, distance] = [null as number | null, this.#layout.scale * radius + margin]
+    for (const [id, position] of this.positions) {
       const nodeDistance = Math.hypot(position.x - x, position.y - y)
       if (nodeDistance <= distance) [nearest, distance] = [id, nodeDistance]
     }
@@ -140,30 +181,34 @@ export class Stage {
       glyph.element.remove()
       this.#glyphs.delete(id)
     }
-    this.#arrange(nodes.map(({ id }) => id))
+    byId('main').style.setProperty('--rows', String(nodes.length))
+    this.#measure()
   }
 
-  #arrange(ids: readonly number[]): void {
-    const { width, height } = this.#size
-    // Reserve space for the caption. On narrow screens it takes two lines, and the toolbar moves to the top.
-    const [topInset, bottomInset] = width < 600 ? [38, 44] : [0, 30]
-    const { points, scale } = layout(ids.length, width, height - bottomInset - topInset)
-    this.#positions = new Map(
-      ids.map((id, index) => [id, { x: points[index]?.x ?? 0, y: (points[index]?.y ?? 0) + topInset }]),
-    )
-    this.#scale = scale
-    for (const [id, position] of this.#positions) this.#glyphs.get(id)?.place(position, scale)
+  /** Moves the nodes toward the layout for `groups`. After a resize they jump to it. */
+  #arrange(groups: readonly (readonly number[])[], reducedMotion: boolean): void {
+    const key = groups.join('|')
+    if (key !== this.#groupsKey) {
+      const isAnimated = this.#groupsKey !== null && !reducedMotion
+      this.#move = isAnimated ? { from: this.#layout, startMs: performance.now() } : null
+      this.#target = layout(groups, this.#area, headingHeight)
+      this.#groupsKey = key
+    }
+    if (this.#layout === this.#target) return
+    const fraction = this.#move === null ? 1 : (performance.now() - this.#move.startMs) / moveDurationMs
+    if (fraction >= 1) this.#move = null
+    this.#layout =
+      this.#move === null ? this.#target : interpolate(this.#move.from, this.#target, ease(fraction))
+    for (const [id, position] of this.positions) this.#glyphs.get(id)?.place(position, this.#layout.scale)
     this.flights.clearCurves()
-    const logHeight =
-      innerWidth <= 900 ? compactLogHeight(ids.length) : 50 + 34 * Math.max(3, Math.min(6, ids.length))
-    if (logHeight === this.#logHeight) return
-    this.#logHeight = logHeight
-    this.#logBox.style.setProperty('--logs', `${logHeight}px`)
-    this.measure()
   }
 }
 
-/** Returns the height of the log area on narrow screens. */
-function compactLogHeight(rows: number): number {
-  return Math.max(Math.min(132, 32 + 20 * rows), 30 + 15 * rows)
+function interpolate(from: Layout, to: Layout, fraction: number): Layout {
+  const mix = (a: number, b: number): number => a + fraction * (b - a)
+  const positions = [...to.positions].map(([id, end]) => {
+    const start = from.positions.get(id) ?? end
+    return [id, { x: mix(start.x, end.x), y: mix(start.y, end.y) }] as const
+  })
+  return { ...to, positions: new Map(positions), scale: mix(from.scale, to.scale) }
 }

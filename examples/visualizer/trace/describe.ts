@@ -4,6 +4,7 @@ import type { TraceEvent } from 'quorate'
 import type { Action } from 'quorate/sim/raw-node'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
+import { styleOf } from '../stage/message-style.ts'
 import type { TraceRecord } from './record.ts'
 
 /** A filter category of the event list. */
@@ -37,7 +38,7 @@ function formatConfig(config: {
   const list = (ids: readonly number[]): string => ids.map((id) => `n${id}`).join(' ')
   const voterText =
     votersOutgoing.length > 0
-      ? `joint: ${list(voters)} and ${list(votersOutgoing)}`
+      ? `old voters ${list(votersOutgoing)}, new voters ${list(voters)}`
       : `voters ${list(voters)}`
   return learners.length > 0 ? `${voterText}, learners ${list(learners)}` : voterText
 }
@@ -55,7 +56,7 @@ const recordFormatters: RecordFormatters = {
       'node',
       record.node,
       record.at === 0
-        ? `n${record.node} starts with an empty log`
+        ? `n${record.node} starts for the first time`
         : `n${record.node} restarts from its disk, with last index ${record.log.firstIndex - 1 + record.log.entries.length}`,
     ),
   stopped: (record) => notable('node', record.node, `n${record.node} is down`),
@@ -66,11 +67,15 @@ const recordFormatters: RecordFormatters = {
       `n${record.node} cannot start: its log is corrupt, and it may have lost acknowledged entries`,
     ),
   sent: ({ node, message }) =>
-    routine('message', node, `n${node} → n${message.to} ${message.type}: ${formatMessage(message)}`),
+    routine('message', node, `n${node} → n${message.to} ${styleOf(message).name}, ${formatMessage(message)}`),
   lost: ({ node, message }) =>
-    routine('message', node, `${message.type} from n${node} to n${message.to} is lost`),
+    routine('message', node, `The ${styleOf(message).name} from n${node} to n${message.to} is lost`),
   refused: (record) =>
-    routine('message', record.node, `n${record.node} rejects a ${record.message.type}: ${record.code}`),
+    routine(
+      'message',
+      record.node,
+      `n${record.node} rejects the ${styleOf(record.message).name}: ${record.code}`,
+    ),
   synced: (record) =>
     routine('log', record.node, `n${record.node} has synced: its log is durable up to ${record.lastIndex}`),
   applied: (record) => routine('log', record.node, `n${record.node} applies entry ${record.index}`),
@@ -238,15 +243,22 @@ const eventFormatters: EventFormatters = {
 
 function describeTraceEvent(event: TraceEvent): Description {
   const formatter = eventFormatters[event.type] as ((event: TraceEvent) => Description) | undefined
-  return formatter?.(event) ?? routine('other', event.node, `n${event.node}: ${event.type}`)
+  return (
+    formatter?.(event) ??
+    routine(
+      'log',
+      event.node,
+      `n${event.node}: ${event.type.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`,
+    )
+  )
 }
 
 export function formatAction(action: Action): string {
   switch (action.kind) {
     case 'submit':
-      return `A client sets ${decodeKey(action.key)}=${decodeValue(action.value)} at ${formatTarget(action.node)}`
+      return `The client sets ${decodeKey(action.key)}=${decodeValue(action.value)} at ${formatTarget(action.node)}`
     case 'read':
-      return `A client reads ${decodeKey(action.key)} at ${formatTarget(action.node)}`
+      return `The client reads ${decodeKey(action.key)} at ${formatTarget(action.node)}`
     case 'crash':
     case 'restart':
     case 'pause':

@@ -14,6 +14,16 @@ export interface Slot {
   readonly kind: 'command' | 'empty' | 'change'
   /** A short label. */
   readonly text: string
+  readonly write?: Effect
+}
+
+/** The effect of a command on the state machine. */
+export interface Effect {
+  readonly key: string
+  /** `null` deletes the key. */
+  readonly value: string | null
+  /** Whether a deletion covers every key that starts with `key`. */
+  readonly isPrefix?: boolean
 }
 
 export interface LogView {
@@ -91,36 +101,32 @@ export function registerSlot(entry: Entry, slot: Slot): void {
 function makeSlot(entry: Entry): Slot {
   const { index, term } = entry
   if (entry.type !== 'EntryNormal') return { index, term, kind: 'change', text: formatChange(entry) }
-  if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: '·' }
+  if (entry.data === null || entry.data.length === 0) return { index, term, kind: 'empty', text: 'no-op' }
   const command = readCommand(entry.data)
-  return {
-    index,
-    term,
-    kind: 'command',
-    text: command === null ? `${entry.data.length} B` : formatCommand(command),
-  }
+  if (command === null) return { index, term, kind: 'command', text: `${entry.data.length} bytes` }
+  return { index, term, kind: 'command', ...describeCommand(command) }
 }
 
-/** Formats a command, such as `x=5`. */
-function formatCommand({ kind, client, key, value, expected }: Command): string {
-  if (client > interactiveClientBase) return `${decodeKey(key)}=${decodeValue(value)}`
-  const name = `r${key}`
-  return kind === 'append'
-    ? `${name}+${value}`
-    : kind === 'cas'
-      ? `${name}:${expected}→${value}`
-      : `${name}=${value}`
+function describeCommand({ kind, client, key, value, expected }: Command): Pick<Slot, 'text' | 'write'> {
+  const [name, text] =
+    client > interactiveClientBase ? [decodeKey(key), decodeValue(value)] : [`k${key}`, String(value)]
+  if (kind === 'append') return { text: `${name} add ${text}`, write: { key: name, value: `[…${text}]` } }
+  const condition = kind === 'cas' ? ` if ${expected === 0 ? 'unset' : expected}` : ''
+  return { text: `${name}=${text}${condition}`, write: { key: name, value: text } }
 }
 
-function formatChange(entry: Exclude<Entry, { type: 'EntryNormal' }>): string {
-  const { change } = entry
-  if (change === null) return 'leave'
-  const changes = change.version === 1 ? [change] : change.changes
-  if (changes.length === 0) return 'leave'
-  return changes
-    .map(({ type, nodeId }) => {
-      const sign = type === 'RemoveNode' ? '−' : type === 'AddLearnerNode' ? '+○' : '+'
-      return `${sign}n${nodeId}`
-    })
-    .join(' ')
+const changeWords = {
+  AddNode: 'add ',
+  AddLearnerNode: 'learner ',
+  RemoveNode: 'remove ',
+  UpdateNode: 'update ',
+}
+const changeSigns = { ...changeWords, AddNode: '+', RemoveNode: '−' }
+
+function formatChange({ change }: Exclude<Entry, { type: 'EntryNormal' }>): string {
+  const changes = change === null ? [] : change.version === 1 ? [change] : change.changes
+  if (changes.length === 0) return 'leave joint'
+  // Several words would not fit in a log cell.
+  const labels = changes.length === 1 ? changeWords : changeSigns
+  return changes.map(({ type, nodeId }) => `${labels[type]}n${nodeId}`).join(' ')
 }

@@ -1,9 +1,19 @@
 /** The pure reducer from trace records to cluster views. */
 
 import type { Action } from 'quorate/sim/raw-node'
+import { addRequest, addResponse } from './client.ts'
 import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'
-import type { ClusterView, FlightView, LinkView, LossView, NodeView } from './view.ts'
+import { applyEntries, stateAt, versionOf } from './state-machine.ts'
+import {
+  type ClusterView,
+  type FlightView,
+  leaderOf,
+  type LinkView,
+  type LossView,
+  nodeOf,
+  type NodeView,
+} from './view.ts'
 
 /** How long a lost message stays visible, in microseconds. */
 export const lossDuration = 60_000
@@ -13,7 +23,7 @@ type RecordOf<Type extends TraceRecord['type']> = Extract<TraceRecord, { type: T
 export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
   switch (record.type) {
     case 'started':
-      return onStarted(view, record)
+      return withNewestState(onStarted(view, record), record.node)
     case 'stopped':
       return withNode(view, record.node, (node) => ({
         ...node,
@@ -47,7 +57,7 @@ export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
     case 'synced':
       return withNode(view, record.node, (node) => ({ ...node, durable: record.lastIndex }))
     case 'applied':
-      return withNode(view, record.node, (node) => ({ ...node, applied: record.index }))
+      return withNewestState(onApplied(view, record), record.node)
     case 'configured':
       return { ...view, config: record.confState }
     case 'snapshotted':
@@ -57,17 +67,19 @@ export function reduce(view: ClusterView, record: TraceRecord): ClusterView {
         ...node,
         snapshot: record.index,
         applied: record.index,
+        state: stateAt(view.state, record.index),
         durable: Math.max(node.durable, record.index),
       }))
     case 'status':
       return onStatus(view, record)
     case 'action':
-      return record.refused === null ? onAction(view, record.action) : view
+      return record.refused === null ? onAction(view, record) : view
     case 'failed':
       return { ...view, violation: { invariant: record.invariant, message: record.message, at: record.at } }
+    case 'responded':
+      return { ...view, requests: addResponse(view.requests, record) }
     case 'raw':
     case 'refused':
-    case 'responded':
       return view
   }
 }
@@ -88,6 +100,7 @@ function newNode(id: number): NodeView {
     durable: 0,
     commit: 0,
     applied: 0,
+    state: null,
     snapshot: 0,
     inbox: [],
     truncatedAt: -Infinity,
@@ -108,18 +121,35 @@ function onStarted(view: ClusterView, { node: id, applied, log }: RecordOf<'star
   return withNode(view, id, (node) => {
     const base = log.firstIndex - 1
     const slots = log.entries.map(slotOf)
+    const stored = createLog(base, slots)
+    // Records do not contain snapshot data. All nodes apply the same writes, so use those already seen.
+    const known = stateAt(view.state, applied)
     return {
       ...newNode(id),
       isUp: true,
       ignoresFsync: node.ignoresFsync,
       status: node.status,
-      log: createLog(base, slots),
+      log: stored,
       durable: base + slots.length,
       commit: Math.max(applied, log.snapshot?.index ?? 0),
       applied,
+      state: known === view.state ? applyEntries(known, stored, versionOf(known), applied) : known,
       snapshot: log.snapshot?.index ?? 0,
     }
   })
+}
+
+function onApplied(view: ClusterView, { node: id, index, skipped }: RecordOf<'applied'>): ClusterView {
+  return withNode(view, id, (node) => ({
+    ...node,
+    applied: index,
+    state: skipped === true ? node.state : applyEntries(node.state, node.log, node.applied, index),
+  }))
+}
+
+function withNewestState(view: ClusterView, id: number): ClusterView {
+  const state = nodeOf(view, id)?.state ?? null
+  return versionOf(state) > versionOf(view.state) ? { ...view, state } : view
 }
 
 function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>): ClusterView {
@@ -144,7 +174,12 @@ function onTraced(view: ClusterView, { at, node: id, event }: RecordOf<'traced'>
   return view
 }
 
-function onAction(view: ClusterView, action: Action): ClusterView {
+function onAction(view: ClusterView, { at, action }: RecordOf<'action'>): ClusterView {
+  if (action.kind === 'submit' || action.kind === 'read') {
+    const node = action.node === 'leader' ? leaderOf(view)?.id : action.node
+    if (node === undefined) return view
+    return { ...view, requests: addRequest(view.requests, { action, node, sentAt: at, response: null }) }
+  }
   if (action.kind !== 'disk' || (action.fault !== 'dropFsync' && action.fault !== 'restoreFsync'))
     return updateLinks(view, action)
   return withNode(view, action.node, (node) => ({ ...node, ignoresFsync: action.fault === 'dropFsync' }))
@@ -189,7 +224,7 @@ function onStatus(
     commit: Math.max(node.commit, status.commit),
     log: compact(node.log, status.firstIndex - 1),
   }))
-  const isAuthoritative = status.role === 'leader' || view.config.voters.length === 0
+  const isAuthoritative = leaderOf(changed)?.id === id || view.config.voters.length === 0
   return isAuthoritative && status.confState.voters.length > 0
     ? { ...changed, config: status.confState }
     : changed

@@ -2,7 +2,9 @@
 
 import type { ConfState, PeerMessage, Status } from 'quorate'
 import type { NodeCondition, PendingIo } from 'quorate/sim/raw-node'
+import type { RequestView } from './client.ts'
 import type { LogView } from './log.ts'
+import { type State, versionOf } from './state-machine.ts'
 
 /** A message that is in flight or queued at its receiver. */
 export interface FlightView {
@@ -41,6 +43,7 @@ export interface NodeView {
   readonly durable: number
   readonly commit: number
   readonly applied: number
+  readonly state: State
   /** The index of its newest snapshot. */
   readonly snapshot: number
   /** Messages that have arrived but have not been processed. */
@@ -76,6 +79,10 @@ export interface ClusterView {
   readonly links: readonly LinkView[]
   /** The configuration most recently reported by a leader or applied by any node. */
   readonly config: ConfState
+  /** The newest state that any node has reached. */
+  readonly state: State
+  /** The client's pending and recent requests, oldest first. */
+  readonly requests: readonly RequestView[]
   readonly violation: Violation | null
 }
 
@@ -93,11 +100,18 @@ export const emptyView: ClusterView = {
   losses: [],
   links: [],
   config: noConfig,
+  state: null,
+  requests: [],
   violation: null,
 }
 
 export function nodeOf(view: ClusterView, id: number): NodeView | undefined {
   return view.nodes.find((node) => node.id === id)
+}
+
+/** Returns whether another node has applied a write that this node has not. */
+export function isStale(node: NodeView, view: ClusterView): boolean {
+  return versionOf(node.state) < versionOf(view.state)
 }
 
 /** Returns the running leader with the highest term. */

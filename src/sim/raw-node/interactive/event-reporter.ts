@@ -8,7 +8,7 @@ import type { Flight, Traffic } from '../../env/network.ts'
 import type { SimNode } from '../env/node.ts'
 import type { PendingIo } from '../env/ready-loop.ts'
 import type { Micros } from '../../env/scheduler.ts'
-import type { SimStateMachine } from '../env/state-machine.ts'
+import type { ApplyResult, SimStateMachine } from '../env/state-machine.ts'
 import type { Observer } from '../world.ts'
 import type { NodeCondition, SimEvent, StoredLog } from './events.ts'
 
@@ -104,8 +104,9 @@ export class EventReporter implements Partial<Observer>, Traffic {
     this.#emitForNode(id, { type: 'synced', node: id, lastIndex: disk.durable.lastIndex })
   }
 
-  applied(id: NodeId, entry: Entry, machine: SimStateMachine): void {
-    this.#emitForNode(id, { type: 'applied', node: id, index: entry.index, digest: machine.digest })
+  applied(id: NodeId, entry: Entry, machine: SimStateMachine, outcome: ApplyResult | null): void {
+    const skipped = outcome !== null && (outcome.isDuplicate || outcome.result === 0)
+    this.#emitForNode(id, { type: 'applied', node: id, index: entry.index, digest: machine.digest, skipped })
   }
 
   configured(id: NodeId, index: LogIndex, confState: ConfState): void {

@@ -78,7 +78,14 @@ export type SimEvent = { readonly at: Micros } & (
       readonly code: RaftErrorCode
     }
   | { readonly type: 'synced'; readonly node: NodeId; readonly lastIndex: LogIndex }
-  | { readonly type: 'applied'; readonly node: NodeId; readonly index: LogIndex; readonly digest: number }
+  | {
+      readonly type: 'applied'
+      readonly node: NodeId
+      readonly index: LogIndex
+      readonly digest: number
+      /** True if the entry's command changed no key, because it is a duplicate or its `cas` failed. */
+      readonly skipped?: boolean
+    }
   | {
       readonly type: 'configured'
       readonly node: NodeId

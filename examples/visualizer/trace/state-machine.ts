@@ -1,0 +1,71 @@
+/** The contents of a node's state machine, as the list of the writes that it has applied. */
+
+import { type Effect, type LogView, slotAt } from './log.ts'
+
+/** An applied write. It links to the previous one, so successive states share their history. */
+export interface Write extends Effect {
+  readonly index: number
+  readonly previous: State
+}
+
+/** The most recent write, or `null` for an empty state machine. */
+export type State = Write | null
+
+/** Returns the index of the most recent write, or 0. */
+export function versionOf(state: State): number {
+  return state?.index ?? 0
+}
+
+/** Applies the writes among the entries after index `after`, up to index `last`. */
+export function applyEntries(state: State, log: LogView, after: number, last: number): State {
+  let next = state
+  for (let index = Math.max(after, log.base) + 1; index <= Math.min(last, log.last); index++) {
+    const write = slotAt(log, index)?.write
+    if (write !== undefined) next = { ...write, index, previous: next }
+  }
+  return next
+}
+
+/** Returns the state as it was after entry `index`. */
+export function stateAt(state: State, index: number): State {
+  let earlier = state
+  while (earlier !== null && earlier.index > index) earlier = earlier.previous
+  return earlier
+}
+
+const valueCache = new WeakMap<Write, readonly Write[]>()
+
+/** Returns the last write of each key that has a value, newest first. */
+export function valuesOf(state: State): readonly Write[] {
+  if (state === null) return []
+  let values = valueCache.get(state)
+  if (values === undefined) {
+    const latest = new Map<string, Write>()
+    const deletedPrefixes: string[] = []
+    for (let write: State = state; write !== null; write = write.previous) {
+      const { key, isPrefix = false } = write
+      if (isPrefix) deletedPrefixes.push(key)
+      else if (!latest.has(key) && !deletedPrefixes.some((prefix) => key.startsWith(prefix)))
+        latest.set(key, write)
+    }
+    values = [...latest.values()].filter(({ value }) => value !== null)
+    valueCache.set(state, values)
+  }
+  return values
+}
+
+/** Formats the most recently written keys that fit in `maxLength` characters, such as `x=1 y=2 …`. */
+export function formatState(state: State, maxLength: number): string {
+  const values = valuesOf(state)
+  if (values.length === 0) return 'no data'
+  const shown: string[] = []
+  for (const { key, value } of values) {
+    const pair = `${key}=${value}`
+    if ([...shown, pair].join(' ').length > maxLength) {
+      if (shown.length === 0) return `${pair.slice(0, maxLength - 1)}…`
+      break
+    }
+    shown.push(pair)
+  }
+  return `${shown.sort().join(' ')}${shown.length < values.length ? ' …' : ''}`
+}
