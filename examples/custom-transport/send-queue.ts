@@ -6,7 +6,7 @@ const maxPending = 1000
 /** Batches the messages for one route of one peer, with one batch in flight at a time. */
 export class SendQueue {
   readonly #sendBatch: (messages: readonly TransportMessage[]) => Promise<void>
-  #pending: TransportMessage[] = []
+  readonly #pending: TransportMessage[] = []
   #isFlushing = false
 
   /** @param sendBatch - must not reject; never called synchronously from `add` */

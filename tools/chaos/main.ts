@@ -9,10 +9,10 @@ import {
   heartbeatOption,
   integerArg,
   positiveNumberArg,
+  secretVariable,
   type TimingOptions,
 } from '../../examples/kv/cli/options.ts'
 import { createProgram, runProgram } from '../../examples/kv/cli/program.ts'
-import { secretVariable } from '../../examples/kv/cli/start.ts'
 import { runKv } from './kv.ts'
 import type { SetLinks } from './proxy.ts'
 import { type ChaosOptions, formatReport, passed, runChaos } from './run.ts'

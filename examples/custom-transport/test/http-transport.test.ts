@@ -51,7 +51,8 @@ describe('HttpTransport', () => {
     ],
   ])('rejects %s', async (_, { path, method, body }, status) => {
     const { address, recorder } = await startTransport(1)
-    const response = await fetch(`http://${address}${path}`, { method, body, headers: { authorization } })
+    const init = { method, body, headers: { authorization } }
+    const response = await fetch(`http://${address}${path}`, init)
     expect(response.status).toBe(status)
     expect(recorder.received).toEqual([])
   })

@@ -3,7 +3,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { type Address, formatAddress } from '../address.ts'
-import type { TimingOptions } from './options.ts'
+import type { TimingOptions, TransportName } from './options.ts'
 
 export interface LocalClusterOptions extends TimingOptions {
   /** Number of founders. Nodes are numbered from 1, and node N is named `nN`. */
@@ -11,6 +11,8 @@ export interface LocalClusterOptions extends TimingOptions {
   /** HTTP port of the first node. The other ports are derived from it. */
   readonly port: number
   readonly directory: string
+  readonly transport?: TransportName
+  readonly faults?: boolean
 }
 
 export function nodeIds(count: number): number[] {
@@ -43,17 +45,19 @@ export function spawnNode(
   id: number,
   extraArgs: readonly string[] = [],
 ): ChildProcessWithoutNullStreams {
-  const { nodes, port, directory, heartbeatMs, electionMs } = options
-  const members = nodeIds(nodes).map((peer) => `${nodeName(peer)}=${formatAddress(raftAddress(port, peer))}`)
+  const { nodes, port, directory, heartbeatMs, electionMs, transport = 'tcp', faults = false } = options
+  const peerAddress = transport === 'http' ? httpAddress : raftAddress
+  const members = nodeIds(nodes).map((peer) => `${nodeName(peer)}=${formatAddress(peerAddress(port, peer))}`)
   const args = [
     `--name=${nodeName(id)}`,
     `--members=${members.join(',')}`,
-    `--listen=${formatAddress(raftAddress(port, id))}`,
+    transport === 'http' ? '--transport=http' : `--listen=${formatAddress(raftAddress(port, id))}`,
     `--http=${formatAddress(httpAddress(port, id))}`,
     `--data=${dataDirectory(directory, id)}`,
     `--heartbeat-ms=${heartbeatMs}`,
     `--election-ms=${electionMs}`,
     '--exit-with-parent',
+    ...(faults ? ['--faults'] : []),
   ]
   // Detached, so that Ctrl-C reaches only the parent, which decides how to stop the nodes.
   return spawn(process.execPath, [...program, 'start', ...args, ...extraArgs], { detached: true })

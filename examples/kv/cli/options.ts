@@ -77,6 +77,15 @@ export function addGlobalOptions(program: Command): void {
     })
 }
 
+export const consistencyOption = new Option('--consistency <level>', 'read consistency')
+  .choices(['linearizable', 'lease', 'local'])
+  .default('linearizable')
+
+export const clusterOption = new Option(
+  '--cluster <name>',
+  'cluster name; peers with another name are rejected',
+).default('kv')
+
 export function basePortOption(defaultPort: number): Option {
   return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')
     .argParser(integerArg(1, 60_000))
@@ -101,3 +110,18 @@ export const electionOption = new Option(
 )
   .argParser(integerArg(1, 600_000))
   .default(defaultTiming.electionMs)
+
+export const secretVariable = 'QUORATE_KV_SECRET'
+
+export type TransportName = 'tcp' | 'http'
+
+export const transportOption = new Option(
+  '--transport <name>',
+  'protocol between nodes; http shares the HTTP port',
+)
+  .choices(['tcp', 'http'])
+  .default('tcp')
+
+export function faultsOption(): Option {
+  return new Option('--faults', 'let the visualizer fail, pause and delay nodes (loopback only)')
+}

@@ -1,27 +1,34 @@
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { type Command, Option } from 'commander'
 import { type Address, formatAddress, isLoopback } from '../address.ts'
 import type { HttpServer } from '../server/http.ts'
+import { noFaults } from '../server/faults/injector.ts'
+import { Listener } from '../server/listener.ts'
 import type { Service, ServiceOptions } from '../server/service.ts'
 import { readToken, tokenVariable } from '../token.ts'
+import { withHttpTransport } from './http-peers.ts'
 import {
   addressArg,
+  clusterOption,
   defaultBasePort,
+  faultsOption,
   integerArg,
   membersArg,
+  secretVariable,
   tokenFileOption,
   type TimingOptions,
+  type TransportName,
+  transportOption,
 } from './options.ts'
 import { CommandFailure, requestShutdown, shutdownRequested } from './program.ts'
 
 export interface StartOptions
   extends
-    Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise'>,
+    Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults'>,
     Partial<TimingOptions> {
   readonly data: string
   readonly learner?: true
+  readonly transport: TransportName
   readonly http: Address
   readonly advertiseHttp?: Address
   readonly allowHost?: readonly string[]
@@ -36,8 +43,6 @@ export interface StartOptions
   readonly exitWithParent?: true
 }
 
-export const secretVariable = 'QUORATE_KV_SECRET'
-
 export function addStartCommand(program: Command): Command {
   const list = (text: string): string[] => text.split(',')
   return program
@@ -45,13 +50,17 @@ export function addStartCommand(program: Command): Command {
     .description('run one node; without --members and --join, a new node founds a cluster alone')
     .requiredOption('--name <name>', 'member name, unique in the cluster')
     .requiredOption('--data <directory>', 'directory for the log and snapshots')
-    .option(
-      '--members <name=host:port,...>',
-      'Raft addresses of the founders, the same on all; other nodes join them',
-      membersArg,
+    .addOption(
+      new Option(
+        '--members <name=host:port,...>',
+        'Raft addresses of the founders, the same on all; other nodes join them',
+      )
+        .env('QUORATE_KV_MEMBERS')
+        .argParser(membersArg),
     )
     .option('--join <host:port,...>', 'Raft addresses of running members to join', list)
     .option('--learner', 'join as a non-voting member')
+    .addOption(transportOption)
     .option('--listen <host:port>', 'Raft bind address (default: --advertise)')
     .option('--advertise <host:port>', 'Raft address to publish (default: from --members, or --listen)')
     .addOption(
@@ -62,7 +71,7 @@ export function addStartCommand(program: Command): Command {
     .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
     .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
     .addOption(tokenFileOption)
-    .option('--cluster <name>', 'cluster name; peers with another name are rejected', 'kv')
+    .addOption(clusterOption)
     .option('--heartbeat-ms <ms>', 'heartbeat interval (default: 100)', integerArg(1))
     .option('--election-ms <ms>', 'election timeout, the same on all nodes (default: 1000)', integerArg(1))
     .option('--snapshot-entries <count>', 'entries between snapshots', integerArg(1), 10_000)
@@ -75,6 +84,7 @@ export function addStartCommand(program: Command): Command {
     .option('--tls-ca <file>', 'CA certificate for mutual TLS between nodes, instead of a secret (PEM)')
     .option('--tls-cert <file>', 'certificate of this node (PEM)')
     .option('--tls-key <file>', 'private key of this node (PEM)')
+    .addOption(faultsOption())
     .option('--verbose', 'also log elections, membership changes and snapshots')
     .option('--exit-with-parent', 'shut down when stdin closes')
     .action(start)
@@ -88,6 +98,7 @@ async function start(options: StartOptions): Promise<void> {
   if (options.exitWithParent) process.stdin.on('end', requestShutdown).resume()
 
   let service: Service | undefined
+  let listener: Listener | undefined
   let server: HttpServer
   // A join cannot be cancelled, and the log survives an abrupt exit.
   void shutdownRequested.then(() => service ?? process.exit())
@@ -98,14 +109,21 @@ async function start(options: StartOptions): Promise<void> {
       throw new Error(
         `the HTTP address ${formatAddress(http)} is not a loopback address, so the API needs a token. Set ${tokenVariable}, or pass --token-file`,
       )
-    await checkAddressIsFree(http)
-    service = await startService(serviceOptions)
+    if (options.faults && !isLoopback(http.host))
+      throw new Error(`--faults requires a loopback HTTP address, got ${formatAddress(http)}`)
+    const overHttp =
+      options.transport === 'http'
+        ? withHttpTransport(serviceOptions, { http, advertiseHttp, token })
+        : undefined
+    listener = await Listener.open(http, overHttp?.transport)
+    service = await startService(overHttp ?? serviceOptions)
     // The node can fail while the HTTP server is starting. That error is reported below.
     service.node.stopped.catch(requestShutdown)
-    server = await startHttpServer(service, http, [http.host, advertiseHttp.host, ...allowHost], token)
+    server = await startHttpServer(service, listener, [http.host, advertiseHttp.host, ...allowHost], token)
   } catch (error) {
     if (options.exitWithParent) process.stdin.destroy()
     await service?.node.stop()
+    listener?.server.close().closeAllConnections()
     throw new Error(`node ${name} cannot start: ${describeError(error)}`, { cause: error })
   }
   console.log(`node ${name} listening on http://${formatAddress(advertiseHttp)}, data in ${options.data}`)
@@ -114,6 +132,8 @@ async function start(options: StartOptions): Promise<void> {
   await shutdownRequested
   if (options.exitWithParent) process.stdin.destroy()
   server.drain()
+  // Stopping a node requires its clock to run.
+  service.injector?.update(noFaults)
   try {
     await Promise.all([service.node.stopped, service.node.stop()])
   } catch (error) {
@@ -122,13 +142,6 @@ async function start(options: StartOptions): Promise<void> {
     await server.close()
   }
   console.log(`node ${name} stopped`)
-}
-
-/** A node that exits right after joining would leave the cluster with a dead member. */
-async function checkAddressIsFree(address: Address): Promise<void> {
-  const server = createServer((socket) => socket.destroy()).listen({ ...address })
-  await once(server, 'listening')
-  await once(server.close(), 'close')
 }
 
 function toServiceOptions(options: StartOptions): ServiceOptions {
@@ -147,6 +160,7 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
     tls,
     // Not an argument, because other users of the machine can read the command line.
     secret: secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8').trim(),
+    faults: options.faults,
     directory: options.data,
     role: options.learner ? 'learner' : 'voter',
     heartbeatIntervalMs: options.heartbeatMs,
@@ -162,5 +176,7 @@ function describeError(error: unknown): string {
   const { code, message, fix = '' } = error as NodeJS.ErrnoException & { fix?: string }
   if (code === 'ERR_TRANSPORT_INSECURE')
     return message.replace(fix, `Set ${secretVariable}, or pass --secret-file or the --tls options`)
+  if (code === 'ERR_JOIN' && /quorate handshake|not a quorate node/.test(message))
+    return `${message}. If the cluster uses --transport http, this node must use it too`
   return code === undefined || message.includes(code) ? message : `${code}: ${message}`
 }

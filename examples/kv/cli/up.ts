@@ -5,14 +5,15 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { formatAddress } from '../address.ts'
-import { httpAddress, nodeIds, nodeName, spawnNode } from './local-node.ts'
+import { httpAddress, type LocalClusterOptions, nodeIds, nodeName, spawnNode } from './local-node.ts'
 import {
   basePortOption,
   defaultBasePort,
   electionOption,
+  faultsOption,
   heartbeatOption,
   integerArg,
-  type TimingOptions,
+  transportOption,
 } from './options.ts'
 import { requestShutdown, shutdownRequested } from './program.ts'
 
@@ -25,12 +26,15 @@ export function addUpCommand(program: Command): void {
     .option('--nodes <count>', 'number of nodes', integerArg(1, 9), 5)
     .addOption(basePortOption(defaultBasePort))
     .option('--data <directory>', 'data directory (default: a new temporary directory)')
+    .addOption(transportOption)
+    // The defaults of `start`. With a shorter election timeout, any visible delay would prevent elections.
+    .addOption(faultsOption().implies({ heartbeatMs: 100, electionMs: 1000 }))
     .addOption(heartbeatOption)
     .addOption(electionOption)
     .action(up)
 }
 
-async function up(options: TimingOptions & { nodes: number; port: number; data?: string }): Promise<void> {
+async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: string }): Promise<void> {
   const { nodes, port, data: directory = mkdtempSync(join(tmpdir(), 'quorate-kv-')) } = options
   const endpoints = nodeIds(nodes).map((id) => formatAddress(httpAddress(port, id)))
   console.log(`Starting ${nodes} nodes in ${directory}. Ctrl-C stops them and keeps the data.`)

@@ -64,6 +64,25 @@ export function checkHostAndOrigin(app: FastifyInstance, allowedHosts: readonly 
   })
 }
 
+/**
+ * Lets pages on loopback origins, such as the visualizer, read responses, write keys and inject faults (CORS). It must
+ * precede `requireToken`, because a preflight request has no credentials.
+ */
+export function allowLocalPages(app: FastifyInstance): void {
+  app.addHook('onRequest', ({ method, headers: { origin } }, reply, done) => {
+    if (origin === undefined || !isLoopback(hostname(origin))) return done()
+    reply.headers({ 'access-control-allow-origin': origin, vary: 'origin' })
+    if (method !== 'OPTIONS') return done()
+    reply
+      .code(204)
+      .headers({
+        'access-control-allow-methods': 'PUT, PATCH',
+        'access-control-allow-headers': 'content-type',
+      })
+      .send()
+  })
+}
+
 /** Returns the URL's host name without IPv6 brackets, or an empty string for an invalid URL. */
 function hostname(url: string): string {
   return URL.canParse(url) ? new URL(url).hostname.replace(/^\[(.*)\]$/, '$1') : ''

@@ -1,13 +1,21 @@
+import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
 import { EventFeed } from 'quorate/events'
-import type { Address } from '../address.ts'
 import { HttpError, notReadyError, sendError } from './errors.ts'
-import { checkHostAndOrigin, requireToken, restrictUpgrades, serializePipelinedRequests } from './guards.ts'
+import {
+  allowLocalPages,
+  checkHostAndOrigin,
+  requireToken,
+  restrictUpgrades,
+  serializePipelinedRequests,
+} from './guards.ts'
+import type { Listener } from './listener.ts'
 import { Metrics } from './metrics.ts'
 import { clusterRoutes } from './routes/cluster.ts'
 import { eventRoutes } from './routes/events.ts'
+import { addFaultRoutes } from './routes/faults.ts'
 import { keyRoutes } from './routes/keys.ts'
 import { statusRoutes } from './routes/status.ts'
 import type { Service } from './service.ts'
@@ -24,34 +32,25 @@ const closeDelayMs = 100
 const closeTimeoutMs = 500
 
 /**
- * Serves the HTTP API of `service`.
+ * Serves the HTTP API of `service` on the port of `listener`.
  * @param allowedHosts - names to accept in the Host header, besides `localhost` and IP addresses
  * @param token - the token that clients must send, if any
  */
 export async function startHttpServer(
   service: Service,
-  address: Address,
+  listener: Listener,
   allowedHosts: readonly string[],
   token?: string,
 ): Promise<HttpServer> {
   const app = fastify({
+    serverFactory: () => listener.server,
     bodyLimit: 64 * 1024,
-    requestTimeout: 30_000,
-    keepAliveTimeout: 30_000,
-    // Longer than the largest `timeout` that a client may request.
-    connectionTimeout: 90_000,
     // Reject unknown fields: dropping a misspelled precondition would make a write unconditional.
     ajv: { customOptions: { removeAdditional: false, coerceTypes: false } },
     // Fits the longest member name.
     routerOptions: { maxParamLength: 128 },
     frameworkErrors: sendError,
   })
-  app.server.headersTimeout = 10_000
-  // By default Node silently drops excess headers, which could hide Origin, If-Match or Content-Length.
-  // The 16 KiB limit on their total size still applies.
-  app.server.maxHeadersCount = 0
-  // Respond to clients that half-close the connection after sending a request.
-  Object.assign(app.server, { httpAllowHalfOpen: true })
 
   app.setErrorHandler(sendError)
   app.setNotFoundHandler(({ method, url }) => {
@@ -60,6 +59,7 @@ export async function startHttpServer(
   await app.register(websocket, { options: { maxPayload: 1024 } })
   restrictUpgrades(app, '/events')
   checkHostAndOrigin(app, allowedHosts)
+  allowLocalPages(app)
   if (token !== undefined) requireToken(app, token, ['/health', '/ready'])
   serializePipelinedRequests(app)
 
@@ -69,10 +69,13 @@ export async function startHttpServer(
     done()
   })
 
-  const { node } = service
+  const { node, injector } = service
+  if (injector !== undefined) addFaultRoutes(app, injector)
   const metrics = new Metrics(service)
   app.register(statusRoutes, { service, metrics })
-  app.register(eventRoutes, { feed: new EventFeed(node, { log: node.log }) })
+  app.register(eventRoutes, {
+    feed: new EventFeed(node, { log: node.log, now: injector && (() => injector.clock.now()) }),
+  })
   app.register(async (scope) => {
     scope.addHook('onRequest', (_request, _reply, done) => {
       if (draining) throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
@@ -83,7 +86,8 @@ export async function startHttpServer(
     await scope.register(clusterRoutes, { service })
   })
 
-  await app.listen({ ...address })
+  await app.ready()
+  listener.api = (request, response) => app.routing(request, response)
   return {
     drain() {
       draining = true
@@ -95,7 +99,7 @@ export async function startHttpServer(
         for (const client of app.websocketServer.clients) client.terminate()
       }, closeTimeoutMs)
       timer.unref()
-      await app.close()
+      await Promise.all([once(app.server.close(), 'close'), app.close()])
     },
   }
 }

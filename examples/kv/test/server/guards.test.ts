@@ -114,6 +114,14 @@ describe('Host and Origin', () => {
   ])('accepts %j', async (headers) => {
     expect((await request('GET', '/kv/secret', undefined, headers)).status).toBe(200)
   })
+
+  test.each([
+    ['http://127.0.0.1:7117', 204, 'http://127.0.0.1:7117'],
+    ['http://evil.example', 403, undefined],
+  ])('responds to a preflight request from %s with %i', async (origin, status, allowed) => {
+    const response = await request('OPTIONS', '/kv/secret', undefined, { origin })
+    expect([response.status, response.headers['access-control-allow-origin']]).toEqual([status, allowed])
+  })
 })
 
 describe('pipelining', () => {

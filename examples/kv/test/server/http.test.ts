@@ -1,8 +1,9 @@
 import { once } from 'node:events'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocket } from 'ws'
-import type { Counters } from '../../api.ts'
+import type { Counters, NodeStatus } from '../../api.ts'
 import { startHttpServer } from '../../server/http.ts'
+import { Listener } from '../../server/listener.ts'
 import { startService } from '../../server/service.ts'
 import { eventually, type RequestArgs, TestCluster } from '../support/cluster.ts'
 import { RawConnection, rawRequest, websocketHeaders } from '../support/raw-http.ts'
@@ -94,6 +95,24 @@ describe('keys', () => {
     expect(Buffer.from(await response.arrayBuffer()).equals(value)).toBe(true)
   })
 
+  test('lists a bounded page of the keys with a prefix, and deletes them in one entry', async () => {
+    const status = async () => (await request('GET', '/status')).json as unknown as NodeStatus
+    const before = await status()
+    const puts = Array.from({ length: 1001 }, (_, i) => rawRequest(`PUT /kv/page/${1000 + i}`, [], 'x'))
+    // Pipelined on eleven connections, which is much faster than a connection per key.
+    const batches = Array.from({ length: 11 }, (_, i) => puts.slice(91 * i, 91 * (i + 1)).join(''))
+    await Promise.all(batches.map((batch) => connect(batch).statuses(91)))
+    const { json } = await request('GET', '/kv?prefix=page/&limit=5000')
+    expect(json).toMatchObject({ items: { length: 1000, 0: { key: 'page/1000', base64: 'eA==' } }, more: true })
+    expect((await request('GET', '/kv?prefix=page/&after=page/1999&keysOnly=1')).json).toEqual({
+      items: [{ key: 'page/2000', version: expect.any(Number) as number }],
+      more: false,
+    })
+    const { commit } = await status()
+    expect((await request('DELETE', '/kv?prefix=page/')).json).toEqual({ count: 1001 })
+    expect(await status()).toMatchObject({ commit: commit + 1, keys: before.keys, bytes: before.bytes })
+  })
+
   test('accepts an absolute URL as the request target', async () => {
     expect((await request('PUT', `http://${cluster.endpoints}/kv/absolute?timeout=5000`, 'x')).status).toBe(
       201,
@@ -141,12 +160,15 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
   ['an unknown field', ['POST', '/transfer', '{"too":1}'], 400, invalid],
   ['oversized JSON', ['POST', '/transfer', 'x'.repeat(65 * 1024)], 413, tooLarge],
   ['an invalid member name', ['DELETE', '/members/a%20b'], 400, invalid],
-  ['removal of an unknown member', ['DELETE', `/members/${'n'.repeat(128)}`], 409, 'ERR_REFUSED'],
-  ['promotion of a member by its ID', ['POST', '/members/1/promote'], 409, 'ERR_REFUSED'],
+  ['removal of an unknown member', ['DELETE', `/members/${'n'.repeat(128)}`], 404, 'ERR_MEMBER_NOT_FOUND'],
+  ['removal of an unknown ID', ['DELETE', '/members/7'], 404, 'ERR_MEMBER_NOT_FOUND'],
+  ['a deletion without a prefix', ['DELETE', '/kv'], 400, invalid],
+  ['a precondition on a prefix', ['DELETE', '/kv?prefix=', undefined, { 'if-match': '*' }], 400, 'ERR_INVALID_CONDITION'],
+  ['a limit of zero', ['GET', '/kv?prefix=&limit=0'], 400, invalid],
   ['a misspelled precondition', ['DELETE', '/members/n7?expectedIndex=9'], 400, invalid],
   ['a non-numeric index', ['DELETE', '/members/n7?expectedConfIndex=x'], 400, invalid],
-  ['a transfer to an ID', ['POST', '/transfer', '{"to":1}'], 400, invalid],
-  ['a transfer to a non-member', ['POST', '/transfer', '{"to":"n7"}'], 409, 'ERR_REFUSED'],
+  ['a transfer to a number', ['POST', '/transfer', '{"to":1}'], 400, invalid],
+  ['a transfer to a non-member', ['POST', '/transfer', '{"to":"n7"}'], 404, 'ERR_MEMBER_NOT_FOUND'],
   ['removal of the last voter', ['DELETE', '/members/n1'], 409, 'ERR_REFUSED'],
   ['a stale index', ['POST', '/members/n1/promote?expectedConfIndex=999'], 412, 'ERR_REFUSED'],
   ['an unsupported method', ['POST', '/kv/a'], 404, 'ERR_ROUTE'],
@@ -164,8 +186,10 @@ test('reports requests in /status and /metrics', async () => {
   await request('PUT', '/kv/counted', 'x')
   const { json } = await request('GET', '/status')
   expect(json).toMatchObject({ name: 'n1', health: 'ready', role: 'leader', leader: 'n1', voters: ['n1'] })
-  const { requests, latencyBuckets } = json['counters'] as Counters
+  expect(json).toMatchObject({ vote: 'n1', progress: [{ name: 'n1', match: json['lastIndex'] }] })
+  const { requests, latencySeconds, latencyBuckets } = json['counters'] as Counters
   expect(requests).toBeGreaterThan(0)
+  expect(latencySeconds / requests).toSatisfy((average: number) => average > 0 && average < 11)
   expect(latencyBuckets.at(-1)).toBe(requests)
   const { text } = await request('GET', '/metrics')
   expect(text).toMatch(/^quorate_is_leader 1$/m)
@@ -239,7 +263,7 @@ describe('connections', () => {
     onTestFinished(() => service.node.stop())
     await service.node.waitForLeader()
     const port = layout.httpPort(1)
-    const server = await startHttpServer(service, { host: '127.0.0.1', port }, [])
+    const server = await startHttpServer(service, await Listener.open({ host: '127.0.0.1', port }), [])
     const active = new RawConnection(port, rawRequest('GET /kv/a'))
     const idle = new RawConnection(port, rawRequest('GET /kv/a'))
     const subscriber = new RawConnection(port, rawRequest('GET /events', websocketHeaders))

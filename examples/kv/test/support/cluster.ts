@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { freePorts } from '../../../../test/support/tcp-network.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
+import type { TransportName } from '../../cli/options.ts'
 import { buildBundle } from '../../harness/bundle.ts'
 
 /** Path of the bundled KV program. */
@@ -101,6 +102,7 @@ interface TestResponse {
 
 export class TestCluster {
   program = bundle
+  transport: TransportName = 'tcp'
   /** Additional environment variables of the nodes. */
   env: NodeJS.ProcessEnv = {}
   host: (id: number) => Host = () => ({ http: '127.0.0.1', raft: '127.0.0.1', commandPrefix: [] })
@@ -152,6 +154,7 @@ export class TestCluster {
   }
 
   raftAddress(id: number): string {
+    if (this.transport === 'http') return this.httpAddress(id)
     return `${this.host(id).raft}:${this.#ports[2 * id - 1]}`
   }
 
@@ -169,11 +172,12 @@ export class TestCluster {
   }
 
   startNode(id: number, ...extraArgs: string[]): TestProcess {
-    const node = new TestProcess(
-      [this.program, ...this.startArgs(id), ...extraArgs],
-      this.host(id).commandPrefix,
-      this.env,
-    )
+    return this.startProcess(id, [...this.startArgs(id), ...extraArgs], this.env)
+  }
+
+  /** Starts a node with exactly these arguments and additional environment variables. */
+  startProcess(id: number, args: readonly string[], env: NodeJS.ProcessEnv): TestProcess {
+    const node = new TestProcess([this.program, ...args], this.host(id).commandPrefix, env)
     this.#processes.set(id, node)
     return node
   }
@@ -190,7 +194,7 @@ export class TestCluster {
       this.#voters.includes(id)
         ? this.membersArg(this.#voters)
         : `--join=${this.#voters.map((voter) => this.raftAddress(voter)).join(',')}`,
-      `--listen=${this.raftAddress(id)}`,
+      this.transport === 'http' ? '--transport=http' : `--listen=${this.raftAddress(id)}`,
       `--http=${this.httpAddress(id)}`,
       `--data=${this.dataDirectory(id)}`,
       // Small segments are quick to preallocate.

@@ -1,0 +1,87 @@
+import type { Transport, TransportHandler } from 'quorate'
+import type { Faults } from '../../api.ts'
+import { PausableClock } from './pausable-clock.ts'
+
+export const noFaults: Faults = { failed: false, paused: false, delayMs: 0 }
+
+/** Injects faults into a node through its clock and its transport. */
+export class FaultInjector {
+  readonly clock = new PausableClock()
+  #faults = noFaults
+  #isStopped = false
+
+  get faults(): Faults {
+    return this.#faults
+  }
+
+  update(changes: Partial<Faults>): void {
+    this.#faults = { ...this.#faults, ...changes }
+    if (this.#faults.failed || this.#faults.paused) this.clock.pause()
+    else this.clock.resume()
+  }
+
+  /** Returns a transport that applies the faults to everything that `inner` receives. */
+  wrap(inner: Transport): Transport {
+    return {
+      ...(inner.maxMessageBytes === undefined ? {} : { maxMessageBytes: inner.maxMessageBytes }),
+      get advertisedAddress() {
+        return inner.advertisedAddress ?? null
+      },
+      start: (self, handler) => inner.start(self, this.#wrapHandler(handler)),
+      send: (messages) => {
+        // A disk write that completes after the failure releases messages.
+        if (!this.#faults.failed) inner.send(messages)
+      },
+      request: async (...args) => {
+        const response = await (inner.request?.(...args) ?? missing('request'))
+        await this.#receive()
+        return response
+      },
+      discover: (...args) => inner.discover?.(...args) ?? missing('discover'),
+      setPeer: (...args) => inner.setPeer?.(...args),
+      validateAddress: (...args) => inner.validateAddress?.(...args),
+      releasePeer: (id) => inner.releasePeer?.(id),
+      stop: () => {
+        this.#isStopped = true
+        return inner.stop()
+      },
+    }
+  }
+
+  #wrapHandler(handler: TransportHandler): TransportHandler {
+    return {
+      receive: (message) =>
+        void this.#receive().then(
+          () => handler.receive(message),
+          () => {},
+        ),
+      unreachable: (peer) => handler.unreachable(peer),
+      snapshotSent: (peer, outcome) => handler.snapshotSent(peer, outcome),
+      handleRequest: async (...args) => {
+        await this.#receive()
+        return handler.handleRequest?.(...args) ?? missing('handleRequest')
+      },
+      describe: () => {
+        this.#assertRunning()
+        return handler.describe?.() ?? missing('describe')
+      },
+    }
+  }
+
+  /** Resolves when data that has just arrived may be delivered, or rejects if it is dropped. */
+  async #receive(): Promise<void> {
+    this.#assertRunning()
+    const { paused, delayMs } = this.#faults
+    // The delay runs on the node's clock, so a pause also holds the messages that are already waiting.
+    if (paused || delayMs > 0) await new Promise<void>((resolve) => this.clock.setTimer(delayMs, resolve))
+    this.#assertRunning()
+  }
+
+  #assertRunning(): void {
+    if (this.#faults.failed || this.#isStopped) throw new Error('The node has failed or stopped')
+  }
+}
+
+function missing(method: string): never {
+  throw new TypeError(`Fault injection requires the method ${method}`)
+}

@@ -1,0 +1,104 @@
+/** Fault injection with `--faults`. */
+
+import type { Transport, TransportHandler, TransportMessage } from 'quorate'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import type { Faults } from '../../api.ts'
+import { FaultInjector } from '../../server/faults/injector.ts'
+import { eventually, expectExit, TestCluster } from '../support/cluster.ts'
+
+describe('FaultInjector', () => {
+  /** Returns a wrapped transport, a function that simulates an arrival, and the senders of the delivered messages. */
+  async function start() {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] })
+    onTestFinished(() => void vi.useRealTimers())
+    const injector = new FaultInjector()
+    const delivered: unknown[] = []
+    let inbound!: TransportHandler
+    const inner: Transport = {
+      start: (_, handler) => Promise.resolve(void (inbound = handler)),
+      send: () => {},
+      stop: async () => {},
+    }
+    const transport = injector.wrap(inner)
+    await transport.start(1, {
+      receive: ({ from }) => delivered.push(from),
+      unreachable() {},
+      snapshotSent() {},
+    })
+    const arrive = (from: number): void => inbound.receive({ from } as TransportMessage)
+    return { injector, transport, delivered, arrive }
+  }
+
+  test('delays messages, and does not count a pause toward the delay', async () => {
+    const { injector, delivered, arrive } = await start()
+    const startTime = injector.clock.now()
+    injector.update({ delayMs: 100 })
+    arrive(2)
+    await vi.advanceTimersByTimeAsync(60)
+    injector.update({ paused: true })
+    arrive(3)
+    await vi.advanceTimersByTimeAsync(5000)
+    injector.update({ paused: false })
+    await vi.advanceTimersByTimeAsync(39)
+    expect(delivered).toEqual([])
+    await vi.advanceTimersByTimeAsync(1)
+    expect(delivered).toEqual([2])
+    await vi.advanceTimersByTimeAsync(60)
+    expect(delivered).toEqual([2, 3])
+    expect(injector.clock.now() - startTime).toBe(160)
+  })
+
+  test('drops messages while the node is failed, and after it stops', async () => {
+    const { injector, transport, delivered, arrive } = await start()
+    injector.update({ failed: true })
+    arrive(2)
+    injector.update({ failed: false, delayMs: 10 })
+    arrive(3)
+    await vi.advanceTimersByTimeAsync(10)
+    arrive(4)
+    await transport.stop()
+    await vi.advanceTimersByTimeAsync(10)
+    expect(delivered).toEqual([3])
+  })
+})
+
+test.each(['tcp', 'http'] as const)('fails, delays and pauses nodes over %s', async (transport) => {
+  const cluster = await TestCluster.create(3)
+  cluster.transport = transport
+  await cluster.startAll('--faults')
+  const inject = async (ids: readonly number[], faults: Partial<Faults>): Promise<void> => {
+    const headers = { 'content-type': 'application/json' }
+    for (const id of ids)
+      expect(
+        (await cluster.request(id, 'PATCH', '/faults', JSON.stringify(faults), headers)).json,
+      ).toMatchObject(faults)
+  }
+
+  const leader = await cluster.leader(1)
+  const other = (leader % 3) + 1
+  await inject([leader], { failed: true })
+  expect((await cluster.request(leader, 'GET', '/status')).json['code']).toBe('ERR_FAULT_INJECTED')
+  await eventually(async () => (await cluster.leader(other)) !== leader)
+  await eventually(async () => (await cluster.request(other, 'PUT', '/kv/a', '1')).status < 300)
+  await inject([leader], { failed: false })
+  await cluster.converged([1, 2, 3])
+
+  await inject([1, 2, 3], { delayMs: 100 })
+  const start = performance.now()
+  await cluster.request(other, 'PUT', '/kv/a', '2')
+  // A lower bound, which a loaded machine cannot violate.
+  expect(performance.now() - start).toBeGreaterThan(195)
+
+  await inject([other], { paused: true })
+  expect(await cluster.process(other).kill('SIGTERM')).toBe(0)
+})
+
+test('has no fault routes without the flag, and refuses the flag off loopback', async () => {
+  const cluster = await TestCluster.start(1, 1)
+  for (const method of ['GET', 'PATCH'])
+    expect((await cluster.request(1, method, '/faults')).status).toBe(404)
+
+  cluster.env = { QUORATE_KV_TOKEN: 'token-of-the-clients' }
+  const node = cluster.startNode(2, '--faults', `--http=0.0.0.0:${cluster.httpPort(2)}`)
+  expectExit({ code: await node.exited, output: node.output }, 2, '--faults requires a loopback HTTP address')
+})
