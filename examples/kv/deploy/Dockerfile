@@ -1,16 +1,15 @@
 # Bundles examples/kv into one file and runs it on a plain Node.js image.
 # Build it from the root of the repository: docker build -f examples/kv/deploy/Dockerfile -t quorate-kv .
 
-FROM node:20-slim AS build
+FROM node:24-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc tsconfig.json ./
-RUN npm ci --no-audit --no-fund
+RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY src src
-COPY examples/kv examples/kv
-COPY examples/metrics examples/metrics
+COPY examples examples
 RUN npx esbuild examples/kv/main.ts --bundle --platform=node --format=cjs --outfile=kv.cjs
 
-FROM node:20-slim
+FROM node:24-slim
 WORKDIR /app
 COPY --from=build /build/kv.cjs kv.cjs
 RUN mkdir /data && chown node:node /data

@@ -1,10 +1,4 @@
-# Each pod is a member with the pod's name. The first three found the cluster, and any further ones join them.
-# Create the secret that authenticates and encrypts Raft traffic first:
-#
-#   kubectl create secret generic kv --from-literal=secret=$(openssl rand -hex 32)
-#
-# To grow, raise `replicas`. To shrink, run `members remove` for the last pod, then lower `replicas` by one. Keep at least 3.
-# A pod that loses its volume rejoins under its name.
+# Each pod is a member with the name of the pod. See README.md for the first start, scaling and lost volumes.
 
 apiVersion: v1
 kind: Service
@@ -31,12 +25,28 @@ spec:
   ports:
     - { name: http, port: 8000 }
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kv
+spec:
+  podSelector:
+    matchLabels: { app: kv }
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: { matchLabels: { app: kv } }
+      ports: [{ port: raft }, { port: http }]
+    - from:
+        - podSelector: { matchLabels: { kv-client: 'true' } }
+      ports: [{ port: http }]
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: kv
 spec:
-  # Leaves room for one unplanned failure during maintenance.
+  # With five pods, this leaves room for one unplanned failure during maintenance.
   maxUnavailable: 1
   selector:
     matchLabels: { app: kv }
@@ -50,8 +60,8 @@ spec:
   replicas: 5
   # Ordered startup would deadlock: the first pod cannot become ready without a quorum.
   podManagementPolicy: Parallel
-  # A removed member cannot return with its old volume.
-  persistentVolumeClaimRetentionPolicy: { whenScaled: Delete, whenDeleted: Retain }
+  # With `whenScaled: Delete`, scaling to zero would delete all data.
+  persistentVolumeClaimRetentionPolicy: { whenScaled: Retain, whenDeleted: Retain }
   selector:
     matchLabels: { app: kv }
   template:
@@ -59,8 +69,14 @@ spec:
       labels: { app: kv }
     spec:
       # Time to transfer leadership and complete pending requests.
-      terminationGracePeriodSeconds: 15
-      securityContext: { runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000 }
+      terminationGracePeriodSeconds: 20
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile: { type: RuntimeDefault }
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -81,10 +97,15 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: QUORATE_KV_SECRET
               valueFrom: { secretKeyRef: { name: kv, key: secret } }
+            - name: QUORATE_KV_TOKEN
+              valueFrom: { secretKeyRef: { name: kv, key: token } }
+            # Set only during the first start. Without it, a pod with an empty volume can join but never found a cluster.
+            - name: QUORATE_KV_MEMBERS
+              valueFrom: { configMapKeyRef: { name: kv-founders, key: members, optional: true } }
           args:
             - start
             - --name=$(POD)
-            - --members=kv-0=kv-0.kv-nodes:9000,kv-1=kv-1.kv-nodes:9000,kv-2=kv-2.kv-nodes:9000
+            - --join=kv-0.kv-nodes:9000,kv-1.kv-nodes:9000,kv-2.kv-nodes:9000
             - --listen=0.0.0.0:9000
             - --advertise=$(POD).kv-nodes:9000
             - --http=0.0.0.0:8000
@@ -96,6 +117,7 @@ spec:
             - { name: http, containerPort: 8000 }
             - { name: raft, containerPort: 9000 }
           readinessProbe:
+            # Succeeds once the pod is a voter that has caught up, so a rolling update waits for that.
             httpGet: { path: /ready, port: http }
             periodSeconds: 2
           livenessProbe:
@@ -108,6 +130,13 @@ spec:
             httpGet: { path: /health, port: http }
             periodSeconds: 2
             failureThreshold: 150
+          lifecycle:
+            # Keep serving until the Service has stopped sending new connections.
+            preStop: { sleep: { seconds: 5 } }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           resources:
             requests: { cpu: 250m, memory: 256Mi }
           volumeMounts:

@@ -1,0 +1,8 @@
+# Lets the first three pods found a cluster. Apply it for the first start only, and delete it once all pods are ready.
+
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kv-founders
+data:
+  members: kv-0=kv-0.kv-nodes:9000,kv-1=kv-1.kv-nodes:9000,kv-2=kv-2.kv-nodes:9000

@@ -1,0 +1,186 @@
+import { rmSync } from 'node:fs'
+import { expect, onTestFinished, test } from 'vitest'
+import { parse, parseAllDocuments } from 'yaml'
+import { nodeIds } from '../../cli/local-node.ts'
+import { eventually, type TestCluster, TestProcess } from '../support/cluster.ts'
+import { containerName, createCluster, credentials, readDeployFile, startContainer } from './deployment.ts'
+import { Writer } from './writer.ts'
+
+interface Manifest {
+  readonly kind: string
+  readonly metadata: { readonly name: string }
+  readonly spec: unknown
+}
+
+interface KeyRef {
+  readonly name: string
+  readonly key: string
+  readonly optional?: boolean
+}
+
+interface ContainerSpec {
+  readonly args: string[]
+  readonly env: {
+    name: string
+    valueFrom: { fieldRef?: { fieldPath: string }; secretKeyRef?: KeyRef; configMapKeyRef?: KeyRef }
+  }[]
+  readonly volumeMounts: [{ name: string; mountPath: string }]
+}
+
+const manifests = parseAllDocuments(readDeployFile('kubernetes.yaml')).map((item) => item.toJS() as Manifest)
+const specOf = (kind: string, name = 'kv'): unknown =>
+  manifests.find((manifest) => manifest.kind === kind && manifest.metadata.name === name)?.spec
+const statefulSet = specOf('StatefulSet') as {
+  replicas: number
+  serviceName: string
+  template: { metadata: { labels: object }; spec: { containers: [ContainerSpec] } }
+}
+const { replicas, serviceName, template } = statefulSet
+const [container] = template.spec.containers
+const founders = parse(readDeployFile('kubernetes-founders.yaml')) as Manifest & {
+  data: Record<string, string>
+}
+const maxReplicas = replicas + 1
+
+/** Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start. */
+function startPod(cluster: TestCluster, id: number, configMaps: (typeof founders)[] = []): TestProcess {
+  const fields: Record<string, string> = { 'metadata.name': containerName(id), 'metadata.namespace': 'demo' }
+  const env: Record<string, string> = {}
+  for (const { name, valueFrom } of container.env) {
+    const { fieldRef, secretKeyRef, configMapKeyRef } = valueFrom
+    const value =
+      (fieldRef && fields[fieldRef.fieldPath]) ??
+      (secretKeyRef && (credentials as Record<string, string>)[secretKeyRef.key]) ??
+      configMaps.find(({ metadata }) => metadata.name === configMapKeyRef?.name)?.data[configMapKeyRef!.key]
+    if (value !== undefined) env[name] = value
+    else expect(configMapKeyRef?.optional, name).toBe(true)
+  }
+  const addresses: Record<string, string> = {
+    '0.0.0.0:8000': `0.0.0.0:${cluster.httpPort(id)}`,
+    '0.0.0.0:9000': cluster.raftAddress(id).replace('127.0.0.1', '0.0.0.0'),
+  }
+  for (const peer of nodeIds(maxReplicas)) {
+    addresses[`${containerName(peer)}.${serviceName}:8000`] = cluster.httpAddress(peer)
+    addresses[`${containerName(peer)}.${serviceName}:9000`] = cluster.raftAddress(peer)
+  }
+  const args = container.args.map((arg) =>
+    arg.replaceAll(/\$\((\w+)\)/g, (reference, name: string) => env[name] ?? reference),
+  )
+  const volumePath = container.volumeMounts[0].mountPath
+  return startContainer(cluster, id, { args, env, volumePath, addresses })
+}
+
+test('the services, the network policy and the disruption budget match the pods', () => {
+  const { labels } = template.metadata
+  const pods = { matchLabels: labels }
+  expect(specOf('Service', serviceName)).toMatchObject({
+    clusterIP: 'None',
+    publishNotReadyAddresses: true,
+    selector: labels,
+  })
+  expect(specOf('Service')).toEqual({ selector: labels, ports: [{ name: 'http', port: 8000 }] })
+  expect(specOf('PodDisruptionBudget')).toEqual({ maxUnavailable: 1, selector: pods })
+  expect(specOf('NetworkPolicy')).toMatchObject({
+    podSelector: pods,
+    ingress: [
+      { from: [{ podSelector: pods }], ports: [{ port: 'raft' }, { port: 'http' }] },
+      { ports: [{ port: 'http' }] },
+    ],
+  })
+  expect(statefulSet).toMatchObject({
+    podManagementPolicy: 'Parallel',
+    persistentVolumeClaimRetentionPolicy: { whenScaled: 'Retain', whenDeleted: 'Retain' },
+    volumeClaimTemplates: [{ metadata: { name: container.volumeMounts[0].name } }],
+  })
+  expect(container).toMatchObject({
+    ports: [
+      { name: 'http', containerPort: 8000 },
+      { name: 'raft', containerPort: 9000 },
+    ],
+    readinessProbe: { httpGet: { path: '/ready', port: 'http' } },
+    livenessProbe: { httpGet: { path: '/health', port: 'http' } },
+  })
+})
+
+test('after the first start, the founders do not found a second cluster even if all their volumes are empty', async () => {
+  const cluster = await createCluster(maxReplicas)
+  const pods = nodeIds(3).map((id) => startPod(cluster, id))
+  // Founders that have reached each other would start a cluster at once.
+  const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/
+  await eventually(
+    () => pods.every(({ output }) => seesBothPeers.test(output)),
+    () => pods.map(({ output }) => output).join('\n'),
+  )
+})
+
+test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes and a scale-down', async () => {
+  const cluster = await createCluster(maxReplicas)
+  const [initial, all] = [nodeIds(replicas), nodeIds(maxReplicas)]
+  const status = async (id: number) => (await cluster.request(id, 'GET', '/status')).json
+  const deleteVolume = (id: number): void => rmSync(cluster.dataDirectory(id), { recursive: true })
+
+  for (const id of initial) startPod(cluster, id, [founders])
+  for (const id of initial) await cluster.ready(id)
+  const host = 'kv.demo.svc.cluster.local:8000'
+  expect((await cluster.request(1, 'PUT', '/kv/first', 'first', { host })).status).toBe(201)
+  expect((await fetch(`http://${cluster.httpAddress(1)}/kv/first`)).status).toBe(401)
+  const { clusterId } = await status(1)
+  const expectVoters = async (id: number, ids: readonly number[]): Promise<void> => {
+    const { voters, ...rest } = await status(id)
+    expect((voters as string[]).toSorted()).toEqual(ids.map(containerName))
+    expect(rest).toMatchObject({ clusterId, learners: [] })
+  }
+
+  const writers = [1, 3, replicas].map((id) => new Writer(cluster, id))
+  const stopWriters = async (): Promise<void> => void (await Promise.all(writers.map((item) => item.stop())))
+  onTestFinished(stopWriters)
+  const progress = () =>
+    Promise.all(writers.filter((item) => !item.isRestarting).map((item) => item.progress()))
+  const restart = async (id: number, stop: (pod: TestProcess) => Promise<void>): Promise<void> => {
+    const writer = writers.find((item) => item.id === id)
+    if (writer) writer.isRestarting = true
+    await stop(cluster.process(id))
+    await progress()
+    startPod(cluster, id)
+    await cluster.ready(id)
+    // The controller proceeds as soon as the pod is ready.
+    await expectVoters(id, all)
+    await writer?.progress()
+    if (writer) writer.isRestarting = false
+  }
+  const terminate = async (pod: TestProcess): Promise<void> => expect(await pod.kill('SIGTERM')).toBe(0)
+
+  // Scale up.
+  await progress()
+  startPod(cluster, maxReplicas)
+  await cluster.ready(maxReplicas)
+  await expectVoters(maxReplicas, all)
+
+  // A rolling update starts at the highest ordinal.
+  for (const id of all.toReversed()) await restart(id, terminate)
+
+  // Lose the volume of kv-0 while it is the leader, and then that of a pod that joined.
+  await cluster.request(1, 'POST', '/transfer', JSON.stringify({ to: containerName(1) }))
+  await eventually(async () => (await status(1))['role'] === 'leader')
+  for (const id of [1, replicas])
+    await restart(id, async (pod) => {
+      await pod.kill()
+      deleteVolume(id)
+    })
+
+  // Scale down. The pod cannot return with its old volume.
+  const remove = [cluster.program, 'member', 'remove', containerName(maxReplicas)]
+  const cli = new TestProcess(remove, [], { ...cluster.env, QUORATE_KV_ENDPOINTS: cluster.httpAddress(1) })
+  expect(await cli.exited, cli.output).toBe(0)
+  await terminate(cluster.process(maxReplicas))
+  startPod(cluster, maxReplicas)
+  await eventually(async () => (await cluster.request(maxReplicas, 'GET', '/ready')).text.includes('removed'))
+
+  await progress()
+  await stopWriters()
+  expect(writers.flatMap(({ failures }) => failures)).toEqual([])
+  await cluster.converged(initial)
+  for (const id of initial) await expectVoters(id, initial)
+  for (const key of ['first', ...writers.flatMap(({ acknowledged }) => acknowledged)])
+    expect((await cluster.request(1, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
+})
