@@ -1,6 +1,8 @@
 /** HTTP clients for one node and for a cluster. */
 
 import { Agent, request as httpRequest, type IncomingHttpHeaders } from 'node:http'
+import type { Writable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Address, formatAddress } from './address.ts'
 import type { NodeStatus } from './api.ts'
@@ -11,6 +13,10 @@ export interface KvRequest {
   readonly path: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string | Uint8Array
+  /** Receives the body of a 200 response, instead of `KvResponse.body`. The timeout then applies to each chunk. */
+  readonly output?: Writable
+  /** For a write or a request with `output`, the route that a node must serve first. The default is `/ready`. */
+  readonly probePath?: string
 }
 
 export interface KvResponse {
@@ -39,17 +45,19 @@ export class NodeClient {
   readonly address: Address
   readonly #agent = new Agent({ keepAlive: true })
   readonly #tokenHeaders = tokenHeaders()
+  #isClosed = false
 
   constructor(address: Address) {
     this.address = address
   }
 
   /** @throws NoResponseError */
-  request({ body, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
+  request({ method, path, body, output, ...options }: KvRequest, timeoutMs: number): Promise<KvResponse> {
     return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw new NoResponseError('The client is closed', false)
       let sent = false
       const headers = { ...this.#tokenHeaders, ...options.headers }
-      const request = httpRequest({ ...this.address, ...options, headers, agent: this.#agent })
+      const request = httpRequest({ ...this.address, method, path, headers, agent: this.#agent })
       const timer = setTimeout(() => {
         request.destroy(new Error(`timed out after ${Math.round(timeoutMs)} ms`))
       }, timeoutMs)
@@ -65,20 +73,29 @@ export class NodeClient {
         else sent = true
       })
       request.on('response', (response) => {
+        const { statusCode: status = 0 } = response
         const chunks: Buffer[] = []
-        response.on('data', (chunk: Buffer) => chunks.push(chunk))
-        response.on('error', fail)
-        response.on('end', () => {
+        const succeed = (): void => {
           clearTimeout(timer)
-          const { statusCode: status = 0 } = response
           resolve({ status, headers: response.headers, body: Buffer.concat(chunks), node: this })
-        })
+        }
+        response.on('error', fail)
+        if (output === undefined || status !== 200)
+          response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('end', succeed)
+        else {
+          // Report a full disk as such, not as a failure of the node.
+          output.on('error', reject)
+          pipeline(response, output).then(succeed, fail)
+          response.on('data', () => timer.refresh())
+        }
       })
       request.end(body)
     })
   }
 
+  /** Fails all pending and later requests. */
   close(): void {
+    this.#isClosed = true
     this.#agent.destroy()
   }
 }
@@ -90,6 +107,8 @@ const retryDelayMs = 100
 /** Sends requests to whichever node of a cluster is available. */
 export class ClusterClient {
   readonly nodes: readonly NodeClient[]
+  /** Whether the latest write may have been applied, because a node received it and has not refused it. */
+  mayHaveWritten = false
 
   constructor(addresses: readonly Address[]) {
     this.nodes = addresses.map((address) => new NodeClient(address))
@@ -102,16 +121,21 @@ export class ClusterClient {
    */
   async request(request: KvRequest, timeoutMs: number): Promise<KvResponse> {
     const deadline = performance.now() + timeoutMs
-    if (request.method === 'GET') return this.#hedgedRead(request, deadline)
+    const { method, output, probePath = '/ready' } = request
+    if (method === 'GET' && output === undefined) return this.#hedgedRead(request, deadline)
     for (;;) {
       // A stalled node still accepts connections and could apply the write much later, so probe first.
-      const probe = await this.#hedgedRead({ method: 'GET', path: '/ready' }, deadline)
+      const probe = await this.#hedgedRead({ method: 'GET', path: probePath }, deadline)
       if (probe.status === 503) return probe
       try {
+        this.mayHaveWritten = method !== 'GET'
         const response = await probe.node.request(request, attemptTimeout(deadline))
+        if (response.status === 503) this.mayHaveWritten = false
         if (response.status !== 503 || performance.now() >= deadline) return response
       } catch (error) {
-        if (!(error instanceof NoResponseError) || error.sent || performance.now() >= deadline) throw error
+        if (!(error instanceof NoResponseError) || error.sent) throw error
+        this.mayHaveWritten = false
+        if (performance.now() >= deadline) throw error
       }
       await sleep(retryDelayMs)
     }

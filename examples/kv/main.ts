@@ -1,21 +1,24 @@
 /** Entry point of `npm run kv`. */
 
+import packageJson from '../../package.json' with { type: 'json' }
 import { addClusterCommands } from './cli/cluster.ts'
 import { addKeyCommands } from './cli/keys.ts'
 import { addGlobalOptions } from './cli/options.ts'
 import { createProgram, runProgram } from './cli/program.ts'
+import { addSnapshotCommands } from './cli/snapshot.ts'
 import { addStartCommand } from './cli/start.ts'
 import { addUpCommand } from './cli/up.ts'
 import { addWatchCommand } from './cli/watch.ts'
 
-const program = createProgram('kv').description(
-  'A key-value store replicated with Raft. To try it, run: npm run kv -- up',
-)
+const program = createProgram('kv')
+  .description('A key-value store replicated with Raft. To try it, run: npm run kv -- up')
+  .version(packageJson.version)
 addGlobalOptions(program)
 addUpCommand(program)
 addStartCommand(program)
 addKeyCommands(program)
 addClusterCommands(program)
+addSnapshotCommands(program)
 addWatchCommand(program)
 
 // These are separate programs in the repository. A bundled build does not include them.

@@ -65,12 +65,38 @@ function commonClusterId(statuses: readonly NodeStatus[]): string | undefined {
   return ids.toSorted((a, b) => count(b) - count(a))[0]
 }
 
+export interface QuorumLoss {
+  readonly message: string
+  /** Names of the unreachable voters. */
+  readonly missing: readonly string[]
+}
+
+/**
+ * Returns `null` unless at most half of the voters are reachable. The members may reach each other although the client
+ * does not reach them all, so a member that is in contact with a leader proves that there is a quorum.
+ */
+export function findQuorumLoss(nodes: readonly NodeInfo[]): QuorumLoss | null {
+  const all = reachableStatuses(nodes)
+  const clusterId = commonClusterId(all)
+  const statuses = all.filter((node) => node.clusterId === clusterId && node.health !== 'removed')
+  const voters = statuses.toSorted((a, b) => b.applied - a.applied)[0]?.voters ?? []
+  const missing = voters.filter((voter) => !statuses.some(({ name }) => name === voter))
+  const reachable = voters.length - missing.length
+  const needed = Math.floor(voters.length / 2) + 1
+  if (voters.length === 0 || reachable >= needed || statuses.some(({ health }) => health === 'ready'))
+    return null
+  return {
+    message: `The quorum is lost: ${reachable} of ${voters.length} voters reachable, ${needed} needed`,
+    missing,
+  }
+}
+
 export function formatSummary(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
   const clusterId = commonClusterId(statuses)
   const leader = findLeader(nodes)
   return [
-    `${statuses.length} of ${nodes.length} nodes reachable`,
+    findQuorumLoss(nodes)?.message ?? `${statuses.length} of ${nodes.length} nodes reachable`,
     ...statuses
       .filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
       .map(({ name }) => `node ${name} belongs to another cluster`),

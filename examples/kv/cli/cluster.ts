@@ -1,28 +1,36 @@
 import type { Command } from 'commander'
 import { formatAddress } from '../address.ts'
 import type { Membership } from '../api.ts'
-import { jsonPost, type KvResponse, NodeClient, parseResponse } from '../client.ts'
-import { discoverNodes, findLeader, formatStatusTable, formatSummary } from './cluster-status.ts'
-import { clientCommand, type ClientOptions, send } from './request.ts'
+import { jsonPost, type KvResponse, parseResponse } from '../client.ts'
+import {
+  discoverNodes,
+  findLeader,
+  findQuorumLoss,
+  formatStatusTable,
+  formatSummary,
+} from './cluster-status.ts'
+import { checkQuorum, clientCommand, type ClientOptions, send } from './request.ts'
 import { formatTable } from './table.ts'
 
-/** Adds `status`, `members`, `transfer` and `snapshot`. */
+/** Adds `status`, `member` and `transfer`. */
 export function addClusterCommands(program: Command): void {
-  clientCommand(program, 'status', { timeout: 2 })
+  clientCommand(program, 'status', 2)
     .description('show the status of every node; fails if there is no leader')
     .option('--json', 'print JSON')
     .action(printStatus)
 
-  const members = program
-    .command('members')
-    .description('list, promote or remove members; a new node adds itself with start --join')
+  const member = program
+    .command('member')
+    .summary('list, promote or remove members')
+    .description('List, promote or remove members. A new node adds itself with: start --join')
   const changeCommand = (name: string): Command =>
-    clientCommand(members, name, { timeout: 30 }).argument('<name>', 'member name')
+    clientCommand(member, name, 30).argument('<member>', 'name or ID')
 
-  clientCommand(members, 'list', { isDefault: true })
+  clientCommand(member, 'list')
     .description('list the members')
     .action(async (options: ClientOptions) => {
-      printMembers(await send(options, { method: 'GET', path: '/members' }))
+      const members = printMembers(await send(options, { method: 'GET', path: '/members' }))
+      if (!members.some(({ leader }) => leader)) await checkQuorum(options.endpoints)
     })
 
   changeCommand('promote')
@@ -39,15 +47,11 @@ export function addClusterCommands(program: Command): void {
 
   clientCommand(program, 'transfer')
     .description('transfer leadership')
-    .argument('[name]', 'new leader (default: the first voter that is ready)')
+    .argument('[member]', 'name or ID of the new leader (default: the first voter that is ready)')
     .action(async (to: string | undefined, options: ClientOptions) => {
       const response = await send(options, jsonPost('/transfer', { to }))
       console.log(`node ${parseResponse<{ leader: string }>(response, 'leader').leader} is leader`)
     })
-
-  clientCommand(program, 'snapshot')
-    .description('take a snapshot and compact the log on every node')
-    .action(snapshotAll)
 }
 
 async function printStatus({ endpoints, timeout, json }: ClientOptions & { json?: true }): Promise<void> {
@@ -59,6 +63,7 @@ async function printStatus({ endpoints, timeout, json }: ClientOptions & { json?
       status,
     }))
     console.log(JSON.stringify(rows))
+    if (findQuorumLoss(nodes) !== null) console.error(formatSummary(nodes))
   } else console.log([formatSummary(nodes), '', ...formatStatusTable(nodes)].join('\n'))
   if (findLeader(nodes) === undefined) process.exitCode = 1
 }
@@ -73,34 +78,15 @@ async function changeMembers(
   printMembers(await send(options, { method, path }))
 }
 
-function printMembers(response: KvResponse): void {
-  const rows = parseResponse<Membership>(response, 'members').members.map(
-    ({ name, id, role, leader, address, http }) => [
-      name,
-      leader ? 'leader' : role,
-      address ?? 'unknown',
-      http ?? 'unknown',
-      id,
-    ],
-  )
+function printMembers(response: KvResponse): Membership['members'] {
+  const { members } = parseResponse<Membership>(response, 'members')
+  const rows = members.map(({ name, id, role, leader, address, http }) => [
+    name,
+    leader ? 'leader' : role,
+    address ?? 'unknown',
+    http ?? 'unknown',
+    id,
+  ])
   console.log(formatTable(['node', 'role', 'raft', 'http', 'id'], rows).join('\n'))
-}
-
-async function snapshotAll({ endpoints, timeout }: ClientOptions): Promise<void> {
-  for (const { name, address, status } of await discoverNodes(endpoints, timeout * 1000)) {
-    try {
-      if (address === null || status === null) throw new Error('unreachable')
-      const client = new NodeClient(address)
-      const response = await client
-        .request({ method: 'POST', path: '/snapshot' }, 60_000)
-        .finally(() => client.close())
-      const { index } = parseResponse<{ index: number | null }>(response, 'index')
-      console.log(
-        `node ${name}: snapshot ${index === null ? 'not needed, because nothing is applied' : `at index ${index}`}`,
-      )
-    } catch (error) {
-      console.error(`node ${name}: ${(error as Error).message}`)
-      process.exitCode = 1
-    }
-  }
+  return members
 }

@@ -2,19 +2,22 @@
 
 import {
   findLeader,
+  findQuorumLoss,
   formatStatusTable,
   formatSummary,
   type NodeInfo,
   reachableStatuses,
 } from './cluster-status.ts'
-import { maxSamples, type Sample } from './sampler.ts'
+import { type Sample, type Statistics, summarize, windowSeconds } from './sampler.ts'
 
-// With these widths, a chart of 60 samples fills 80 columns.
 const labelWidth = 11
-const valueWidth = 7
+const valueWidth = 9
 
-const charts: readonly [label: string, field: keyof Sample, format: (value: number) => string][] = [
+type Format = (value: number) => string
+
+const charts: readonly [label: string, field: keyof Statistics, format: Format][] = [
   ['ops/s', 'operationsPerSecond', formatNumber],
+  ['latency avg', 'average', formatDuration],
   ['latency p50', 'p50', formatDuration],
   ['latency p99', 'p99', formatDuration],
   ['elections', 'elections', formatNumber],
@@ -26,54 +29,70 @@ const charts: readonly [label: string, field: keyof Sample, format: (value: numb
 export function formatDashboard(
   nodes: readonly NodeInfo[],
   samples: readonly Sample[],
+  time: Date,
   columns: number,
 ): string[] {
-  const chartWidth = Math.max(Math.min(maxSamples, columns - labelWidth - valueWidth - 2), 10)
-  const visible = samples.slice(-chartWidth)
-  const row = (label: string, chart: string, value: string): string =>
-    `${label.padEnd(labelWidth)} ${chart.padStart(chartWidth)} ${value.padStart(valueWidth)}`
+  const chartWidth = Math.max(Math.min(windowSeconds, columns - labelWidth - 2 * valueWidth - 2), 1)
+  const series = samples.slice(-chartWidth).map((sample) => summarize([sample]))
+  const totals = summarize(samples)
+  const period = `last ${Math.round(samples.reduce((sum, { seconds }) => sum + seconds, 0))} s`
+  const row = (label: string, chart: string, now: string, overall: string): string =>
+    `${label.padEnd(labelWidth)} ${chart.padStart(chartWidth)}${now.padStart(valueWidth)}${overall.padStart(valueWidth + 1)}`
+  const terms = reachableStatuses(nodes).map(({ term }) => term)
+  const term = findLeader(nodes)?.term ?? (terms.length === 0 ? 'unknown' : Math.max(...terms))
+  const timestamp = `${time.toISOString().slice(0, 19).replace('T', ' ')} UTC`
   return [
-    `quorate kv  ${formatHealth(nodes)}`,
+    `quorate kv · ${health(nodes)} · term ${term} · ${timestamp}`,
+    `${count(nodes.length, 'node')}: ${formatRoles(nodes)}`,
     formatSummary(nodes),
     '',
     ...fitTable(formatStatusTable(nodes), columns),
     '',
-    row(`last ${visible.length} s`, '', 'now'),
+    row('', '', 'now', period),
     ...charts.map(([label, field, format]) => {
-      const values = visible.map((sample) => sample[field])
-      return row(label, sparkline(values), formatOptional(values.at(-1), format))
+      const values = series.map((statistics) => statistics[field])
+      return row(
+        label,
+        sparkline(values),
+        formatOptional(values.at(-1), format),
+        formatOptional(totals[field], format),
+      )
     }),
+    '',
+    `In the ${period}: ${count(totals.operations, 'operation')}, ${count(totals.committed, 'entry', 'entries')} committed, ${count(totals.elections, 'election')}`,
   ].map((line) => line.slice(0, columns))
 }
 
-export function formatLogLine(nodes: readonly NodeInfo[], sample: Sample | undefined, time: Date): string {
+/** Returns one line about the latest sample. */
+export function formatLogLine(nodes: readonly NodeInfo[], samples: readonly Sample[], time: Date): string {
+  const { operationsPerSecond, committedPerSecond, p50, p99 } = summarize(samples.slice(-1))
   return [
     time.toISOString(),
-    formatHealth(nodes),
+    `${health(nodes)} · ${formatRoles(nodes)}`,
     formatSummary(nodes),
-    `${formatOptional(sample?.operationsPerSecond, formatNumber)} ops/s`,
-    `p50 ${formatOptional(sample?.p50, formatDuration)}`,
-    `p99 ${formatOptional(sample?.p99, formatDuration)}`,
+    `${formatOptional(operationsPerSecond, formatNumber)} ops/s`,
+    `${formatOptional(committedPerSecond, formatNumber)} committed/s`,
+    `p50 ${formatOptional(p50, formatDuration)}`,
+    `p99 ${formatOptional(p99, formatDuration)}`,
   ].join('  ')
 }
 
-export function formatHealth(nodes: readonly NodeInfo[]): string {
+function formatRoles(nodes: readonly NodeInfo[]): string {
   const roles = reachableStatuses(nodes).map(({ role }) => (role === 'pre-candidate' ? 'candidate' : role))
-  const counts = ['leader', 'follower', 'candidate'].map((name) => {
-    const count = roles.filter((role) => role === name).length
-    return `${count} ${name}${count === 1 ? '' : 's'}`
-  })
-  return [health(nodes), ...counts, `${nodes.length - roles.length} unreachable`].join(' · ')
+  const counts = ['leader', 'follower', 'candidate'].map((name) =>
+    count(roles.filter((role) => role === name).length, name),
+  )
+  return [...counts, `${nodes.length - roles.length} unreachable`].join(' · ')
 }
 
 /** Returns HEALTHY only if every node is reachable and all members follow the same leader. */
-function health(nodes: readonly NodeInfo[]): string {
+export function health(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
+  if (statuses.length === 0) return 'UNREACHABLE'
+  if (findQuorumLoss(nodes) !== null) return 'NO QUORUM'
   const leader = findLeader(nodes)
-  const voters = (leader ?? statuses.toSorted((a, b) => b.applied - a.applied)[0])?.voters ?? []
-  if (statuses.filter(({ name }) => voters.includes(name)).length <= voters.length / 2) return 'NO QUORUM'
   if (leader === undefined) return 'NO LEADER'
-  const members = new Set([...voters, ...leader.learners])
+  const members = new Set([...leader.voters, ...leader.learners])
   // A node that was removed, or has not been added yet, is not expected to know the leader.
   const followers = statuses.filter(
     (node) => node.role === 'follower' && (node.leader === leader.name || !members.has(node.name)),
@@ -97,7 +116,11 @@ function fitTable(lines: string[], width: number): string[] {
   return lines.map((line) => line.slice(0, end).trimEnd())
 }
 
-function formatOptional(value: number | null | undefined, format: (value: number) => string): string {
+function count(number: number, singular: string, plural = `${singular}s`): string {
+  return `${number.toLocaleString('en')} ${number === 1 ? singular : plural}`
+}
+
+function formatOptional(value: number | null | undefined, format: Format): string {
   return typeof value === 'number' ? format(value) : '-'
 }
 

@@ -1,8 +1,9 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
+import type { KeyPage } from '../api.ts'
 import { keyPath, parseResponse } from '../client.ts'
-import { integerArg } from './options.ts'
+import { consistencyOption, integerArg } from './options.ts'
 import { clientCommand, type ClientOptions, send } from './request.ts'
 
 interface WriteOptions extends ClientOptions {
@@ -10,21 +11,27 @@ interface WriteOptions extends ClientOptions {
   readonly ifVersion?: number
 }
 
-/** Adds `get`, `put`, `delete` and `cas`. */
+interface GetOptions extends Required<ClientOptions> {
+  readonly json?: true
+  readonly prefix?: true
+  readonly keysOnly?: true
+  readonly limit?: number
+}
+
+/** Adds `get`, `put`, `del` and `cas`. */
 export function addKeyCommands(program: Command): void {
   const ifVersion = new Option('--if-version <version>', 'require the key to be at this version')
     .argParser(integerArg(1))
     .conflicts('ifAbsent')
 
   clientCommand(program, 'get <key>')
-    .description('print the value of a key')
-    .addOption(
-      new Option('--consistency <level>', 'read consistency')
-        .choices(['linearizable', 'lease', 'local'])
-        .default('linearizable'),
-    )
-    .option('--json', 'print the value and version as JSON; binary values are base64-encoded')
-    .action(get)
+    .description('print the value of a key, or the keys and values with a prefix')
+    .option('--prefix', 'print all keys that start with <key> in order, each followed by its value')
+    .option('--keys-only', 'with --prefix, omit the values')
+    .option('--limit <count>', 'with --prefix, print at most this many keys', integerArg(1))
+    .addOption(consistencyOption)
+    .option('--json', 'print a line of JSON per key, with the version; binary values are base64-encoded')
+    .action((key: string, options: GetOptions) => (options.prefix ? getPrefix : get)(key, options))
 
   clientCommand(program, 'put <key> <value>')
     .description('set a key; a value of - reads stdin')
@@ -34,13 +41,15 @@ export function addKeyCommands(program: Command): void {
       put(key, value, conditionHeaders(options), options),
     )
 
-  clientCommand(program, 'delete <key>')
-    .description('delete a key')
+  clientCommand(program, 'del <key>')
+    .description('delete a key, or all keys with a prefix')
+    .addOption(
+      new Option('--prefix', 'atomically delete all keys that start with <key>').conflicts('ifVersion'),
+    )
     .addOption(ifVersion)
-    .action(async (key: string, options: WriteOptions) => {
-      await send(options, { method: 'DELETE', path: keyPath(key), headers: conditionHeaders(options) })
-      console.log(`deleted ${key}`)
-    })
+    .action((key: string, options: WriteOptions & { prefix?: true }) =>
+      (options.prefix ? delPrefix : del)(key, options),
+    )
 
   clientCommand(program, 'cas <key> <expected> <value>')
     .description('compare and swap a value')
@@ -50,20 +59,50 @@ export function addKeyCommands(program: Command): void {
     )
 }
 
-async function get(
-  key: string,
-  options: ClientOptions & { consistency: string; json?: true },
-): Promise<void> {
+async function get(key: string, options: GetOptions): Promise<void> {
+  if (options.keysOnly || options.limit !== undefined)
+    throw new Error('--keys-only and --limit require --prefix')
   const path = `${keyPath(key)}?consistency=${options.consistency}`
   const { body, headers } = await send(options, { method: 'GET', path })
-  if (options.json) {
-    const value = isUtf8(body) ? { value: body.toString() } : { base64: body.toString('base64') }
-    console.log(JSON.stringify({ key, ...value, version: Number(headers.etag?.replaceAll('"', '')) }))
-  } else {
+  if (options.json) console.log(formatJson(key, body, Number(headers.etag?.replaceAll('"', ''))))
+  else {
     process.stdout.write(body)
     // Files and pipes get the exact bytes, without a trailing newline.
     if (process.stdout.isTTY) console.log()
   }
+}
+
+async function getPrefix(prefix: string, options: GetOptions): Promise<void> {
+  const { consistency, json, keysOnly, limit = Number.MAX_SAFE_INTEGER } = options
+  const query = new URLSearchParams({ prefix, consistency, ...(keysOnly && { keysOnly: '1' }) })
+  for (let remaining = limit; remaining > 0;) {
+    query.set('limit', String(remaining))
+    const response = await send(options, { method: 'GET', path: `/kv?${query.toString()}` })
+    const { items, more } = parseResponse<KeyPage>(response, 'items')
+    for (const { key, version, base64 } of items) {
+      const value = base64 === undefined ? undefined : Buffer.from(base64, 'base64')
+      console.log(json ? formatJson(key, value, version) : key)
+      if (!json && value !== undefined) process.stdout.write(Buffer.concat([value, Buffer.from('\n')]))
+      query.set('after', key)
+    }
+    remaining = more ? remaining - items.length : 0
+  }
+}
+
+function formatJson(key: string, bytes: Buffer | undefined, version: number): string {
+  const value = bytes && (isUtf8(bytes) ? { value: bytes.toString() } : { base64: bytes.toString('base64') })
+  return JSON.stringify({ key, ...value, version })
+}
+
+async function del(key: string, options: WriteOptions): Promise<void> {
+  await send(options, { method: 'DELETE', path: keyPath(key), headers: conditionHeaders(options) })
+  console.log(`deleted ${key}`)
+}
+
+async function delPrefix(prefix: string, options: ClientOptions): Promise<void> {
+  const response = await send(options, { method: 'DELETE', path: `/kv?prefix=${encodeURIComponent(prefix)}` })
+  const { count } = parseResponse<{ count: number }>(response, 'count')
+  console.log(`deleted ${count} ${count === 1 ? 'key' : 'keys'}`)
 }
 
 async function put(

@@ -1,7 +1,7 @@
 /** Process-level behavior of the command-line programs: signals, error output and exit codes. */
 
 import { Command } from 'commander'
-import { NoResponseError, UnreachableError } from '../client.ts'
+import { UnreachableError } from '../client.ts'
 
 /** Thrown when a command ran and failed (exit code 1). Any other error means it could not run (exit code 2). */
 export class CommandFailure extends Error {}
@@ -42,8 +42,6 @@ export async function runProgram(program: Command): Promise<void> {
     console.error((error as Error).message)
     if (error instanceof UnreachableError)
       console.error('To start a cluster, run: npm run kv -- up --nodes 5')
-    if (error instanceof NoResponseError && error.sent)
-      console.error('The request may have been applied. Check before retrying.')
     process.exitCode = error instanceof CommandFailure ? 1 : 2
   }
 }

@@ -1,57 +1,109 @@
-/** Derives cluster-wide rates from successive readings of the nodes' counters. */
+/** Derives cluster-wide activity from successive readings of the nodes' counters. */
 
-import { latencyBounds, type NodeStatus } from '../api.ts'
+import { type Counters, latencyBounds, type NodeStatus } from '../api.ts'
 
 /** Activity between two readings. */
-export interface Sample {
-  readonly operationsPerSecond: number
-  /** Latency in milliseconds, or `null` if there were no requests. */
+export interface Sample extends Omit<Counters, 'sent' | 'received'> {
+  readonly seconds: number
+  readonly committed: number
+  readonly messagesSent: number
+  readonly messagesDelivered: number
+}
+
+/** Statistics of a series of samples. A value is `null` if there was nothing to measure. */
+export interface Statistics {
+  readonly operations: number
+  readonly operationsPerSecond: number | null
+  /** Latencies in milliseconds. */
+  readonly average: number | null
   readonly p50: number | null
   readonly p99: number | null
   readonly elections: number
-  readonly committedPerSecond: number
-  /** Fraction of Raft messages that were delivered, or `null` if there were none. */
+  readonly committed: number
+  readonly committedPerSecond: number | null
+  /** Fraction of Raft messages that were delivered. */
   readonly rpcSuccess: number | null
 }
 
-/** Two successive readings of one node. */
-interface Interval {
-  readonly before: NodeStatus
-  readonly after: NodeStatus
+/** The growth of one node's counters between two readings. */
+interface Growth {
+  readonly id: number
+  readonly of: (read: (counters: Counters) => number | undefined) => number
 }
 
-export const maxSamples = 60
+export const windowSeconds = 60
 
 export class Sampler {
-  /** The most recent samples, oldest first. */
+  /** The samples of the last `windowSeconds`, oldest first. */
   readonly samples: Sample[] = []
-  #previous: { timeMs: number; statuses: readonly NodeStatus[]; commit: number } | undefined
+  #timeMs: number | undefined
+  /** The latest reading by node name. It is kept while the node is unreachable. */
+  readonly #readings = new Map<string, NodeStatus>()
+  /** The highest commit index by cluster ID. A new or restored cluster has another ID, and unrelated indexes. */
+  readonly #commits = new Map<string | null, number>()
 
   add(statuses: readonly NodeStatus[], timeMs: number): void {
-    const previous = this.#previous
-    const commit = Math.max(previous?.commit ?? 0, ...statuses.map((status) => status.commit))
-    this.#previous = { timeMs, statuses, commit }
-    if (previous === undefined) return
+    const growths = statuses.map((status) => this.#growth(status))
+    const committed = this.#advanceCommits(statuses)
+    const previousMs = this.#timeMs
+    this.#timeMs = timeMs
+    if (previousMs === undefined) return
 
-    const intervals = statuses.flatMap((after) => {
-      const before = previous.statuses.find(({ id }) => id === after.id)
-      // A restart resets the counters.
-      return before === undefined || after.uptimeSeconds < before.uptimeSeconds ? [] : { before, after }
-    })
-    const increase = (read: (status: NodeStatus) => number): number =>
-      intervals.reduce((sum, { before, after }) => sum + Math.max(read(after) - read(before), 0), 0)
-    const seconds = (timeMs - previous.timeMs) / 1000
-    const requests = increase(({ counters }) => counters.requests)
-    const buckets = latencyBounds.map((_, i) => increase(({ counters }) => counters.latencyBuckets[i] ?? 0))
+    const total = (read: Parameters<Growth['of']>[0]): number => sum(growths, (growth) => growth.of(read))
     this.samples.push({
-      operationsPerSecond: requests / seconds,
-      p50: quantileMs(buckets, requests, 0.5),
-      p99: quantileMs(buckets, requests, 0.99),
-      elections: increase(({ counters }) => counters.elections),
-      committedPerSecond: (commit - previous.commit) / seconds,
-      rpcSuccess: deliveryRatio(intervals),
+      seconds: (timeMs - previousMs) / 1000,
+      requests: total(({ requests }) => requests),
+      latencySeconds: total(({ latencySeconds }) => latencySeconds),
+      latencyBuckets: latencyBounds.map((_, i) => total(({ latencyBuckets }) => latencyBuckets[i])),
+      elections: total(({ elections }) => elections),
+      committed,
+      messagesSent: total(({ sent }) => sum(Object.values(sent), (count) => count)),
+      messagesDelivered: countDelivered(growths),
     })
-    if (this.samples.length > maxSamples) this.samples.shift()
+    while (this.samples.length > 1 && Math.round(sum(this.samples, ({ seconds }) => seconds)) > windowSeconds)
+      this.samples.shift()
+  }
+
+  #growth(after: NodeStatus): Growth {
+    const before = this.#readings.get(after.name) ?? after
+    this.#readings.set(after.name, after)
+    // A restart resets the counters to zero.
+    const hasRestarted = before.startedAt !== after.startedAt
+    return {
+      id: after.id,
+      of: (read) => (read(after.counters) ?? 0) - (hasRestarted ? 0 : (read(before.counters) ?? 0)),
+    }
+  }
+
+  /** Returns the number of entries that were committed since the previous reading. */
+  #advanceCommits(statuses: readonly NodeStatus[]): number {
+    let committed = 0
+    // Highest first, so that the first reading of a cluster is its baseline.
+    for (const { clusterId, commit } of statuses.toSorted((a, b) => b.commit - a.commit)) {
+      const previous = this.#commits.get(clusterId) ?? commit
+      if (commit < previous) continue
+      this.#commits.set(clusterId, commit)
+      committed += commit - previous
+    }
+    return committed
+  }
+}
+
+export function summarize(samples: readonly Sample[]): Statistics {
+  const total = (field: Exclude<keyof Sample, 'latencyBuckets'>): number =>
+    sum(samples, (sample) => sample[field])
+  const requests = total('requests')
+  const buckets = latencyBounds.map((_, i) => sum(samples, ({ latencyBuckets }) => latencyBuckets[i] ?? 0))
+  return {
+    operations: requests,
+    operationsPerSecond: ratio(requests, total('seconds')),
+    average: ratio(1000 * total('latencySeconds'), requests),
+    p50: quantileMs(buckets, requests, 0.5),
+    p99: quantileMs(buckets, requests, 0.99),
+    elections: total('elections'),
+    committed: total('committed'),
+    committedPerSecond: ratio(total('committed'), total('seconds')),
+    rpcSuccess: ratio(total('messagesDelivered'), total('messagesSent')),
   }
 }
 
@@ -66,17 +118,21 @@ function quantileMs(buckets: readonly number[], total: number, quantile: number)
  * Compares each sender's count with the receiver's, because a sender cannot detect silent packet loss.
  * Each link is capped at 100%, so that late arrivals on one link do not hide losses on another.
  */
-function deliveryRatio(intervals: readonly Interval[]): number | null {
-  let attempted = 0
-  let delivered = 0
-  const increase = ({ before, after }: Interval, counter: 'sent' | 'received', peer: number): number =>
-    Math.max((after.counters[counter][peer] ?? 0) - (before.counters[counter][peer] ?? 0), 0)
-  for (const sender of intervals)
-    for (const id of Object.keys(sender.after.counters.sent).map(Number)) {
-      const sent = increase(sender, 'sent', id)
-      attempted += sent
-      const receiver = intervals.find(({ after }) => after.id === id)
-      if (receiver !== undefined) delivered += Math.min(sent, increase(receiver, 'received', sender.after.id))
-    }
-  return attempted === 0 ? null : delivered / attempted
+function countDelivered(growths: readonly Growth[]): number {
+  return sum(growths, (sender) =>
+    sum(growths, (receiver) =>
+      Math.min(
+        sender.of(({ sent }) => sent[receiver.id]),
+        receiver.of(({ received }) => received[sender.id]),
+      ),
+    ),
+  )
+}
+
+function sum<T>(items: readonly T[], read: (item: T) => number): number {
+  return items.reduce((total, item) => total + read(item), 0)
+}
+
+function ratio(numerator: number, denominator: number): number | null {
+  return denominator === 0 ? null : numerator / denominator
 }

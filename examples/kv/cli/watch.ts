@@ -4,7 +4,7 @@ import type { Address } from '../address.ts'
 import { discoverNodes, findLeader, mergeEndpoints, reachableStatuses } from './cluster-status.ts'
 import { formatDashboard, formatLogLine } from './dashboard.ts'
 import { endpointsOption, integerArg, tokenFileOption } from './options.ts'
-import { shutdownSignal } from './program.ts'
+import { requestShutdown, shutdownRequested, shutdownSignal } from './program.ts'
 import { Sampler } from './sampler.ts'
 
 // ANSI escape sequences. The first two also hide and show the cursor.
@@ -13,6 +13,8 @@ const leaveAlternateScreen = '\u001B[?25h\u001B[?1049l'
 const cursorHome = '\u001B[H'
 const clearToLineEnd = '\u001B[K'
 const clearToScreenEnd = '\u001B[J'
+
+const ctrlC = '\u0003'
 
 export function addWatchCommand(program: Command): void {
   program
@@ -34,31 +36,48 @@ async function watch({
   endpoints: Address[]
   seconds?: number
 }): Promise<void> {
-  const { stdout } = process
   const sampler = new Sampler()
   let nodes = await discoverNodes(endpoints, 2000)
-  if (stdout.isTTY) stdout.write(enterAlternateScreen)
+  const { stdout } = process
+  // Restore the terminal at once, even while a request to a stalled node is pending.
+  if (stdout.isTTY) void shutdownRequested.then(takeOverTerminal())
   try {
     for (let second = 1; second <= seconds && !shutdownSignal.aborted; second++) {
+      const start = performance.now()
       // Remember discovered nodes, in case the initial endpoints go down.
       endpoints = mergeEndpoints(nodes, endpoints)
       nodes = await discoverNodes(endpoints, 700).catch(() =>
         nodes.map(({ name, address }) => ({ name, address, status: null })),
       )
+      if (shutdownSignal.aborted) break
       sampler.add(reachableStatuses(nodes), performance.now())
-      if (stdout.isTTY) {
-        const lines = formatDashboard(nodes, sampler.samples, stdout.columns).slice(
-          0,
-          Math.max(stdout.rows - 2, 1),
-        )
-        stdout.write(
-          cursorHome + [...lines, 'Press Ctrl-C to exit.'].join(`${clearToLineEnd}\n`) + clearToScreenEnd,
-        )
-      } else console.log(formatLogLine(nodes, sampler.samples.at(-1), new Date()))
-      if (second < seconds) await sleep(1000, null, { signal: shutdownSignal }).catch(() => null)
+      if (stdout.isTTY) draw(formatDashboard(nodes, sampler.samples, new Date(), stdout.columns))
+      else console.log(formatLogLine(nodes, sampler.samples, new Date()))
+      const delayMs = Math.max(start + 1000 - performance.now(), 0)
+      if (second < seconds) await sleep(delayMs, null, { signal: shutdownSignal }).catch(() => null)
     }
   } finally {
-    if (stdout.isTTY) stdout.write(leaveAlternateScreen)
+    requestShutdown()
   }
   if (findLeader(nodes) === undefined) process.exitCode = 1
+}
+
+/** Switches to the alternate screen and reads single keys. Returns a function that restores the terminal. */
+function takeOverTerminal(): () => void {
+  const { stdin, stdout } = process
+  stdout.write(enterAlternateScreen)
+  // In raw mode, Ctrl-C arrives as a key instead of a signal.
+  if (stdin.isTTY)
+    stdin.setRawMode(true).on('data', (keys) => {
+      if (keys.includes('q') || keys.includes(ctrlC)) requestShutdown()
+    })
+  return () => {
+    if (stdin.isTTY) stdin.setRawMode(false).pause()
+    stdout.write(leaveAlternateScreen)
+  }
+}
+
+function draw(lines: readonly string[]): void {
+  const visible = [...lines.slice(0, Math.max(process.stdout.rows - 1, 1)), 'Press q to quit.']
+  process.stdout.write(cursorHome + visible.join(`${clearToLineEnd}\n`) + clearToScreenEnd)
 }

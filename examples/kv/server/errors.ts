@@ -32,7 +32,7 @@ const refusalStatus: Partial<Record<RefusalReason, number>> = {
 const healthMessages: Record<Health, string> = {
   ready: 'is ready',
   starting: 'is waiting for its cluster or catching up',
-  electing: 'is waiting for an election',
+  electing: 'has no leader',
   'no-quorum': 'cannot reach a majority of the voters',
   removed: 'has been removed from the cluster',
   stopped: 'has stopped',

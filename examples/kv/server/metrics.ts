@@ -50,16 +50,16 @@ export class Metrics {
 
   /** Returns the totals that the `watch` dashboard uses, summed over all operations. */
   async counters(): Promise<Counters> {
-    const duration = await this.#duration.get()
+    const { values } = await this.#duration.get()
+    const total = (series: typeof values): number => series.reduce((sum, { value }) => sum + value, 0)
     const countUpTo = (bound: number | '+Inf'): number =>
-      duration.values
-        .filter(({ labels }) => labels['le'] === bound)
-        .reduce((sum, { value }) => sum + value, 0)
+      total(values.filter(({ labels }) => labels['le'] === bound))
     return {
       elections: this.#elections,
       sent: this.#sent,
       received: this.#received,
       requests: countUpTo('+Inf'),
+      latencySeconds: total(values.filter(({ metricName }) => metricName?.endsWith('_sum'))),
       latencyBuckets: latencyBounds.map(countUpTo),
     }
   }

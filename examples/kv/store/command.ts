@@ -16,24 +16,26 @@ export type Condition =
 export type Command =
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array; readonly condition: Condition }
   | { readonly type: 'delete'; readonly key: string; readonly condition: Condition }
-  /** Publishes a node's HTTP address, so that a client can discover the cluster from any one node. */
-  | { readonly type: 'announce'; readonly name: string; readonly http: string }
+  | { readonly type: 'deletePrefix'; readonly prefix: string }
+  /** Publishes a member's HTTP address, so that a client can discover the cluster from any one node. */
+  | { readonly type: 'announce'; readonly member: string; readonly http: string }
 
-const commandTypes = ['put', 'delete', 'announce'] as const
+const commandTypes = ['put', 'delete', 'announce', 'deletePrefix'] as const
 const conditionTypes = ['none', 'version', 'absent', 'exists', 'value'] as const
 
 /**
  * Layout, big-endian: `type:u8 condition:u8 keyLength:u16 key [operand] [value]`.
  *
  * The operand is `version:f64` or `length:u32 bytes`, depending on the condition. An `announce`
- * command stores the name as its key and the address as its value.
+ * command stores the member as its key and the address as its value. `deletePrefix` stores the prefix as its key.
  */
 export const commandCodec: Codec<Command> = {
   encode(command) {
     if (command.type === 'announce')
-      return Buffer.concat([encodePrefix('announce', 'none', command.name), Buffer.from(command.http)])
+      return Buffer.concat([encodeHeader('announce', 'none', command.member), Buffer.from(command.http)])
+    if (command.type === 'deletePrefix') return encodeHeader('deletePrefix', 'none', command.prefix)
     const { type, key, condition } = command
-    const parts: Uint8Array[] = [encodePrefix(type, condition.type, key)]
+    const parts: Uint8Array[] = [encodeHeader(type, condition.type, key)]
     if (condition.type === 'version') parts.push(float64(condition.version))
     if (condition.type === 'value') parts.push(uint32(condition.value.length), condition.value)
     if (type === 'put') parts.push(command.value)
@@ -48,7 +50,8 @@ export const commandCodec: Codec<Command> = {
     if (type === undefined || conditionType === undefined || offset > buffer.length)
       throw new RangeError(`Cannot decode command: invalid header 0x${buffer.toString('hex', 0, 4)}`)
     const key = buffer.toString('utf8', 4, offset)
-    if (type === 'announce') return { type, name: key, http: buffer.toString('utf8', offset) }
+    if (type === 'announce') return { type, member: key, http: buffer.toString('utf8', offset) }
+    if (type === 'deletePrefix') return { type, prefix: key }
 
     let condition: Condition
     if (conditionType === 'version') {
@@ -65,7 +68,7 @@ export const commandCodec: Codec<Command> = {
   },
 }
 
-function encodePrefix(type: Command['type'], condition: Condition['type'], key: string): Buffer {
+function encodeHeader(type: Command['type'], condition: Condition['type'], key: string): Buffer {
   const keyLength = Buffer.byteLength(key)
   const buffer = Buffer.allocUnsafe(4 + keyLength)
   buffer.writeUInt8(commandTypes.indexOf(type), 0)

@@ -8,9 +8,10 @@ import {
   type StateMachine,
 } from 'quorate'
 import type { Command, Condition } from './command.ts'
+import { type Page, type Range, readRange } from './range.ts'
 import { decodeSnapshot, encodeSnapshot, type SnapshotRecord } from './snapshot.ts'
 
-interface Item {
+export interface Item {
   readonly value: Uint8Array
   /** Log index of the last write to the key. Versions are never reused, even after a delete. */
   readonly version: number
@@ -25,15 +26,17 @@ interface Result {
   readonly version: number
   /** The key's version before the write, or `null` if the key did not exist. */
   readonly previous: number | null
+  /** Number of keys that `deletePrefix` deleted. */
+  readonly count?: number
 }
 
 /** A rejected write. The details are the key's current version. */
 export type Rejection = CommandRejectedError<'not-found' | 'precondition-failed', number | null>
 
-export type KvNode = RaftNode<Command, Result, string, Item | null>
+export type KvNode = RaftNode<Command, Result, string | Range, Item | Page<Item> | null>
 
 /** The replicated state machine. It lives in memory and is rebuilt from the snapshot and the log on restart. */
-export class KvStore implements StateMachine<Command, Result, string, Item | null> {
+export class KvStore implements StateMachine<Command, Result, string | Range, Item | Page<Item> | null> {
   readonly #items = new Map<string, Item>()
   readonly #httpAddresses = new Map<string, string>()
   #bytes = 0
@@ -48,31 +51,41 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
     return this.#bytes
   }
 
-  /** Announced HTTP addresses by member name. */
+  /** Announced HTTP addresses by member. */
   get httpAddresses(): ReadonlyMap<string, string> {
     return this.#httpAddresses
   }
 
   apply(command: Command, { index }: Pick<ApplyContext, 'index'>): Result {
     if (command.type === 'announce') {
-      this.#httpAddresses.set(command.name, command.http)
+      this.#httpAddresses.set(command.member, command.http)
       return { version: index, previous: null }
+    }
+    if (command.type === 'deletePrefix') {
+      const { size } = this
+      for (const [key, item] of this.#items)
+        if (key.startsWith(command.prefix)) {
+          this.#items.delete(key)
+          this.#bytes -= itemBytes(key, item)
+        }
+      return { version: index, previous: null, count: size - this.size }
     }
     const { key, condition } = command
     const item = this.#items.get(key)
     const previous = item?.version ?? null
     if (!meetsCondition(item, condition))
       throw new CommandRejectedError('precondition-failed', { details: previous })
-    if (item !== undefined) this.#bytes -= Buffer.byteLength(key) + item.value.length
+    if (item !== undefined) this.#bytes -= itemBytes(key, item)
     if (command.type === 'put') {
       this.#items.set(key, { value: command.value, version: index })
-      this.#bytes += Buffer.byteLength(key) + command.value.length
+      this.#bytes += itemBytes(key, command)
     } else if (!this.#items.delete(key)) throw new CommandRejectedError('not-found', { details: null })
     return { version: index, previous }
   }
 
-  query(key: string): Item | null {
-    return this.#items.get(key) ?? null
+  /** Returns the item of a key, or the first page of a range. */
+  query(query: string | Range): Item | Page<Item> | null {
+    return typeof query === 'string' ? (this.#items.get(query) ?? null) : readRange(this.#items, query)
   }
 
   /** Returns a view, so that writes continue during serialization. Items are immutable, so a shallow copy is enough. */
@@ -104,6 +117,10 @@ export class KvStore implements StateMachine<Command, Result, string, Item | nul
   }
 }
 
+function itemBytes(key: string, { value }: Pick<Item, 'value'>): number {
+  return Buffer.byteLength(key) + value.length
+}
+
 function meetsCondition(item: Item | undefined, condition: Condition): boolean {
   switch (condition.type) {
     case 'none':
@@ -123,7 +140,7 @@ function* toRecords(
   httpAddresses: readonly [string, string][],
   items: readonly [string, Item][],
 ): Generator<SnapshotRecord> {
-  for (const [name, http] of httpAddresses) yield { index: 0, command: { type: 'announce', name, http } }
+  for (const [member, http] of httpAddresses) yield { index: 0, command: { type: 'announce', member, http } }
   for (const [key, { value, version }] of items)
     yield { index: version, command: { type: 'put', key, value, condition: { type: 'none' } } }
 }

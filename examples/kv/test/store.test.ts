@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { CommandRejectedError } from 'quorate'
 import { expect, test } from 'vitest'
 import { type Command, commandCodec } from '../store/command.ts'
+import { readRange } from '../store/range.ts'
 import { KvStore } from '../store/store.ts'
 
 // U+FEFF catches a decoder that strips byte order marks.
@@ -16,7 +17,8 @@ const condition = fc.oneof(
 const anyCommand = fc.oneof(
   fc.record({ type: fc.constant('put'), key, value, condition }),
   fc.record({ type: fc.constant('delete'), key, condition }),
-  fc.record({ type: fc.constant('announce'), name: key, http: fc.string() }),
+  fc.record({ type: fc.constant('announce'), member: key, http: fc.string() }),
+  fc.record({ type: fc.constant('deletePrefix'), prefix: key }),
 ) as fc.Arbitrary<Command>
 
 function applyAll(store: KvStore, commands: readonly Command[], firstIndex = 1): KvStore {
@@ -83,6 +85,29 @@ test('restores a point-in-time snapshot from chunks of any size', async () => {
         expect(await contents(streamed)).toEqual(await contents(store))
       },
     ),
+  )
+})
+
+test('pages through the keys with a prefix in order', () => {
+  const text = fc.string({ unit: fc.constantFrom('a', 'b', 'ü'), maxLength: 4 })
+  const entries = fc.array(fc.tuple(text.filter(Boolean), fc.record({ value })), { size: 'medium' })
+  const bounds = fc.record({
+    limit: fc.integer({ min: 1, max: 5 }),
+    maxBytes: fc.integer({ min: 1, max: 200 }),
+  })
+  fc.assert(
+    fc.property(entries, fc.constantFrom('', 'a', 'ab'), bounds, (all, prefix, { limit, maxBytes }) => {
+      const items = new Map(all)
+      const keys: string[] = []
+      for (let more = true; more;) {
+        const page = readRange(items, { prefix, after: keys.at(-1) ?? '', limit, maxBytes })
+        expect(page.entries.length).toBeLessThanOrEqual(limit)
+        expect(page.entries.slice(0, -1).flatMap(([, item]) => [...item.value]).length).toBeLessThan(maxBytes)
+        keys.push(...page.entries.map(([key]) => key))
+        more = page.more
+      }
+      expect(keys).toEqual([...items.keys()].filter((key) => key.startsWith(prefix)).sort())
+    }),
   )
 })
 

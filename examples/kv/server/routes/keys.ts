@@ -1,10 +1,19 @@
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from 'fastify'
-import { CommandRejectedError, type Consistency } from 'quorate'
+import { CommandRejectedError, type Consistency, type ProposeOptions, type ReadOptions } from 'quorate'
+import { type KeyPage, maxPageKeys } from '../../api.ts'
 import { type Condition, maxKeyBytes, maxValueBytes } from '../../store/command.ts'
-import type { KvNode, Rejection } from '../../store/store.ts'
+import type { Page } from '../../store/range.ts'
+import type { Item, KvNode, Rejection } from '../../store/store.ts'
 import { HttpError } from '../errors.ts'
 import type { Metrics } from '../metrics.ts'
-import { digits, parseTimeout, type TimeoutQuery, timeoutQuery } from './schemas.ts'
+import {
+  consistency,
+  digits,
+  parseTimeout,
+  strictObject,
+  type TimeoutQuery,
+  timeoutQuery,
+} from './schemas.ts'
 
 interface KeyRoute {
   Params: { '*': string }
@@ -13,10 +22,15 @@ interface KeyRoute {
   Body: Buffer | undefined
 }
 
+interface PrefixRoute {
+  Querystring: KeyRoute['Querystring'] & { prefix: string; after?: string; limit?: string; keysOnly?: '1' }
+  Headers: KeyRoute['Headers']
+}
+
 const readSchema = {
   querystring: {
     type: 'object',
-    properties: { timeout: digits, consistency: { enum: ['linearizable', 'lease', 'local'] } },
+    properties: { timeout: digits, consistency },
   },
 }
 
@@ -34,7 +48,24 @@ const writeSchema = {
   },
 }
 
-/** Registers GET, PUT and DELETE for `/kv/<key>`. */
+const prefixQuery = { prefix: { type: 'string', maxLength: maxKeyBytes }, timeout: digits }
+
+const listSchema = {
+  querystring: strictObject(
+    {
+      ...prefixQuery,
+      after: { type: 'string' },
+      limit: { type: 'string', pattern: '^[1-9][0-9]*$' },
+      keysOnly: { const: '1' },
+      consistency,
+    },
+    ['prefix'],
+  ),
+}
+
+const deletePrefixSchema = { ...writeSchema, querystring: strictObject(prefixQuery, ['prefix']) }
+
+/** Registers GET, PUT and DELETE for `/kv/<key>`, and GET and DELETE for `/kv?prefix=`. */
 export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }> = (
   app,
   { node, metrics },
@@ -51,8 +82,7 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
 
   app.get<KeyRoute>('/kv/*', { schema: readSchema }, async ({ params, query, headers }, reply) => {
     const key = validateKey(params['*'])
-    const { consistency = 'linearizable' } = query
-    const item = await node.read(key, { consistency, timeoutMs: parseTimeout(query) })
+    const item = (await node.read(key, readOptions(query))) as Item | null
     if (item === null) throw notFound(key)
     reply.header('etag', etag(item.version))
     if (matchesEtag(headers['if-none-match'] ?? '', item.version)) return reply.code(304).send()
@@ -62,7 +92,7 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
   const write = async (type: 'put' | 'delete', request: FastifyRequest<KeyRoute>, reply: FastifyReply) => {
     const { params, query, headers, body: value = new Uint8Array() } = request
     const key = validateKey(params['*'])
-    const options = { timeoutMs: parseTimeout(query), idempotencyKey: headers['idempotency-key'] }
+    const options = writeOptions(query, headers)
     try {
       return (await node.propose({ type, key, value, condition: parseCondition(headers) }, options)).result
     } catch (error) {
@@ -82,7 +112,35 @@ export const keyRoutes: FastifyPluginCallback<{ node: KvNode; metrics: Metrics }
     deleted: (await write('delete', request, reply)).previous,
   }))
 
+  app.get<PrefixRoute>('/kv', { schema: listSchema }, async ({ query }): Promise<KeyPage> => {
+    const { prefix, after = '', keysOnly } = query
+    const limit = Math.min(Number(query.limit ?? Infinity), maxPageKeys)
+    const range = { prefix, after, limit, maxBytes: keysOnly ? Infinity : maxValueBytes }
+    const { entries, more } = (await node.read(range, readOptions(query))) as Page<Item>
+    return {
+      items: entries.map(([key, { value, version }]) =>
+        keysOnly ? { key, version } : { key, version, base64: Buffer.from(value).toString('base64') },
+      ),
+      more,
+    }
+  })
+
+  app.delete<PrefixRoute>('/kv', { schema: deletePrefixSchema }, async ({ query, headers }) => {
+    if (parseCondition(headers).type !== 'none')
+      throw new HttpError(400, 'ERR_INVALID_CONDITION', 'A precondition requires a single key')
+    const command = { type: 'deletePrefix', prefix: query.prefix } as const
+    return { count: (await node.propose(command, writeOptions(query, headers))).result.count }
+  })
+
   done()
+}
+
+function readOptions(query: KeyRoute['Querystring']): ReadOptions {
+  return { consistency: query.consistency, timeoutMs: parseTimeout(query) }
+}
+
+function writeOptions(query: TimeoutQuery, headers: KeyRoute['Headers']): ProposeOptions {
+  return { timeoutMs: parseTimeout(query), idempotencyKey: headers['idempotency-key'] }
 }
 
 function validateKey(key: string): string {

@@ -7,9 +7,11 @@ const maxTimeoutMs = 60_000
 /** JSON Schema for a non-negative safe integer in a path or query string. */
 export const digits = { type: 'string', pattern: '^[0-9]{1,15}$' }
 
+export const consistency = { enum: ['linearizable', 'lease', 'local'] }
+
 /** Returns a JSON Schema for an object that has no properties other than these. */
-export function strictObject(properties: object): object {
-  return { type: 'object', properties, additionalProperties: false }
+export function strictObject(properties: object, required: readonly string[] = []): object {
+  return { type: 'object', properties, required, additionalProperties: false }
 }
 
 export interface TimeoutQuery {

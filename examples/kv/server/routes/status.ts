@@ -21,17 +21,25 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
   app.get<{ Querystring: { digest?: string } }>('/status', async ({ query }): Promise<NodeStatus> => {
     const counters = await metrics.counters()
     // There is no await between status() and digest(), so the digest corresponds to `applied`.
-    const { id, clusterId, role, leader, term, commit, applied, firstIndex, lastIndex } = node.status()
+    const { id, clusterId, role, leader, vote, progress, term, commit, applied, firstIndex, lastIndex } =
+      node.status()
     const names = (wanted: string): string[] =>
       node.members().flatMap((member) => (member.role === wanted ? member.name : []))
     return {
       name: node.name,
       id,
       pid: process.pid,
+      startedAt: Math.round(performance.timeOrigin),
       clusterId,
       health: node.health(),
       role,
       leader: memberName(node, leader),
+      vote: memberName(node, vote),
+      progress: progress.map((peer) => ({
+        name: memberName(node, peer.id),
+        match: peer.match,
+        next: peer.next,
+      })),
       term,
       commit,
       applied,
@@ -41,7 +49,6 @@ export const statusRoutes: FastifyPluginCallback<{ service: Service; metrics: Me
       learners: names('learner'),
       keys: store.size,
       bytes: store.bytes,
-      uptimeSeconds: Math.round(process.uptime()),
       memoryBytes: process.memoryUsage.rss(),
       counters,
       digest: query.digest === '1' ? await store.digest() : undefined,

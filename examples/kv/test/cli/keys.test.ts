@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { keyPath } from '../../client.ts'
 import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const cluster = await TestCluster.create(3, 0, afterAll)
@@ -15,8 +16,29 @@ test('puts, gets, swaps and deletes a key', async () => {
   expectExit(await kv('put', 'greeting', 'x', '--if-absent'), 1, 'Precondition failed')
   expectExit(await kv('cas', 'greeting', 'hello', 'bye'), 0, 'replaced greeting')
   expectExit(await kv('cas', 'greeting', 'hello', 'again'), 1, 'the key is at version')
-  expectExit(await kv('delete', 'greeting'), 0, /^deleted greeting\n$/)
+  expectExit(await kv('del', 'greeting'), 0, /^deleted greeting\n$/)
   expectExit(await kv('get', 'greeting'), 1, "Key 'greeting' not found")
+})
+
+test('gets and deletes the keys with a prefix', async () => {
+  // The large value ends the first page.
+  const large = 'x'.repeat(2 ** 20)
+  for (const [key, value] of Object.entries({
+    'a+ &/3': 'three',
+    'a+ &/1': large,
+    'a+ &/2': 'two',
+    'a+': 'other',
+  }))
+    await cluster.request(1, 'PUT', keyPath(key), value)
+  const { output } = await kv('get', '--prefix', 'a+ &/')
+  expect(output.replace(large, 'large')).toBe('a+ &/1\nlarge\na+ &/2\ntwo\na+ &/3\nthree\n')
+  expectExit(await kv('get', '--prefix', 'a+ &/', '--keys-only', '--limit=2'), 0, /^a\+ &\/1\na\+ &\/2\n$/)
+  expectExit(await kv('del', '--prefix', 'a+ &/'), 0, /^deleted 3 keys\n$/)
+  expectExit(
+    await kv('get', '--prefix', 'a+', '--json'),
+    0,
+    /^{"key":"a\+","value":"other","version":\d+}\n$/,
+  )
 })
 
 test('passes a binary value through stdin and stdout unchanged', async () => {

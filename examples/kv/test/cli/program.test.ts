@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
 import {
@@ -27,9 +28,18 @@ test.each([
   ['up --nodes 0', 'Expected an integer from 1 to 9'],
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
   ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
-  ['members rename 1', 'too many arguments'],
+  ['member rename 1', "unknown command 'rename'"],
+  ['get a --keys-only', '--keys-only and --limit require --prefix'],
 ])('"%s" exits with 2', async (commandLine, message) => {
   expectExit(await run(...commandLine.split(' ')), 2, message)
+})
+
+test.each([
+  ['--version', `${packageJson.version}\n`],
+  ['help get', /^Usage: kv get [^]*--endpoints[^]*--prefix/],
+  ['member --help', /^Usage: kv member [^]*remove/],
+])('"%s" prints information', async (commandLine, pattern) => {
+  expectExit(await run(...commandLine.split(' ')), 0, pattern)
 })
 
 describe('start', () => {

@@ -31,6 +31,7 @@ test.each([
     '/kv/health',
     '/status',
     '/members',
+    '/backup',
     '/metrics',
     '/events',
     '/health/../status',
