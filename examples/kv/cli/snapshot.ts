@@ -69,7 +69,11 @@ async function restore(file: string, options: DirectoryOptions): Promise<BackupI
 
 async function sync(path: string): Promise<void> {
   const handle = await open(path)
-  await handle.sync().finally(() => handle.close())
+  try {
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
 }
 
 function formatInfo({ clusterId, index, createdAt }: BackupInfo): string {

@@ -29,20 +29,16 @@ export function addWatchCommand(program: Command): void {
     .action(watch)
 }
 
-async function watch({
-  endpoints,
-  seconds = Infinity,
-}: {
-  endpoints: Address[]
-  seconds?: number
-}): Promise<void> {
+async function watch(options: { endpoints: Address[]; seconds?: number }): Promise<void> {
+  const { seconds = Infinity } = options
+  let { endpoints } = options
   const sampler = new Sampler()
   let nodes = await discoverNodes(endpoints, 2000)
   const { stdout } = process
   // Restore the terminal at once, even while a request to a stalled node is pending.
   if (stdout.isTTY) void shutdownRequested.then(takeOverTerminal())
   try {
-    for (let second = 1; second <= seconds && !shutdownSignal.aborted; second++) {
+    for (let second = 1; ; second++) {
       const start = performance.now()
       // Remember discovered nodes, in case the initial endpoints go down.
       endpoints = mergeEndpoints(nodes, endpoints)
@@ -54,7 +50,8 @@ async function watch({
       if (stdout.isTTY) draw(formatDashboard(nodes, sampler.samples, new Date(), stdout.columns))
       else console.log(formatLogLine(nodes, sampler.samples, new Date()))
       const delayMs = Math.max(start + 1000 - performance.now(), 0)
-      if (second < seconds) await sleep(delayMs, null, { signal: shutdownSignal }).catch(() => null)
+      if (second === seconds || !(await sleep(delayMs, true, { signal: shutdownSignal }).catch(() => false)))
+        break
     }
   } finally {
     requestShutdown()

@@ -102,11 +102,12 @@ test('pages through the keys with a prefix in order', () => {
       for (let more = true; more;) {
         const page = readRange(items, { prefix, after: keys.at(-1) ?? '', limit, maxBytes })
         expect(page.entries.length).toBeLessThanOrEqual(limit)
-        expect(page.entries.slice(0, -1).flatMap(([, item]) => [...item.value]).length).toBeLessThan(maxBytes)
-        keys.push(...page.entries.map(([key]) => key))
+        const values = page.entries.map(([, item]) => item.value)
+        expect(Buffer.concat(values.slice(0, -1)).length).toBeLessThan(maxBytes)
+        keys.push(...page.entries.map(([name]) => name))
         more = page.more
       }
-      expect(keys).toEqual([...items.keys()].filter((key) => key.startsWith(prefix)).sort())
+      expect(keys).toEqual([...items.keys()].filter((name) => name.startsWith(prefix)).sort())
     }),
   )
 })
