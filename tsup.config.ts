@@ -1,42 +1,66 @@
-import { defineConfig } from 'tsup'
+import { rmSync, writeFileSync } from 'node:fs'
+import { defineConfig, type Options } from 'tsup'
 
-// All entry points are built together with code splitting, so that they share one copy of each class.
-export default defineConfig({
-  entry: {
-    index: 'src/index.ts',
-    // Not a public entry point. A separate chunk lets bundlers drop eventemitter3 when only RawNode is used.
-    'raft-node': 'src/node/raft-node.ts',
-    codec: 'src/codec/index.ts',
-    events: 'src/events/index.ts',
-    node: 'src/server/index.ts',
-    recovery: 'src/recovery/index.ts',
-    sim: 'src/sim/index.ts',
-    'sim-raw-node': 'src/sim/raw-node/index.ts',
-    tcp: 'src/transport/tcp/index.ts',
-    testing: 'src/testing/index.ts',
-    wal: 'src/storage/wal/index.ts',
-    'quorate-wal': 'src/storage/wal/cli.ts',
-  },
+const entryPoints = {
+  index: 'src/index.ts',
+  codec: 'src/codec/index.ts',
+  events: 'src/events/index.ts',
+  node: 'src/server/index.ts',
+  recovery: 'src/recovery/index.ts',
+  sim: 'src/sim/index.ts',
+  'sim-raw-node': 'src/sim/raw-node/index.ts',
+  tcp: 'src/transport/tcp/index.ts',
+  testing: 'src/testing/index.ts',
+  wal: 'src/storage/wal/index.ts',
+}
+
+const common = {
   tsconfig: 'tsconfig.src.json',
-  format: ['esm'],
   target: 'node20',
   platform: 'node',
-  dts: {
-    // The declarations use `AsyncDisposable`, which the consumer's `lib` may lack.
-    banner: '/// <reference lib="esnext.disposable" />',
-    compilerOptions: {
-      // tsup sets baseUrl for the declarations, which TypeScript 6 rejects by default.
-      ignoreDeprecations: '6.0',
-      // `npm run check` does the type checking; isolatedDeclarations needs no inference.
-      noCheck: true,
-      types: [],
-    },
-  },
   // By default tsup writes `fs` for `node:fs`.
   removeNodeProtocol: false,
-  external: ['eventemitter3'],
-  clean: true,
-  sourcemap: true,
+  // The entry points share one copy of each class.
   splitting: true,
   treeshake: true,
-})
+} satisfies Options
+
+// The builds run concurrently, so tsup's `clean` option could delete the output of one of them.
+rmSync('dist', { recursive: true, force: true })
+
+// Node.js loads the ES modules for both `import` and `require`. The CommonJS build is for loaders that cannot, such as
+// Jest's.
+export default defineConfig([
+  {
+    ...common,
+    format: 'esm',
+    entry: {
+      ...entryPoints,
+      // Not a public entry point. A separate chunk lets bundlers drop eventemitter3 when only RawNode is used.
+      'raft-node': 'src/node/raft-node.ts',
+      'quorate-wal': 'src/storage/wal/cli.ts',
+    },
+    sourcemap: true,
+    // Both formats share the CommonJS declarations, so that their classes are the same types.
+    onSuccess: async () => {
+      for (const name of Object.keys(entryPoints))
+        writeFileSync(`dist/${name}.d.ts`, `export * from './${name}.cjs'\n`)
+    },
+  },
+  {
+    ...common,
+    format: 'cjs',
+    entry: entryPoints,
+    dts: {
+      // The declarations use these libraries, which the consumer's `lib` may lack.
+      banner: '/// <reference lib="es2020" />\n/// <reference lib="esnext.disposable" />',
+      compilerOptions: {
+        // tsup sets baseUrl for the declarations, which TypeScript 6 rejects by default.
+        ignoreDeprecations: '6.0',
+        // `npm run check` does the type checking; isolatedDeclarations needs no inference.
+        noCheck: true,
+        types: [],
+      },
+    },
+  },
+])

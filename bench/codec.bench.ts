@@ -73,13 +73,13 @@ function run(report: (result: CodecResult) => void): void {
 
 /** Times the codecs in alternating turns, rotating which one goes first. */
 function measure(cases: readonly CodecCase[], operation: 'encode' | 'decode'): Timings {
-  const supported = cases.flatMap(({ codec, [operation]: action }) => (action ? [{ codec, action }] : []))
-  const timings: Timings = new Map(supported.map(({ codec }) => [codec, []]))
+  const actions = cases.map(({ codec, [operation]: action }) => ({ codec, action }))
+  const timings: Timings = new Map(actions.map(({ codec }) => [codec, []]))
   // Warm up.
-  for (const { action } of supported) nsPerCall(action, 5 * microsPerTurn)
+  for (const { action } of actions) nsPerCall(action, 5 * microsPerTurn)
   for (let turn = 0; turn < turns; turn++)
-    for (const offset of supported.keys()) {
-      const { codec, action } = supported[(turn + offset) % supported.length] as (typeof supported)[number]
+    for (const offset of actions.keys()) {
+      const { codec, action } = actions[(turn + offset) % actions.length] as (typeof actions)[number]
       timings.get(codec)?.push(nsPerCall(action, microsPerTurn))
     }
   return timings

@@ -3,6 +3,31 @@
  * {@link RaftHost} runs many such groups in one process. {@link RawNode} is the synchronous core, for applications that
  * manage timers and I/O themselves.
  *
+ * @example
+ * ```ts
+ * import { MemStorage, RaftNode } from 'quorate'
+ * import { MemNetwork, MemTransport } from 'quorate/testing'
+ *
+ * // A cluster of one node, in memory. For a durable node, use `openNode` from `quorate/node`.
+ * let total = 0
+ * const node = await RaftNode.start({
+ *   name: 'a',
+ *   storage: new MemStorage(),
+ *   transport: new MemTransport(new MemNetwork(), { address: 'a' }),
+ *   stateMachine: {
+ *     apply: (amount: number) => (total += amount),
+ *     snapshot: () => new TextEncoder().encode(String(total)),
+ *     restore: (bytes) => void (total = Number(new TextDecoder().decode(bytes))),
+ *   },
+ * })
+ * console.log((await node.propose(5)).result)
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * 5
+ * ```
+ *
  * @module quorate
  */
 
@@ -39,7 +64,7 @@ export type {
 } from './core/trace.ts'
 
 export type { Compacted, LogReader, StoredConfState, Unavailable } from './core/log/log-reader.ts'
-export { checkedEntrySize as entrySize, checkedPayloadSize as payloadSize } from './core/validate.ts'
+export { checkedEntrySize as entrySize } from './core/validate.ts'
 export type { AsyncStorage, SharedStorage, Storage, WriteBatch } from './storage/storage.ts'
 export type { SnapshotRef, SnapshotStore } from './storage/snapshot-store.ts'
 export type { Transport, TransportHandler, TransportMessage } from './transport/transport.ts'

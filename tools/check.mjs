@@ -39,9 +39,6 @@ const steps = [
     ].map((config) => `${tsc7} ${config}`),
   ],
   ['knip', ['knip']],
-  ['build', ['tsup --silent']],
-  ['publint', ['publint --strict']],
-  ['attw', ['attw --pack --profile esm-only']],
 ]
 
 const selected = process.argv.slice(2)

@@ -4,18 +4,19 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ci-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   all:
     runs-on: ubuntu-latest
-    timeout-minutes: 15
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
@@ -28,4 +29,6 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      # `npm run check:package` installs the runtimes that it checks from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run

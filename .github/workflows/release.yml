@@ -1,5 +1,4 @@
-# Publishes a tag through npm trusted publishing, which needs no stored token and attaches provenance.
-# This workflow has not run yet. Before the first release, register it as the trusted publisher and disable tokens.
+# Publishes a tag through npm trusted publishing, which needs no stored token. See "Releasing" in CONTRIBUTING.md.
 name: release
 
 on:
@@ -10,9 +9,14 @@ permissions:
   contents: read
 
 jobs:
+  check:
+    uses: ./.github/workflows/ci.yml
+
+  # A separate job, so that the tests and their dependencies run without the permission to publish.
   publish:
+    needs: check
     runs-on: ubuntu-latest
-    timeout-minutes: 20
+    timeout-minutes: 10
     environment: npm
     permissions:
       contents: read
@@ -21,13 +25,18 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # Trusted publishing needs npm 11.5.1 and Node 22.14 or newer.
+      # Trusted publishing needs npm 11.5.1 or later.
       - uses: actions/setup-node@v4
         with:
           node-version: '24'
       - name: Check that the tag matches the package version
-        run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
+        run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
       - name: Check that the changelog lists the version
         run: grep -qF "## [${GITHUB_REF_NAME#v}]" CHANGELOG.md
-      - run: .ci/run
-      - run: npm publish --access public
+      - name: Check that package.json names this repository, as provenance requires
+        run: test "$(jq -r .repository.url package.json)" = "git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+      - run: npm ci --ignore-scripts
+      - name: Publish, under the tag `next` for a prerelease
+        run: |
+          if [[ "$GITHUB_REF_NAME" == *-* ]]; then tag=next; else tag=latest; fi
+          npm publish --provenance --access public --tag "$tag"

@@ -9,7 +9,7 @@ import {
 } from '@bufbuild/protobuf/wkt'
 import { PbfReader, PbfWriter } from 'pbf'
 import type { MsgApp } from '../../src/core/messages.ts'
-import { ByteWriter, decodeMessage, encodeMessage, writeMessage } from '../../src/codec/index.ts'
+import { decodeMessage, encodeMessage } from '../../src/codec/index.ts'
 import type { Append } from './append.ts'
 import { readMessage, writeMessage as writePbf } from './pbf.js'
 import { bench } from './protobufjs.js'
@@ -19,7 +19,7 @@ export interface CodecCase {
   readonly codec: string
   readonly encode: () => Uint8Array
   /** `null` if this case differs from another only in encoding. */
-  readonly decode: (() => unknown) | null
+  readonly decode: () => unknown
 }
 
 /** Returns one case per codec, quorate first, for a MsgApp of the specified size. */
@@ -64,20 +64,7 @@ function createAppend(entries: number, payloadBytes: number): MsgApp {
 }
 
 function quorate(message: MsgApp, bytes: Uint8Array): readonly CodecCase[] {
-  const writer = new ByteWriter(2 * bytes.length)
-  return [
-    {
-      codec: 'quorate',
-      decode: () => decodeMessage(bytes),
-      // Reuse one buffer, as the transport does.
-      encode: () => {
-        writer.clear()
-        writeMessage(writer, message)
-        return writer.view()
-      },
-    },
-    { codec: 'quorate, encodeMessage', decode: null, encode: () => encodeMessage(message) },
-  ]
+  return [{ codec: 'quorate', decode: () => decodeMessage(bytes), encode: () => encodeMessage(message) }]
 }
 
 function protobufjs(plain: Append, bytes: Uint8Array): CodecCase {

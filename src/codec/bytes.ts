@@ -225,14 +225,6 @@ function uint32At(bytes: Uint8Array, start: number): number {
 /**
  * A growable byte buffer. Its capacity doubles when it is full.
  * Methods throw `CodecError` if a count, offset or varint is out of range.
- *
- * @example
- * ```ts
- * const writer = new ByteWriter()
- * const lengthOffset = writer.reserve(4)
- * writer.setUint32(lengthOffset, writeMessage(writer, message))
- * socket.write(writer.take())
- * ```
  */
 export class ByteWriter {
   #buffer: Uint8Array
@@ -419,4 +411,15 @@ export function putBytes(bytes: Uint8Array, start: number, content: Uint8Array):
   const offset = putVarint(bytes, start, content.length)
   bytes.set(content, offset)
   return offset + content.length
+}
+
+/** Returns the `size` bytes that `put` writes for `value`, in a buffer of their own. */
+export function encodeWith<T>(
+  size: number,
+  value: T,
+  put: (bytes: Uint8Array, start: number, value: T) => number,
+): Uint8Array {
+  const writer = new ByteWriter(size)
+  writer.append(size, value, put)
+  return writer.view()
 }

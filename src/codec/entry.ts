@@ -10,7 +10,7 @@ import type {
   ConfChangeV2,
   Entry,
 } from '../core/types.ts'
-import { ByteReader, ByteWriter, putBytes, putVarint } from './bytes.ts'
+import { ByteReader, encodeWith, putBytes, putVarint } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
 import { changeTypes, type Dialect, entryTypes, enumNumber, transitions } from './dialect.ts'
 
@@ -47,14 +47,6 @@ export function putProposal(
   return putData(bytes, offset, entry, dialect)
 }
 
-/**
- * Appends a raftpb.Entry without a length prefix and returns its size in bytes.
- * @throws CodecError if the entry is invalid; nothing is written
- */
-export function writeEntry(writer: ByteWriter, entry: Entry): number {
-  return writer.append(entrySize(entry), entry, putEtcdEntry)
-}
-
 /** Reads a raftpb.Entry. A proposed entry decodes with index and term 0. */
 export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
   let type: Entry['type'] = 'EntryNormal'
@@ -89,9 +81,7 @@ export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
  * @throws CodecError if the entry is invalid
  */
 export function encodeEntry(entry: Entry): Uint8Array {
-  const writer = new ByteWriter(entrySize(entry))
-  writeEntry(writer, entry)
-  return writer.view()
+  return encodeWith(entrySize(entry), entry, putEtcdEntry)
 }
 
 /**
@@ -189,10 +179,9 @@ function readConfChangeV2(reader: ByteReader, dialect: Dialect): ConfChangeV2 {
  * @throws CodecError if the change is invalid
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
-  const size = confChangeSize(change)
-  const writer = new ByteWriter(size)
-  writer.append(size, change, (bytes, start, value) => putConfChange(bytes, start, value, 'etcd'))
-  return writer.view()
+  return encodeWith(confChangeSize(change), change, (bytes, start) =>
+    putConfChange(bytes, start, change, 'etcd'),
+  )
 }
 
 /**

@@ -13,25 +13,10 @@
  * @module quorate/codec
  */
 
-export { ByteWriter } from './bytes.ts'
 export { CodecError } from './codec-error.ts'
 export type { Dialect } from './dialect.ts'
-export {
-  decodeConfChange,
-  decodeConfChangeV2,
-  decodeEntry,
-  encodeConfChange,
-  encodeEntry,
-  writeEntry,
-} from './entry.ts'
-export {
-  decodeMessage,
-  encodeMessage,
-  MessageCodec,
-  type MessageCodecOptions,
-  messageSize,
-  writeMessage,
-} from './message-codec.ts'
+export { decodeConfChange, decodeConfChangeV2, decodeEntry, encodeConfChange, encodeEntry } from './entry.ts'
+export { decodeMessage, encodeMessage, MessageCodec, type MessageCodecOptions } from './message-codec.ts'
 export {
   decodeConfState,
   decodeHardState,
@@ -39,6 +24,4 @@ export {
   encodeConfState,
   encodeHardState,
   encodeSnapshot,
-  writeHardState,
-  writeSnapshot,
 } from './snapshot.ts'

@@ -2,7 +2,7 @@
 
 import { isRaftError, OptionsError } from '../core/errors.ts'
 import type { HeartbeatContext, MsgAppResp, PeerMessage, ProposedEntry } from '../core/messages.ts'
-import type { ByteCount, Entry, EntryId } from '../core/types.ts'
+import type { Entry, EntryId } from '../core/types.ts'
 import { isUint } from '../core/validate.ts'
 import type { TransportMessage } from '../transport/transport.ts'
 import { ByteWriter } from './bytes.ts'
@@ -32,8 +32,10 @@ const maxPooledSize = 8 * 1024
  *
  * @example
  * ```ts
+ * import { MessageCodec } from 'quorate/codec'
+ *
  * const codec = new MessageCodec({ dialect: 'raft-rs' })
- * const decoded = codec.decode(codec.encode(message))
+ * const decoded = codec.decode(codec.encode({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 }))
  * ```
  */
 export class MessageCodec {
@@ -48,25 +50,6 @@ export class MessageCodec {
     if (cluster !== undefined && (typeof cluster !== 'string' || cluster === ''))
       throw new OptionsError('cluster', 'a non-empty string', cluster)
     this.#options = { dialect, cluster: cluster === undefined ? null : new TextEncoder().encode(cluster) }
-  }
-
-  /**
-   * Returns the encoded size of `message` in bytes.
-   * @throws CodecError if it is not a peer message
-   */
-  size(message: TransportMessage): ByteCount {
-    return this.#wrapErrors(message, () => wireSize(toWire(message, this.#options.dialect), this.#options))
-  }
-
-  /**
-   * Appends `message` without a length prefix and returns its size in bytes.
-   * @throws CodecError if it is not a valid peer message; nothing is written
-   */
-  write(writer: ByteWriter, message: TransportMessage): ByteCount {
-    return this.#wrapErrors(message, () => {
-      const wire = toWire(message, this.#options.dialect)
-      return writer.append(wireSize(wire, this.#options), wire, this.#put)
-    })
   }
 
   /**
@@ -134,22 +117,6 @@ export function encodeMessage(message: TransportMessage): Uint8Array {
  */
 export function decodeMessage(bytes: Uint8Array): TransportMessage {
   return defaultCodec.decode(bytes)
-}
-
-/**
- * Appends a message without a length prefix and returns its size in bytes. Uses the default options.
- * @throws CodecError if it is not a valid peer message; nothing is written
- */
-export function writeMessage(writer: ByteWriter, message: TransportMessage): ByteCount {
-  return defaultCodec.write(writer, message)
-}
-
-/**
- * Returns the encoded size of a message in bytes, with the default options.
- * @throws CodecError if it is not a peer message
- */
-export function messageSize(message: TransportMessage): ByteCount {
-  return defaultCodec.size(message)
 }
 
 /** raftpb.MessageType, without the local messages. */

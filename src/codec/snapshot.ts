@@ -2,7 +2,7 @@
 
 import { bytesSize, varintSize } from '../core/entry-size.ts'
 import type { ByteCount, ConfState, HardState, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
-import { ByteReader, ByteWriter, putBytes, putVarint, wireType } from './bytes.ts'
+import { ByteReader, encodeWith, putBytes, putVarint, wireType } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
 
 /** ConfState fields 1 to 4. */
@@ -31,21 +31,11 @@ function putHardState(bytes: Uint8Array, start: number, state: HardState): numbe
 }
 
 /**
- * Appends a raftpb.HardState without a length prefix and returns its size in bytes.
- * @throws CodecError if the state is invalid; nothing is written
- */
-export function writeHardState(writer: ByteWriter, state: HardState): number {
-  return writer.append(hardStateSize(state), state, putHardState)
-}
-
-/**
  * Encodes a raftpb.HardState. A `null` vote is encoded as 0.
  * @throws CodecError if the state is invalid
  */
 export function encodeHardState(state: HardState): Uint8Array {
-  const writer = new ByteWriter(hardStateSize(state))
-  writeHardState(writer, state)
-  return writer.view()
+  return encodeWith(hardStateSize(state), state, putHardState)
 }
 
 /**
@@ -116,10 +106,7 @@ function readConfState(reader: ByteReader, state: MutableConfState): void {
  * @throws CodecError if the state is invalid
  */
 export function encodeConfState(state: ConfState): Uint8Array {
-  const size = confStateSize(state)
-  const writer = new ByteWriter(size)
-  writer.append(size, state, putConfState)
-  return writer.view()
+  return encodeWith(confStateSize(state), state, putConfState)
 }
 
 /**
@@ -193,21 +180,11 @@ export function readSnapshot(reader: ByteReader, snapshot: MutableSnapshot): voi
 }
 
 /**
- * Appends a raftpb.Snapshot without a length prefix and returns its size in bytes.
- * @throws CodecError if the snapshot is invalid; nothing is written
- */
-export function writeSnapshot(writer: ByteWriter, snapshot: Snapshot): number {
-  return writer.append(snapshotSize(snapshot), snapshot, putSnapshot)
-}
-
-/**
  * Encodes a raftpb.Snapshot.
  * @throws CodecError if the snapshot is invalid
  */
 export function encodeSnapshot(snapshot: Snapshot): Uint8Array {
-  const writer = new ByteWriter(snapshotSize(snapshot))
-  writeSnapshot(writer, snapshot)
-  return writer.view()
+  return encodeWith(snapshotSize(snapshot), snapshot, putSnapshot)
 }
 
 /**

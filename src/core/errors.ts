@@ -5,7 +5,7 @@
 
 import type { LogIndex } from './types.ts'
 
-/** Stable error codes. Unlike `instanceof`, they work across multiple copies of the package. */
+/** Stable error codes. Messages may change between versions; codes do not. */
 export type RaftErrorCode =
   | 'ERR_INVALID_OPTION'
   | 'ERR_INVALID_ARGUMENT'
@@ -35,6 +35,8 @@ export type RaftErrorCode =
   | 'ERR_BACKUP'
   | 'ERR_GROUP'
   | 'ERR_SIMULATION'
+  | 'ERR_CONFORMANCE'
+  | 'ERR_HISTORY'
   | 'ERR_RESULT_CODEC'
   | 'ERR_TRANSPORT_LISTEN'
   | 'ERR_TRANSPORT_INSECURE'
@@ -56,23 +58,42 @@ export type RaftErrorCode =
 /** Stands in for a value that may be a secret. */
 export const redacted: unique symbol = Symbol('redacted')
 
-/** The base class of this library's errors. */
+/**
+ * The base class of this library's errors. `instanceof` also recognizes errors from another copy of the package, such as
+ * its CommonJS build.
+ */
 export class RaftError extends Error {
   static override readonly name: string = 'RaftError'
+  /** Distinguishes this library's classes from unrelated classes with the same name. @internal */
+  static readonly library: string = 'quorate'
+
+  /** @internal */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (typeof value !== 'object' || value === null) return false
+    if (Object.prototype.isPrototypeOf.call(RaftError.prototype, value))
+      return Object.prototype.isPrototypeOf.call(this.prototype, value)
+    let errorClass = value.constructor as Partial<typeof RaftError> | undefined
+    while (errorClass?.library === RaftError.library) {
+      if (errorClass.name === this.name) return true
+      errorClass = Object.getPrototypeOf(errorClass) as Partial<typeof RaftError>
+    }
+    return false
+  }
+
   declare readonly name: string
   /** A stable identifier for the kind of error. */
   declare readonly code: RaftErrorCode
-  /** The suggested remedy, which is also the last sentence of `message`. */
+  /** The suggested remedy, which is also the last sentence of `message`. Empty if there is none. */
   declare readonly fix: string
   /** The rejected value, if any. */
   declare readonly value: unknown
 
   constructor(code: RaftErrorCode, summary: string, fix: string, value?: unknown, cause?: unknown) {
-    super(`${summary}. ${fix}`, cause === undefined ? undefined : { cause })
+    super(fix === '' ? summary : `${summary}. ${fix}`, cause === undefined ? undefined : { cause })
     this.name = new.target.name
     this.code = code
     this.fix = fix
-    this.value = value
+    this.value = value === redacted ? undefined : value
   }
 }
 
@@ -86,7 +107,7 @@ export class OptionsError extends RaftError {
   constructor(option: string, expected: string | null, value: unknown, fix?: string) {
     const summary =
       expected === null
-        ? `Unknown option \`${option}\`, set to ${describeValue(value)}`
+        ? `Unknown option \`${option}\`${value === redacted ? '' : `, set to ${describeValue(value)}`}`
         : `Expected option \`${option}\` to be ${expected}, got ${describeValue(value)}`
     super('ERR_INVALID_OPTION', summary, fix ?? `Correct the \`${option}\` option`, value)
     this.option = option
@@ -224,7 +245,7 @@ export function describeValue(value: unknown): string {
   if (value === redacted) return 'a value that is not shown'
   const type = typeof value
   if (value === null || value === undefined) return String(value)
-  if (type === 'object') return Array.isArray(value) ? `an array of ${value.length}` : 'an object'
+  if (type === 'object') return Array.isArray(value) ? `an array of length ${value.length}` : 'an object'
   if (type === 'function' || type === 'symbol') return `a ${type}`
   const text = truncate(value as string | number | bigint | boolean)
   return `${type === 'string' ? JSON.stringify(text) : text} (${type})`

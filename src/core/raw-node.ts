@@ -116,16 +116,20 @@ export type TransferResult =
  *
  * @example
  * ```ts
+ * import { MemStorage, RawNode, type Ready } from 'quorate'
+ *
+ * declare function apply(ready: Ready): void
+ *
  * const storage = MemStorage.bootstrap({ voters: [1] })
- * const node = new RawNode({ id: 1, storage })
- * node.campaign()
- * while (node.hasReady()) {
- *   const ready = node.ready()
- *   send(ready.messages)
+ * const raw = new RawNode({ id: 1, storage })
+ * raw.campaign()
+ * while (raw.hasReady()) {
+ *   const ready = raw.ready()
+ *   transport.send(ready.messages)
  *   storage.append(ready)
- *   send(ready.persistedMessages)
- *   apply(ready.snapshot, ready.committedEntries)
- *   node.advance(ready)
+ *   transport.send(ready.persistedMessages)
+ *   apply(ready) // The snapshot, then the committed commands and configuration changes.
+ *   raw.advance(ready)
  * }
  * ```
  */

@@ -6,7 +6,7 @@
  * - `check*` functions validate arguments and throw UsageError.
  */
 
-import { entrySize, payloadSize } from './entry-size.ts'
+import { entrySize } from './entry-size.ts'
 import {
   argumentError,
   assertValid,
@@ -15,7 +15,6 @@ import {
   unexpectedArgumentError,
   unknownOptionError,
 } from './errors.ts'
-import type { ProposedEntry } from './messages.ts'
 import type {
   ByteCount,
   ConfChange,
@@ -345,14 +344,4 @@ export function frozenConfChange(change: ConfChange): ConfChange {
 export function checkedEntrySize(entry: Entry): ByteCount {
   assertValid(validateEntries([entry]), 'an entry', 'Pass a log entry', entry)
   return entrySize(entry)
-}
-
-/**
- * Returns the size of an entry's command or encoded configuration change in bytes, or 0 for an empty entry. This size
- * counts toward `maxUncommittedSize` and `maxInflightBytes`.
- * @throws UsageError (`ERR_INVALID_ARGUMENT`) if `entry` is malformed
- */
-export function checkedPayloadSize(entry: ProposedEntry): ByteCount {
-  assertValid(validateEntryPayload(entry), 'an entry', 'Pass a log entry', entry)
-  return payloadSize(entry)
 }

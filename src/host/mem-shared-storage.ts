@@ -7,8 +7,13 @@ import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
  *
  * @example
  * ```ts
- * const transport = new MemTransport(network, { address: 'a' })
- * const host = await RaftHost.start({ name: 'a', storage: new MemSharedStorage(), transport, stateMachine })
+ * import { MemSharedStorage, RaftHost } from 'quorate'
+ * import { MemNetwork, MemTransport } from 'quorate/testing'
+ *
+ * declare function createRoom(name: string): typeof stateMachine
+ *
+ * const transport = new MemTransport(new MemNetwork(), { address: 'a' })
+ * const host = await RaftHost.start({ name: 'a', storage: new MemSharedStorage(), transport, stateMachine: createRoom })
  * ```
  */
 export class MemSharedStorage implements SharedStorage {

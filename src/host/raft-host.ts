@@ -138,7 +138,12 @@ const defaultBalanceTimeoutMs = 60_000
  *
  * @example
  * ```ts
- * const host = await RaftHost.start({ name: 'app-0', members, storage, transport, stateMachine: () => new Room() })
+ * import { RaftHost, type SharedStorage } from 'quorate'
+ *
+ * declare const storage: SharedStorage
+ * declare function createRoom(name: string): typeof stateMachine
+ *
+ * const host = await RaftHost.start({ name: 'app-0', storage, transport, stateMachine: createRoom })
  * await host.createGroup('lobby', { ifNotExists: true })
  * const lobby = await host.group('lobby')
  * await lobby.propose({ say: 'hello' })
@@ -563,7 +568,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       const closed = this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs }))
       // A replica that is starting or being deleted has no timeout of its own.
       if (await settlesWithin(driver.options.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
-      throw new ShutdownTimeoutError(driver.options.id, writeTimeoutMs)
+      throw new ShutdownTimeoutError(this.name, writeTimeoutMs)
     })
     this.#multiplexer.stop()
     await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))

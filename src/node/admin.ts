@@ -159,7 +159,7 @@ export class Admin {
       this.#assertLeader()
       // The requester's removal may be among the changes that were applied just now.
       if (driver.membership.removed.has(requester))
-        throw new RefusedError('removed', `Node ${requester} has been removed from the cluster`)
+        throw new RefusedError('removed', `Node ${this.#nameOf(requester)} has been removed from the cluster`)
       this.#assertConfIndex(expectedConfIndex ?? driver.membership.confIndex)
       await this.#runSteps(planChange(change, driver.membership), context)
       return { confState: driver.membership.confState, index: driver.applied.index }
@@ -178,7 +178,7 @@ export class Admin {
     this.#assertLeader()
     if (target === id) return id
     if (target !== null && !driver.membership.confState.voters.includes(target))
-      throw this.#refusal('invalid-transferee', `Node ${target} is not a voter`)
+      throw this.#refusal('invalid-transferee', `Node ${this.#nameOf(target)} is not a voter`)
     const transferee = await driver.race(
       driver.findTransferee(target === null ? null : [target]),
       context,
@@ -188,14 +188,17 @@ export class Admin {
     if (transferee === null)
       throw this.#refusal(
         'invalid-transferee',
-        `${target === null ? 'Every other voter' : `Node ${target}`} is unreachable, stopping or behind`,
+        `${target === null ? 'Every other voter' : `Node ${this.#nameOf(target)}`} is unreachable, stopping or behind`,
       )
     const { refused } = driver.raw.transferLeadership(transferee)
     if (refused !== undefined && refused !== 'in-progress')
-      throw this.#refusal('invalid-transferee', `Node ${transferee} cannot become leader: ${refused}`)
+      throw this.#refusal(
+        'invalid-transferee',
+        `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
+      )
     driver.wake()
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
-    const started = `Leadership transfer to node ${transferee} was started`
+    const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
     const hasEnded = (): boolean => {
       const status = driver.raw.status()
       return status.leader !== null && status.leader === driver.leader && status.transferee === null
@@ -233,7 +236,8 @@ export class Admin {
       await driver.until(
         () => hasResponded || isReplaced(),
         context,
-        (cancellation) => unknownOutcomeError(`The request was forwarded to node ${leader}`, cancellation),
+        (cancellation) =>
+          unknownOutcomeError(`The request was forwarded to node ${this.#nameOf(leader)}`, cancellation),
       )
       if (hasResponded as boolean) return { value: await response }
       isInDoubt = true
@@ -243,7 +247,7 @@ export class Admin {
       for (;;) {
         const leader = await this.waitForLeader(context)
         if (leader !== id && (!operation.forward || transport.request === undefined))
-          throw new RefusedError('not-leader', `Node ${id} is not the leader`, leader)
+          throw new RefusedError('not-leader', `Node ${this.#nameOf(id)} is not the leader`, leader)
         const result = await attempt(leader).catch((error: unknown) => {
           if (error instanceof RefusedError && isRetryable(error)) return null
           throw error
@@ -345,7 +349,8 @@ export class Admin {
       this.#assertLeader()
       const { progress, lastIndex } = driver.raw.status()
       const match = progress.find(({ id }) => id === learner)?.match
-      if (match === undefined) throw this.#refusal('invalid-conf-change', `Node ${learner} is not a member`)
+      if (match === undefined)
+        throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
       if (match < round.target) return false
       const duration = clock.now() - round.start
       round = { target: lastIndex, start: clock.now() }
@@ -353,8 +358,11 @@ export class Admin {
     }
     await driver.until(hasCaughtUp, context, (cancellation) =>
       cancellation.reason === 'stopped'
-        ? refusalError(`Node ${learner} is catching up`, cancellation)
-        : this.#refusal('learner-behind', `Node ${learner} has not caught up: ${cancellation.message}`),
+        ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
+        : this.#refusal(
+            'learner-behind',
+            `Node ${this.#nameOf(learner)} has not caught up: ${cancellation.message}`,
+          ),
     )
   }
 
@@ -388,7 +396,11 @@ export class Admin {
   #assertLeader(): void {
     const { id, role, leader, state } = this.#driver.status()
     if (role !== 'leader' || state !== 'running')
-      throw new RefusedError('not-leader', `Node ${id} is not the leader`, leader === id ? null : leader)
+      throw new RefusedError(
+        'not-leader',
+        `Node ${this.#nameOf(id)} is not the leader`,
+        leader === id ? null : leader,
+      )
   }
 
   #assertConfIndex(expected: LogIndex): void {
@@ -403,6 +415,10 @@ export class Admin {
   /** Waits before anything has been submitted, so that a cancellation is a refusal. */
   #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
     return this.#driver.until(condition, context, (cancellation) => refusalError(what, cancellation))
+  }
+
+  #nameOf(id: NodeId): string {
+    return this.#driver.peers.nameOf(id)
   }
 
   #refusal(reason: RefusalReason, what: string): RefusedError {

@@ -27,6 +27,14 @@ export const bytesCodec: Codec<Uint8Array> = {
  *
  * `encode` throws a {@link UsageError} that names the property for anything else, such as a function, an instance of
  * another class or a circular reference.
+ *
+ * @example
+ * ```ts
+ * import { jsonCodec } from 'quorate'
+ *
+ * const codec = jsonCodec<Map<string, bigint>>()
+ * const copy = codec.decode(codec.encode(new Map([['total', 1n]])))
+ * ```
  */
 export function jsonCodec<T>(): Codec<T> {
   return {

@@ -161,7 +161,7 @@ export class Driver {
     this.#proposals = new Proposals(options, incarnation, this.#waiters, nameOf)
     this.#reads = new Reads(this.#waiters, clock, random)
     this.#applier = new Applier(options, incarnation, identity.stateId)
-    this.#snapshotter = new Snapshotter(options, this.#applier, this.log)
+    this.#snapshotter = new Snapshotter(options, this.#applier, this.log, nameOf)
     this.#snapshotSender = new SnapshotSender(options, this.#snapshotter.store, this.rpc)
     this.#snapshotReceiver = new SnapshotReceiver(options, this.#snapshotter.store)
     this.#checksums = new Checksums(options)
@@ -523,8 +523,11 @@ export class Driver {
     if (this.#isStarted() && this.#isSameCluster(peer, fingerprint)) return
     this.greet(peer)
     if (this.membership.removed.has(peer))
-      throw new RefusedError('removed', `Node ${peer} has been removed from the cluster`)
-    throw new RefusedError('no-leader', `Node ${peer} is not known to be in the same cluster`)
+      throw new RefusedError('removed', `Node ${this.peers.nameOf(peer)} has been removed from the cluster`)
+    throw new RefusedError(
+      'no-leader',
+      `Node ${this.peers.nameOf(peer)} is not known to be in the same cluster`,
+    )
   }
 
   async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
@@ -555,10 +558,10 @@ export class Driver {
     const { id, electionTimeoutMs, resources } = this.options
     await this.barrier(index, this.context(2 * electionTimeoutMs))
     if (resources.isDraining)
-      throw new RefusedError('invalid-transferee', `The host of node ${id} is draining`)
+      throw new RefusedError('invalid-transferee', `The host of node ${this.peers.nameOf(id)} is draining`)
     this.assertServing()
     if (this.#writes.snapshots.length > 0 || (this.#writes.age ?? 0) >= electionTimeoutMs)
-      throw new RefusedError('invalid-transferee', `Node ${id} is waiting for its storage`)
+      throw new RefusedError('invalid-transferee', `Node ${this.peers.nameOf(id)} is waiting for its storage`)
   }
 
   /** Stores a part of the leader's snapshot, and passes the snapshot to the core after the last part. */
@@ -572,12 +575,16 @@ export class Driver {
     if (term < this.#raw.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
     if (offset === 0 && this.#writes.snapshots.length > 0)
-      throw new RefusedError('overloaded', `Node ${id} is restoring an earlier snapshot`)
+      throw new RefusedError('overloaded', `Node ${this.peers.nameOf(id)} is restoring an earlier snapshot`)
     const data = await this.#snapshotReceiver.receive(peer, request, payloads).catch((error: unknown) => {
       if (!(error instanceof RefusedError))
-        this.log('warn', `could not store a snapshot from node ${peer}: ${describeCause(error)}`, {
-          err: error,
-        })
+        this.log(
+          'warn',
+          `could not store a snapshot from node ${this.peers.nameOf(peer)}: ${describeCause(error)}`,
+          {
+            err: error,
+          },
+        )
       throw error
     })
     if (data === null || last === null) return
@@ -769,7 +776,7 @@ export class Driver {
       if (isWriting || this.#applier.term < term) return
     } else if (!forward || transport.request === undefined)
       return this.#proposals.refuseQueued(
-        new RefusedError('not-leader', `Node ${id} is not the leader`, leader),
+        new RefusedError('not-leader', `Node ${this.peers.nameOf(id)} is not the leader`, leader),
       )
     const maxBytes = Math.min(maxBatchBytes, maxMessageBytes / 4)
     const submission = this.#proposals.submit(leader, term, maxPendingEntries, maxBytes)
@@ -812,7 +819,11 @@ export class Driver {
     const { role, leader, lastIndex, applied, term: currentTerm } = this.#raw.status()
     // Until it has applied an entry of its own term, a leader may not know that the proposer was removed.
     if (role !== 'leader' || currentTerm !== term || this.#applier.term < term)
-      throw new RefusedError('not-leader', `Node ${id} is not the established leader of term ${term}`, leader)
+      throw new RefusedError(
+        'not-leader',
+        `Node ${this.peers.nameOf(id)} is not the established leader of term ${term}`,
+        leader,
+      )
     const timestamp = clock.wallTime()
     for (const data of entries) setTimestamp(data, timestamp)
     const pending = lastIndex - applied
@@ -826,7 +837,7 @@ export class Driver {
     }
     if (dropped === 'overloaded' || dropped === 'index-overflow')
       throw new RefusedError('overloaded', `The leader has ${pending} entries that are not applied yet`, id)
-    throw new RefusedError('transferring', `Node ${id} is giving up leadership`, id)
+    throw new RefusedError('transferring', `Node ${this.peers.nameOf(id)} is giving up leadership`, id)
   }
 
   #read<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
@@ -938,7 +949,7 @@ export class Driver {
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
     const { id, name, electionTimeoutMs } = this.options
     const verdict = await this.#identity.receive(peer, hello, this.membership)
-    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name !== null)
+    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
     if (verdict.type === 'removed') this.markRemoved()
     else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
     else if (verdict.type === 'peer-needs-admission' && this.#leader === id) {
@@ -1329,7 +1340,7 @@ export class Driver {
     if (target !== null && this.#leader === id) {
       this.log(
         'warn',
-        `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${target}`,
+        `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${this.peers.nameOf(target)}`,
       )
       this.#raw.transferLeadership(target)
       this.wake()
@@ -1465,7 +1476,7 @@ export class Driver {
     this.#released.catch(() => {})
     const isIdle = await settlesWithin(clock, timeoutMs, idle)
     await this.#disconnected
-    if (!isIdle) throw new ShutdownTimeoutError(id, timeoutMs)
+    if (!isIdle) throw new ShutdownTimeoutError(this.peers.nameOf(id), timeoutMs)
     await this.#released
   }
 

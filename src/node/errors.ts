@@ -126,7 +126,12 @@ export class OutcomeUnknownError extends RaftError {
  *
  * @example
  * ```ts
- * if (amount > this.balance) throw new CommandRejectedError('insufficient-funds', { details: { balance: this.balance } })
+ * import { CommandRejectedError } from 'quorate'
+ *
+ * function withdraw(balance: number, amount: number): number {
+ *   if (amount > balance) throw new CommandRejectedError('insufficient-funds', { details: { balance } })
+ *   return balance - amount
+ * }
  * ```
  */
 export class CommandRejectedError<Reason extends string = string, Details = unknown> extends RaftError {
@@ -200,10 +205,10 @@ export class IncompleteChangeError extends RaftError {
 export class ShutdownTimeoutError extends RaftError {
   static override readonly name = 'ShutdownTimeoutError'
 
-  constructor(id: NodeId, waited: number) {
+  constructor(name: string, waited: number) {
     super(
       'ERR_SHUTDOWN_TIMEOUT',
-      `Node ${id} has stopped, but a storage write or a call to the state machine is still in flight after ${waited} ms`,
+      `Node ${name} has stopped, but a storage write or a call to the state machine is still in flight after ${waited} ms`,
       'Exit the process before reopening its storage',
       waited,
     )
@@ -217,11 +222,11 @@ export class ShutdownTimeoutError extends RaftError {
 export class WipedNodeError extends RaftError {
   static override readonly name = 'WipedNodeError'
 
-  constructor(id: NodeId, peer: NodeId, isNamed: boolean) {
+  constructor(id: NodeId, peer: NodeId, name: string | null) {
     super(
       'ERR_LOG_LOST',
-      `The storage of node ${id} is empty, but node ${peer} knows it as a current or former member`,
-      isNamed
+      `The storage of node ${name ?? id} is empty, but the peer with id ${peer} knows it as a current or former member`,
+      name !== null
         ? 'Start it again; it will rejoin under a new id'
         : 'Start it on its old storage, or remove it and add it under a new id',
       id,

@@ -112,8 +112,7 @@ export class Identity {
     let metadata = readMetadata(storage, name === null ? { id } : { name })
     // A named node may take another id for as long as it is not part of a cluster.
     if (metadata?.node !== id) metadata = null
-    if (metadata?.wipeReportedBy !== undefined)
-      throw new WipedNodeError(id, metadata.wipeReportedBy, name !== null)
+    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy, name)
     if (!options.mixedCluster && (metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
@@ -252,7 +251,7 @@ export class Identity {
     // A report that arrived during the write is queued behind it.
     await this.#updates
     const { node, name, wipeReportedBy } = this.#metadata
-    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy, name !== null)
+    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy, name)
     this.#hellos.clear()
   }
 

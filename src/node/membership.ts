@@ -310,10 +310,15 @@ function stepsToAdd(change: Addition & { readonly name?: string }, membership: M
   }
   if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
   if (address !== undefined && address !== membership.addresses.get(id))
-    throw refusal(`Node ${id} is already a member with another address; use { update, address } to change it`)
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
+    )
   if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
   // A late retry of the request that added this node must not demote it.
-  if (as === 'learner') throw refusal(`Node ${id} is already a voter and cannot be added as a learner`)
+  if (as === 'learner')
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a voter and cannot be added as a learner`,
+    )
   return []
 }
 

@@ -88,6 +88,9 @@ export interface EventOptions {
  *
  * @example
  * ```ts
+ * import { RaftNode } from 'quorate'
+ *
+ * const members = { 'app-0': '10.0.0.1:7100', 'app-1': '10.0.0.2:7100', 'app-2': '10.0.0.3:7100' }
  * const node = await RaftNode.start({ name: 'app-0', members, stateMachine, storage, transport })
  * const { result } = await node.propose({ key: 'greeting', value: 'hello' })
  * const value = await node.read('greeting')
@@ -159,6 +162,11 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws OutcomeUnknownError if the command may have been applied or may be applied later
    * @throws ResultCodecError if the command was applied, but the result codec cannot serialize its result
    * @throws UsageError if the command is `undefined`, cannot be encoded or is larger than `maxCommandBytes`
+   *
+   * @example
+   * ```ts
+   * const { result, index } = await node.propose({ type: 'debit', amount: 5 }, { idempotencyKey: 'order-1042' })
+   * ```
    */
   async propose(command: Command, options: ProposeOptions = noOptions): Promise<Applied<Result>> {
     const context = this.#begin(options, proposeOptions)
@@ -197,6 +205,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * Runs a query on the local state machine once it satisfies the consistency level.
    * @throws RefusedError if the read times out or is aborted, or the node has stopped or was removed
    * @throws the exception of the state machine's `query` method
+   *
+   * @example
+   * ```ts
+   * const current = await node.read('balance')
+   * const possiblyStale = await node.read('balance', { consistency: 'local' })
+   * ```
    */
   async read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
     const context = this.#begin(options, readOptions)
@@ -228,6 +242,11 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws RefusedError if nothing changed
    * @throws IncompleteChangeError if only some steps completed
    * @throws OutcomeUnknownError if the change may or may not take effect
+   *
+   * @example
+   * ```ts
+   * await node.changeMembership({ remove: 'app-3' })
+   * ```
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = noOptions): Promise<ConfState> {
     const context = this.#begin(options, [...callOptionNames, 'expectedConfIndex'])
@@ -274,8 +293,10 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @returns a function that aborts the task and removes it
    * @example
    * ```ts
-   * node.whileLeader(async ({ signal, term }) => {
-   *   for await (const _ of setInterval(1000, null, { signal })) await sendReminders(term)
+   * import { setInterval } from 'node:timers/promises'
+   *
+   * node.whileLeader(async ({ signal }) => {
+   *   for await (const _ of setInterval(1000, null, { signal })) await node.propose({ type: 'expire' }, { signal })
    * })
    * ```
    */
@@ -292,6 +313,9 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws RefusedError, from the stream, if no leader confirms the read within the node's `timeoutMs`
    * @example
    * ```ts
+   * import { createWriteStream } from 'node:fs'
+   * import { pipeline } from 'node:stream/promises'
+   *
    * await pipeline(node.backup(), createWriteStream('app.backup', { flush: true }))
    * ```
    */

@@ -52,7 +52,10 @@ async function dispatch(
   if (request.type === 'snapshot') return driver.handleSnapshot(peer, request, payloads).then(() => null)
   if (request.type === 'readyToLead') return driver.handleReadyToLead(request.index).then(() => null)
   if (!driver.isServing || !isMember(driver.membership.confState, peer))
-    throw new RefusedError('not-leader', `Node ${driver.options.id} is not the leader of node ${peer}`)
+    throw new RefusedError(
+      'not-leader',
+      `Node ${driver.peers.nameOf(driver.options.id)} is not the leader of node ${driver.peers.nameOf(peer)}`,
+    )
   if (request.type === 'propose') return driver.handleProposals(peer, request.term, payloads)
   const context = driver.context(request.timeoutMs)
   return request.type === 'transferLeadership'

@@ -15,8 +15,9 @@ import { refusalError, type RequestContext } from './waiters.ts'
  *
  * @example
  * ```ts
- * await using session = await node.openSession()
+ * const session = await node.openSession()
  * const { result } = await session.propose({ type: 'debit', amount: 5 })
+ * await session.close()
  * ```
  */
 export interface Session<Command, Result> extends AsyncDisposable {

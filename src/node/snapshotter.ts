@@ -7,7 +7,7 @@
 
 import { describeCause, isRaftError } from '../core/errors.ts'
 import type { ProgressStatus } from '../core/status.ts'
-import type { LogIndex, Snapshot } from '../core/types.ts'
+import type { LogIndex, NodeId, Snapshot } from '../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../storage/storage.ts'
 import type { Applier } from './applier.ts'
@@ -49,6 +49,7 @@ export class Snapshotter {
   readonly #storage: AsyncStorage
   readonly #applier: Applier
   readonly #log: Log
+  readonly #nameOf: (id: NodeId) => string
   /** The snapshots that the log has referred to, and whose data has not been deleted. */
   #stored: Snapshot[] = []
   /** Sent to followers in place of a marker or an unreadable snapshot. The log does not refer to it. */
@@ -67,7 +68,7 @@ export class Snapshotter {
   #retryAt = -Infinity
   #isStopped = false
 
-  constructor(options: ResolvedNodeOptions, applier: Applier, log: Log) {
+  constructor(options: ResolvedNodeOptions, applier: Applier, log: Log, nameOf: (id: NodeId) => string) {
     const { storage } = options
     // Other implementations expect the data in MsgSnap.
     this.store = options.mixedCluster ? inlineStore : (storage.snapshotStore ?? inlineStore)
@@ -75,6 +76,7 @@ export class Snapshotter {
     this.#storage = storage
     this.#applier = applier
     this.#log = log
+    this.#nameOf = nameOf
   }
 
   /** The snapshot in the log, if there is one. */
@@ -195,7 +197,7 @@ export class Snapshotter {
       else
         this.#log(
           'warn',
-          `node ${id} is more than snapshots.maxRetainedBytes (${maxRetainedBytes}) behind and will need another snapshot; ` +
+          `node ${this.#nameOf(id)} is more than snapshots.maxRetainedBytes (${maxRetainedBytes}) behind and will need another snapshot; ` +
             'it cannot catch up while writes outpace the snapshot transfer',
         )
     }
@@ -276,7 +278,8 @@ export class Snapshotter {
     await prepare?.()
     let size = 0
     for await (const chunk of chunks) {
-      if (this.#isStopped) throw new RefusedError('stopped', `Node ${this.#options.id} has stopped`)
+      if (this.#isStopped)
+        throw new RefusedError('stopped', `Node ${this.#nameOf(this.#options.id)} has stopped`)
       size += chunk.length
       yield chunk
     }

@@ -33,6 +33,27 @@ export interface SnapshotView {
  *
  * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For state on
  * disk, implement {@link DurableStateMachine}.
+ *
+ * @example
+ * ```ts
+ * import type { StateMachine } from 'quorate'
+ *
+ * class Counter implements StateMachine<number, number, void, number> {
+ *   value = 0
+ *   apply(amount: number) {
+ *     return (this.value += amount)
+ *   }
+ *   query() {
+ *     return this.value
+ *   }
+ *   snapshot() {
+ *     return new TextEncoder().encode(String(this.value))
+ *   }
+ *   restore(snapshot: Uint8Array) {
+ *     this.value = Number(new TextDecoder().decode(snapshot))
+ *   }
+ * }
+ * ```
  */
 export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
   /**
@@ -53,12 +74,15 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
    *
    * @example
    * ```ts
-   * snapshot() {
-   *   const rows = [...this.rows] // The rows themselves must be immutable.
-   *   return {
-   *     *serialize() {
-   *       for (const row of rows) yield encodeRow(row)
-   *     },
+   * class Table {
+   *   rows: string[] = []
+   *   snapshot() {
+   *     const rows = [...this.rows] // The rows themselves must be immutable.
+   *     return {
+   *       *serialize() {
+   *         for (const row of rows) yield new TextEncoder().encode(`${JSON.stringify(row)}\n`)
+   *       },
+   *     }
    *   }
    * }
    * ```
@@ -88,14 +112,25 @@ export interface StateMachine<Command = Uint8Array, Result = unknown, Query = vo
  *
  * @example
  * ```ts
- * load() { return db.prepare('SELECT key, value FROM raft').raw().all() }
- * begin() { db.exec('BEGIN') }
- * commit(records) {
- *   for (const [key, value] of records) value === null ? remove.run(key) : upsert.run(key, value)
- *   db.exec('COMMIT')
+ * import Database from 'better-sqlite3'
+ * import type { DurableStateMachine, StateMachine } from 'quorate'
+ *
+ * const db = new Database('data/app.db')
+ * db.exec('CREATE TABLE IF NOT EXISTS raft (key TEXT PRIMARY KEY, value BLOB)')
+ *
+ * const durable: Omit<DurableStateMachine, keyof StateMachine> = {
+ *   load: () => db.prepare<[], [string, Uint8Array]>('SELECT key, value FROM raft').raw().all(),
+ *   begin: () => void db.exec('BEGIN'),
+ *   commit(records) {
+ *     for (const [key, value] of records) {
+ *       if (value === null) db.prepare('DELETE FROM raft WHERE key = ?').run(key)
+ *       else db.prepare('REPLACE INTO raft VALUES (?, ?)').run(key, value)
+ *     }
+ *     db.exec('COMMIT')
+ *   },
+ *   rollback: () => void db.exec('ROLLBACK'),
+ *   sync() {}, // With `PRAGMA synchronous = FULL`, each commit is already durable.
  * }
- * rollback() { db.exec('ROLLBACK') }
- * sync() {} // With `PRAGMA synchronous = FULL`, each commit is already durable.
  * ```
  */
 export interface DurableStateMachine<

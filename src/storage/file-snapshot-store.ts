@@ -73,9 +73,11 @@ export function* listSnapshots(directory: string): Steps<Map<string, string[]>> 
  *
  * @example
  * ```ts
+ * import { FileSnapshotStore } from 'quorate/wal'
+ *
  * const store = await FileSnapshotStore.open({ directory: 'data/snapshots' })
- * const ref = await store.save([header, body])
- * for await (const chunk of store.read(ref)) consume(chunk)
+ * const ref = await store.save([Buffer.from('first chunk'), Buffer.from('second chunk')])
+ * for await (const chunk of store.read(ref)) process.stdout.write(chunk)
  * await store.close()
  * ```
  */

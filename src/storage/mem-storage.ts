@@ -53,6 +53,8 @@ class MemLog implements LogBounds {
  *
  * @example
  * ```ts
+ * import { MemStorage } from 'quorate'
+ *
  * const initialMember = MemStorage.bootstrap({ voters: [1, 2, 3] })
  * const joiningMember = new MemStorage()
  * ```

@@ -2,21 +2,20 @@
  * Assertions and data helpers for the contract suites, which cannot depend on a test runner or on Node.js.
  */
 
+import { RaftError } from '../core/errors.ts'
 import { isBytes } from '../core/validate.ts'
 
 /**
- * Thrown when a storage or transport violates its contract. Test runners show a diff of `actual` and
+ * Thrown when a storage or transport violates its contract (`ERR_CONFORMANCE`). Test runners show a diff of `actual` and
  * `expected`.
  */
-export class ConformanceError extends Error {
+export class ConformanceError extends RaftError {
   static override readonly name = 'ConformanceError'
-  override readonly name = 'ConformanceError'
-  readonly code = 'ERR_CONFORMANCE'
   readonly actual: unknown
   readonly expected: unknown
 
   constructor(message: string, actual?: unknown, expected?: unknown, cause?: unknown) {
-    super(message, cause === undefined ? undefined : { cause })
+    super('ERR_CONFORMANCE', message, '', undefined, cause)
     this.actual = actual
     this.expected = expected
   }

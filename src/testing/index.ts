@@ -6,6 +6,17 @@
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
  * - {@link checkLinearizability} checks a history of client operations.
  *
+ * @example
+ * ```ts
+ * import { startTestCluster } from 'quorate/testing'
+ *
+ * declare function createStateMachine(): typeof stateMachine
+ *
+ * const cluster = await startTestCluster({ size: 5, stateMachine: createStateMachine })
+ * await cluster.restartNode((await cluster.leader()).name)
+ * await cluster.stop()
+ * ```
+ *
  * @module quorate/testing
  */
 

@@ -59,12 +59,32 @@ export interface TestCluster<Command, Result, Query = void, QueryResult = never>
  *
  * @example
  * ```ts
- * await using cluster = await startTestCluster({ stateMachine: () => new Counter() })
+ * import { startTestCluster } from 'quorate/testing'
+ *
+ * class Counter {
+ *   value = 0
+ *   apply(amount: number) {
+ *     return (this.value += amount)
+ *   }
+ *   snapshot() {
+ *     return new TextEncoder().encode(String(this.value))
+ *   }
+ *   restore(snapshot: Uint8Array) {
+ *     this.value = Number(new TextDecoder().decode(snapshot))
+ *   }
+ * }
+ *
+ * const cluster = await startTestCluster({ stateMachine: () => new Counter() })
  * const leader = await cluster.leader()
  * await leader.propose(5)
  * cluster.network.isolate(leader.name)
  * const successor = await cluster.leader()
- * assert.equal(await successor.read(null), 5)
+ * console.log((await successor.propose(1)).result)
+ * await cluster.stop()
+ * ```
+ *
+ * ```text
+ * 6
  * ```
  *
  * @throws OptionsError if an option is invalid

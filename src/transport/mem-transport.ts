@@ -31,6 +31,8 @@ export interface MemTransportOptions {
  *
  * @example
  * ```ts
+ * import { MemNetwork, MemTransport } from 'quorate/testing'
+ *
  * const network = new MemNetwork()
  * const transport = new MemTransport(network) // one per node
  * // After the nodes have started:
@@ -116,7 +118,17 @@ export class MemNetwork {
   }
 }
 
-/** The {@link Transport} of one node on a {@link MemNetwork}. */
+/**
+ * The {@link Transport} of one node on a {@link MemNetwork}.
+ *
+ * @example
+ * ```ts
+ * import { MemNetwork, MemTransport } from 'quorate/testing'
+ *
+ * const network = new MemNetwork()
+ * const transports = ['a', 'b', 'c'].map((address) => new MemTransport(network, { address }))
+ * ```
+ */
 export class MemTransport implements Transport {
   /** See {@link MemTransportOptions.address}. */
   readonly advertisedAddress: string | null

@@ -1,15 +1,7 @@
 import { describe, expect, test } from 'vitest'
-import {
-  ByteWriter,
-  CodecError,
-  decodeEntry,
-  decodeMessage,
-  messageSize,
-  writeEntry,
-  writeMessage,
-} from 'quorate/codec'
+import { CodecError, decodeEntry, decodeMessage, encodeEntry, encodeMessage } from 'quorate/codec'
 import type { Entry, PeerMessage } from 'quorate'
-import { ByteReader } from '../../src/codec/bytes.ts'
+import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { entriesOf, entry } from '../support/entries.ts'
 
 const append: PeerMessage = {
@@ -23,6 +15,7 @@ const append: PeerMessage = {
   entries: entriesOf([3, 3, 3], 6),
   commit: 5,
 }
+const encoded = encodeMessage(append)
 
 describe('ByteReader', () => {
   test('reads back each kind of value that ByteWriter writes', () => {
@@ -53,10 +46,10 @@ describe('ByteWriter', () => {
     const writer = new ByteWriter(16)
     for (let i = 0; i < 3; i++) {
       const offset = writer.reserve(4)
-      writer.setUint32(offset, writeMessage(writer, append))
+      writer.raw(encoded).setUint32(offset, encoded.length)
     }
     const bytes = writer.view()
-    expect(bytes.length).toBe(3 * (4 + messageSize(append)))
+    expect(bytes.length).toBe(3 * (4 + encoded.length))
     let offset = 0
     while (offset < bytes.length) {
       const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(offset)
@@ -75,7 +68,7 @@ describe('ByteWriter', () => {
 
   test('zeroes reserved bytes in a reused buffer', () => {
     const writer = new ByteWriter()
-    writeMessage(writer, append)
+    writer.raw(encoded)
     writer.clear()
     writer.reserve(8)
     expect([...writer.view()]).toEqual([0, 0, 0, 0, 0, 0, 0, 0])
@@ -83,10 +76,10 @@ describe('ByteWriter', () => {
 
   test('reuses its buffer after clear but not after take', () => {
     const writer = new ByteWriter(1024)
-    writeMessage(writer, append)
+    writer.raw(encoded)
     const first = writer.view()
     writer.clear()
-    writeMessage(writer, append)
+    writer.raw(encoded)
     expect(writer.view().buffer).toBe(first.buffer)
 
     const taken = writer.take()
@@ -100,18 +93,18 @@ describe('ByteWriter', () => {
 
   test('keeps a prefix when clear is given a length', () => {
     const writer = new ByteWriter()
-    const first = writeMessage(writer, append)
-    writeMessage(writer, append)
-    writer.clear(first)
+    writer.raw(encoded)
+    writer.raw(encoded)
+    writer.clear(encoded.length)
     expect(decodeMessage(writer.view())).toEqual(append)
-    expect(writer.view(first)).toEqual(new Uint8Array(0))
+    expect(writer.view(encoded.length)).toEqual(new Uint8Array(0))
   })
 
   test('preserves its contents when it grows', () => {
     const writer = new ByteWriter(0)
     const large: Entry = { type: 'EntryNormal', term: 1, index: 1, data: new Uint8Array(5000).fill(7) }
-    const size = writeEntry(writer, entry(1, 1))
-    writeEntry(writer, large)
+    const size = writer.raw(encodeEntry(entry(1, 1))).length
+    writer.raw(encodeEntry(large))
     expect(decodeEntry(writer.view().subarray(0, size))).toEqual(entry(1, 1))
     expect(decodeEntry(writer.view(size))).toEqual(large)
   })
@@ -187,17 +180,11 @@ describe('encoding errors', () => {
     ['a type inherited from Object.prototype', { type: 'toString', from: 1, to: 2 }],
     ['a message without a type', {}],
     ['null', null],
-  ])('writeMessage rejects %s and writes nothing', (_, message) => {
-    const writer = new ByteWriter()
-    writeMessage(writer, append)
-    const before = Uint8Array.from(writer.view())
-    expect(() => writeMessage(writer, message as unknown as PeerMessage)).toThrow(CodecError)
-    expect(writer.view()).toEqual(before)
+  ])('encodeMessage rejects %s', (_, message) => {
+    expect(() => encodeMessage(message as unknown as PeerMessage)).toThrow(CodecError)
   })
 
-  test('writeEntry rejects a negative index and writes nothing', () => {
-    const writer = new ByteWriter()
-    expect(() => writeEntry(writer, { ...entry(1, 1), index: -1 })).toThrow(/a safe integer >= 0, got -1/)
-    expect(writer.length).toBe(0)
+  test('encodeEntry rejects a negative index', () => {
+    expect(() => encodeEntry({ ...entry(1, 1), index: -1 })).toThrow(/a safe integer >= 0, got -1/)
   })
 })

@@ -12,7 +12,6 @@ import {
   encodeEntry,
   encodeMessage,
   MessageCodec,
-  messageSize,
 } from 'quorate/codec'
 import { describe, expect, test } from 'vitest'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
@@ -263,7 +262,7 @@ describe('entry limit', () => {
     ['MsgProp', messageOf('MsgProp', { entries: tooManyEntries })],
   ])('refuses to encode a %s with too many entries', (_, message) => {
     const codec = new MessageCodec({ dialect: 'raft-rs' })
-    for (const write of [encodeMessage, messageSize, (m: typeof message) => codec.encode(m)])
+    for (const write of [encodeMessage, (m: typeof message) => codec.encode(m)])
       expect(() => write(message)).toThrow(/a message of at most 1048576 entries, got 1048577/)
   })
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { OptionsError, type PeerMessage } from 'quorate'
-import { ByteWriter, CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate/codec'
+import { CodecError, decodeMessage, encodeMessage, MessageCodec } from 'quorate/codec'
 import { difference } from '../../src/testing/assert.ts'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 
@@ -11,12 +11,7 @@ describe('cluster option', () => {
 
   test('round-trips every message with the cluster name', () => {
     for (const m of everyMessage(2, 3, 4)) {
-      const bytes = ordersCodec.encode(m)
-      expect(bytes.length).toBe(ordersCodec.size(m))
-      expect(ordersCodec.decode(bytes)).toEqual(m)
-      const writer = new ByteWriter()
-      expect(ordersCodec.write(writer, m)).toBe(bytes.length)
-      expect(writer.view()).toEqual(bytes)
+      expect(ordersCodec.decode(ordersCodec.encode(m))).toEqual(m)
     }
   })
 
@@ -41,7 +36,6 @@ describe.each(['etcd', 'raft-rs'] as const)('fingerprint, %s dialect', (dialect)
   test.each([0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 52 - 1])('round-trips %i', (fingerprint) => {
     const stamped = { ...message, fingerprint }
     expect(codec.decode(codec.encode(stamped))).toStrictEqual(stamped)
-    expect(codec.size(stamped)).toBe(codec.encode(stamped).length)
   })
 
   test('is fixed64 field 1007, and is absent when unset', () => {

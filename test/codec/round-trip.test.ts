@@ -4,7 +4,6 @@ import type { PeerMessage } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { entrySize } from '../../src/core/entry-size.ts'
 import {
-  ByteWriter,
   decodeConfChange,
   decodeConfChangeV2,
   decodeConfState,
@@ -18,11 +17,6 @@ import {
   encodeHardState,
   encodeMessage,
   encodeSnapshot,
-  messageSize,
-  writeEntry,
-  writeHardState,
-  writeMessage,
-  writeSnapshot,
 } from 'quorate/codec'
 import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { anyConfState, anyEntry, anyHardState, anyMessage, anySnapshot } from './arbitrary.ts'
@@ -35,12 +29,10 @@ describe('round trip', () => {
     },
   )
 
-  test('preserves any message and encodes it in messageSize bytes', () => {
+  test('preserves any message', () => {
     fc.assert(
       fc.property(anyMessage, (m) => {
-        const bytes = encodeMessage(m)
-        expect(bytes.length).toBe(messageSize(m))
-        expect(decodeMessage(bytes)).toEqual(m)
+        expect(decodeMessage(encodeMessage(m))).toEqual(m)
       }),
       { numRuns: 1000 },
     )
@@ -78,29 +70,6 @@ describe('round trip', () => {
       { numRuns: 300 },
     )
   })
-})
-
-test('the write functions append the same bytes that the encode functions return', () => {
-  fc.assert(
-    fc.property(anyMessage, anyEntry, anyHardState, anySnapshot, (message, entry, hardState, snapshot) => {
-      const writer = new ByteWriter(0)
-      const sizes = [
-        writeMessage(writer, message),
-        writeEntry(writer, entry),
-        writeHardState(writer, hardState),
-        writeSnapshot(writer, snapshot),
-      ]
-      const encoded = [
-        encodeMessage(message),
-        encodeEntry(entry),
-        encodeHardState(hardState),
-        encodeSnapshot(snapshot),
-      ]
-      expect(sizes).toEqual(encoded.map(({ length }) => length))
-      expect(Buffer.concat(encoded).equals(writer.view())).toBe(true)
-    }),
-    { numRuns: 200 },
-  )
 })
 
 test('decodes payloads as views of the input', () => {

@@ -105,7 +105,7 @@ test.each([
   [true, 'true (boolean)'],
   [null, 'null'],
   [undefined, 'undefined'],
-  [[1, 2], 'an array of 2'],
+  [[1, 2], 'an array of length 2'],
   [{ a: 1 }, 'an object'],
   [() => 1, 'a function'],
   [Symbol('s'), 'a symbol'],
@@ -157,4 +157,26 @@ test('unreachable reports the unexpected value', () => {
   expect(() => unreachable({ type: 'MsgUnheardOf' } as never)).toThrow(
     /unreachable case: \{"type":"MsgUnheardOf"\}/,
   )
+})
+
+describe('instanceof', () => {
+  class Subclass extends UsageError {}
+  /** Loads a second copy of the module, as happens with two versions or module formats of the package. */
+  const loadCopy = (): Promise<{ UsageError: typeof UsageError }> =>
+    import(`${'../../src/core/errors.ts'}?copy`)
+
+  test('recognizes an error from another copy of the package by its class and base classes', async () => {
+    const copy = await loadCopy()
+    expect(copy.UsageError).not.toBe(UsageError)
+    const error = new copy.UsageError('ERR_INVALID_ARGUMENT', 'Summary', 'Fix')
+    const classes = [RaftError, UsageError, Subclass, OptionsError]
+    expect(classes.map((errorClass) => error instanceof errorClass)).toEqual([true, true, false, false])
+    expect(new Subclass('ERR_INVALID_ARGUMENT', 'Summary', 'Fix')).toBeInstanceOf(copy.UsageError)
+  })
+
+  test('rejects other values, including an unrelated class with the same name', () => {
+    const namesake = Object.defineProperty(class extends Error {}, 'name', { value: 'RaftError' })
+    const values: unknown[] = [new namesake(), new Error('other'), Object.create(null), null, 'RaftError']
+    expect(values.filter((value) => value instanceof RaftError)).toEqual([])
+  })
 })

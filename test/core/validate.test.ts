@@ -8,7 +8,6 @@ import {
   entrySize,
   MemStorage,
   OptionsError,
-  payloadSize,
   type RaftOptions,
   RawNode,
   UsageError,
@@ -514,7 +513,7 @@ test('assertMethods names the missing method', () => {
 const usageError = { code: 'ERR_INVALID_ARGUMENT', name: 'UsageError' }
 const addNode = { type: 'AddNode', nodeId: 4, context: bytes('address') } as const
 
-describe('the public entrySize and payloadSize', () => {
+describe('the public entrySize', () => {
   test.each<Entry>([
     entry(1, 1, 'command'),
     entry(2 ** 53 - 2, 2 ** 53 - 1, null),
@@ -526,9 +525,8 @@ describe('the public entrySize and payloadSize', () => {
       index: 300,
       change: { version: 2, transition: 'explicit', changes: [addNode], context: null },
     },
-  ])('agree with the core for %o', (value) => {
+  ])('agrees with the core for %o', (value) => {
     expect(entrySize(value)).toBe(unchecked.entrySize(value))
-    expect(payloadSize(value)).toBe(unchecked.payloadSize(value))
   })
 
   // An infinite index would keep the calculation from terminating.
@@ -540,20 +538,14 @@ describe('the public entrySize and payloadSize', () => {
     { ...entry(1, 1), term: NaN },
     { ...entry(1, 1), data: {} },
     { type: 'EntryConfChange', term: 1, index: 1, change: {} },
-  ])('reject the malformed entry %o', (value) => {
+  ])('rejects the malformed entry %o', (value) => {
     const error = { ...usageError, value }
     expect(() => entrySize(value as Entry)).toThrow(expect.objectContaining(error))
-    if (value === null || value === undefined || !('data' in value))
-      expect(() => payloadSize(value as Entry)).toThrow(expect.objectContaining(error))
   })
 
-  test('state why an entry is malformed', () => {
+  test('states why an entry is malformed', () => {
     expect(() => entrySize({ ...entry(1, 1), data: {} } as never)).toThrow(/its data is not a Uint8Array/)
     expect(() => entrySize({ ...entry(1, 1), index: Infinity })).toThrow(/has index Infinity/)
-  })
-
-  test('payloadSize accepts a proposal without an index or term', () => {
-    expect(payloadSize({ type: 'EntryNormal', data: bytes('four') })).toBe(4)
   })
 })
 

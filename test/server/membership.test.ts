@@ -109,3 +109,14 @@ test('all founders restart at other addresses', async () => {
       .join()
   await until(() => recorded() === Object.values(addresses).join(), 'the new addresses', 30_000)
 })
+
+test('errors refer to members by name, not by their generated ids', async () => {
+  const founder = await Member.create('founder')
+  const leader = await founder.open()
+  const learner = await (
+    await Member.create('newcomer')
+  ).open({ join: [founder.address], role: 'learner', forward: false })
+  await untilMembers(learner, 'founder:voter newcomer:learner')
+  await expect(leader.transferLeadership('newcomer')).rejects.toThrow('Node newcomer is not a voter')
+  await expect(learner.propose(1)).rejects.toThrow('Node newcomer is not the leader')
+})

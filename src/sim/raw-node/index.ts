@@ -2,6 +2,17 @@
  * Deterministic simulation of `RawNode` clusters with faulty clocks, disks and networks. A run is
  * synchronous, uses simulated time and is fully determined by its configuration.
  *
+ * @example
+ * ```ts
+ * import { randomConfig, simulateRawNode } from 'quorate/sim/raw-node'
+ *
+ * console.log(simulateRawNode(randomConfig(42)).failure)
+ * ```
+ *
+ * ```text
+ * null
+ * ```
+ *
  * @module quorate/sim/raw-node
  */
 
@@ -13,7 +24,6 @@ export {
   type RecoveryConfig,
   type SimConfig,
 } from './config.ts'
-export { type RequiredCoveragePoint, requiredCoverage, type CoveragePoint } from './coverage.ts'
 export { type FaultKind, faultKinds, type FaultRates } from './faults/faults.ts'
 export { shrink, type ShrinkOptions, type ShrinkResult } from './shrink.ts'
 export type { SimulationOptions } from './simulation.ts'

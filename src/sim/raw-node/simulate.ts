@@ -3,7 +3,6 @@ import { withDefaults } from '../../core/validate.ts'
 import { checkLinearizability } from '../../testing/linearizability/check.ts'
 import type { Operation as HistoryOperation, OperationBase } from '../../testing/linearizability/history.ts'
 import { faultFreeConfig, type SimConfig } from './config.ts'
-import type { CoveragePoint } from './coverage.ts'
 import type { Operation } from './env/clients.ts'
 import { isList } from './env/state-machine.ts'
 import { type FaultKind, faultKinds } from './faults/faults.ts'
@@ -43,7 +42,7 @@ export interface SimResult {
   /** The number of injected faults by kind. */
   readonly faults: Readonly<Record<FaultKind, number>>
   /** How often each coverage point was reached. */
-  readonly coverage: ReadonlyMap<CoveragePoint, number>
+  readonly coverage: ReadonlyMap<string, number>
   readonly history: readonly Operation[]
   /** The names of the injected faults. Empty unless `recordFaults` is set. */
   readonly faultNames: readonly string[]

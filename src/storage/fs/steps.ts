@@ -41,7 +41,7 @@ export function runAsync<Result>(fileSystem: FileSystem, steps: Steps<Result>): 
       try {
         dispatch(step())
       } catch (error) {
-        reject(error instanceof Error ? error : new Error('A file system call failed', { cause: error }))
+        reject(error as Error)
       }
     }
     advance(() => steps.next())

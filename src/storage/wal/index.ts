@@ -1,6 +1,15 @@
 /**
  * Durable storage for Node.js: a write-ahead log for one or many Raft logs, and a file store for large snapshots.
  *
+ * @example
+ * ```ts
+ * import { RaftNode } from 'quorate'
+ * import { WalStorage } from 'quorate/wal'
+ *
+ * const storage = await WalStorage.open({ directory: 'data/wal', cluster: 'orders', node: 'a' })
+ * const node = await RaftNode.start({ name: 'a', stateMachine, storage, transport, onStopped: () => storage.close() })
+ * ```
+ *
  * @module quorate/wal
  */
 

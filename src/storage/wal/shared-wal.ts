@@ -37,6 +37,8 @@ export interface WalStats {
  *
  * @example
  * ```ts
+ * import { SharedWal } from 'quorate/wal'
+ *
  * const wal = await SharedWal.open({ directory: 'data/wal', cluster: 'orders', node: 'host-1' })
  * const batch = { hardState: { term: 1, vote: 1, commit: 0 }, entries: [], snapshot: null, mustSync: true }
  * await Promise.all([wal.log('a').write(batch), wal.log('b').write(batch)])

@@ -42,6 +42,11 @@ export interface Verdict {
  *
  * @example
  * ```ts
+ * import assert from 'node:assert/strict'
+ * import { checkLinearizability, type HistoryRecorder } from 'quorate/testing'
+ *
+ * declare const recorder: HistoryRecorder
+ *
  * const { verdict, violations } = checkLinearizability(recorder.operations())
  * for (const { text } of violations) console.error(text)
  * assert.equal(verdict, 'linearizable')

@@ -4,7 +4,7 @@
  * Every operation touches one key. Linearizability is compositional, so keys can be checked independently.
  */
 
-import { describeValue } from '../../core/errors.ts'
+import { RaftError, describeValue } from '../../core/errors.ts'
 
 /** A register value or list element. Values are compared with `===`. */
 export type Value = string | number | boolean | null
@@ -121,26 +121,18 @@ export function showList(values: readonly Value[]): string {
   return values.length > 6 ? `[… ${values.length - 6} more, ${shown}]` : `[${shown}]`
 }
 
-/** Thrown when a history is malformed. */
-export class HistoryError extends Error {
+/** Thrown when a history is malformed (`ERR_HISTORY`). */
+export class HistoryError extends RaftError {
   static override readonly name = 'HistoryError'
-  override readonly name = 'HistoryError'
-  readonly code = 'ERR_HISTORY'
   /** The 1-based line number, or `null` if the history was not parsed from text. */
   readonly line: number | null
   /** The index of the operation, or `null` for a line that is not valid JSON. */
   readonly index: number | null
-  /** The invalid value. */
-  readonly value: unknown
-  /** How to fix the problem. Also the last sentence of `message`. */
-  readonly fix: string
 
   constructor(location: HistoryLocation, problem: string, fix: string, value: unknown, cause?: unknown) {
-    super(`${describeLocation(location)}: ${problem}. ${fix}`, cause === undefined ? undefined : { cause })
+    super('ERR_HISTORY', `${describeLocation(location)}: ${problem}`, fix, value, cause)
     this.line = location.line
     this.index = location.index
-    this.value = value
-    this.fix = fix
   }
 }
 
@@ -425,10 +417,14 @@ export interface PendingOperation {
  *
  * @example
  * ```ts
+ * import { HistoryRecorder } from 'quorate/testing'
+ *
+ * declare function get(key: string): Promise<string | null>
+ *
  * const recorder = new HistoryRecorder()
- * const read = recorder.invoke({ client: 1, key: 'x', kind: 'read' }, clock++)
- * const value = await service.get('x')
- * read.complete(clock++, value)
+ * const read = recorder.invoke({ client: 1, key: 'x', kind: 'read' }, performance.now())
+ * const value = await get('x')
+ * read.complete(performance.now(), value)
  * ```
  */
 export class HistoryRecorder {

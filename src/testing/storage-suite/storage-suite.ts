@@ -53,11 +53,14 @@ const cases: readonly StorageCase[] = [
  *
  * @example
  * ```ts
+ * import { test } from 'node:test'
+ * import { MemStorage } from 'quorate'
+ * import { storageSuite } from 'quorate/testing'
+ *
  * storageSuite({
  *   test,
- *   create: () => new MyStorage(tempDir()),
- *   reopen: (storage) => storage.reopen(),
- *   skip: { crash: 'power loss cannot be simulated', snapshotStore: 'snapshots are inline' },
+ *   create: () => new MemStorage(),
+ *   skip: { reopen: 'it is not durable', snapshotStore: 'snapshots are inline' },
  * })
  * ```
  *

@@ -45,9 +45,13 @@ const cases: readonly TransportCase[] = [
  *
  * @example
  * ```ts
+ * import { test } from 'node:test'
  * import { setTimeout } from 'node:timers/promises'
+ * import { type TransportNetwork, transportSuite } from 'quorate/testing'
  *
- * transportSuite({ test, create: (ids) => new MyNetwork(ids), wait: setTimeout })
+ * declare function createMyNetwork(ids: readonly number[]): TransportNetwork
+ *
+ * transportSuite({ test, create: createMyNetwork, wait: setTimeout })
  * ```
  *
  * @throws OptionsError if an option is invalid

@@ -1,6 +1,15 @@
 /**
  * A transport over TCP with mutual TLS or a shared secret. Requires Node.js.
  *
+ * @example
+ * ```ts
+ * import { RaftNode } from 'quorate'
+ * import { TcpTransport } from 'quorate/tcp'
+ *
+ * const transport = new TcpTransport({ cluster: 'orders', name: 'a', listen: { port: 7100 } })
+ * const node = await RaftNode.start({ name: 'a', stateMachine, storage, transport })
+ * ```
+ *
  * @module quorate/tcp
  */
 
@@ -9,4 +18,4 @@ export type { MessageCodec, TcpOptions } from './options.ts'
 export type { PeerAddress, Peers } from './address.ts'
 export type { TcpPeerStatus } from './status.ts'
 export { TransportError, type TransportErrorCode } from './errors.ts'
-export { certificateName, type TcpTlsOptions } from './tls.ts'
+export type { TcpTlsOptions } from './tls.ts'

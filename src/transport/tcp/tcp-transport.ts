@@ -31,6 +31,8 @@ import { connectionError, requestError, notRunningError } from './errors.ts'
  *
  * @example
  * ```ts
+ * import { TcpTransport } from 'quorate/tcp'
+ *
  * const transport = new TcpTransport({
  *   cluster: 'orders',
  *   listen: { port: 7001 },

@@ -42,7 +42,7 @@ const invalidLines: readonly (readonly [string, object | string, RegExp, unknown
     /expected a JSON object, got "\{\\"client\\":1,"/,
     '{"client":1,',
   ],
-  ['a line that is not an object', '[1]', /expected an object, got an array of 1/, [1]],
+  ['a line that is not an object', '[1]', /expected an object, got an array of length 1/, [1]],
   [
     'an unknown kind',
     { ...valid, kind: 'increment' },
@@ -121,7 +121,7 @@ const invalidLines: readonly (readonly [string, object | string, RegExp, unknown
   [
     'a nested list',
     { ...valid, kind: 'read-list', input: undefined, output: [[]] },
-    /`output` to be an array of .* got an array of 1/,
+    /`output` to be an array of .* got an array of length 1/,
     [[]],
   ],
 ]

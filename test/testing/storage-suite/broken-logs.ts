@@ -5,11 +5,11 @@ import {
   type Entry,
   entrySize,
   type LogIndex,
-  payloadSize,
   type Term,
   type Unavailable,
   type WriteBatch,
 } from 'quorate'
+import { payloadSize } from '../../../src/core/entry-size.ts'
 import { type BrokenStorage, JournalStorage } from './journal-storage.ts'
 
 type Slice = readonly Entry[] | Compacted | Unavailable

@@ -28,7 +28,11 @@ async function outcomesOf({ recorder }: TestNode, count = 1): Promise<string[]> 
 test('delivers a snapshot of exactly maxSnapshotBytes, above the limits for other messages', async () => {
   const codec = new MessageCodec()
   const message = snap(1, 2, data)
-  const limits = { maxMessageBytes: 1024, maxQueueBytes: 1024, maxSnapshotBytes: codec.size(message) }
+  const limits = {
+    maxMessageBytes: 1024,
+    maxQueueBytes: 1024,
+    maxSnapshotBytes: codec.encode(message).length,
+  }
   const [node1, node2] = await startPair(() => ({ codec, ...limits }))
   node1.transport.send([message])
   expect(await outcomesOf(node1)).toEqual(['finish'])

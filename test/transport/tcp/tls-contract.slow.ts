@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import type { NodeId } from 'quorate'
-import { certificateName, type TcpTlsOptions } from 'quorate/tcp'
+import type { TcpTlsOptions } from 'quorate/tcp'
 import { transportSuite } from 'quorate/testing'
 import { afterAll, describe, test } from 'vitest'
 import { TestCa } from '../../support/certificates.ts'
@@ -10,7 +10,7 @@ const authority = new TestCa()
 const issued = new Map<NodeId, TcpTlsOptions>()
 
 function credentialsOf(id: NodeId): TcpTlsOptions {
-  const tls = issued.get(id) ?? authority.issue(`URI:${certificateName('test', id)}`)
+  const tls = issued.get(id) ?? authority.issue(`URI:quorate://test/${id}`)
   issued.set(id, tls)
   return tls
 }

@@ -1,0 +1,25 @@
+/** The application that wrote the fixtures. Changing it invalidates them. */
+
+import { CommandRejectedError, type StateMachine } from 'quorate'
+
+/** Appends each command to a list, and returns the length of the list. */
+export function list(): StateMachine<unknown, number, void, unknown[]> {
+  let items: unknown[] = []
+  return {
+    apply(command) {
+      if (command === 'rejected') throw new CommandRejectedError('not-allowed')
+      return items.push(command instanceof Map ? [...command] : command)
+    },
+    query: () => items,
+    snapshot: () => Buffer.from(JSON.stringify(items)),
+    restore: (bytes) => void (items = JSON.parse(Buffer.from(bytes).toString()) as unknown[]),
+  }
+}
+
+export const commonOptions = { logger: false, timeoutMs: 30_000, wal: { segmentSize: 16_384 } } as const
+
+/** The bytes that each side of a TCP connection sent, in base64. */
+export interface Connection {
+  dialer: string
+  listener: string
+}

@@ -1,0 +1,112 @@
+/** Reads what each released version wrote to disk and to the network (docs/reference/compatibility.md). */
+
+import { cpSync, createReadStream, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+import { decodeMessage, encodeMessage } from 'quorate/codec'
+import { openHost, openNode, restoreBackup } from 'quorate/node'
+import { describe, expect, test } from 'vitest'
+import { systemClock } from '../../src/node/clock.ts'
+import { decodeRequest, encodeRequest } from '../../src/node/rpc.ts'
+import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
+import {
+  decodeHello,
+  decodeReply,
+  encodeHello,
+  encodeReply,
+  handshakeSize,
+  type Hello,
+} from '../../src/transport/tcp/handshake.ts'
+import { temporaryDirectory } from '../support/temporary.ts'
+import { commonOptions, type Connection, list } from './application.ts'
+
+const fixtures = fileURLToPath(new URL('fixtures', import.meta.url))
+const items = ['in a session', 'with a key', { forwarded: true }, [['key', 1]], 'last']
+
+/** Decodes one direction of a connection, and encodes the result again. */
+function transcode(side: keyof Connection, bytes: Buffer): { values: unknown[]; bytes: Buffer } {
+  const handshake = bytes.subarray(0, handshakeSize(bytes))
+  const values: unknown[] = [side === 'dialer' ? decodeHello(handshake) : decodeReply(handshake)]
+  const chunks: Uint8Array[] = [
+    side === 'dialer' ? encodeHello(values[0] as Hello) : encodeReply(decodeReply(handshake)),
+  ]
+  const limits = Object.fromEntries(Object.values(FrameType).map((type) => [type, bytes.length]))
+  new FrameReader(limits, (type, payload) => {
+    let encoded: Uint8Array = payload
+    if (type === FrameType.message) {
+      values.push(decodeMessage(payload))
+      encoded = encodeMessage(decodeMessage(payload))
+    } else if (type === FrameType.request) {
+      const request = decodeRequest(payload.subarray(4))
+      values.push(request)
+      encoded = Buffer.concat([payload.subarray(0, 4), encodeRequest(request)])
+    } else values.push({ type, payload: payload.toString('latin1') })
+    chunks.push(encodeHeader(type as FrameType, encoded), encoded)
+  }).push(bytes.subarray(handshake.length))
+  return { values, bytes: Buffer.concat(chunks) }
+}
+
+describe.each(readdirSync(fixtures))('version %s', (version) => {
+  function copy(name: string): string {
+    const directory = temporaryDirectory()
+    cpSync(join(fixtures, version, name), directory, { recursive: true })
+    return directory
+  }
+
+  test("a node's directory keeps its state, members and idempotency keys", async () => {
+    // The cluster remembers idempotency keys for a limited time, and the fixture only gets older.
+    const clock = { ...systemClock, wallTime: () => 0 }
+    await using node = await openNode({
+      ...commonOptions,
+      name: 'a',
+      directory: copy('node'),
+      stateMachine: list(),
+      clock,
+    })
+    expect(await node.read()).toEqual(items)
+    expect(node.members().map(({ name }) => name)).toEqual(['a'])
+    expect((await node.propose('with a key', { idempotencyKey: 'first' })).result).toBe(2)
+    expect((await node.propose({ forwarded: true }, { idempotencyKey: 'second' })).result).toBe(3)
+    expect((await node.propose('new')).result).toBe(items.length + 1)
+  })
+
+  test("a host's directory keeps its groups", async () => {
+    await using host = await openHost({
+      ...commonOptions,
+      name: 'a',
+      directory: copy('host'),
+      stateMachine: list,
+    })
+    for (const name of ['orders', 'users'])
+      expect(await (await host.group(name)).read()).toEqual([`${name} 1`, `${name} 2`])
+    await expect(host.createGroup('deleted')).rejects.toMatchObject({ reason: 'deleted' })
+  })
+
+  test('a backup is restored', async () => {
+    const member = { name: 'restored', directory: temporaryDirectory() }
+    await restoreBackup({ ...member, backup: createReadStream(join(fixtures, version, 'node.backup')) })
+    await using node = await openNode({ ...commonOptions, ...member, stateMachine: list() })
+    expect(await node.read()).toEqual(items)
+  })
+
+  test('network traffic decodes to the same values, and encodes to the same bytes', async () => {
+    const connections = JSON.parse(
+      readFileSync(join(fixtures, version, 'connections.json'), 'utf8'),
+    ) as Connection[]
+    const lines = connections.flatMap((connection, i) =>
+      (['dialer', 'listener'] as const).flatMap((side) => {
+        const { values, bytes } = transcode(side, Buffer.from(connection[side], 'base64'))
+        expect(bytes.toString('base64')).toBe(connection[side])
+        return values.map((value) => `${i} ${side} ${toJson(value)}\n`)
+      }),
+    )
+    await expect(lines.join('')).toMatchFileSnapshot(join(fixtures, version, 'connections.txt'))
+  })
+})
+
+function toJson(value: unknown): string {
+  return JSON.stringify(value, (_, item: unknown) =>
+    item instanceof Uint8Array ? Buffer.from(item).toString('hex') : item,
+  )
+}

@@ -1,0 +1,94 @@
+/**
+ * Records the fixtures of the current version. Run it once for each release that changes a format, and never modify the
+ * fixtures of an earlier release:
+ *
+ *   npx tsx test/compatibility/record-main.ts
+ */
+
+import { createWriteStream, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { fileURLToPath } from 'node:url'
+import { openHost, openNode } from 'quorate/node'
+import { freePorts } from '../support/tcp-network.ts'
+import { commonOptions, type Connection, list } from './application.ts'
+
+const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
+const folder = fileURLToPath(new URL(`fixtures/${version}`, import.meta.url))
+mkdirSync(folder)
+
+const connections: { dialer: Buffer[]; listener: Buffer[] }[] = []
+
+/** Opens a member behind a proxy that records its incoming connections. */
+async function open(name: string, directory: string, seed?: string) {
+  const [port = 0, proxyPort = 0] = await freePorts(2)
+  createServer((dialer) => {
+    const listener = connect(port, '127.0.0.1')
+    const recorded = { dialer: [] as Buffer[], listener: [] as Buffer[] }
+    connections.push(recorded)
+    dialer.on('data', (chunk: Buffer) => recorded.dialer.push(chunk)).on('error', () => listener.destroy())
+    listener.on('data', (chunk: Buffer) => recorded.listener.push(chunk)).on('error', () => dialer.destroy())
+    dialer.pipe(listener).pipe(dialer)
+  })
+    .listen(proxyPort, '127.0.0.1')
+    .unref()
+  const advertise = `127.0.0.1:${proxyPort}`
+  const node = await openNode({
+    ...commonOptions,
+    name,
+    directory: join(folder, directory),
+    listen: `127.0.0.1:${port}`,
+    advertise,
+    join: seed === undefined ? undefined : [seed],
+    stateMachine: list(),
+    snapshots: { trailingEntries: 0 },
+  })
+  return { node, advertise }
+}
+
+// The snapshot and the log after it each contain a session's command and an idempotency key.
+const { node: a, advertise } = await open('a', 'node')
+const session = await a.openSession()
+await session.propose('in a session')
+await a.propose('with a key', { idempotencyKey: 'first' })
+await a.snapshot()
+
+// A second member receives the snapshot, forwards requests, leads for a term and is removed.
+const { node: b } = await open('b', 'second-node', advertise)
+while (b.members().filter(({ role }) => role === 'voter').length < 2) await b.barrier()
+await b.propose({ forwarded: true }, { idempotencyKey: 'second' })
+await b.transferLeadership('b')
+await a.propose(new Map([['key', 1]]))
+await b.transferLeadership('a')
+await b.read()
+await a.changeMembership({ remove: 'b' })
+await b.stop()
+await a.propose('rejected').catch(() => {})
+await session.propose('last')
+await pipeline(a.backup(), createWriteStream(join(folder, 'node.backup')))
+await a.stop()
+rmSync(join(folder, 'second-node'), { recursive: true })
+
+const encode = (chunks: Buffer[]): string => Buffer.concat(chunks).toString('base64')
+const wire = connections.map<Connection>(({ dialer, listener }) => ({
+  dialer: encode(dialer),
+  listener: encode(listener),
+}))
+writeFileSync(join(folder, 'connections.json'), `${JSON.stringify(wire, null, 2)}\n`)
+
+const host = await openHost({
+  ...commonOptions,
+  name: 'a',
+  directory: join(folder, 'host'),
+  stateMachine: list,
+})
+for (const name of ['deleted', 'orders', 'users']) {
+  await host.createGroup(name)
+  const group = await host.group(name)
+  await group.propose(`${name} 1`)
+  if (name === 'orders') await group.snapshot()
+  await group.propose(`${name} 2`)
+}
+await host.deleteGroup('deleted')
+await host.stop()

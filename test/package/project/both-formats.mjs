@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+
+const require = createRequire(import.meta.url)
+const { exports } = require('quorate/package.json')
+const load = async (path) => ({
+  esm: await import(`quorate${path.slice(1)}`),
+  cjs: require(`./node_modules/quorate/${exports[path].require}`),
+})
+
+for (const path of Object.keys(exports).filter((key) => key !== './package.json')) {
+  const { esm, cjs } = await load(path)
+  assert.deepEqual(Object.keys(cjs).sort(), Object.keys(esm).sort(), `the formats of ${path} differ`)
+  for (const [name, value] of Object.entries(esm)) {
+    assert.equal(require(`quorate${path.slice(1)}`)[name], value, `require() loads a second copy of ${name}`)
+    if (!(value.prototype instanceof Error)) continue
+    assert.notEqual(cjs[name], value)
+    assert.ok(Object.create(cjs[name].prototype) instanceof value, `the CommonJS ${name} is not recognized`)
+    assert.ok(
+      Object.create(value.prototype) instanceof cjs[name],
+      `the ES module's ${name} is not recognized`,
+    )
+  }
+}
+
+// A rejection from the other format must not be mistaken for a failure of the state machine, which stops the node.
+const { cjs } = await load('.')
+const { esm: testing } = await load('./testing')
+const cluster = await testing.startTestCluster({
+  stateMachine: () => ({
+    apply(amount) {
+      if (amount < 0) throw new cjs.CommandRejectedError('negative')
+      return amount
+    },
+  }),
+})
+for (const node of cluster.nodes) {
+  await assert.rejects(node.propose(-1), { code: 'ERR_COMMAND_REJECTED', reason: 'negative' })
+  assert.equal((await node.propose(1)).result, 1)
+}
+await cluster.stop()

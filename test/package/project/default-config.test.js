@@ -1,0 +1,33 @@
+// Runs in Jest without configuration. Jest loads CommonJS only, in a realm that differs from that of Node.js's modules.
+const { mkdtempSync } = require('node:fs')
+const { setTimeout: wait } = require('node:timers/promises')
+const { MemNetwork, MemTransport, storageSuite, transportSuite } = require('quorate/testing')
+const { WalStorage } = require('quorate/wal')
+const expected = require('./expected.json')
+const { runPortable } = require('./commonjs/portable.js')
+const { runServer } = require('./commonjs/server.js')
+
+jest.setTimeout(120_000)
+
+test('runs in memory', async () => expect(await runPortable()).toEqual(expected.portable))
+test('runs on files and sockets', async () => expect(await runServer()).toEqual(expected.server))
+
+describe('storageSuite', () => {
+  storageSuite({
+    test,
+    create: () =>
+      WalStorage.open({ directory: mkdtempSync('data-'), cluster: 'jest', node: 1, segmentSize: 65_536 }),
+    destroy: (storage) => storage.close(),
+  })
+})
+
+describe('transportSuite', () => {
+  transportSuite({
+    test,
+    wait,
+    create() {
+      const network = new MemNetwork({ maxQueued: 200 })
+      return { open: (id) => new MemTransport(network, { address: `node-${id}` }) }
+    },
+  })
+})

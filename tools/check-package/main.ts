@@ -1,0 +1,160 @@
+/**
+ * Checks the tarball as users receive it, and prints one line per step:
+ *
+ *   npm run check:package                  all steps
+ *   npm run check:package -- jest bun      these steps
+ *   npm run check:package -- api --update  rewrites the API reports
+ *
+ * Exits with 1 if a step fails, and with 2 if a step cannot run. The runtimes need micromamba, and `browser` needs Chromium.
+ */
+
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { buildSync } from 'esbuild'
+import { chromiumPath, launch } from '../../test/support/browser/chromium.ts'
+import { checkApiReports } from './api-report.ts'
+import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
+
+const args = process.argv.slice(2)
+const selected = args.filter((argument) => argument !== '--update')
+
+let project: Project
+/** The output of test/package/project/main.ts, from the sources instead of the tarball. */
+let expected: { portable: string; server: object }
+
+const node = (...nodeArgs: string[]): Promise<string> => run(process.execPath, nodeArgs, project.folder)
+const tool = (name: string, ...toolArgs: string[]): Promise<string> =>
+  run(join(repository, 'node_modules/.bin', name), toolArgs, project.folder)
+
+async function checkRuntime(spec: string, executable: string, ...commands: string[][]): Promise<void> {
+  const path = await installRuntime(spec, executable)
+  for (const command of commands)
+    assert.deepEqual(JSON.parse(await run(path, command, project.folder)), expected)
+}
+
+const checkNode = (version: string) => (): Promise<void> =>
+  checkRuntime(`nodejs=${version}`, 'node', ['esm/main.js'], ['commonjs/main.js'])
+
+function bundleForBrowser(contents: string): string {
+  const stdin = { contents, resolveDir: project.folder }
+  const { outputFiles } = buildSync({ stdin, bundle: true, minify: true, platform: 'browser', write: false })
+  return outputFiles[0]?.text ?? ''
+}
+
+const steps: Record<string, () => unknown> = {
+  async contents() {
+    const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|js\.map|d\.c?ts)$/.test(path))
+    assert.deepEqual(others.sort(), [
+      'CHANGELOG.md',
+      'LICENSE',
+      'README.md',
+      'bin/quorate-wal.js',
+      'package.json',
+    ])
+    const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
+    assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3'])
+    await tool('publint', '--strict', project.tarball)
+    await tool('attw', project.tarball)
+  },
+  api: () => checkApiReports(project, args.includes('--update')),
+  async command() {
+    const log = join(repository, 'test/compatibility/fixtures/1.0.0-rc.1/node')
+    assert.match(await run('npx', ['--no', 'quorate-wal', 'inspect', log], project.folder), /\.wal/)
+  },
+  async typescript() {
+    const compile = (compiler: string, options: string): Promise<string> =>
+      node(`node_modules/${compiler}/bin/tsc`, '--strict', '--noEmit', ...options.split(' '))
+    await compile('typescript', '--module nodenext esm/main.ts main.ts')
+    await compile(
+      'typescript',
+      '--module esnext --moduleResolution bundler --target es2022 --types node main.ts',
+    )
+    // Without the types of Node.js.
+    await compile('typescript', '--module commonjs --target es2016 --typeRoots none portable.ts')
+    await compile('typescript-oldest', '--module commonjs --target es2016 --typeRoots none portable.ts')
+  },
+  jest: () => node('node_modules/jest/bin/jest.js'),
+  'both-formats': () => node('both-formats.mjs'),
+  'node-20': checkNode('20.19'),
+  'node-22': checkNode('22'),
+  'node-24': checkNode('24'),
+  'node-26': checkNode('26'),
+  bun: () => checkRuntime('bun', 'bun', ['esm/main.js']),
+  deno: () => checkRuntime('deno', 'deno', ['run', '--allow-all', 'esm/main.js']),
+  async browser() {
+    const path = chromiumPath()
+    if (path === null) throw new CannotRunError('Cannot find Chromium. Install it, or set CHROMIUM_PATH')
+    const content = bundleForBrowser(
+      `import { runPortable } from './esm/portable.js'; window.result = runPortable()`,
+    )
+    await using browser = await launch(path)
+    const page = await browser.newPage()
+    await page.addScriptTag({ content })
+    assert.deepEqual(await page.evaluate('window.result'), expected.portable)
+  },
+  'tree-shaking'() {
+    const core = bundleForBrowser(`import { RawNode, MemStorage } from 'quorate'; use(RawNode, MemStorage)`)
+    const full = bundleForBrowser(`import * as all from 'quorate'; use(all)`)
+    for (const marker of ['waitForLeader', 'removeAllListeners'])
+      assert.ok(full.includes(marker) && !core.includes(marker), `a bundle of RawNode contains ${marker}`)
+  },
+}
+
+/** Installs the tarball, and compiles the project's program for both module formats. */
+async function prepare(root: string): Promise<void> {
+  project = await install(root)
+  const { folder } = project
+  await node(
+    'node_modules/typescript/bin/tsc',
+    ...'--strict --module commonjs --target es2016 --outDir commonjs main.ts'.split(' '),
+  )
+  const sources = ['main.ts', 'portable.ts', 'server.ts']
+  buildSync({ absWorkingDir: folder, entryPoints: sources, format: 'esm', outdir: 'esm' })
+  writeFileSync(join(folder, 'esm/package.json'), '{ "type": "module" }')
+  for (const source of sources) writeFileSync(join(folder, 'esm', source), readFileSync(join(folder, source)))
+
+  buildSync({
+    entryPoints: [join(repository, 'test/package/project/main.ts')],
+    bundle: true,
+    platform: 'node',
+    target: 'node20',
+    outfile: join(folder, 'from-sources.cjs'),
+  })
+  const output = await node('from-sources.cjs')
+  writeFileSync(join(folder, 'expected.json'), output)
+  expected = JSON.parse(output) as typeof expected
+}
+
+/** Prints the outcome of a step and returns its exit code. */
+async function runStep(name: string, step: () => unknown): Promise<number> {
+  const start = performance.now()
+  const report = (outcome: string): void =>
+    console.log(
+      `${outcome.padEnd(11)} ${name.padEnd(13)} ${((performance.now() - start) / 1000).toFixed(1).padStart(6)} s`,
+    )
+  try {
+    await step()
+    report('ok')
+    return 0
+  } catch (error) {
+    report(error instanceof CannotRunError ? 'CANNOT RUN' : 'FAILED')
+    console.log((error as Error).message)
+    return error instanceof CannotRunError ? 2 : 1
+  }
+}
+
+const unknown = selected.filter((name) => !Object.hasOwn(steps, name))
+if (unknown.length > 0) {
+  console.error(`Unknown step: ${unknown.join(', ')}. Available steps: ${Object.keys(steps).join(', ')}`)
+  process.exit(2)
+}
+const root = mkdtempSync(join(tmpdir(), 'quorate-package-'))
+const codes = [await runStep('install', () => prepare(root))]
+if (codes[0] === 0)
+  for (const [name, step] of Object.entries(steps))
+    if (selected.length === 0 || selected.includes(name)) codes.push(await runStep(name, step))
+process.exitCode = codes.includes(1) ? 1 : Math.max(...codes)
+if (process.exitCode === 1) console.log(`The project is in ${root}`)
+else rmSync(root, { recursive: true })

@@ -1,0 +1,69 @@
+/** Packs the package, and installs the tarball into a copy of test/package/project. */
+
+import { execFile } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+export const repository: string = fileURLToPath(new URL('../..', import.meta.url))
+
+/** A required program is missing or cannot be downloaded. */
+export class CannotRunError extends Error {}
+
+export interface Project {
+  readonly folder: string
+  readonly tarball: string
+  /** The paths in the tarball. */
+  readonly files: readonly string[]
+}
+
+/** Runs a program and returns its stdout. Rejects with its output if it fails. */
+export function run(program: string, args: readonly string[], cwd: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { cwd, timeout: 300_000, maxBuffer: 2 ** 26 }, (error, stdout, stderr) => {
+      if (error === null) resolve(stdout)
+      else reject(new Error(`$ ${program} ${args.join(' ')}\n${`${stdout}${stderr}` || error.message}`))
+    }).stdin?.end()
+  })
+}
+
+/** Packs in a copy, so that the repository's `dist` neither affects the result nor is replaced. */
+export async function install(root: string): Promise<Project> {
+  const [staged, folder] = [join(root, 'staged'), join(root, 'project')]
+  mkdirSync(staged)
+  const files = await run('git', ['ls-files', '--cached', '--others', '--exclude-standard'], repository)
+  for (const file of files.trimEnd().split('\n'))
+    if (existsSync(join(repository, file))) cpSync(join(repository, file), join(staged, file))
+  symlinkSync(join(repository, 'node_modules'), join(staged, 'node_modules'))
+  const [packed] = JSON.parse(await run('npm', ['pack', '--json', '--pack-destination', root], staged)) as [
+    { filename: string; files: { path: string }[] },
+  ]
+  const tarball = join(root, packed.filename)
+  cpSync(join(repository, 'test/package/project'), folder, { recursive: true })
+  const devDependencies = {
+    '@types/node': '20.19.43',
+    jest: '30.5.2',
+    typescript: '5.9.3',
+    'typescript-oldest': 'npm:typescript@5.2.2',
+  }
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, devDependencies }))
+  await run('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund', tarball], folder)
+  return { folder, tarball, files: packed.files.map(({ path }) => path) }
+}
+
+/** Installs a runtime from conda-forge, once per clone, and returns the path of its executable. */
+export async function installRuntime(spec: string, executable: string): Promise<string> {
+  const prefix = join(repository, 'node_modules/.cache/runtimes', spec.replace('=', '-'))
+  const path = join(prefix, 'bin', executable)
+  if (!existsSync(path))
+    await run(
+      'micromamba',
+      ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', spec],
+      repository,
+    ).catch((error: unknown) => {
+      throw new CannotRunError(
+        `Cannot install ${spec}, which requires micromamba on the PATH. ${String(error)}`,
+      )
+    })
+  return path
+}
