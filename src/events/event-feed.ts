@@ -57,6 +57,11 @@ type WithoutHeader<Line extends FeedHeader> = Omit<Line, 'v' | 'node'>
  *
  * @example
  * ```ts
+ * import type { WebSocket } from 'ws'
+ * import { EventFeed } from 'quorate/events'
+ *
+ * declare const socket: WebSocket
+ *
  * const feed = new EventFeed(node)
  * const close = feed.open({ write: (line, written) => socket.send(line, written) })
  * socket.on('close', close)

@@ -163,7 +163,20 @@ export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
   ...eventTypes,
 }
 
-/** Parses and classifies a line of the feed. Never throws. */
+/**
+ * Parses and classifies a line of the feed. Never throws.
+ *
+ * @example
+ * ```ts
+ * import { createInterface } from 'node:readline'
+ * import { parseFeedLine } from 'quorate/events'
+ *
+ * for await (const text of createInterface({ input: process.stdin })) {
+ *   const parsed = parseFeedLine(text)
+ *   if (parsed.kind === 'line' && parsed.line.type === 'leaderElected') console.log(parsed.line.leader)
+ * }
+ * ```
+ */
 export function parseFeedLine(text: string): ParsedFeedLine {
   let raw: unknown
   try {

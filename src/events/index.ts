@@ -2,6 +2,13 @@
  * Streams a node's events as JSON lines to readers in other processes, such as dashboards.
  * {@link EventFeed} writes the lines and {@link parseFeedLine} parses them.
  *
+ * @example
+ * ```ts
+ * import { EventFeed } from 'quorate/events'
+ *
+ * const close = new EventFeed(node).open({ write: (line, written) => process.stdout.write(`${line}\n`, () => written()) })
+ * ```
+ *
  * @module quorate/events
  */
 

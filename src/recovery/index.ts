@@ -1,6 +1,15 @@
 /**
  * Offline disaster recovery: restoring a backup, and recovering a cluster that has permanently lost its quorum.
  *
+ * @example
+ * ```ts
+ * import { inspectLog, recoverCluster } from 'quorate/recovery'
+ *
+ * // For a custom storage. `quorate/node` has the same functions for a data directory.
+ * console.log(inspectLog(storage))
+ * await recoverCluster(storage, { acceptDataLoss: true })
+ * ```
+ *
  * @module quorate/recovery
  */
 

@@ -17,7 +17,16 @@ export interface LogSummary {
   readonly confState: ConfState
 }
 
-/** Summarizes the log of a stopped node, so that an operator can choose the node to recover from. */
+/**
+ * Summarizes the log of a stopped node, so that an operator can choose the node to recover from.
+ *
+ * @example
+ * ```ts
+ * import { inspectLog } from 'quorate/recovery'
+ *
+ * const { lastTerm, lastIndex } = inspectLog(storage)
+ * ```
+ */
 export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   const lastIndex = storage.lastIndex()
   return { lastIndex, lastTerm: lastTermOf(storage), confState: finalConfState(storage) }
@@ -48,6 +57,8 @@ export interface RecoveryOptions {
  * @throws UsageError if the node is not a member of the configuration in its own log
  * @example
  * ```ts
+ * import { recoverCluster } from 'quorate/recovery'
+ *
  * await recoverCluster(storage, { acceptDataLoss: true })
  * ```
  */

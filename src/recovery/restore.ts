@@ -52,6 +52,9 @@ const maxTermsPerMs = 1
  * @throws UsageError if the storage already has a log
  * @example
  * ```ts
+ * import { createReadStream } from 'node:fs'
+ * import { restoreBackup } from 'quorate/recovery'
+ *
  * await restoreBackup(storage, { name: 'app-0', backup: createReadStream('app.backup') })
  * ```
  */

@@ -3,6 +3,29 @@
  * transport, and {@link openHost} does the same for many groups. The other functions work on the directory of a stopped
  * node.
  *
+ * @example
+ * ```ts
+ * import { openNode } from 'quorate/node'
+ *
+ * // Without `members` and `join`, the node is a durable cluster of one.
+ * let total = 0
+ * const node = await openNode({
+ *   name: 'app-0',
+ *   directory: 'data/app-0',
+ *   stateMachine: {
+ *     apply: (amount: number) => (total += amount),
+ *     snapshot: () => new TextEncoder().encode(String(total)),
+ *     restore: (bytes) => void (total = Number(new TextDecoder().decode(bytes))),
+ *   },
+ * })
+ * console.log((await node.propose(5)).result)
+ * await node.stop()
+ * ```
+ *
+ * ```text
+ * 5
+ * ```
+ *
  * @module quorate/node
  */
 

@@ -15,9 +15,10 @@ import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions 
  *
  * @example
  * ```ts
- * await pipeline(node.backup(), createWriteStream('orders.backup'))
- * // Later, on another machine:
- * await restoreBackup({ name: 'app-0', directory: './data', backup: createReadStream('orders.backup') })
+ * import { createReadStream } from 'node:fs'
+ * import { restoreBackup } from 'quorate/node'
+ *
+ * await restoreBackup({ name: 'app-0', directory: './data', backup: createReadStream('app.backup') })
  * ```
  *
  * @throws BackupError if the backup is truncated or corrupt; the call may be repeated with another one
@@ -41,6 +42,8 @@ export async function restoreBackup(
  *
  * @example
  * ```ts
+ * import { recoverCluster } from 'quorate/node'
+ *
  * await recoverCluster({ name: 'app-0', directory: './data', acceptDataLoss: true })
  * ```
  *
@@ -61,6 +64,8 @@ export async function recoverCluster(
  *
  * @example
  * ```ts
+ * import { inspectLog } from 'quorate/node'
+ *
  * const { lastTerm, lastIndex } = await inspectLog({ name: 'app-0', directory: './data' })
  * ```
  *

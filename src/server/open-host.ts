@@ -22,12 +22,16 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
  *
  * @example
  * ```ts
- * await using host = await openHost({
+ * import { openHost } from 'quorate/node'
+ *
+ * declare function createTenant(name: string): typeof stateMachine
+ *
+ * const host = await openHost({
  *   name: 'app-0',
  *   directory: './data',
  *   members: { 'app-0': '10.0.0.1:7000', 'app-1': '10.0.0.2:7000', 'app-2': '10.0.0.3:7000' },
  *   secret: process.env['CLUSTER_SECRET'],
- *   stateMachine: (group) => new Tenant(group),
+ *   stateMachine: createTenant,
  * })
  * await host.createGroup('tenant-42', { ifNotExists: true })
  * const tenant = await host.group('tenant-42')

@@ -26,8 +26,10 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  *
  * @example
  * ```ts
+ * import { openNode } from 'quorate/node'
+ *
  * let total = 0
- * await using node = await openNode({
+ * const node = await openNode({
  *   name: 'app-0',
  *   directory: './data',
  *   members: { 'app-0': '10.0.0.1:7000', 'app-1': '10.0.0.2:7000', 'app-2': '10.0.0.3:7000' },

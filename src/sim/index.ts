@@ -2,6 +2,14 @@
  * Deterministic simulation of whole clusters in Node.js. {@link simulate} tests a state machine under faults and operator
  * mistakes. {@link SimulatedFileSystem} tests code that has its own Ready loop.
  *
+ * @example
+ * ```ts
+ * import { simulate } from 'quorate/sim'
+ *
+ * // Without a `stateMachine`, it tests quorate itself with a set of counters.
+ * const { calls, faults } = await simulate({ seed: 7, runs: 10 })
+ * ```
+ *
  * @module quorate/sim
  */
 

@@ -12,13 +12,6 @@ export const wallEpoch = 1_893_456_000_000
  * A timeline that advances only while `run`, `runUntil` or `settle` is pending. All promise callbacks run
  * between two events, so code that takes its timers and I/O from here is deterministic. An exception in an
  * event rejects the pending call.
- *
- * @example
- * ```ts
- * const time = new VirtualTime()
- * const clock = time.createClock()
- * await time.settle(new Promise<void>((resolve) => clock.setTimer(5_000, resolve)))
- * ```
  */
 export class VirtualTime {
   readonly scheduler: Scheduler

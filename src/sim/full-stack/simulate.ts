@@ -171,11 +171,27 @@ export class SimulationError extends RaftError {
  * @throws OptionsError if an option is unknown or invalid, or the workload makes no calls
  * @example
  * ```ts
+ * import { simulate } from 'quorate/sim'
+ *
+ * class Accounts {
+ *   balances = { ann: 100, bob: 100 }
+ *   apply(amount: number) {
+ *     this.balances.ann -= amount
+ *     this.balances.bob += amount
+ *   }
+ *   snapshot() {
+ *     return Buffer.from(JSON.stringify(this.balances))
+ *   }
+ *   restore(bytes: Uint8Array) {
+ *     this.balances = JSON.parse(Buffer.from(bytes).toString())
+ *   }
+ * }
+ *
  * await simulate({
  *   runs: 20,
- *   stateMachine: () => new Bank(),
- *   workload: ({ propose, random }) => propose({ from: 'ann', to: 'bob', amount: random.between(1, 50) }),
- *   check: (bank) => bank.total() === 200,
+ *   stateMachine: () => new Accounts(),
+ *   workload: ({ propose, random }) => propose(random.between(-50, 50)),
+ *   check: ({ balances }) => balances.ann + balances.bob === 200,
  * })
  * ```
  */

@@ -33,6 +33,14 @@ export interface ShrinkOptions {
  * Searches for a smaller run that violates the same invariant. It reduces time, nodes, clients and fault
  * kinds, tries other seeds and options, then excludes individual faults. A candidate is aborted once its
  * trace is too long to be an improvement.
+ *
+ * @example
+ * ```ts
+ * import { randomConfig, shrink, simulateRawNode } from 'quorate/sim/raw-node'
+ *
+ * const result = simulateRawNode(randomConfig(42))
+ * if (result.failure !== null) console.log(shrink(result).config)
+ * ```
  */
 export function shrink(
   result: SimResult,
