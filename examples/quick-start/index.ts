@@ -18,7 +18,7 @@ class Counter {
   }
 }
 
-const cluster = await startTestCluster<number, number, void, number>({ stateMachine: () => new Counter() })
+const cluster = await startTestCluster({ stateMachine: () => new Counter() })
 
 // Any node accepts a command; followers forward it to the leader.
 for (const node of cluster.nodes) await node.propose(5)

@@ -7,7 +7,7 @@ import { checkLinearizability, HistoryError, parseHistory, type Verdict } from '
 
 const usage = `Usage: npm run linearizability -- FILE [--budget N] [--json]
 
-Checks whether the history in FILE is linearizable. FILE has one JSON operation per line (see docs/guide/testing.md).
+Checks whether the history in FILE is linearizable. FILE has one JSON operation per line (see docs/reference/linearizability.md).
 
   --budget N   maximum search placements per key before the verdict is "unknown"
   --json       print the verdict as one line of JSON

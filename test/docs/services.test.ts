@@ -1,0 +1,113 @@
+/** Follows the instructions of the README and the guides with real processes. */
+
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { freePorts } from '../support/tcp-network.ts'
+import { nodeArguments, useProject } from './project.ts'
+
+const free = await freePorts(8)
+const raftPorts = free.slice(0, 4)
+const httpPorts = free.slice(4)
+
+// The ports in the docs may be in use.
+const project = useProject((code) =>
+  code
+    .replace('7100 + n', `${JSON.stringify(raftPorts)}[n]`)
+    .replace('8100 + n', `${JSON.stringify(httpPorts)}[n]`)
+    .replaceAll(/:710(\d)/g, (_, n: string) => `:${raftPorts[Number(n)]}`),
+)
+
+/** Starts and kills the nodes of a program, whose argument is the number of the node. */
+function cluster(file: string, cwd: string) {
+  const processes = new Map<number, ChildProcess>()
+  const output = new Map<number, string>()
+  const start = (...nodes: number[]): void => {
+    for (const n of nodes) {
+      const child = spawn(process.execPath, [...nodeArguments(file), String(n)], { cwd })
+      child.stdout.on('data', (text: Buffer) => output.set(n, `${output.get(n) ?? ''}${text.toString()}`))
+      child.stderr.on('data', (text: Buffer) => (errors += text.toString()))
+      processes.set(n, child)
+    }
+  }
+  const kill = async (...nodes: number[]): Promise<void> => {
+    const children = nodes.flatMap((n) => processes.get(n) ?? []).filter((child) => child.kill('SIGKILL'))
+    await Promise.all(children.map((child) => once(child, 'exit')))
+  }
+  let errors = ''
+  onTestFinished(async ({ task }) => {
+    await kill(...processes.keys())
+    if (task.result?.state === 'fail') process.stderr.write(errors)
+  })
+  return { start, kill, output }
+}
+
+function request(n: number, path: string, init?: RequestInit): Promise<Response> {
+  return fetch(`http://127.0.0.1:${httpPorts[n]}${path}`, init)
+}
+
+async function post(n: number, path: string, headers: Record<string, string> = {}): Promise<string> {
+  const response = await request(n, path, { method: 'POST', headers })
+  return `${response.status} ${(await response.text()).trim()}`
+}
+
+async function waitFor(nodes: readonly number[], path: string, body: string): Promise<void> {
+  for (const n of nodes)
+    await vi.waitFor(async () => expect(await (await request(n, path)).text()).toBe(`${body}\n`), 30_000)
+}
+
+test("the README's counter survives the loss of each node and of all nodes, and accepts a fourth", async () => {
+  const { start, kill } = cluster('counter.mjs', project)
+  start(0, 1, 2)
+  await waitFor([0, 1, 2], '/', '0')
+  for (const n of [0, 1, 2]) {
+    await kill(n)
+    expect(await post((n + 1) % 3, '/')).toBe(`200 ${n + 1}`)
+    start(n)
+    await waitFor([n], '/', String(n + 1))
+  }
+  await kill(0, 1, 2)
+  start(0, 1, 2)
+  await waitFor([0, 1, 2], '/', '3')
+  start(3)
+  await waitFor([3], '/', '3')
+})
+
+test('the service of the getting-started guide survives a lost disk, and is restored from a backup', async () => {
+  const cwd = join(project, 'docs/guide')
+  const { start, kill } = cluster('server.ts', cwd)
+  const sold = '{"state":"sold","customer":"ann"}'
+  start(0, 1, 2)
+  await waitFor([0, 1, 2], '/health', '"ready"')
+  const held = await post(0, '/A1/hold/ann', { 'idempotency-key': 'a' })
+  expect(held).toMatch(/^200 {"state":"held","customer":"ann","expiresAt":\d+}$/)
+  expect(await post(1, '/A1/hold/ann', { 'idempotency-key': 'a' })).toBe(held)
+  expect(await post(1, '/A1/hold/bob')).toBe('409 "taken"')
+  expect(await post(1, '/A1/steal/bob')).toMatch(/^400 /)
+
+  await kill(0)
+  rmSync(join(cwd, 'data/seats-0'), { recursive: true })
+  expect(await post(2, '/A1/buy/ann')).toBe(`200 ${sold}`)
+  start(0)
+  await waitFor([0], '/health', '"ready"')
+  await waitFor([0], '/A1', sold)
+
+  writeFileSync(join(cwd, 'seats.backup'), Buffer.from(await (await request(1, '/backup')).arrayBuffer()))
+  expect(await post(0, '/A2/hold/bob')).toMatch(/^200 /)
+  await kill(0, 1, 2)
+  rmSync(join(cwd, 'data'), { recursive: true })
+  execFileSync(process.execPath, nodeArguments('restore.ts'), { cwd })
+  start(0)
+  await waitFor([0], '/health', '"ready"')
+  start(1, 2)
+  await waitFor([0, 1, 2], '/A1', sold)
+  await waitFor([0, 1, 2], '/A2', 'null')
+})
+
+test('each host of the sharding guide writes to the group', async () => {
+  const { start, output } = cluster('host.ts', join(project, 'docs/guide'))
+  start(0, 1, 2)
+  await vi.waitFor(() => expect([...output.values()]).toEqual(['held\n', 'held\n', 'held\n']), 30_000)
+})

@@ -1,0 +1,93 @@
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { nodeArguments, useProject } from './project.ts'
+import { readSource, repository, repositoryFiles } from './repository.ts'
+import { snippets } from './snippets.ts'
+
+const project = useProject()
+
+/** The variables that a fragment may use without declaring them. */
+const context = `
+  declare const node: import('quorate').RaftNode<unknown, unknown, unknown, unknown>
+  declare const host: import('quorate').RaftHost<unknown, unknown, unknown, unknown>
+  declare const stateMachine: import('quorate').StateMachine<unknown, unknown, unknown, unknown>
+  declare const raw: import('quorate').RawNode
+  declare const storage: import('quorate').Storage
+  declare const transport: import('quorate').Transport`
+
+function runNode(args: readonly string[], cwd: string) {
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
+    cwd,
+    encoding: 'utf8',
+    timeout: 100_000,
+  })
+  return { status, stdout, stderr }
+}
+
+test('every TypeScript snippet compiles with strict options', () => {
+  const files = snippets.map(({ file }) => file).filter((file) => file.endsWith('.ts'))
+  expect(files).toEqual(expect.arrayContaining(['docs/guide/seats.ts', expect.stringMatching(/^src\//)]))
+  const compilerOptions = {
+    // A snippet in an example's README imports the files beside it.
+    rootDirs: [project, repository],
+    rewriteRelativeImportExtensions: false,
+    noUnusedLocals: false,
+    noUnusedParameters: false,
+    noPropertyAccessFromIndexSignature: false,
+    skipLibCheck: true,
+  }
+  const config = {
+    extends: join(repository, 'tsconfig.json'),
+    compilerOptions,
+    include: ['context.d.ts'],
+    files,
+  }
+  writeFileSync(join(project, 'context.d.ts'), context)
+  writeFileSync(join(project, 'check.json'), JSON.stringify(config))
+  const compiler = join(repository, 'node_modules/ts7/bin/tsc')
+  expect(runNode([compiler, '-p', 'check.json'], project)).toEqual({ status: 0, stdout: '', stderr: '' })
+})
+
+test.each(snippets.filter(({ file }) => file.endsWith('js')))('Node.js parses $location', ({ file }) => {
+  expect(runNode(['--check', file], project)).toMatchObject({ status: 0, stderr: '' })
+})
+
+test.each(snippets.filter(({ output }) => output !== undefined))(
+  '$location prints the output that follows it',
+  ({ file, output }) => {
+    expect(runNode(nodeArguments(file), project)).toEqual({ status: 0, stdout: output, stderr: '' })
+  },
+)
+
+test.each(snippets.filter(({ file }) => file.endsWith('.test.ts')))(
+  'the tests in $location pass',
+  ({ file }) => {
+    const { status, stdout } = runNode(['--test-reporter=tap', ...nodeArguments(file)], project)
+    expect(stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m)
+    expect(status).toBe(0)
+  },
+)
+
+test('every entry point has an example', () => {
+  const { entryPoints } = JSON.parse(readSource('typedoc.json')) as { entryPoints: string[] }
+  expect(entryPoints.filter((file) => !readSource(file).includes('@example'))).toEqual([])
+})
+
+test('every example tag has a TypeScript block', () => {
+  const untagged = repositoryFiles('src/*.ts').filter((file) =>
+    /@example(?!\n +\* ```ts\n)/.test(readSource(file)),
+  )
+  expect(untagged).toEqual([])
+})
+
+test.each([
+  ['examples/quick-start/index.ts', /^node-1 reads 15\nnode-2 reads 15\nnode-3 reads 15\n$/],
+  [
+    'examples/raw-node/index.ts',
+    /^node 1 reads "hello", and node (\d) leads\n(node [23] reads "hello", and node \1 leads\n){2}$/,
+  ],
+])('%s runs', (file, output) => {
+  expect(runNode(nodeArguments(file), repository).stdout).toMatch(output)
+})

@@ -1,0 +1,30 @@
+/** Extracts the code blocks of the Markdown files and of the doc comments in src. docs/internals/testing.md has the rules. */
+
+import { posix } from 'node:path'
+import { readSource, repositoryFiles } from './repository.ts'
+
+export interface Snippet {
+  /** The file and line of the block. */
+  readonly location: string
+  /** The file to write it to: beside its page, and with the name in its first line if it has one, as in `// server.ts`. */
+  readonly file: string
+  readonly code: string
+  /** The `text` block that directly follows it, if there is one. */
+  readonly output: string | undefined
+}
+
+const block = /^( *)```(ts|js)\n(.*?)^\1```$(?:\s*^\1```text\n(.*?)^\1```$)?/gms
+
+export const snippets: readonly Snippet[] = repositoryFiles(
+  '*.md',
+  'src/*.ts',
+  ':!docs/reference/api-report*',
+).flatMap((page) => {
+  const source = readSource(page)
+  const text = page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')
+  return [...text.matchAll(block)].map(({ index, 2: language, 3: code = '', 4: output }) => {
+    const line = text.slice(0, index).split('\n').length
+    const name = /^\/\/ ([\w.-]+\.m?[jt]s)\n/.exec(code)?.[1] ?? `${posix.basename(page)}-${line}.${language}`
+    return { location: `${page}:${line}`, file: posix.join(posix.dirname(page), name), code, output }
+  })
+})

@@ -1,0 +1,57 @@
+/** Finds broken relative links and anchors, in HTML and in Markdown as GitHub renders it. External links are not checked. */
+
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, extname, join } from 'node:path'
+
+interface Parsed {
+  readonly links: readonly string[]
+  readonly anchors: ReadonlySet<string>
+}
+
+/** Returns a line for each broken link in `files`, which are relative to `root`. */
+export function findBrokenLinks(root: string, files: readonly string[]): string[] {
+  const parsed = new Map(
+    files.map((file) => {
+      const text = readFileSync(join(root, file), 'utf8')
+      return [join(file), extname(file) === '.md' ? parseMarkdown(text) : parseHtml(text)]
+    }),
+  )
+  return [...parsed].flatMap(([file, { links }]) =>
+    [...new Set(links)].flatMap((link) => {
+      if (/^[a-z]+:/.test(link)) return []
+      const [path = '', anchor = ''] = decodeURI(link).split('#')
+      const target = path === '' ? file : join(dirname(file), path.replace(/\?.*/, ''))
+      if (path.startsWith('/') || target.startsWith('..') || !existsSync(join(root, target)))
+        return [`${file}: ${link}: no such file`]
+      const hasAnchor = anchor === '' || (parsed.get(target)?.anchors.has(anchor) ?? true)
+      return hasAnchor ? [] : [`${file}: ${link}: no such anchor`]
+    }),
+  )
+}
+
+function parseHtml(text: string): Parsed {
+  const tags = captures(text, /<([a-z][^<>]*)>/g).join('\n')
+  return {
+    links: captures(tags, / (?:href|src)="([^"]*)"/g),
+    anchors: new Set(captures(tags, / id="([^"]*)"/g)),
+  }
+}
+
+function parseMarkdown(text: string): Parsed {
+  const prose = text.replaceAll(/^ *```.*?^ *```$/gms, '')
+  const anchors = new Set<string>()
+  for (const heading of captures(prose, /^#+ (.+)/gm)) {
+    const slug = heading
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
+      .replaceAll(' ', '-')
+    let anchor = slug
+    for (let repeats = 1; anchors.has(anchor); repeats++) anchor = `${slug}-${repeats}`
+    anchors.add(anchor)
+  }
+  return { links: captures(prose.replaceAll(/`[^`\n]*`/g, ''), /\]\(([^)\s]+)\)/g), anchors }
+}
+
+function captures(text: string, pattern: RegExp): string[] {
+  return [...text.matchAll(pattern)].map(([, capture = '']) => capture)
+}
