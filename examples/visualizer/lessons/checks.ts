@@ -1,9 +1,10 @@
 /** The vocabulary for checking a caption against the state at which its step pauses. */
 
 import type { MsgApp, PeerMessage, RoleName, VoteRejectReason } from 'quorate'
-import { decodeValue } from '../session/key-codec.ts'
+import { formatOutcome, formatRequest } from '../trace/client.ts'
 import { slotAt } from '../trace/log.ts'
 import type { TraceRecord } from '../trace/record.ts'
+import { valuesOf } from '../trace/state-machine.ts'
 import { type ClusterView, nodeOf, type NodeView } from '../trace/view.ts'
 import type { EventFilter } from './cues.ts'
 
@@ -80,11 +81,11 @@ export function refusals(candidate: number, term: number, voters: Nodes, reason:
   }, [voters].flat())
 }
 
-/** Exactly these nodes have the entry in their logs. `text` is a command, or `empty`. */
+/** Exactly these nodes have the entry in their logs. `text` is its label, such as `x=1`. */
 export function holds(nodes: Nodes, index: number, term: number, text: string): Check {
   return only(nodes, ({ log }) => {
     const slot = slotAt(log, index)
-    return slot?.term === term && (slot.kind === 'empty' ? 'empty' : slot.text) === text
+    return slot?.term === term && slot.text === text
   })
 }
 
@@ -102,17 +103,13 @@ export function commitIndex(nodes: Nodes, index: number): Check {
   return each(nodes, ({ commit }) => commit, index)
 }
 
-/** The state machines of the nodes have this value of x. */
-export function value(nodes: Nodes, expected: number | null): Check {
-  return each(nodes, valueOf, expected)
-}
-
-function valueOf({ log, applied }: NodeView): number | null {
-  for (let index = applied; index > log.base; index--) {
-    const slot = slotAt(log, index)
-    if (slot?.kind === 'command') return Number(slot.text.slice(2))
-  }
-  return null
+/** The state machines of the nodes have this value of x, or no data if it is `null`. */
+export function value(nodes: Nodes, x: number | null): Check {
+  return each(
+    nodes,
+    ({ state }) => valuesOf(state).map((write) => `${write.key}=${write.value}`),
+    x === null ? [] : [`x=${x}`],
+  )
 }
 
 /** The leader knows that exactly these nodes, itself included, store its log up to this index. */
@@ -164,17 +161,15 @@ export function reaches(node: number, nodes: Nodes): Check {
   )
 }
 
-/** Clients have received exactly these responses since the previous pause. */
-export function responses(...expected: ('written' | `read ${number}` | 'lost' | 'unknown')[]): Check {
-  return check<string[]>(
-    ({ recent }) =>
-      recent.flatMap((record) => {
-        if (record.type !== 'responded') return []
-        const { status, value: result } = record.response
-        if (status !== 'done') return [status]
-        return [record.request === 'submit' ? 'written' : `read ${decodeValue(Number(result))}`]
-      }),
-    expected,
+/** The client's latest such request has this outcome, as drawn on the stage. */
+export function client(request: string, outcome: string): Check {
+  return check(
+    ({ view }) =>
+      view.requests
+        .filter((item) => formatRequest(item) === request)
+        .map(formatOutcome)
+        .at(-1),
+    outcome,
   )
 }
 

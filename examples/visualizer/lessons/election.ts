@@ -18,7 +18,7 @@ export const election: Lesson = {
       caption: [
         ['A new cluster has no leader.', role(all, 'follower', 0)],
         [
-          'It starts with only index 1 committed, which lists the nodes.',
+          'Each log starts with one committed record, at index 1 (gray), which lists the nodes.',
           commitIndex(all, 1),
           each(all, ({ log }) => log.last, 1),
           each(all, ({ status }) => status?.confIndex, 1),
@@ -69,12 +69,12 @@ export const election: Lesson = {
       ],
     },
     {
-      title: 'The leader adds an empty entry',
+      title: 'The leader adds a no-op',
       cues: [15],
       caption: [
         [
-          'A new leader first adds an *empty entry*, one without a command, and replicates it. Here it is at index 2.',
-          holds(4, 2, 1, 'empty'),
+          'A new leader first adds a *no-op*, an entry without a command, and replicates it. Here it is at index 2.',
+          holds(4, 2, 1, 'no-op'),
           inFlight('MsgApp', 4, [1, 2, 3, 5], carries(2)),
         ],
         'Committing it also commits any older entries in the leader’s log. The lesson on figure 8 explains why this is needed.',
@@ -123,7 +123,7 @@ export const election: Lesson = {
           'n4 has restarted, learned of term 2 from n5, and received the entry that it missed.',
           role(4, 'follower', 2),
           each(4, ({ status }) => status?.leader, 5),
-          holds(all, 3, 2, 'empty'),
+          holds(all, 3, 2, 'no-op'),
         ],
       ],
     },

@@ -2,6 +2,7 @@ import { faultFreeConfig } from 'quorate/sim/raw-node'
 import {
   carries,
   check,
+  client,
   commitIndex,
   count,
   down,
@@ -16,27 +17,17 @@ import {
   value,
   votes,
 } from './checks.ts'
-import {
-  acknowledged,
-  campaign,
-  crash,
-  type EventFilter,
-  heal,
-  restart,
-  separate,
-  traced,
-  write,
-} from './cues.ts'
+import { acknowledged, campaign, crash, heal, restart, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
 const all = [1, 2, 3, 4, 5]
 const base = faultFreeConfig(8)
-const isSuccess: EventFilter = (record) => record.type === 'responded' && record.response.status === 'done'
 const branchPoint = '(c) On a majority, but not committed'
 
 /**
- * The nodes and terms are those of the paper's figure. The indexes are one higher, because every leader
- * begins its term with an empty entry.
+ * The nodes and terms are those of the paper's figure. The indexes are one higher, because x=1
+ * follows the no-op of term 2. n2 accepts the term 4 entry in (c), because a new leader's first append
+ * carries its no-op, and n1 cannot learn that n2 stores x=1 without a response to an append.
  */
 export const figure8: Lesson = {
   name: 'figure-8',
@@ -71,7 +62,11 @@ export const figure8: Lesson = {
       title: '(b) n5 creates a different entry',
       cues: [crash(1), 50, heal, campaign(5), traced('leaderElected', 5), separate(5), 60],
       caption: [
-        ['n1 crashes.', down(1)],
+        [
+          'n1 crashes, so the client does not know whether x=1 succeeded.',
+          down(1),
+          client('set x=1', 'unknown'),
+        ],
         [
           'n5 wins term 3 with votes from n3, n4 and itself. n2 refuses, because its log is longer.',
           role(5, 'leader', 3),
@@ -80,8 +75,8 @@ export const figure8: Lesson = {
           logEnds(2, 3, 2),
         ],
         [
-          'n5 appends its empty entry at index 3, but is cut off before it can replicate it.',
-          holds(5, 3, 3, 'empty'),
+          'n5 appends its no-op at index 3, but is cut off before it can replicate it.',
+          holds(5, 3, 3, 'no-op'),
           reaches(5, 5),
         ],
         ['Index 3 now has two different entries.', holds([1, 2], 3, 2, 'x=1')],
@@ -92,7 +87,7 @@ export const figure8: Lesson = {
       cues: [
         crash(5),
         50,
-        separate(4),
+        separate(4, 5),
         restart(1),
         campaign(1),
         100,
@@ -101,23 +96,24 @@ export const figure8: Lesson = {
         15,
       ],
       caption: [
-        ['n5 crashes, and n4 is cut off.', down(5), reaches(4, 4)],
+        ['n5 crashes, and n4 is cut off.', down(5), reaches(1, [1, 2, 3])],
         [
           'n1 restarts and wins term 4 with votes from n2, n3 and itself.',
           role(1, 'leader', 4),
           votes(1, 4, [1, 2, 3]),
         ],
         [
-          'It appends its empty entry at index 4 and resumes replication. Its log still has x=1, from term 2.',
-          holds(1, 4, 4, 'empty'),
+          'It appends its no-op at index 4 and resumes replication. Its log still has x=1, from term 2.',
+          holds(1, 4, 4, 'no-op'),
           holds([1, 2], 3, 2, 'x=1'),
-          inFlight('MsgApp', 1, [2, 3, 5]),
+          inFlight('MsgApp', 1, [2, 3]),
         ],
       ],
     },
     {
       title: branchPoint,
       cues: [acknowledged(3, 3), 12],
+      showsProgress: true,
       caption: [
         [
           'n2 and n3 have acknowledged x=1, so n1 knows that a majority stores it.',
@@ -126,8 +122,8 @@ export const figure8: Lesson = {
         ],
         ['Yet its commit index stays at 2.', role(1, 'leader', 4), commitIndex(all, 2), value(1, null)],
         'A leader commits by counting copies only if the entry is from its own term.',
-        ['Its term 4 entry is on just two nodes (one in the paper).', holds([1, 2], 4, 4, 'empty')],
-        'Two endings are possible from here.',
+        ['The term 4 entry is on just two nodes (one in the paper).', holds([1, 2], 4, 4, 'no-op')],
+        'Parts (d) and (e) are two possible endings.',
       ],
     },
     {
@@ -149,13 +145,13 @@ export const figure8: Lesson = {
         'In an election, logs are compared by the term of the last entry, and only then by length.',
         [
           'The log of n5 ended in term 3, which beats term 2 on n3 and n4, so they elect it for term 5.',
-          holds(5, 3, 3, 'empty'),
+          holds(5, 3, 3, 'no-op'),
           logEnds(4, 2, 2),
           votes(5, 5, [3, 4, 5]),
           role(5, 'leader', 5),
         ],
         [
-          'n2 refuses, because here it has the term 4 entry.',
+          'n2 refuses, because it has the term 4 entry (in the paper it does not, and votes too).',
           logEnds(2, 4, 4),
           refusals(5, 5, 2, 'stale-log'),
         ],
@@ -168,14 +164,15 @@ export const figure8: Lesson = {
         'A leader makes every follower’s log match its own.',
         [
           'n5 has replaced x=1 with its term 3 entry on n2, n3 and the restarted n1.',
-          holds(all, 3, 3, 'empty'),
+          holds(all, 3, 3, 'no-op'),
           each([1, 2, 3], ({ truncatedFrom }) => truncatedFrom, 3),
           down([]),
         ],
         [
-          'x=1 was on a majority, and it is gone. That is safe only because it was never committed: no node applied it, and no client was told that it succeeded.',
+          'x=1 was on a majority, and it is gone. That is safe only because it was never committed: no node applied it, and the client was not told that it succeeded.',
           value(all, null),
-          check(({ records }) => records.some(isSuccess), false),
+          check(({ view }) => view.state, null),
+          client('set x=1', 'unknown'),
         ],
       ],
     },
@@ -183,6 +180,7 @@ export const figure8: Lesson = {
       title: 'Back to (c)',
       rewindTo: branchPoint,
       cues: [],
+      showsProgress: true,
       caption: [
         [
           'The run has been rewound to (c): x=1 is on a majority, but not committed.',
@@ -196,10 +194,11 @@ export const figure8: Lesson = {
     {
       title: '(e) An entry from term 4 commits',
       cues: [traced('committed', 1), 5],
+      showsProgress: true,
       caption: [
         [
           'n3 has acknowledged index 4. An entry from n1’s own term is now on a majority, so n1 commits it.',
-          holds([1, 2, 3], 4, 4, 'empty'),
+          holds([1, 2, 3], 4, 4, 'no-op'),
           knownToStore(1, 4, [1, 2, 3]),
           role(1, 'leader', 4),
         ],
@@ -225,7 +224,7 @@ export const figure8: Lesson = {
         ['n5 has only two votes.', votes(5, 5, [4, 5])],
         [
           'Every majority includes a node with the term 4 entry, so every future leader will have x=1.',
-          holds([1, 2, 3], 4, 4, 'empty'),
+          holds([1, 2, 3], 4, 4, 'no-op'),
           holds([1, 2, 3], 3, 2, 'x=1'),
         ],
       ],

@@ -1,13 +1,13 @@
 import { faultFreeConfig } from 'quorate/sim/raw-node'
 import {
   carries,
+  client,
   commitIndex,
   down,
   holds,
   inFlight,
   knownToStore,
   members,
-  responses,
   role,
   value,
   votes,
@@ -30,7 +30,7 @@ export const introduction: Lesson = {
       caption: [
         'A service on one computer stops when that computer fails.',
         ['This one runs on a *cluster* of five computers, called *nodes*.', members(all), down([])],
-        ['Each has a copy of the data, x=1.', value(all, 1)],
+        ['Each has a copy of the data, x=1, shown below it.', value(all, 1)],
         'Keeping the copies in agreement despite failures is called *consensus*. Raft is an algorithm for it.',
       ],
     },
@@ -38,18 +38,18 @@ export const introduction: Lesson = {
       title: 'One node leads',
       cues: [write(2), 1],
       caption: [
-        ['The nodes have elected n4 as their *leader* (the star).', role(4, 'leader', 1)],
+        ['The nodes have elected n4 as their *leader*.', role(4, 'leader', 1)],
         ['The others are *followers*.', role([1, 2, 3, 5], 'follower', 1)],
         'A *client* is a program that uses the service. It changes the data by sending a *command* to the leader.',
-        ['This client has just sent x=2.', holds(4, 4, 1, 'x=2'), responses()],
+        ['The client has just sent x=2.', holds(4, 4, 1, 'x=2'), client('set x=2', 'waiting')],
       ],
     },
     {
       title: 'The log is replicated',
       cues: [16],
       caption: [
-        'Each row below the nodes is one node’s *log*: a list of *entries*, each at a numbered position called its *index*.',
-        ['Indexes 1 and 2 are Raft’s own records.', holds(all, 2, 1, 'empty')],
+        'Each row of the table is one node’s *log*: a list of *entries*, each at a numbered position called its *index*.',
+        ['Indexes 1 and 2 are Raft’s own records.', holds(all, 2, 1, 'no-op')],
         ['The leader has put x=2 at index 4, after x=1.', holds(4, 4, 1, 'x=2'), holds(all, 3, 1, 'x=1')],
         [
           'Now it *replicates* the entry: it sends a copy to every follower.',
@@ -63,7 +63,13 @@ export const introduction: Lesson = {
       caption: [
         ['A *majority* is more than half of the nodes: here, any three of the five.', members(all)],
         ['The leader has heard that a majority stores x=2, counting itself.', knownToStore(4, 4, [3, 4, 5])],
-        ['The entry is now *committed*: it is final, and no later leader can replace it.', commitIndex(4, 4)],
+        ['The entry is now *committed* (solid): no later leader can replace it.', commitIndex(4, 4)],
+        [
+          'The client gets its answer. Until the followers learn of the commit, their data is *stale* (out of date).',
+          client('set x=2', 'OK'),
+          commitIndex([1, 2, 3, 5], 3),
+          value([1, 2, 3, 5], 1),
+        ],
       ],
     },
     {
@@ -107,7 +113,7 @@ export const introduction: Lesson = {
           'Three nodes are still a majority, so x=3 has been committed and applied.',
           down([1, 4]),
           value([2, 3, 5], 3),
-          responses('written'),
+          client('set x=3', 'OK'),
         ],
         'If one more failed, the cluster would stop committing rather than risk disagreement. The lessons show how each part works.',
       ],

@@ -1,6 +1,6 @@
 import type { ConfChangeSingle, ConfChangeTransition } from 'quorate'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
-import { commitIndex, holds, knownToStore, members, reaches, responses, role } from './checks.ts'
+import { client, commitIndex, holds, knownToStore, members, reaches, role } from './checks.ts'
 import { type Cue, heal, recorded, separate, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
@@ -32,7 +32,7 @@ export const jointConsensus: Lesson = {
           'n4 and n5 have joined as *learners* (dotted rings), which receive the log but do not count.',
           members([1, 2, 3], [4, 5]),
         ],
-        ['They have caught up without delaying any commit.', commitIndex([1, 2, 3, 4, 5], 4)],
+        ['They have already caught up.', commitIndex([1, 2, 3, 4, 5], 4)],
       ],
     },
     {
@@ -60,7 +60,7 @@ export const jointConsensus: Lesson = {
       caption: [
         'Instead, the entry starts *joint consensus*: every election and commit needs two majorities.',
         [
-          'One is of the old voters n1, n2 and n3 (dashed outline), and one of the new voters n2 to n5 (solid outline).',
+          'One must come from the old voters, n1 to n3 (dashed outline), and one from the new voters, n2 to n5 (solid outline).',
           members([2, 3, 4, 5], [], [1, 2, 3]),
         ],
         'In quorate, a node switches when it applies the entry; in the paper, when it appends it.',
@@ -69,6 +69,7 @@ export const jointConsensus: Lesson = {
     {
       title: 'One majority is not enough',
       cues: [separate(1, 3), write(1), 150],
+      showsProgress: true,
       caption: [
         ['A partition cuts off n1 and n3.', reaches(2, [2, 4, 5])],
         [
@@ -82,20 +83,21 @@ export const jointConsensus: Lesson = {
     {
       title: 'Both majorities agree',
       cues: [heal, recorded('responded'), 2],
+      showsProgress: true,
       caption: [
         [
           'The network is repaired, and n1 has acknowledged x=1. With n2, that makes two of the three old voters.',
           knownToStore(2, 6, [1, 2, 4, 5]),
           reaches(2, [1, 2, 3, 4, 5]),
         ],
-        ['Both majorities store the entry, so it is committed.', commitIndex(2, 6), responses('written')],
+        ['Both majorities store the entry, so it is committed.', commitIndex(2, 6), client('set x=1', 'OK')],
       ],
     },
     {
       title: 'The new configuration',
       cues: [100, change('auto'), 200],
       caption: [
-        ['A second entry, at index 7, ends joint consensus.', holds([1, 2, 3, 4, 5], 7, 1, 'leave')],
+        ['A second entry, at index 7, ends joint consensus.', holds([1, 2, 3, 4, 5], 7, 1, 'leave joint')],
         ['Only the new voters count now, and n1 is no longer a member.', members([2, 3, 4, 5])],
       ],
     },

@@ -21,6 +21,8 @@ export interface Step {
   /** What happens between the previous pause and this one. */
   readonly cues: readonly Cue[]
   readonly caption: readonly Sentence[]
+  /** Also shows how much of its log the leader knows each node to store. */
+  readonly showsProgress?: true
 }
 
 export interface Lesson {
@@ -82,6 +84,7 @@ class Run {
   /** Its script grows as actions are performed. */
   readonly recording: Recording
   readonly #sim: InteractiveSim
+  /** The records since the last poll. */
   readonly #records: TraceRecord[] = []
 
   /** Replays `recording` up to `until` and discards its later actions. */

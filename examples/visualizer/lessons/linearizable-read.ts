@@ -1,6 +1,6 @@
 import type { MsgHeartbeat } from 'quorate'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
-import { commitIndex, each, happened, inFlight, logEnds, reaches, responses, role, value } from './checks.ts'
+import { client, commitIndex, each, happened, inFlight, logEnds, reaches, role, value } from './checks.ts'
 import { heal, lost, read, received, recorded, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
@@ -20,7 +20,7 @@ export const linearizableRead: Lesson = {
       title: 'A read must not return an old value',
       cues: [2000, write(1), 300],
       caption: [
-        ['A client has written x=1.', responses('written'), value(all, 1)],
+        ['The client has written x=1.', client('set x=1', 'OK'), value(all, 1)],
         'A read is *linearizable* if it reflects every write that completed before the read began. To the client, the cluster then behaves like a single computer.',
       ],
     },
@@ -28,7 +28,7 @@ export const linearizableRead: Lesson = {
       title: 'The leader checks that it still leads',
       cues: [read(2), 15],
       caption: [
-        ['A client asks the leader, n2, for x.', role(2, 'leader', 1), responses()],
+        ['The client asks the leader, n2, for x.', role(2, 'leader', 1), client('read x', 'waiting')],
         [
           'n2 notes its commit index, 3, and sends a round of heartbeats (diamonds).',
           commitIndex(2, 3),
@@ -48,7 +48,7 @@ export const linearizableRead: Lesson = {
         [
           'n2 has applied index 3, so it returns x=1.',
           each(2, ({ applied }) => applied, 3),
-          responses('read 1'),
+          client('read x', 'x=1'),
         ],
       ],
     },
@@ -61,7 +61,7 @@ export const linearizableRead: Lesson = {
           'The others have elected n1 and committed x=2.',
           role(1, 'leader', 2),
           value([1, 3], 2),
-          responses('written'),
+          client('set x=2', 'OK'),
         ],
         [
           'n2 has not noticed: it still acts as the leader, and it still has x=1.',
@@ -76,7 +76,7 @@ export const linearizableRead: Lesson = {
       cues: [read(2), 200],
       caption: [
         [
-          'A client asks n2 for x. Answering x=1 would be wrong, because x=2 has been written.',
+          'The client asks n2 for x. Answering x=1 would be wrong, because x=2 has been written.',
           value(2, 1),
           value([1, 3], 2),
         ],
@@ -84,7 +84,7 @@ export const linearizableRead: Lesson = {
           'The heartbeats of n2 are lost, so it cannot confirm that it leads, and the read waits.',
           happened(lost('MsgHeartbeat', 2)),
           role(2, 'leader', 1),
-          responses(),
+          client('read x', 'waiting'),
         ],
       ],
     },
@@ -97,7 +97,7 @@ export const linearizableRead: Lesson = {
           reaches(2, all),
           role(2, 'follower', 2),
         ],
-        ['The client gets an error instead of an old value.', responses('lost')],
+        ['The client gets an error instead of an old value.', client('read x', 'failed')],
       ],
     },
     {
@@ -108,7 +108,7 @@ export const linearizableRead: Lesson = {
           'The client asks the new leader, n1, which checks with a majority and returns x=2.',
           role(1, 'leader', 2),
           happened(received('MsgHeartbeatResp', 1)),
-          responses('read 2'),
+          client('read x', 'x=2'),
         ],
       ],
     },

@@ -1,17 +1,6 @@
 import { faultFreeConfig } from 'quorate/sim/raw-node'
-import {
-  commitIndex,
-  count,
-  each,
-  happened,
-  holds,
-  reaches,
-  responses,
-  role,
-  value,
-  votes,
-} from './checks.ts'
-import { heal, separate, traced, write } from './cues.ts'
+import { client, commitIndex, count, each, happened, holds, reaches, role, value, votes } from './checks.ts'
+import { heal, recorded, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'
 
 const all = [1, 2, 3, 4, 5]
@@ -37,10 +26,14 @@ export const partition: Lesson = {
       cues: [60, write(1, 4), 120],
       caption: [
         [
-          'n4 accepts x=1 from a client, but the entry reaches only two of five nodes.',
+          'n4 accepts x=1 from the client, but the entry reaches only two of five nodes.',
           holds([4, 5], 3, 1, 'x=1'),
         ],
-        ['It is not committed, and the client keeps waiting.', commitIndex(all, 2), responses()],
+        [
+          'It is not committed, and the client keeps waiting.',
+          commitIndex(all, 2),
+          client('set x=1', 'waiting'),
+        ],
       ],
     },
     {
@@ -78,7 +71,7 @@ export const partition: Lesson = {
         ['n2 has committed x=2, and its side has applied it.', role(2, 'leader', 2), value([1, 2, 3], 2)],
         [
           'The two sides have different entries at index 3. The one from term 2 is committed, so x=1 never will be.',
-          holds([1, 2, 3], 3, 2, 'empty'),
+          holds([1, 2, 3], 3, 2, 'no-op'),
           holds([4, 5], 3, 1, 'x=1'),
           commitIndex([1, 2, 3], 4),
         ],
@@ -103,7 +96,7 @@ export const partition: Lesson = {
     },
     {
       title: 'The uncommitted entry is replaced',
-      cues: [traced('leaderElected'), 400],
+      cues: [recorded('responded'), 20],
       caption: [
         [
           'Only a node with every committed entry can win an election, and n2 has won again.',
@@ -114,7 +107,7 @@ export const partition: Lesson = {
           each([4, 5], ({ truncatedFrom }) => truncatedFrom, 3),
           value(all, 2),
         ],
-        ['The client that sent x=1 is told that its command failed.', responses('lost')],
+        ['The client is finally told that x=1 failed.', client('set x=1', 'failed')],
       ],
     },
   ],

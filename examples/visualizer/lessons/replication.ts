@@ -1,13 +1,13 @@
 import { faultFreeConfig } from 'quorate/sim/raw-node'
 import {
   carries,
+  client,
   commitIndex,
   durable,
   holds,
   inFlight,
   knownToStore,
   members,
-  responses,
   role,
   value,
 } from './checks.ts'
@@ -28,13 +28,13 @@ export const replication: Lesson = {
       cues: [2200, write(5), 1],
       caption: [
         [
-          'A client has sent x=5 to n2, the leader of this three-node cluster.',
+          'The client has sent x=5 to n2, the leader of this three-node cluster.',
           role(2, 'leader', 1),
           members(all),
         ],
         ['n2 *appends* the command: it adds an entry to the end of its log.', holds(2, 3, 1, 'x=5')],
         [
-          'The entry is not committed, and it is not on disk yet (hatched).',
+          'The entry is not committed (dashed), and it is not on disk yet (hatched).',
           commitIndex(2, 2),
           durable(2, 2),
         ],
@@ -64,6 +64,7 @@ export const replication: Lesson = {
     {
       title: 'A follower acknowledges',
       cues: [sent('MsgAppResp'), 12],
+      showsProgress: true,
       caption: [
         [
           'n1 has saved the entry to disk and *acknowledges* it: it tells the leader that it has the entry.',
@@ -81,6 +82,7 @@ export const replication: Lesson = {
     {
       title: 'The leader commits and responds',
       cues: [recorded('responded')],
+      showsProgress: true,
       caption: [
         [
           'The acknowledgement has arrived. Two of three nodes are a majority, so n2 commits the entry without waiting for n3.',
@@ -91,7 +93,7 @@ export const replication: Lesson = {
         [
           'It applies x=5 and tells the client that the command succeeded.',
           value(2, 5),
-          responses('written'),
+          client('set x=5', 'OK'),
         ],
       ],
     },
@@ -99,10 +101,10 @@ export const replication: Lesson = {
       title: 'The leader announces the commit',
       cues: [12],
       caption: [
-        'A node’s *commit index* is the last index that it knows to be committed. The vertical line in the logs marks it.',
+        'A node’s *commit index* is the last index that it knows to be committed. A vertical line marks it in each log.',
         ['It is 3 on the leader, but still 2 on the followers.', commitIndex(2, 3), commitIndex([1, 3], 2)],
         [
-          'The leader is sending them the new value.',
+          'The leader is sending them the new commit index.',
           inFlight('MsgApp', 2, [1, 3], ({ commit }) => commit === 3),
         ],
       ],

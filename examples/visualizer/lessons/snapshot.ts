@@ -36,7 +36,7 @@ export const snapshot: Lesson = {
     },
     {
       title: 'The follower restarts',
-      cues: [...writes(4), restart(3), 5],
+      cues: [100, restart(3), 5],
       caption: [
         [
           'n3 is running again and needs the entries from index 3 onward.',
@@ -68,15 +68,15 @@ export const snapshot: Lesson = {
           'n3 has replaced its state machine and its log with the snapshot.',
           each(3, ({ log, applied }) => [log.base, log.last, applied], [5, 5, 5]),
         ],
-        ['It has x=3 without having applied the commands one by one.', holds([1, 2], 5, 1, 'x=3')],
+        ['It has x=3 without having applied the commands one by one.', value(3, 3)],
       ],
     },
     {
       title: 'Replication resumes',
-      cues: [200],
+      cues: [100, ...writes(4), 50],
       caption: [
         [
-          'The leader has sent index 6 as an ordinary entry, and all three nodes have x=4.',
+          'The next command, x=4, reaches n3 as an ordinary entry, and all three nodes apply it.',
           holds(all, 6, 1, 'x=4'),
           value(all, 4),
         ],

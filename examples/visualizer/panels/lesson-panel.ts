@@ -4,6 +4,7 @@ import type { App, Frame } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
 import { type Lesson, type Pause, runLesson, type Step, textOf } from '../lessons/lesson.ts'
 import { freePlayLink } from '../session/default-run.ts'
+import { type ClusterView, leaderOf } from '../trace/view.ts'
 import { byId, h, setText } from './dom.ts'
 
 const defaultSlowdown = 14
@@ -25,6 +26,8 @@ export class LessonPanel {
 
   constructor(app: App) {
     this.#app = app
+    // The latest notable event can be long past, and would then contradict the step's caption.
+    app.isExplained = () => this.element.hidden === false && this.#isAtStep()
     app.onSwitch(() => {
       // Opening another run ends the lesson.
       if (app.simulated?.recording.config !== this.#active?.lesson.config) this.#active = null
@@ -35,8 +38,8 @@ export class LessonPanel {
     return this.#active !== null
   }
 
-  /** Whether the page shows exactly the state that the current step describes. */
-  get isAtStep(): boolean {
+  /** Returns whether the page shows exactly the state that the current step describes. */
+  #isAtStep(): boolean {
     const pause = this.#active?.pauses[this.#active.index]
     return pause !== undefined && this.#isReplaying(pause) && this.#app.player.t === pause.at
   }
@@ -87,7 +90,7 @@ export class LessonPanel {
 
   #stateOf({ pauses, index }: ActiveLesson): 'at-step' | 'playing' | 'away' {
     if (this.#isPlayingTo(pauses[index + 1])) return 'playing'
-    return this.isAtStep ? 'at-step' : 'away'
+    return this.#isAtStep() ? 'at-step' : 'away'
   }
 
   /** Pauses the pause's recording at the time `t`. */
@@ -158,7 +161,13 @@ export class LessonPanel {
         h('small', {}, `${index + 1} of ${lesson.steps.length}`),
         h('button', { id: 'all-lessons', class: 'plain', onclick: () => this.#showList() }, 'All lessons'),
       ),
-      h('div', { class: 'step' }, h('h3', {}, step.title), h('p', {}, ...renderCaption(step))),
+      h(
+        'div',
+        { class: 'step' },
+        h('h3', {}, step.title),
+        h('p', {}, ...renderCaption(step)),
+        step.showsProgress === true && state === 'at-step' ? renderProgress(this.#app.view) : null,
+      ),
       h(
         'div',
         { class: 'actions' },
@@ -198,4 +207,17 @@ export class LessonPanel {
 function renderCaption({ caption }: Step): (HTMLElement | string)[] {
   const parts = caption.map(textOf).join(' ').split('*')
   return parts.map((part, index) => (index % 2 === 0 ? part : h('dfn', {}, part)))
+}
+
+/** Lists the leader's match index for each node. */
+function renderProgress(view: ClusterView): HTMLElement | null {
+  const status = leaderOf(view)?.status ?? null
+  if (status === null) return null
+  return h(
+    'table',
+    { class: 'known' },
+    h('caption', {}, `n${status.id} knows that each log matches its own up to index:`),
+    h('tr', {}, ...status.progress.map(({ id }) => h('th', { scope: 'col' }, `n${id}`))),
+    h('tr', {}, ...status.progress.map(({ match }) => h('td', {}, match === 0 ? 'unknown' : String(match)))),
+  )
 }

@@ -10,7 +10,7 @@ import { SimSource } from '../source/simulated.ts'
 /** Matches a node, a value of x, or a numbered term or index. */
 const specific = /\bn\d|x=\d|\b(term|index|indexes) \d/i
 
-function claimsOf({ caption }: Step): Claim[] {
+function claimsOf({ caption }: Pick<Step, 'caption'>): Claim[] {
   return caption.filter((sentence) => typeof sentence !== 'string')
 }
 
@@ -27,7 +27,11 @@ function passes({ actual, expected }: Check, scene: Scene): boolean {
 }
 
 describe.each(lessons)('lesson $name', (lesson) => {
-  const steps = runLesson(lesson).map((pause) => ({ ...pause.step, pause, scene: sceneAt(pause) }))
+  const steps = runLesson(lesson).map((pause) => ({
+    title: pause.step.title,
+    caption: pause.step.caption,
+    scene: sceneAt(pause),
+  }))
 
   test.each(steps)('$title: every claim is true at the pause', (step) => {
     expect(step.scene.view.violation).toBeNull()

@@ -7,7 +7,7 @@ import { lessons } from '../../lessons/index.ts'
 import { runLesson } from '../../lessons/lesson.ts'
 import { SimSource } from '../../source/simulated.ts'
 import { stateHash } from '../../trace/view.ts'
-import { Site, waitForLeader } from './site.ts'
+import { readHeader, Site, waitForLeader } from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -97,8 +97,20 @@ test('shows the tested state at every step of figure 8, forward and back across 
     for (const [index, { title, hash }] of order.entries()) {
       if (index > 0) await page.locator(button).click()
       await expectStep(page, title)
-      await expect.poll(() => page.locator('#state').textContent()).toBe(`state ${hash}`)
+      await expect.poll(() => page.locator('#state').textContent()).toContain(hash)
+      // The latest event, such as a rejected append, would contradict the step.
+      await expect.poll(() => page.locator('#caption').textContent()).toBe('')
     }
+  await page.context().close()
+})
+
+test('shows that the leader of figure 8 knows of a majority and does not commit', async () => {
+  const page = await site.open('#lesson=figure-8')
+  await page.getByRole('button', { name: 'On a majority, but not committed' }).click()
+  await expect
+    .poll(() => page.locator('.known td').allInnerTexts())
+    .toEqual(['4', '4', '3', 'unknown', 'unknown'])
+  expect(await readHeader(page)).toEqual({ term: 4, leader: 'n1', committed: 2 })
   await page.context().close()
 })
 
@@ -126,7 +138,15 @@ function findHiddenParts(): { titles: string[]; problems: string[] } {
   while (document.querySelector('.lesson') !== null) {
     const title = get('.step h3').textContent
     titles.push(title)
-    for (const selector of ['#stage', '#logs', '.step p', '#back', '#continue', '.lesson a', '#play']) {
+    for (const selector of [
+      '#stage',
+      '#logs',
+      '.step > :last-child',
+      '#back',
+      '#continue',
+      '.lesson a',
+      '#play',
+    ]) {
       const part = get(selector)
       const { left, right, top, bottom } = part.getBoundingClientRect()
       const isCovered = [top + 2, bottom - 2].some(

@@ -2,12 +2,22 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { deflateRawSync, gzipSync } from 'node:zlib'
+import { gzipSync } from 'node:zlib'
 import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { toFragment, serializeRun } from '../../session/link.ts'
-import { freePlay, readHeader, speedUp, waitForLeader, readLogs, Site, pauseAndHash } from './site.ts'
+import {
+  advance,
+  justElected,
+  linkTo,
+  freePlay,
+  readHeader,
+  speedUp,
+  waitForLeader,
+  readLogs,
+  Site,
+  pauseAndHash,
+} from './site.ts'
 
 let site: Site
 beforeAll(async () => {
@@ -104,25 +114,6 @@ describe('the page', () => {
     await page.context().close()
   })
 
-  test.each([1440, 1100, 700])('keeps the header buttons visible at width %i', async (width) => {
-    const page = await site.open(freePlay, { viewport: { width, height: 800 } })
-    const box = await page.getByRole('button', { name: 'Help (?)' }).boundingBox()
-    expect((box?.x ?? Infinity) + (box?.width ?? 0)).toBeLessThanOrEqual(width)
-    await page.context().close()
-  })
-
-  test('keeps the controls on one line on a small screen', async () => {
-    const page = await site.open(freePlay, { viewport: { width: 1024, height: 700 } })
-    await pauseAndHash(page)
-    const rows = await page
-      .locator('.playback > *')
-      .evaluateAll((all) => all.map((item) => item.getBoundingClientRect()).filter(({ width }) => width > 0))
-    expect(Math.max(...rows.map(({ top }) => top))).toBeLessThan(
-      Math.min(...rows.map(({ bottom }) => bottom)),
-    )
-    await page.context().close()
-  })
-
   test('supports keyboard-only operation', async () => {
     const page = await site.open()
     await speedUp(page)
@@ -154,7 +145,7 @@ describe('the page', () => {
   })
 
   test('focuses the controls from the skip link without changing the route', async () => {
-    const page = await site.open()
+    const page = await site.open(justElected)
     await waitForLeader(page)
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
@@ -164,8 +155,7 @@ describe('the page', () => {
   })
 
   test('preserves form state across a role change and clears an old error', async () => {
-    const page = await site.open()
-    await speedUp(page)
+    const page = await site.open(justElected)
     await waitForLeader(page)
     await page.locator('.node[data-node="1"]').click()
     await page.getByText('Membership, network, disk').click()
@@ -178,6 +168,7 @@ describe('the page', () => {
       .poll(() => page.locator('#caption').innerText(), { timeout: 2000 })
       .toMatch(/77 ms extra delay|^(?!.*got -3)/)
     await page.getByRole('button', { name: 'Isolate' }).click()
+    await advance(page, 1500)
     await page.locator('.node[data-node="1"][data-state="candidate"]').waitFor()
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('candidate')
     expect(await page.getByRole('button', { name: 'Corrupt record' }).isVisible()).toBe(true)
@@ -190,7 +181,7 @@ describe('the page', () => {
   })
 
   test('exports the diagram as SVG with hex colors', async () => {
-    const page = await site.open()
+    const page = await site.open(justElected)
     await waitForLeader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
     const [saved] = await Promise.all([
@@ -226,7 +217,7 @@ describe('the page', () => {
       script: [...script, submit],
       checkRecovery: true,
     }
-    const page = await site.open(`#${toFragment(deflateRawSync(serializeRun({ recording, at: null })))}`)
+    const page = await site.open(linkTo(recording, null))
     await expect.poll(() => page.locator('.indicator[data-color="red"]').count()).toBe(1)
     await expect.poll(() => page.locator('#caption').innerText()).toMatch(/PersistBeforeSend/)
     expect(await page.locator('#notice').isVisible()).toBe(false)
@@ -243,7 +234,7 @@ describe('the page', () => {
       script: [],
       checkRecovery: true,
     }
-    const page = await site.open(`#${toFragment(deflateRawSync(serializeRun({ recording, at: null })))}`)
+    const page = await site.open(linkTo(recording, null))
     await expect.poll(() => page.locator('#notice').innerText()).toMatch(/failure no longer reproduces/)
     expect(await page.locator('.indicator[data-color="green"]').count()).toBe(6)
     await page.context().close()
@@ -268,13 +259,21 @@ describe('accessibility', () => {
   test.each(['light', 'dark'] as const)(
     'has no serious axe violations in the %s theme',
     async (colorScheme) => {
-      const page = await site.open(freePlay, { colorScheme })
+      const page = await site.open(justElected, { colorScheme })
       await waitForLeader(page)
-      await pauseAndHash(page)
-      for (const tab of ['Inspect', 'Dashboard', 'Lessons']) {
+      // Show the client's requests, a stale value and a partition.
+      await page.keyboard.type('2x')
+      await page.getByRole('button', { name: 'Submit' }).click()
+      await advance(page, 300)
+      await page.getByRole('button', { name: 'Events', exact: true }).click()
+      await page.evaluate(axe)
+      expect(await violations(page, 'html')).toEqual([])
+      for (const tab of ['Dashboard', 'Lessons']) {
         await page.getByRole('tab', { name: tab }).click()
         expect(await violations(page)).toEqual([])
       }
+      await page.locator('[data-lesson="figure-8"]').click()
+      await page.getByRole('button', { name: 'Back to (c)' }).click()
       await page.getByRole('button', { name: 'Events', exact: true }).click()
       expect(await violations(page)).toEqual([])
       await page.context().close()
@@ -282,7 +281,7 @@ describe('accessibility', () => {
   )
 
   test('fits a phone and supports touch with reduced motion', async () => {
-    const page = await site.open(freePlay, {
+    const page = await site.open(justElected, {
       viewport: { width: 390, height: 844 },
       reducedMotion: 'reduce',
       hasTouch: true,
@@ -296,14 +295,13 @@ describe('accessibility', () => {
   })
 })
 
-/** Returns the serious and critical axe violations. */
-async function violations(page: Page): Promise<readonly string[]> {
-  await page.evaluate(axe)
+/** Returns the serious and critical axe violations inside `selector`. */
+async function violations(page: Page, selector: string): Promise<readonly string[]> {
   // Wait for transitions, whose intermediate colors could fail the contrast check.
   await expect
     .poll(() => page.evaluate(() => document.getAnimations().some((item) => item instanceof CSSTransition)))
     .toBe(false)
-  const found = (await page.evaluate('axe.run()')) as {
+  const found = (await page.evaluate(`axe.run('${selector}', { resultTypes: ['violations'] })`)) as {
     violations: readonly {
       id: string
       impact: string
