@@ -11,6 +11,7 @@ import type { SafetyProperty } from './panels/indicators.ts'
 import { type Selection, Stage } from './stage/stage.ts'
 import { formatAction, describeRecord, formatReason } from './trace/describe.ts'
 import { type ClusterView, leaderOf } from './trace/view.ts'
+import { nodeName } from './trace/names.ts'
 
 /** The state that a panel renders. */
 export interface Frame {
@@ -68,6 +69,8 @@ export class App {
   #needsRedraw = true
   /** Called when an item is selected, but not when the selection is cleared. */
   onSelect: (selection: Partial<Selection>) => void = () => {}
+  /** While this returns true, the caption omits the latest event, because other text explains the stage. */
+  isExplained: () => boolean = () => false
 
   constructor(recording: Recording) {
     this.#branches = new Branches(new SimSource(recording))
@@ -79,6 +82,10 @@ export class App {
 
   get branches(): Branches<SimSource> {
     return this.#branches
+  }
+
+  get live(): LiveSource | null {
+    return this.#live
   }
 
   /** The active branch, or `null` in live mode. */
@@ -108,6 +115,7 @@ export class App {
     this.#live?.close()
     this.#live = null
     this.#branches = new Branches(root)
+    this.#holdCaptionUntilMs = -1
     this.selection = { node: null, flight: null, property: null }
     if (recording.checkRecovery) root.advance(Number.MAX_SAFE_INTEGER)
     this.player.isPlaying = !recording.checkRecovery && at === null
@@ -135,8 +143,14 @@ export class App {
 
   /** Performs an action at the displayed time, branching if that is in the past. Returns an error or `null`. */
   act(action: Action): string | null {
-    let branch = this.simulated
-    if (branch === null) return this.announce('Live mode is read-only')
+    if (this.#live !== null) {
+      const error = this.#live.act(action)
+      if (error !== null) return this.announce(error)
+      // The effect is visible only in the present.
+      this.player.isPlaying = true
+      return null
+    }
+    let branch = this.#branches.active.value
     const { t } = this.player
     if (branch.isLookahead(t)) branch = this.#branches.replaceActive(branch.fork(t))
     if (branch.isAtEnd(t)) {
@@ -259,7 +273,7 @@ export class App {
     const { trace, kind } = this.source
     let text =
       kind === 'live' && this.view.nodes.length === 0
-        ? 'No node has responded yet. Start a cluster with: npm run kv -- up --nodes 3'
+        ? 'No node has responded yet. Start a cluster with: npm run kv -- up --nodes 3 --faults'
         : ''
     for (
       let index = trace.countAt(this.player.t) - 1, scanned = 0;
@@ -275,14 +289,17 @@ export class App {
     }
     const leader = leaderOf(this.view)
     if (text === '' && leader !== null)
-      text = `n${leader.id} is the leader. Its heartbeats reset the followers’ election timers.`
+      text = `${nodeName(leader.id)} is the leader. Its heartbeats reset the followers’ election timers.`
+    if (this.isExplained()) text = ''
     if (text === this.#caption) return
+    // During playback, captions change too often to be read aloud.
+    if (!this.player.isPlaying && text !== '') setText(byId('live-region'), text)
     this.#caption = text
     this.#drawCaption(text)
   }
 
   #drawCaption(text: string): void {
-    const [, nodeName = '', rest = text] = /^(n\d+) (.*)$/.exec(text) ?? []
-    byId('caption').replaceChildren(...(nodeName === '' ? [] : [h('b', {}, `${nodeName} `)]), rest)
+    const [, subject = '', rest = text] = /^(n\d+) (.*)$/.exec(text) ?? []
+    byId('caption').replaceChildren(...(subject === '' ? [] : [h('b', {}, `${subject} `)]), rest)
   }
 }

@@ -6,6 +6,7 @@ import { encodeKey, maxKeyLength, maxValueLength, encodeValue } from '../session
 import { stateHash } from '../trace/view.ts'
 import { byId, h, setText, setAttr } from './dom.ts'
 import { icon } from './icons.ts'
+import { LiveControls } from './live-controls.ts'
 import { Timeline } from './timeline.ts'
 
 export class Controls implements Panel {
@@ -29,7 +30,25 @@ export class Controls implements Panel {
     spellcheck: 'false',
     autocomplete: 'off',
   }) as HTMLInputElement
-  readonly #form: HTMLElement
+  readonly #speedControl = h(
+    'label',
+    { class: 'speed-control' },
+    h('span', { class: 'visually-hidden' }, 'Speed'),
+    this.#slider,
+    this.#speed,
+  )
+  readonly #readButton = h(
+    'button',
+    {
+      type: 'button',
+      title: 'Linearizable read: the leader first confirms its leadership with a majority (thesis §6.4)',
+      onclick: () => {
+        this.#read()
+      },
+    },
+    'Read',
+  )
+  readonly #liveControls: LiveControls
   readonly #stateHash = h('output', {
     id: 'state',
     title: 'A hash of the cluster state. It is identical wherever this run is replayed.',
@@ -40,7 +59,7 @@ export class Controls implements Panel {
   constructor(app: App, extras: readonly HTMLElement[]) {
     this.#app = app
     this.timeline = new Timeline(app)
-    this.#form = this.#commandForm()
+    this.#liveControls = new LiveControls(app)
     this.#play = this.#button('pause', 'Pause', 'Space', () => {
       this.toggle()
     })
@@ -68,14 +87,9 @@ export class Controls implements Panel {
           }),
         ),
         this.#clock,
-        h(
-          'label',
-          { class: 'speed-control' },
-          h('span', { class: 'visually-hidden' }, 'Speed'),
-          this.#slider,
-          this.#speed,
-        ),
-        this.#form,
+        this.#speedControl,
+        this.#commandForm(),
+        ...this.#liveControls.elements,
         this.#stateHash,
         h('div', { class: 'group' }, ...extras),
       ),
@@ -104,17 +118,7 @@ export class Controls implements Panel {
         { class: 'main', type: 'submit', title: 'Propose this command to the leader (Enter)' },
         'Submit',
       ),
-      h(
-        'button',
-        {
-          type: 'button',
-          title: 'Linearizable read: the leader first confirms its leadership with a majority (thesis §6.4)',
-          onclick: () => {
-            this.#read()
-          },
-        },
-        'Read',
-      ),
+      this.#readButton,
     )
   }
 
@@ -133,13 +137,13 @@ export class Controls implements Panel {
       setAttr(this.#play, 'title', `${name} (Space)`)
     }
     setText(this.#clock, formatTime(frame.t))
-    setText(this.#speed, frame.source.kind === 'live' ? 'real time' : formatSpeed(player.slowdown))
+    setText(this.#speed, formatSpeed(player.slowdown))
     const sliderValue = String(
       Math.round((100 * Math.log(player.slowdown / maxSlowdown)) / Math.log(minSlowdown / maxSlowdown)),
     )
     if (this.#slider.value !== sliderValue) this.#slider.value = sliderValue
-    this.#form.hidden = frame.source.kind === 'live'
-    this.#slider.disabled = frame.source.kind === 'live'
+    this.#speedControl.hidden = this.#readButton.hidden = frame.source.kind === 'live'
+    this.#liveControls.draw()
     // Hashing reads every log, so do it only while paused.
     setText(this.#stateHash, player.isPlaying ? '' : `hash ${stateHash(frame.view)}`)
     this.timeline.draw(frame)

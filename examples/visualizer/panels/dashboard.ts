@@ -5,6 +5,7 @@ import { bucketDuration, type Sample } from '../trace/time-series.ts'
 import { type ClusterView, commitOf, leaderOf, termOf } from '../trace/view.ts'
 import { renderChart } from './chart.ts'
 import { h } from './dom.ts'
+import { nodeName } from '../trace/names.ts'
 
 /** The time range of the charts. */
 const windowMicros = 20_000_000
@@ -39,7 +40,7 @@ function tiles(frame: Frame): HTMLElement[] {
     h(
       'div',
       { class: 'tiles' },
-      tile('Leader', leader === null ? 'none' : `n${leader.id}`, leader === null ? 'bad' : 'good'),
+      tile('Leader', leader === null ? 'none' : nodeName(leader.id), leader === null ? 'bad' : 'good'),
       tile('Term', String(termOf(view))),
       tile('Elections, last minute', String(recentElections)),
       tile('Messages per second', String(messageRate(frame, t))),
@@ -82,9 +83,9 @@ function replication({ view }: Frame): HTMLElement[] {
           'div',
           {
             class: isUp ? 'bar' : 'bar down',
-            title: `n${id}: log ${log.last}, durable ${durable}, committed ${nodeCommit}`,
+            title: `${nodeName(id)}: log ${log.last}, durable ${durable}, committed ${nodeCommit}`,
           },
-          h('span', {}, `n${id}`),
+          h('span', {}, nodeName(id)),
           h(
             'i',
             {},

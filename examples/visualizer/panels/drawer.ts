@@ -5,6 +5,7 @@ import { describeRecord, type Description, type Topic, topics } from '../trace/d
 import { spaceTime } from '../trace/space-time.ts'
 import { formatTime } from './controls.ts'
 import { byId, h, setAttr, setText } from './dom.ts'
+import { nodeName } from '../trace/names.ts'
 
 const maxRows = 160
 /** Bounds the search for rows that match the filters. */
@@ -120,7 +121,7 @@ export class Drawer implements Panel {
       'select',
       { 'aria-label': 'Filter by node' },
       h('option', { value: '' }, 'all nodes'),
-      ...this.#app.view.nodes.map(({ id }) => h('option', { value: id }, `n${id}`)),
+      ...this.#app.view.nodes.map(({ id }) => h('option', { value: id }, nodeName(id))),
     ) as HTMLSelectElement
     select.value = this.#nodeFilter === null ? '' : String(this.#nodeFilter)
     select.addEventListener('change', () => {

@@ -4,6 +4,7 @@ import type { App, Frame, Panel } from '../app.ts'
 import { commitOf, leaderOf, termOf } from '../trace/view.ts'
 import { byId, h, s, setText, setAttr } from './dom.ts'
 import { Indicators } from './indicators.ts'
+import { nodeName } from '../trace/names.ts'
 
 export class Header implements Panel {
   readonly #term = h('b', {})
@@ -31,7 +32,7 @@ export class Header implements Panel {
   draw({ view, source, t }: Frame): void {
     setText(this.#term, String(termOf(view)))
     const leader = leaderOf(view)
-    setText(this.#leader, leader === null ? '–' : `n${leader.id}`)
+    setText(this.#leader, leader === null ? '–' : nodeName(leader.id))
     setAttr(this.#leader, 'class', leader === null ? 'none' : 'leads')
     setText(this.#commit, String(commitOf(view)))
     this.#indicators.draw(view, source.kind === 'simulated')

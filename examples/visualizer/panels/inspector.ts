@@ -12,7 +12,9 @@ import { formatTime } from './controls.ts'
 import { introLink } from './dialogs.ts'
 import { h, setText } from './dom.ts'
 import { paperUrl, type SafetyProperty } from './indicators.ts'
+import { liveNodeActions } from './live-controls.ts'
 import { nodeActions } from './node-actions.ts'
+import { nodeName } from '../trace/names.ts'
 
 export class Inspector {
   readonly element = h('div', { class: 'inspector' })
@@ -57,11 +59,13 @@ export class Inspector {
     const { view, source } = frame
     const nodeState = nodeStateOf(node, view)
     const before = this.#actions
-    const actionsKey = `${node.id} ${nodeState} ${node.ignoresFsync} ${source.kind}`
+    const hasFaults = (this.#app.live?.faults?.length ?? 0) > 0
+    const actionsKey = `${node.id} ${nodeState} ${node.ignoresFsync} ${source.kind} ${hasFaults}`
     if (actionsKey !== this.#actionsKey) {
       const isSameNode = this.#actionsKey.startsWith(`${node.id} `)
       this.#actionsKey = actionsKey
-      this.#actions = source.kind === 'live' ? h('div', {}) : nodeActions(this.#app, node, nodeState)
+      if (source.kind === 'simulated') this.#actions = nodeActions(this.#app, node, nodeState)
+      else this.#actions = hasFaults ? liveNodeActions(this.#app, node.id, nodeState) : h('div', {})
       copyFormState(before, this.#actions, isSameNode)
     }
     const { activeElement } = document
@@ -74,7 +78,7 @@ export class Inspector {
         'h2',
         {},
         h('span', { class: 'dot', 'data-state': nodeState }),
-        `Node n${node.id}`,
+        `Node ${nodeName(node.id)}`,
         h('small', {}, nodeState),
       ),
     ])
@@ -131,7 +135,7 @@ export class Inspector {
     if (inFlight !== undefined) return { flight: inFlight, state: 'in flight' }
     for (const node of view.nodes) {
       const waiting = node.inbox.find((flight) => flight.id === id)
-      if (waiting !== undefined) return { flight: waiting, state: `queued at n${node.id}` }
+      if (waiting !== undefined) return { flight: waiting, state: `queued at ${nodeName(node.id)}` }
     }
     // The message is no longer in the view, so look it up in the trace.
     const { trace } = source
@@ -162,7 +166,7 @@ export class Inspector {
         capitalize(styleOf(message).name),
         h('small', {}, state),
       ),
-      h('p', { class: 'description' }, `n${from} → n${to}, ${formatMessage(message)}`),
+      h('p', { class: 'description' }, `${nodeName(from)} → ${nodeName(to)}, ${formatMessage(message)}`),
       canModify
         ? h(
             'div',
@@ -266,7 +270,7 @@ export class Inspector {
         },
       },
       h('span', { class: 'message-dot', style: `background: var(${styleOf(message).colorVar})` }),
-      `${styleOf(message).name} from n${message.from}`,
+      `${styleOf(message).name} from ${nodeName(message.from)}`,
       h('small', {}, isQueued ? 'queued' : `arrives ${formatTime(arrival)}`),
     )
   }
@@ -338,12 +342,12 @@ function summarizeReady({ pendingIo, isUp, durable, log }: NodeView): ReadySumma
     entries.length > 0 ? formatEntries(entries) : '',
     latestHardState === null
       ? ''
-      : `term ${latestHardState.term}, vote ${latestHardState.vote === null ? '–' : `n${latestHardState.vote}`}`,
+      : `term ${latestHardState.term}, vote ${latestHardState.vote === null ? '–' : nodeName(latestHardState.vote)}`,
     snapshot === null ? '' : `snapshot ${snapshot.index}`,
   ].filter((text) => text !== '')
   return {
     persist: persist.join('; '),
-    send: pendingIo.held.map((message) => `${styleOf(message).name} to n${message.to}`).join(', '),
+    send: pendingIo.held.map((message) => `${styleOf(message).name} to ${nodeName(message.to)}`).join(', '),
     apply: pendingIo.toApply.length === 0 ? '' : formatEntriesToApply(pendingIo.toApply),
     note:
       log.last > durable
@@ -419,7 +423,7 @@ function progressRow({
   return h(
     'tr',
     { class: recentActive ? '' : 'inactive' },
-    h('th', { scope: 'row' }, `n${id}${isLearner ? ' (learner)' : ''}`),
+    h('th', { scope: 'row' }, `${nodeName(id)}${isLearner ? ' (learner)' : ''}`),
     h('td', {}, String(match)),
     h('td', {}, String(next)),
     h('td', { title }, mode),
@@ -430,12 +434,12 @@ function progressRow({
 function renderStatus({ applied, durable }: NodeView, status: Status): HTMLElement {
   const { confState } = status
   const list = (ids: readonly number[]): string =>
-    ids.length === 0 ? '–' : ids.map((id) => `n${id}`).join(' ')
+    ids.length === 0 ? '–' : ids.map((id) => nodeName(id)).join(' ')
   return table([
     ['role', status.role],
     ['term', String(status.term)],
-    ['voted for', status.vote === null ? '–' : `n${status.vote}`],
-    ['leader', status.leader === null ? '–' : `n${status.leader}`],
+    ['voted for', status.vote === null ? '–' : nodeName(status.vote)],
+    ['leader', status.leader === null ? '–' : nodeName(status.leader)],
     ['committed up to', String(status.commit)],
     ['applied up to', String(applied)],
     [
@@ -448,7 +452,7 @@ function renderStatus({ applied, durable }: NodeView, status: Status): HTMLEleme
     ['voters', list(confState.voters)],
     ...(confState.votersOutgoing.length > 0 ? [['old voters', list(confState.votersOutgoing)] as const] : []),
     ['learners', list(confState.learners)],
-    ...(status.transferee === null ? [] : [['transferring to', `n${status.transferee}`] as const]),
+    ...(status.transferee === null ? [] : [['transferring to', nodeName(status.transferee)] as const]),
   ])
 }
 

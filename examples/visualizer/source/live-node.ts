@@ -2,6 +2,8 @@
 
 import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
 import type { FeedJson, FeedLine, FeedState } from 'quorate/events'
+import type { Faults } from '../../kv/api.ts'
+import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
 import { registerSlot, type Slot } from '../trace/log.ts'
 
@@ -20,13 +22,14 @@ type TraceFields<Event = TraceEvent> = Event extends TraceEvent ? Omit<Event, 'n
 type NodeLine = Exclude<FeedLine, { readonly type: 'hello' | 'state' | 'summary' }>
 
 const noPendingIo = { writes: [], held: [], toApply: [] }
-const healthy = { paused: false, stalled: false }
 
 export class LiveNode {
   readonly id: number
   readonly #sink: LiveSink
   #status: Status
   #hasState = false
+  #isFailed = false
+  #isPaused = false
   incarnation: string | null = null
   sequence: number | null = null
 
@@ -47,7 +50,7 @@ export class LiveNode {
       this.#handleState(line)
     } else if (line.type === 'summary') {
       this.sequence = line.to
-      const text = `n${this.id}: events ${line.from} to ${line.to} were skipped because this page fell behind`
+      const text = `${nodeName(this.id)}: events ${line.from} to ${line.to} were skipped because this page fell behind`
       this.#sink.emit({ type: 'raw', node: this.id, text })
     } else {
       this.sequence = line.sequence
@@ -57,7 +60,22 @@ export class LiveNode {
 
   /** Shows the node as down when its feed disconnects. */
   disconnected(): void {
-    if (this.#hasState) this.#sink.emit({ type: 'stopped', node: this.id })
+    if (this.#hasState && !this.#isFailed) this.#sink.emit({ type: 'stopped', node: this.id })
+    this.#isFailed = this.#isPaused = false
+  }
+
+  /** Shows the injected faults, which the feed does not report. */
+  setFaults(faults: Faults | null): void {
+    const { failed = false, paused = false } = faults ?? {}
+    if (failed === this.#isFailed && paused === this.#isPaused) return
+    const [node, wasFailed] = [this.id, this.#isFailed]
+    this.#isFailed = failed
+    this.#isPaused = paused
+    if (failed && !wasFailed) this.#sink.emit({ type: 'stopped', node })
+    if (failed) return
+    const change = wasFailed ? 'recovers' : paused ? 'is paused' : 'resumes'
+    this.#sink.emit({ type: 'raw', node, text: `${nodeName(node)} ${change}` })
+    this.#updateStatus({})
   }
 
   #handleState({ status, log }: FeedState): void {
@@ -96,18 +114,22 @@ export class LiveNode {
         this.#sink.emit({
           type: 'raw',
           node: this.id,
-          text: `n${this.id} stopped after a fatal error: ${event.error.message}`,
+          text: `${nodeName(this.id)} stopped after a fatal error: ${event.error.message}`,
         })
         return this.#sink.emit({ type: 'stopped', node: this.id })
       case 'removed':
-        return this.#sink.emit({ type: 'raw', node, text: `n${node} was removed from the cluster` })
+        return this.#sink.emit({ type: 'raw', node, text: `${nodeName(node)} was removed from the cluster` })
       case 'clusterMismatch':
-        return this.#sink.emit({ type: 'raw', node, text: `n${node} ignores a peer: ${event.message}` })
+        return this.#sink.emit({
+          type: 'raw',
+          node,
+          text: `${nodeName(node)} ignores a peer: ${event.message}`,
+        })
       case 'stateMismatch':
         return this.#sink.emit({
           type: 'raw',
           node,
-          text: `the state of n${node} differs from that of n${event.peer}`,
+          text: `the state of ${nodeName(node)} differs from that of ${nodeName(event.peer)}`,
         })
       case 'termChanged':
         this.#updateStatus({ term: event.term, vote: null })
@@ -235,12 +257,14 @@ export class LiveNode {
 
   #updateStatus(changes: Partial<Status>): void {
     this.#status = { ...this.#status, ...changes }
+    // A status record would show the node as up.
+    if (this.#isFailed) return
     this.#sink.emit({
       type: 'status',
       node: this.id,
       status: this.#status,
       pendingIo: noPendingIo,
-      condition: healthy,
+      condition: { paused: this.#isPaused, stalled: false },
     })
   }
 }
@@ -280,7 +304,10 @@ function unknownStatus(id: number): Status {
 
 /** Decodes an entry from the feed and registers its display label. */
 function decodeEntry(json: FeedJson<Entry>): Entry {
-  if (json.type !== 'EntryNormal') return json as unknown as Entry
+  if (json.type !== 'EntryNormal') {
+    registerNames(json.change?.context?.base64 ?? '')
+    return json as unknown as Entry
+  }
   const bytes = json.data === null ? null : fromBase64(json.data.base64)
   const entry: Entry = { type: 'EntryNormal', index: json.index, term: json.term, data: bytes }
   if (bytes !== null && bytes.length > 0) {
@@ -288,6 +315,12 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
     registerSlot(entry, { index: json.index, term: json.term, kind: 'command', ...command })
   }
   return entry
+}
+
+/** Registers the names in the context of a configuration change (docs/reference/interop.md), which may be truncated. */
+function registerNames(contextBase64: string): void {
+  const [, names = ''] = /"names":\{([^}]*)/.exec(atob(contextBase64)) ?? []
+  for (const [, id, name = ''] of names.matchAll(/"(\d+)":"([^"]+)"/g)) setNodeName(Number(id), name)
 }
 
 /** Describes a command of examples/kv that was proposed without a session. Returns `null` for other data. */

@@ -1,8 +1,14 @@
-/** A read-only source that follows a running cluster over WebSocket event feeds. */
+/** A source that follows a running cluster of examples/kv over its event feeds, and acts on it over HTTP. */
 
 import { parseFeedLine } from 'quorate/events'
+import type { Action } from 'quorate/sim/raw-node'
+import type { Faults } from '../../kv/api.ts'
+import { decodeKey, decodeValue } from '../session/key-codec.ts'
+import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'
 import { Trace } from '../trace/trace.ts'
-import { MessageTracker } from './message-tracker.ts'
+import { leaderOf } from '../trace/view.ts'
+import { LiveApi } from './live-api.ts'
+import { MessageTracker, type Receiver } from './message-tracker.ts'
 import { isValidLine } from './validate-line.ts'
 import { LiveNode, type LiveSink, type Untimed } from './live-node.ts'
 import type { Badge, Source } from './source.ts'
@@ -13,9 +19,23 @@ const [minRetryMs, maxRetryMs] = [400, 5000]
 const maxRecords = 150_000
 /** A healthy node reports heartbeats or vote requests much more often than this. */
 const silenceTimeout = 3_000_000
+/** Another page or program may change the faults too. */
+const faultPollMs = 1000
+
+export const faultsHint = 'To fail, pause or delay nodes, start them with --faults'
+
+const faultsByAction = {
+  crash: { failed: true },
+  restart: { failed: false },
+  pause: { paused: true },
+  resume: { paused: false },
+} as const
 
 interface Feed {
   readonly host: string
+  readonly api: LiveApi
+  /** `null` if the node runs without `--faults`, and `undefined` until it has responded. */
+  faults: Faults | null | undefined
   socket: WebSocket | null
   node: LiveNode | null
   /** `null` while connected. */
@@ -33,6 +53,7 @@ export class LiveSource implements Source {
   readonly #feeds: readonly Feed[]
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
+  readonly #pollTimer: ReturnType<typeof setInterval>
   #isClosed = false
   #hasWarnedAboutVersion = false
 
@@ -45,6 +66,8 @@ export class LiveSource implements Source {
       },
       arrived: (id, message) => {
         this.#emit({ type: 'arrived', id, node: message.to })
+      },
+      received: (id, message) => {
         this.#emit({ type: 'received', id, node: message.to, message })
       },
       lost: (id, message) => {
@@ -53,6 +76,8 @@ export class LiveSource implements Source {
     })
     this.#feeds = hosts.map((host) => ({
       host,
+      api: new LiveApi(host),
+      faults: undefined,
       socket: null,
       node: null,
       disconnectedAt: 0,
@@ -61,6 +86,37 @@ export class LiveSource implements Source {
       timer: null,
     }))
     for (const feed of this.#feeds) this.#connect(feed)
+    this.#pollTimer = setInterval(() => {
+      for (const feed of this.#feeds) if (feed.faults) void this.#syncFaults(feed)
+    }, faultPollMs)
+  }
+
+  /** The faults of the connected nodes that run with `--faults`, or `null` until a node has responded. */
+  get faults(): readonly Faults[] | null {
+    const known = this.#feeds.filter(({ faults }) => faults !== undefined)
+    return known.length === 0 ? null : known.flatMap(({ faults }) => faults ?? [])
+  }
+
+  /** Changes the faults of every node that runs with `--faults`. */
+  async injectAll(changes: Partial<Faults>): Promise<void> {
+    await Promise.all(
+      this.#feeds.filter(({ faults }) => faults).map((feed) => this.#syncFaults(feed, changes)),
+    )
+  }
+
+  /** Starts an action on the cluster. Returns the reason if that is impossible, or `null`. */
+  act(action: Action): string | null {
+    const { kind } = action
+    if (kind !== 'submit' && kind !== 'crash' && kind !== 'restart' && kind !== 'pause' && kind !== 'resume')
+      return 'This action is available only in a simulation'
+    const id = action.node === 'leader' ? leaderOf(this.trace.view(this.endTime))?.id : action.node
+    const feed = this.#feedOf(id)
+    if (id === undefined || feed === undefined) return 'The cluster has no leader'
+    if (feed.disconnectedAt !== null) return `${nodeName(id)} is not connected; start its process`
+    if (kind === 'submit') void this.#submit(feed, { ...action, node: id })
+    else if (feed.faults) void this.#syncFaults(feed, faultsByAction[kind])
+    else return faultsHint
+    return null
   }
 
   get endTime(): number {
@@ -68,9 +124,7 @@ export class LiveSource implements Source {
   }
 
   advance(): void {
-    const isOnline = (id: number): boolean =>
-      this.#feeds.some((feed) => feed.node?.id === id && this.#silentSince(feed) === null)
-    this.#messages.settle(this.endTime, isOnline)
+    this.#messages.settle(this.endTime, (id) => this.#receiverState(id))
     if (this.trace.records.length > maxRecords) this.#resetTrace()
   }
 
@@ -85,7 +139,7 @@ export class LiveSource implements Source {
     const silentSeconds = Math.round((this.endTime - Math.max(...silent.map(({ at }) => at))) / 1_000_000)
     if (silent.length === feedCount)
       return { text: `stale for ${silentSeconds} s, reconnecting`, state: 'stale' }
-    const names = silent.map(({ node, host }) => (node === null ? host : `n${node.id}`)).join(', ')
+    const names = silent.map(({ node, host }) => (node === null ? host : nodeName(node.id))).join(', ')
     return { text: `live, ${names} silent for ${silentSeconds} s`, state: 'stale' }
   }
 
@@ -93,18 +147,61 @@ export class LiveSource implements Source {
    * Returns when a feed went silent, or `null` if it is healthy. A hung process keeps its connection open,
    * so a connected feed also counts as silent if it is idle while another feed is active.
    */
-  #silentSince({ disconnectedAt, lastLineAt }: Feed): number | null {
+  #silentSince({ disconnectedAt, lastLineAt, faults }: Feed): number | null {
     if (disconnectedAt !== null) return disconnectedAt
+    if (faults?.failed || faults?.paused) return null
     const allIdle = this.#feeds.every((other) => this.endTime - other.lastLineAt > silenceTimeout / 3)
     return !allIdle && this.endTime - lastLineAt > silenceTimeout ? lastLineAt : null
   }
 
   close(): void {
     this.#isClosed = true
+    clearInterval(this.#pollTimer)
+    clearNodeNames()
     for (const { socket, timer } of this.#feeds) {
       if (timer !== null) clearTimeout(timer)
       socket?.close()
     }
+  }
+
+  #feedOf(id: number | undefined): Feed | undefined {
+    return this.#feeds.find(({ node }) => node !== null && node.id === id)
+  }
+
+  #receiverState(id: number): Receiver {
+    const feed = this.#feedOf(id)
+    if (feed === undefined || this.#silentSince(feed) !== null) return 'unknown'
+    return feed.faults?.paused && !feed.faults.failed ? 'paused' : 'observed'
+  }
+
+  async #submit({ api }: Feed, action: Action & { kind: 'submit'; node: number }): Promise<void> {
+    const { node, key, value } = action
+    this.#emit({ type: 'action', action, refused: null })
+    const response = await api.put(decodeKey(key), decodeValue(value))
+    this.#emit({ type: 'responded', node, request: 'submit', key, response })
+  }
+
+  /** Applies `changes`, if any, and reads the node's faults. */
+  async #syncFaults(feed: Feed, changes?: Partial<Faults>): Promise<void> {
+    try {
+      const faults = await feed.api.faults(changes)
+      if (feed.disconnectedAt !== null || JSON.stringify(faults) === JSON.stringify(feed.faults)) return
+      // A failed or paused node is silent, and does not list the members.
+      if (feed.faults?.failed || feed.faults?.paused) {
+        feed.lastLineAt = this.endTime
+        void this.#loadNames(feed)
+      }
+      feed.faults = faults
+      feed.node?.setFaults(faults)
+    } catch (error) {
+      if (changes !== undefined)
+        this.#onNotice(`Cannot change the faults of ${feed.host}: ${(error as Error).message}`)
+    }
+  }
+
+  async #loadNames({ api }: Feed): Promise<void> {
+    const members = await api.members()
+    if (!this.#isClosed) for (const { id, name } of members) setNodeName(id, name)
   }
 
   #connect(feed: Feed): void {
@@ -133,6 +230,7 @@ export class LiveSource implements Source {
     if (this.#isClosed) return
     if (feed.disconnectedAt === null) {
       feed.disconnectedAt = this.endTime
+      feed.faults = undefined
       feed.node?.disconnected()
     }
     feed.timer = setTimeout(() => {
@@ -150,7 +248,11 @@ export class LiveSource implements Source {
       const { line } = parsed
       // Show a malformed line as raw text.
       if (!isValidLine(line)) return this.#emitRaw(line.node, text)
-      if (feed.node?.id !== line.node) feed.node = new LiveNode(line.node, this.#sink())
+      // A member that has lost its disk returns with a new ID, and the trace would keep showing the old one.
+      if (feed.node !== null && feed.node.id !== line.node) return this.#resetTrace()
+      feed.node ??= new LiveNode(line.node, this.#sink())
+      if (line.type === 'state' || (line.type === 'hello' && line.resumed)) void this.#syncFaults(feed)
+      if (line.type === 'state') void this.#loadNames(feed)
       try {
         feed.node.handleLine(line)
       } catch {
@@ -180,7 +282,8 @@ export class LiveSource implements Source {
         this.#emit(record)
       },
       sent: (message) => {
-        this.#messages.sent(message, this.endTime)
+        const delayMs = this.#feedOf(message.to)?.faults?.delayMs ?? 0
+        this.#messages.sent(message, this.endTime, 1000 * delayMs)
       },
       received: (message) => {
         this.#messages.received(message, this.endTime)

@@ -2,23 +2,30 @@
 
 import type { PeerMessage } from 'quorate'
 
-/** The displayed flight time. Real latency is too short to see. */
-const flightDuration = 320_000
-/** A message that has not been received after this time is shown as lost. */
-const lossTimeout = 1_800_000
+/** The shortest displayed flight time. Latency without an injected delay is too short to see. */
+const minFlightDuration = 320_000
+/** A message that has not been received this long after its flight is shown as lost. */
+const lossTimeout = 1_500_000
 const maxTracked = 300
 
 interface TrackedMessage {
   readonly id: number
   readonly key: string
   readonly message: PeerMessage
-  readonly sentAt: number
-  hasArrived: boolean
+  /** The end of the flight. It is postponed while the receiver is paused. */
+  due: number
+  isReceived: boolean
+  /** Whether the message is shown in the receiver's queue. */
+  isQueued: boolean
 }
+
+/** `unknown` means that the page has no working feed from the node. */
+export type Receiver = 'observed' | 'paused' | 'unknown'
 
 export interface MessageSink {
   sent(id: number, message: PeerMessage, arrival: number): void
   arrived(id: number, message: PeerMessage): void
+  received(id: number, message: PeerMessage): void
   lost(id: number, message: PeerMessage): void
 }
 
@@ -33,30 +40,40 @@ export class MessageTracker {
     this.#sink = sink
   }
 
-  sent(message: PeerMessage, now: number): void {
+  /** @param delay - The delay that is injected at the receiver. */
+  sent(message: PeerMessage, now: number, delay: number): void {
     if (this.#inFlight.length >= maxTracked) return
     const key = JSON.stringify(message)
-    const hasArrived = this.#earlyReceives.delete(key)
+    const isReceived = this.#earlyReceives.delete(key)
     const id = ++this.#lastId
-    this.#inFlight.push({ id, key, message, sentAt: now, hasArrived })
-    this.#sink.sent(id, message, now + flightDuration)
+    const due = now + Math.max(minFlightDuration, delay)
+    this.#inFlight.push({ id, key, message, due, isReceived, isQueued: false })
+    this.#sink.sent(id, message, due)
   }
 
   received(message: PeerMessage, now: number): void {
     const key = JSON.stringify(message)
-    const tracked = this.#inFlight.find((item) => !item.hasArrived && item.key === key)
-    if (tracked !== undefined) tracked.hasArrived = true
+    const tracked = this.#inFlight.find((item) => !item.isReceived && item.key === key)
+    if (tracked !== undefined) tracked.isReceived = true
     else if (this.#earlyReceives.size < maxTracked) this.#earlyReceives.set(key, now)
   }
 
-  /** Completes the flights that are due. If the receiver's feed is offline, assumes delivery. */
-  settle(now: number, isOnline: (node: number) => boolean): void {
+  /** Completes the flights that are due. Assumes delivery if the receiver's state is unknown. */
+  settle(now: number, stateOf: (node: number) => Receiver): void {
     for (const tracked of this.#inFlight.slice()) {
-      const age = now - tracked.sentAt
-      if (age < flightDuration) continue
-      const { id, message } = tracked
-      if (tracked.hasArrived || !isOnline(message.to)) this.#sink.arrived(id, message)
-      else if (age < lossTimeout) continue
+      const { id, message, due, isReceived, isQueued } = tracked
+      if (now < due) continue
+      const state = stateOf(message.to)
+      if (state === 'paused' && !isReceived) {
+        if (!isQueued) this.#sink.arrived(id, message)
+        tracked.isQueued = true
+        tracked.due = now
+        continue
+      }
+      const isDelivered = isReceived || state === 'unknown'
+      if (!isDelivered && now - due < lossTimeout) continue
+      if (isDelivered && !isQueued) this.#sink.arrived(id, message)
+      if (isDelivered || isQueued) this.#sink.received(id, message)
       else this.#sink.lost(id, message)
       this.#inFlight.splice(this.#inFlight.indexOf(tracked), 1)
     }

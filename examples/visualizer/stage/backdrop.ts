@@ -15,6 +15,7 @@ import {
   radius,
   wallsOf,
 } from './geometry.ts'
+import { nodeName } from '../trace/names.ts'
 
 /** The height of the heading above each side of a partition. */
 export const headingHeight = 34
@@ -46,7 +47,7 @@ export class Backdrop {
 function describeSides(sides: readonly Side[]): string {
   const descriptions = sides.map(
     (side) =>
-      `${side.ids.map((id) => `n${id}`).join(', ')}: ${side.hasMajority ? 'majority' : 'no majority'}, ${formatCounts(side)}`,
+      `${side.ids.map((id) => nodeName(id)).join(', ')}: ${side.hasMajority ? 'majority' : 'no majority'}, ${formatCounts(side)}`,
   )
   return `${sides.length > 1 ? 'Partition' : 'No partition'}. ${descriptions.join('. ')}`
 }
@@ -110,7 +111,7 @@ function renderNote(
   const [first] = sides
   if (first === undefined || points.length < 3 || config.voters.length === 0) return []
   const majority = sides.find(({ hasMajority }) => hasMajority)
-  const names = (ids: readonly number[]): string => ids.map((id) => `n${id}`).join(' ')
+  const names = (ids: readonly number[]): string => ids.map((id) => nodeName(id)).join(' ')
   const lines: [className: string, text: string][] = []
   if (majority === undefined) {
     lines.push(['warning', 'No majority'])

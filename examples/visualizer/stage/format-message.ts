@@ -2,6 +2,7 @@
 
 import type { Entry, PeerMessage } from 'quorate'
 import { slotOf } from '../trace/log.ts'
+import { nodeName } from '../trace/names.ts'
 
 /** Returns a one-line summary of a message. */
 export function formatMessage(message: PeerMessage): string {
@@ -33,7 +34,7 @@ export function formatMessage(message: PeerMessage): string {
     case 'MsgReadIndexResp':
       return `term ${message.term}: read index ${message.index}`
     case 'MsgTransferLeader':
-      return `transfer leadership to n${message.from}`
+      return `transfer leadership to ${nodeName(message.from)}`
     case 'MsgTimeoutNow':
       return `term ${message.term}: start an election now`
     default:

@@ -3,6 +3,7 @@
 import { type Slot, slotAt } from '../trace/log.ts'
 import { type ClusterView, leaderOf, type NodeView } from '../trace/view.ts'
 import { type Palette, termColor } from './palette.ts'
+import { nodeName } from '../trace/names.ts'
 
 const labelWidth = 62
 const minCellWidth = 66
@@ -127,7 +128,7 @@ export class LogLayer {
     context.font = `600 ${Math.min(12.5, rowHeight - 1)}px ${palette['--font']}`
     context.textAlign = 'left'
     context.fillStyle = palette['--text']
-    context.fillText(`n${node.id}`, 4, y + rowHeight / 2)
+    context.fillText(nodeName(node.id), 4, y + rowHeight / 2)
     if (isLeader || !node.isUp) {
       context.font = `600 10.5px ${palette['--font']}`
       context.fillStyle = palette[isLeader ? '--leader' : '--warn']

@@ -4,6 +4,7 @@ import { formatState } from '../trace/state-machine.ts'
 import { type ClusterView, isStale, type NodeView } from '../trace/view.ts'
 import { s, setText, setAttr } from '../panels/dom.ts'
 import { type Point, radius } from './geometry.ts'
+import { nodeName } from '../trace/names.ts'
 
 const timerRadius = radius + 7
 const voteRadius = radius + 17
@@ -126,7 +127,6 @@ export class NodeGlyph {
       this.#votes,
       this.#value.element,
     )
-    setText(this.#name, `n${id}`)
   }
 
   place({ x, y }: Point, scale: number): void {
@@ -161,7 +161,8 @@ export class NodeGlyph {
     setAttr(this.#disk, 'data-disk', diskState(node))
     this.#drawVotes(node, scene.positions)
     this.#drawQueue(node)
-    setAttr(this.element, 'aria-label', `n${node.id}, ${nodeState}, ${describeNode(node, view)}`)
+    setText(this.#name, nodeName(node.id))
+    setAttr(this.element, 'aria-label', `${nodeName(node.id)}, ${nodeState}, ${describeNode(node, view)}`)
   }
 
   #drawValue({ state }: NodeView, stale: boolean): void {

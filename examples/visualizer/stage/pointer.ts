@@ -8,6 +8,7 @@ import type { Point } from './geometry.ts'
 import { styleOf } from './message-style.ts'
 import { describeNode, nodeStateOf } from './node-glyph.ts'
 import { formatMessage } from './format-message.ts'
+import { nodeName } from '../trace/names.ts'
 
 const dragThreshold = 6
 /** The hit radius of a message, in pixels. */
@@ -168,7 +169,7 @@ export class StagePointer {
     if (flight !== null)
       return stage.showTooltip(
         [
-          `${styleOf(flight.message).name}, n${flight.from} → n${flight.to}`,
+          `${styleOf(flight.message).name}, ${nodeName(flight.from)} → ${nodeName(flight.to)}`,
           formatMessage(flight.message),
           ...(this.#app.source.kind === 'simulated' ? ['Drag it to delay, duplicate or drop it.'] : []),
         ],
@@ -185,7 +186,7 @@ export class StagePointer {
         : nodeState === 'follower'
           ? 'The outer ring is its election timer. When it expires, the node starts an election.'
           : ''
-    stage.showTooltip([`n${node.id}: ${nodeState}`, describeNode(node, view), hint], point)
+    stage.showTooltip([`${nodeName(node.id)}: ${nodeState}`, describeNode(node, view), hint], point)
   }
 
   #hoverLogs(event: PointerEvent): void {
@@ -208,10 +209,10 @@ export class StagePointer {
 
 /** Returns the tooltip for a log index, or `null` if the log ends before it. */
 function entryTooltip({ id, log, commit, durable }: NodeView, index: number): string[] | null {
-  if (index === 1 && log.base === 1) return [`n${id}, index 1`, 'The initial list of members.']
+  if (index === 1 && log.base === 1) return [`${nodeName(id)}, index 1`, 'The initial list of members.']
   if (index <= log.base)
     return [
-      `n${id}: a snapshot covers the log up to index ${log.base}`,
+      `${nodeName(id)}: a snapshot covers the log up to index ${log.base}`,
       'It contains the state machine and the configuration.',
     ]
   const slot = slotAt(log, index)
@@ -219,7 +220,7 @@ function entryTooltip({ id, log, commit, durable }: NodeView, index: number): st
   const state = index <= commit ? 'committed' : 'not known to be committed here'
   const disk = index <= durable ? 'durable' : 'not synced yet'
   return [
-    `n${id}, entry ${index} of term ${slot.term}: ${slot.text}`,
+    `${nodeName(id)}, entry ${index} of term ${slot.term}: ${slot.text}`,
     explainEntry(slot),
     `${state}, ${disk}`,
   ]

@@ -12,6 +12,7 @@ import { type Box, ease, type Layout, layout, type Point, radius, wallsOf } from
 import { LogLayer } from './logs.ts'
 import { NodeGlyph } from './node-glyph.ts'
 import { type Palette, readPalette } from './palette.ts'
+import { nodeName } from '../trace/names.ts'
 
 /** The selected node, message and safety property. */
 export interface Selection {
@@ -129,7 +130,7 @@ export class Stage {
         const slot = slotAt(log, index)
         return slot === undefined ? [] : `${slot.text} (term ${slot.term})`
       })
-      return `n${id}${isUp ? '' : ' (down)'}: … ${last.join(', ')}, up to ${log.last}, committed ${commit}`
+      return `${nodeName(id)}${isUp ? '' : ' (down)'}: … ${last.join(', ')}, up to ${log.last}, committed ${commit}`
     })
     setAttr(byId('log-canvas'), 'aria-label', `Logs; the arrow keys scroll. ${summaries.join('; ')}`)
   }

@@ -6,6 +6,7 @@ import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'
 import type { TraceRecord } from './record.ts'
+import { nodeName } from './names.ts'
 
 /** A filter category of the event list. */
 export type Topic = 'election' | 'log' | 'message' | 'node' | 'member' | 'action' | 'other'
@@ -35,7 +36,7 @@ function formatConfig(config: {
   readonly learners: readonly number[]
 }): string {
   const { voters, votersOutgoing, learners } = config
-  const list = (ids: readonly number[]): string => ids.map((id) => `n${id}`).join(' ')
+  const list = (ids: readonly number[]): string => ids.map((id) => nodeName(id)).join(' ')
   const voterText =
     votersOutgoing.length > 0
       ? `old voters ${list(votersOutgoing)}, new voters ${list(voters)}`
@@ -56,43 +57,59 @@ const recordFormatters: RecordFormatters = {
       'node',
       record.node,
       record.at === 0
-        ? `n${record.node} starts for the first time`
-        : `n${record.node} restarts from its disk, with last index ${record.log.firstIndex - 1 + record.log.entries.length}`,
+        ? `${nodeName(record.node)} starts for the first time`
+        : `${nodeName(record.node)} restarts from its disk, with last index ${record.log.firstIndex - 1 + record.log.entries.length}`,
     ),
-  stopped: (record) => notable('node', record.node, `n${record.node} is down`),
+  stopped: (record) => notable('node', record.node, `${nodeName(record.node)} is down`),
   unreadable: (record) =>
     notable(
       'node',
       record.node,
-      `n${record.node} cannot start: its log is corrupt, and it may have lost acknowledged entries`,
+      `${nodeName(record.node)} cannot start: its log is corrupt, and it may have lost acknowledged entries`,
     ),
   sent: ({ node, message }) =>
-    routine('message', node, `n${node} → n${message.to} ${styleOf(message).name}, ${formatMessage(message)}`),
+    routine(
+      'message',
+      node,
+      `${nodeName(node)} → ${nodeName(message.to)} ${styleOf(message).name}, ${formatMessage(message)}`,
+    ),
   lost: ({ node, message }) =>
-    routine('message', node, `The ${styleOf(message).name} from n${node} to n${message.to} is lost`),
+    routine(
+      'message',
+      node,
+      `The ${styleOf(message).name} from ${nodeName(node)} to ${nodeName(message.to)} is lost`,
+    ),
   refused: (record) =>
     routine(
       'message',
       record.node,
-      `n${record.node} rejects the ${styleOf(record.message).name}: ${record.code}`,
+      `${nodeName(record.node)} rejects the ${styleOf(record.message).name}: ${record.code}`,
     ),
   synced: (record) =>
-    routine('log', record.node, `n${record.node} has synced: its log is durable up to ${record.lastIndex}`),
-  applied: (record) => routine('log', record.node, `n${record.node} applies entry ${record.index}`),
+    routine(
+      'log',
+      record.node,
+      `${nodeName(record.node)} has synced: its log is durable up to ${record.lastIndex}`,
+    ),
+  applied: (record) => routine('log', record.node, `${nodeName(record.node)} applies entry ${record.index}`),
   configured: (record) =>
     notable(
       'member',
       record.node,
-      `n${record.node} applies the configuration at index ${record.index}: ${formatConfig(record.confState)}`,
+      `${nodeName(record.node)} applies the configuration at index ${record.index}: ${formatConfig(record.confState)}`,
     ),
   snapshotted: (record) =>
     notable(
       'log',
       record.node,
-      `n${record.node} takes a snapshot at index ${record.index} and compacts its log (§7)`,
+      `${nodeName(record.node)} takes a snapshot at index ${record.index} and compacts its log (§7)`,
     ),
   restored: (record) =>
-    notable('log', record.node, `n${record.node} installs the snapshot at index ${record.index} (§7)`),
+    notable(
+      'log',
+      record.node,
+      `${nodeName(record.node)} installs the snapshot at index ${record.index} (§7)`,
+    ),
   action: (record) => ({
     topic: 'action',
     node: null,
@@ -153,92 +170,109 @@ const eventFormatters: EventFormatters = {
       transfer: 'for a leadership transfer',
     }[reason]
     const text = preVote ? `a pre-vote ${cause} (thesis §9.6)` : `an election in term ${term} ${cause} (§5.2)`
-    return notable('election', node, `n${node} starts ${text}`)
+    return notable('election', node, `${nodeName(node)} starts ${text}`)
   },
   electionSkipped: (event) =>
-    notable('election', event.node, `n${event.node} cannot start an election: ${formatReason(event.reason)}`),
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} cannot start an election: ${formatReason(event.reason)}`,
+    ),
   voteGranted: (event) =>
     notable(
       'election',
       event.node,
-      `n${event.node} grants n${event.candidate} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm}: the candidate’s log is up to date (§5.4.1)`,
+      `${nodeName(event.node)} grants ${nodeName(event.candidate)} its ${event.preVote ? 'pre-vote' : 'vote'} for term ${event.voteTerm}: the candidate’s log is up to date (§5.4.1)`,
     ),
   voteRejected: (event) =>
     notable(
       'election',
       event.node,
-      `n${event.node} rejects the ${event.preVote ? 'pre-vote' : 'vote'} request from n${event.candidate}: ${voteRejections[event.reason]}`,
+      `${nodeName(event.node)} rejects the ${event.preVote ? 'pre-vote' : 'vote'} request from ${nodeName(event.candidate)}: ${voteRejections[event.reason]}`,
     ),
   voteIgnored: (event) =>
     notable(
       'election',
       event.node,
-      `n${event.node} has an active leader and ignores the vote request from n${event.candidate} (thesis §4.2.3)`,
+      `${nodeName(event.node)} has an active leader and ignores the vote request from ${nodeName(event.candidate)} (thesis §4.2.3)`,
     ),
   voteCounted: (event) =>
     routine(
       'election',
       event.node,
-      `n${event.node} counts a ${event.granted ? 'vote' : 'rejection'} from n${event.voter}`,
+      `${nodeName(event.node)} counts a ${event.granted ? 'vote' : 'rejection'} from ${nodeName(event.voter)}`,
     ),
-  electionLost: (event) => notable('election', event.node, `n${event.node} loses the election`),
+  electionLost: (event) => notable('election', event.node, `${nodeName(event.node)} loses the election`),
   leaderElected: (event) =>
-    notable('election', event.node, `n${event.node} has a majority and leads term ${event.term} (§5.2)`),
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} has a majority and leads term ${event.term} (§5.2)`,
+    ),
   steppedDown: (event) =>
     notable(
       'election',
       event.node,
       event.reason === 'removed'
-        ? `n${event.node} steps down: it is no longer a voter`
-        : `n${event.node} steps down: it has lost contact with a majority (thesis §6.2)`,
+        ? `${nodeName(event.node)} steps down: it is no longer a voter`
+        : `${nodeName(event.node)} steps down: it has lost contact with a majority (thesis §6.2)`,
     ),
-  roleChanged: (event) => routine('election', event.node, `n${event.node}: ${event.from} → ${event.to}`),
-  termChanged: (event) => routine('election', event.node, `n${event.node} enters term ${event.term}`),
+  roleChanged: (event) =>
+    routine('election', event.node, `${nodeName(event.node)}: ${event.from} → ${event.to}`),
+  termChanged: (event) =>
+    routine('election', event.node, `${nodeName(event.node)} enters term ${event.term}`),
   leaderChanged: (event) =>
     routine(
       'election',
       event.node,
-      event.leader === null ? `n${event.node} has no leader` : `n${event.node} follows n${event.leader}`,
+      event.leader === null
+        ? `${nodeName(event.node)} has no leader`
+        : `${nodeName(event.node)} follows ${nodeName(event.leader)}`,
     ),
   entriesAppended: (event) =>
     event.truncatedFrom === null
-      ? routine('log', event.node, `n${event.node} appends ${formatEntries(event.entries)}`)
+      ? routine('log', event.node, `${nodeName(event.node)} appends ${formatEntries(event.entries)}`)
       : notable(
           'log',
           event.node,
-          `n${event.node} discards conflicting entries from index ${event.truncatedFrom} and appends ${formatEntries(event.entries)} (§5.3)`,
+          `${nodeName(event.node)} discards conflicting entries from index ${event.truncatedFrom} and appends ${formatEntries(event.entries)} (§5.3)`,
         ),
   appendRejected: (event) =>
     notable(
       'log',
       event.node,
-      `n${event.node} rejects an append: no matching entry at index ${event.prevLogIndex} (§5.3)`,
+      `${nodeName(event.node)} rejects an append: no matching entry at index ${event.prevLogIndex} (§5.3)`,
     ),
   committed: (event) =>
-    notable('log', event.node, `n${event.node} advances its commit index to ${event.to} (§5.4.2)`),
-  configChanged: (event) => routine('member', event.node, `n${event.node}: ${formatConfig(event.confState)}`),
+    notable('log', event.node, `${nodeName(event.node)} advances its commit index to ${event.to} (§5.4.2)`),
+  configChanged: (event) =>
+    routine('member', event.node, `${nodeName(event.node)}: ${formatConfig(event.confState)}`),
   confChangeRefused: (event) =>
     notable(
       'member',
       event.node,
-      `n${event.node} rejects the membership change: ${formatReason(event.reason)}`,
+      `${nodeName(event.node)} rejects the membership change: ${formatReason(event.reason)}`,
     ),
   snapshotSent: (event) =>
     notable(
       'log',
       event.node,
-      `n${event.node} sends n${event.to} the snapshot at index ${event.index}: the missing entries are compacted (§7)`,
+      `${nodeName(event.node)} sends ${nodeName(event.to)} the snapshot at index ${event.index}: the missing entries are compacted (§7)`,
     ),
   transferStarted: (event) =>
-    notable('election', event.node, `n${event.node} transfers leadership to n${event.target} (thesis §3.10)`),
+    notable(
+      'election',
+      event.node,
+      `${nodeName(event.node)} transfers leadership to ${nodeName(event.target)} (thesis §3.10)`,
+    ),
   transferAborted: (event) =>
     notable(
       'election',
       event.node,
-      `n${event.node} aborts the transfer to n${event.target}: ${transferFailures[event.reason]}`,
+      `${nodeName(event.node)} aborts the transfer to ${nodeName(event.target)}: ${transferFailures[event.reason]}`,
     ),
   proposalDropped: (event) =>
-    notable('log', event.node, `n${event.node} drops a proposal: ${formatReason(event.reason)}`),
+    notable('log', event.node, `${nodeName(event.node)} drops a proposal: ${formatReason(event.reason)}`),
 }
 
 function describeTraceEvent(event: TraceEvent): Description {
@@ -248,7 +282,7 @@ function describeTraceEvent(event: TraceEvent): Description {
     routine(
       'log',
       event.node,
-      `n${event.node}: ${event.type.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`,
+      `${nodeName(event.node)}: ${event.type.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)}`,
     )
   )
 }
@@ -267,25 +301,25 @@ export function formatAction(action: Action): string {
     case 'campaign':
       return `${formatTarget(action.node)} is asked to start an election`
     case 'transfer':
-      return `Transfer leadership to n${action.to}`
+      return `Transfer leadership to ${nodeName(action.to)}`
     case 'change':
       return action.changes.length === 0
         ? 'Leave the joint configuration'
-        : `Membership: ${action.changes.map(({ type, nodeId }) => `${changeLabels[type]} n${nodeId}`).join(', ')}`
+        : `Membership: ${action.changes.map(({ type, nodeId }) => `${changeLabels[type]} ${nodeName(nodeId)}`).join(', ')}`
     case 'cut':
-      return `The link n${action.from} → n${action.to} is cut`
+      return `The link ${nodeName(action.from)} → ${nodeName(action.to)} is cut`
     case 'reconnect':
-      return `The link n${action.from} → n${action.to} is reconnected`
+      return `The link ${nodeName(action.from)} → ${nodeName(action.to)} is reconnected`
     case 'partition':
-      return `Partition: ${action.groups.map((ids) => ids.map((id) => `n${id}`).join(' ')).join(' | ')} | the rest`
+      return `Partition: ${action.groups.map((ids) => ids.map((id) => nodeName(id)).join(' ')).join(' | ')} | the rest`
     case 'heal':
       return 'The network is healed'
     case 'link':
-      return `n${action.from} → n${action.to}: ${action.loss / 10_000} % loss, ${action.delay / 1000} ms extra delay`
+      return `${nodeName(action.from)} → ${nodeName(action.to)}: ${action.loss / 10_000} % loss, ${action.delay / 1000} ms extra delay`
     case 'message':
       return `Message ${action.id} ${messageVerbs[action.operation]}${action.operation === 'delay' ? ` by ${action.delay / 1000} ms` : ''}`
     case 'disk':
-      return `Disk of n${action.node}: ${diskFaultLabels[action.fault]}`
+      return `Disk of ${nodeName(action.node)}: ${diskFaultLabels[action.fault]}`
   }
 }
 
@@ -311,7 +345,7 @@ const diskFaultLabels = {
 } as const
 
 function formatTarget(target: number | 'leader'): string {
-  return target === 'leader' ? 'the leader' : `n${target}`
+  return target === 'leader' ? 'the leader' : nodeName(target)
 }
 
 const reasonLabels: Readonly<Record<string, string>> = {

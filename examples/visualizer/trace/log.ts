@@ -6,6 +6,7 @@
 import type { Entry } from 'quorate'
 import { type Command, readCommand } from 'quorate/sim/raw-node'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
+import { nodeName } from './names.ts'
 
 /** The displayed form of a log entry. */
 export interface Slot {
@@ -128,5 +129,5 @@ function formatChange({ change }: Exclude<Entry, { type: 'EntryNormal' }>): stri
   if (changes.length === 0) return 'leave joint'
   // Several words would not fit in a log cell.
   const labels = changes.length === 1 ? changeWords : changeSigns
-  return changes.map(({ type, nodeId }) => `${labels[type]}n${nodeId}`).join(' ')
+  return changes.map(({ type, nodeId }) => `${labels[type]}${nodeName(nodeId)}`).join(' ')
 }

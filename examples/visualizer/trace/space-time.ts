@@ -3,6 +3,7 @@
 import { formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'
 import type { Trace } from './trace.ts'
+import { nodeName } from './names.ts'
 
 export interface DiagramOptions {
   readonly from: number
@@ -56,7 +57,7 @@ export function spaceTime(
     ),
     ...ids.map(
       (id) =>
-        `<path d="M${left} ${px(y(id))}H${width - right}" stroke="${color('--text-3')}"/><text x="${left - 12}" y="${px(y(id) + 4)}" text-anchor="end" font-weight="600" fill="${color('--text')}">n${id}</text>`,
+        `<path d="M${left} ${px(y(id))}H${width - right}" stroke="${color('--text-3')}"/><text x="${left - 12}" y="${px(y(id) + 4)}" text-anchor="end" font-weight="600" fill="${color('--text')}">${nodeName(id)}</text>`,
     ),
   ]
   parts.push(
@@ -110,7 +111,7 @@ function linesOf(trace: Trace, from: number, to: number): readonly Line[] {
     if (record.type === 'sent') {
       const { colorVar, isResponse } = styleOf(record.message)
       const { type, to: receiver } = record.message
-      const text = `${type} n${record.node} → n${receiver}: ${formatMessage(record.message)}`
+      const text = `${type} ${nodeName(record.node)} → ${nodeName(receiver)}: ${formatMessage(record.message)}`
       lines.set(record.id, {
         from: record.node,
         to: receiver,
@@ -164,7 +165,7 @@ function marksOf(trace: Trace, from: number, to: number): readonly DiagramMark[]
   return trace.series.marks.flatMap(({ at, node, kind }) => {
     const style = styles[kind]
     if (style === undefined || node === null || at < from || at > to) return []
-    return [{ at, node, glyph: style[0], colorVar: style[1], text: `n${node} ${style[2]}` }]
+    return [{ at, node, glyph: style[0], colorVar: style[1], text: `${nodeName(node)} ${style[2]}` }]
   })
 }
 

@@ -29,27 +29,26 @@ describe('invalid input', () => {
     ['#seed=-1', /seed must be an integer/],
     ['#%E0%A4%A', /link is damaged/],
   ])('shows a notice for %s and keeps running', async (hash, expected) => {
-    const page = await site.open(hash)
+    const page = await site.load(hash)
     await expect.poll(() => page.locator('#notice').innerText()).toMatch(expected)
     await expect.poll(() => page.locator('.node').count()).toBe(5)
-    await waitForLeader(page)
-    await page.context().close()
+    const before = await page.locator('.clock').innerText()
+    await expect.poll(() => page.locator('.clock').innerText()).not.toBe(before)
   })
 
   test.each([
     ['a time 100 days ahead', { seed: 7, base: 'faultFree', at: 9e12 }],
     ['hours of faults', { seed: 7, base: 'random', overrides: { faultPhaseMs: 1e7 }, checkRecovery: true }],
   ])('stays responsive after opening a link to %s', async (_, run) => {
-    const page = await site.open(`#${toFragment(deflateRawSync(JSON.stringify(run)))}`)
+    const page = await site.load(`#${toFragment(deflateRawSync(JSON.stringify(run)))}`)
     await expect.poll(() => page.locator('#notice').innerText()).toMatch(/too long to load/)
     const before = await page.locator('.clock').innerText()
     await page.locator('#play').click()
     await expect.poll(() => page.locator('.clock').innerText()).not.toBe(before)
-    await page.context().close()
   })
 
   test('rejects an invalid key, an out-of-range loss and an action on a crashed node', async () => {
-    const page = await site.open()
+    const page = await site.load()
     await pauseAndHash(page)
     await page.getByLabel('Command, as in x=1').fill('über=1')
     await page.getByRole('button', { name: 'Submit' }).click()
@@ -64,7 +63,6 @@ describe('invalid input', () => {
     await page.keyboard.press('2')
     await page.keyboard.press('e')
     await expect.poll(() => page.locator('#caption').innerText()).toMatch(/Action rejected: node 2 is down/)
-    await page.context().close()
   })
 
   test('marks an unreachable feed as stale', async () => {
@@ -132,6 +130,8 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   for (const line of malformed)
     await expect.poll(() => page.locator('.event-list').innerText()).toContain(line.slice(0, 390))
   await page.context().close()
+  // The server has no HTTP API, so the browser logs failed requests.
+  expect(site.errors.splice(0).filter((error) => !/CORS policy|ERR_FAILED/.test(error))).toEqual([])
   for (const client of server.clients) client.terminate()
   server.close()
 })

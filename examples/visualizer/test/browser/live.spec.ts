@@ -1,5 +1,7 @@
 /** Live mode against real examples/kv processes. */
 
+import { rmSync } from 'node:fs'
+import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { TestCluster } from '../../../kv/test/support/cluster.ts'
 import { readHeader, waitForLeader, readLogs, Site } from './site.ts'
@@ -11,6 +13,26 @@ beforeAll(async () => {
 afterAll(async () => {
   await site.stop()
 })
+
+const patience = { timeout: 15_000 }
+
+/** Returns the element of the node with this name. */
+const nodeNamed = (page: Page, name: string) => page.locator(`.node[aria-label^="${name},"]`)
+
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true })
+
+/** Submits a command, and waits until it is in `count` logs and in the state of as many nodes. */
+async function submit(page: Page, command: string, count: number): Promise<void> {
+  await page.locator('#command').fill(command)
+  await button(page, 'Submit').click()
+  await expect
+    .poll(() => page.locator('#client li').last().innerText(), patience)
+    .toMatch(new RegExp(`${command}\\s*OK`))
+  await expect
+    .poll(async () => (await readLogs(page)).filter((log) => log.includes(command)).length, patience)
+    .toBe(count)
+  await expect.poll(() => page.locator('.node', { hasText: command }).count(), patience).toBe(count)
+}
 
 test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
   const cluster = await TestCluster.start(3)
@@ -56,5 +78,71 @@ test('follows a live cluster through a write and a leader hang, crash and restar
     .not.toBe('down')
   await expect.poll(() => page.locator('.source').innerText(), { timeout: 10_000 }).toBe('live, 3 nodes')
   expect((await readHeader(page)).term).toBeGreaterThan(1)
+  await page.context().close()
+})
+
+test('submits commands and shows member names, but offers no faults without --faults', async () => {
+  const cluster = await TestCluster.start(3)
+  const page = await site.open(`#live=${cluster.endpoints}`)
+  await waitForLeader(page)
+  await expect.poll(() => page.locator('.faults-hint').isVisible(), patience).toBe(true)
+  for (const control of [
+    button(page, 'Fail'),
+    button(page, 'Pause cluster'),
+    page.getByLabel('Message delay'),
+  ])
+    expect(await control.isVisible()).toBe(false)
+  expect((await cluster.request(1, 'GET', '/faults')).status).toBe(404)
+  await submit(page, 'x=1', 3)
+  expect((await cluster.request(2, 'GET', '/kv/x')).text).toBe('1')
+
+  // After losing its disk, the member has a random ID.
+  await cluster.process(2).kill()
+  rmSync(cluster.dataDirectory(2), { recursive: true })
+  cluster.startNode(2)
+  await cluster.ready(2)
+  const { id } = (await cluster.request(2, 'GET', '/status')).json
+  await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), patience).toBe(String(id))
+  await expect.poll(() => page.locator('.node').count(), patience).toBe(3)
+  expect(await page.locator('body').innerText()).not.toContain(String(id))
+  await page.context().close()
+})
+
+test.each(['tcp', 'http'] as const)('fails, delays and pauses a cluster over %s', async (transport) => {
+  const cluster = await TestCluster.create(3)
+  cluster.transport = transport
+  await cluster.startAll('--faults', '--election-ms=1000')
+  const page = await site.open(`#live=${cluster.endpoints}`)
+  const first = await waitForLeader(page)
+  const stateOf = (name: string) => nodeNamed(page, name).getAttribute('data-state')
+
+  await button(page, 'Fail').click()
+  await expect.poll(() => stateOf(first), patience).toBe('down')
+  const second = await waitForLeader(page, first)
+  expect(await page.locator('.faults-hint').isVisible()).toBe(false)
+  await submit(page, 'x=1', 2)
+  await button(page, 'Recover').click()
+  await expect.poll(() => stateOf(first), patience).toBe('follower')
+  await submit(page, 'x=2', 3)
+
+  await page.getByLabel('Message delay').fill('200')
+  for (const id of [1, 2, 3])
+    await expect
+      .poll(async () => (await cluster.request(id, 'GET', '/faults')).json['delayMs'], patience)
+      .toBe(200)
+  const start = performance.now()
+  await cluster.request(Number(second.slice(1)), 'PUT', '/kv/y', '1')
+  // One round trip. It is a lower bound, which a loaded machine cannot violate.
+  expect(performance.now() - start).toBeGreaterThan(395)
+
+  // The pause is longer than any election timeout, but no node notices it.
+  const { term } = await readHeader(page)
+  await button(page, 'Pause cluster').click()
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), patience).toBe(3)
+  await page.waitForTimeout(2500)
+  await button(page, 'Resume cluster').click()
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), patience).toBe(0)
+  await submit(page, 'x=3', 3)
+  expect(await readHeader(page)).toMatchObject({ term, leader: second })
   await page.context().close()
 })
