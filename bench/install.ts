@@ -2,12 +2,10 @@
 
 import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { compile } from '../test/support/compile.ts'
+import { compile, exe, goToolchain } from '../test/support/compile.ts'
 
 /** Build cache. It is outside node_modules so that it survives `npm ci`. */
 export const buildCache: string = join(process.cwd(), '.peers')
-
-export const exe: string = process.platform === 'win32' ? '.exe' : ''
 
 /**
  * Installs the dependencies of the package in `source`, unless they are cached, and returns their folder.
@@ -54,9 +52,7 @@ export async function buildGoProgram(
     {
       source,
       folder,
-      probe: ['go', 'version'],
-      needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
-      fetch: ['go', 'mod', 'download'],
+      ...goToolchain,
       command: ['go', 'build', '-mod=readonly', '-o', program, '.'],
     },
     progress,

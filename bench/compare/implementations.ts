@@ -1,8 +1,8 @@
 /** The Raft libraries under comparison and how to build their workers. */
 
 import { join } from 'node:path'
-import { compile } from '../../test/support/compile.ts'
-import { buildCache, buildGoProgram, exe, installPackages } from '../install.ts'
+import { compile, exe, rustToolchain } from '../../test/support/compile.ts'
+import { buildCache, buildGoProgram, installPackages } from '../install.ts'
 import type { Variant } from './runner.ts'
 
 export interface Implementation {
@@ -52,9 +52,7 @@ const raftRs: Implementation = {
     const recipe = {
       source: 'bench/compare/rust',
       folder,
-      probe: ['cargo', '--version'],
-      needs: 'Rust with cargo on the PATH (https://rustup.rs; 1.95 was used)',
-      fetch: ['cargo', 'fetch', '--locked', '--color=never'],
+      ...rustToolchain,
       command: ['cargo', 'build', '--release', '--locked', '--color=never', '--target-dir', folder],
     } as const
     await compile(recipe, progress)

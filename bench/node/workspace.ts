@@ -1,11 +1,10 @@
 /** Owns the processes and the temporary files of one measurement. */
 
-import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UnavailableError } from '../../test/support/compile.ts'
+import { freePorts } from '../../test/support/tcp-network.ts'
 import { type Command, Worker } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 
@@ -55,9 +54,5 @@ function createDirectory(parent: string): string {
 
 /** Returns distinct loopback addresses that are not in use. */
 export async function freeAddresses(count: number): Promise<string[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
-  await Promise.all(servers.map((server) => once(server, 'listening')))
-  const addresses = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`)
-  await Promise.all(servers.map((server) => once(server.close(), 'close')))
-  return addresses
+  return (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
 }

@@ -1,8 +1,6 @@
 /** Command-line parsing and help text. */
 
-import { parseArgs } from 'node:util'
-
-import { joinNegativeValues } from '../scenarios/options.ts'
+import { catchArgumentError, parseFlags, parseInteger } from '../arguments.ts'
 
 export type CliOptions =
   | { readonly kind: 'help' }
@@ -32,8 +30,8 @@ export const usage: readonly string[] = [
 
 /** Parses the arguments. Invalid input yields `kind: 'error'`. */
 export function parseOptions(args: readonly string[]): CliOptions {
-  try {
-    const { values } = parseArgs({ args: joinNegativeValues(args), options: flags })
+  return catchArgumentError((): CliOptions => {
+    const { values } = parseFlags(args, flags)
     if (values.help === true) return { kind: 'help' }
     return {
       kind: 'run',
@@ -41,15 +39,5 @@ export function parseOptions(args: readonly string[]): CliOptions {
       seed: parseInteger('--seed', values.seed, 0, 2 ** 32 - 1),
       tickMs: parseInteger('--tick-ms', values['tick-ms'], 1, 10_000),
     }
-  } catch (error) {
-    // Keep the first sentence. The rest is generic advice that does not apply here.
-    const [message = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
-    return { kind: 'error', message: `${message.replace(/\.$/, '')}; see --help` }
-  }
-}
-
-function parseInteger(flag: string, text: string, min: number, max: number): number {
-  const number = Number(text)
-  if (/^\d+$/.test(text) && number >= min && number <= max) return number
-  throw new Error(`Expected ${flag} to be an integer from ${min} to ${max}, got '${text}'`)
+  })
 }

@@ -1,7 +1,6 @@
 /** Command-line parsing and help text. */
 
-import { parseArgs } from 'node:util'
-
+import { ArgumentError, catchArgumentError, parseFlags, parseInteger } from '../arguments.ts'
 import type { Scenario } from './scenario.ts'
 
 export type CliOptions =
@@ -32,12 +31,7 @@ const flags = {
 
 /** Parses the arguments. Invalid input yields `kind: 'error'`. */
 export function parseOptions(args: readonly string[], scenarios: Scenarios): CliOptions {
-  try {
-    return parseOrThrow(args, scenarios)
-  } catch (error) {
-    if (error instanceof InputError) return { kind: 'error', message: error.message }
-    throw error
-  }
+  return catchArgumentError(() => parseOrThrow(args, scenarios))
 }
 
 export function helpText(scenarios: Scenarios): readonly string[] {
@@ -67,61 +61,28 @@ export function listText(scenarios: Scenarios): readonly string[] {
   return scenarios.map(({ name, summary }) => `  ${name.padEnd(width)}  ${summary}`)
 }
 
-class InputError extends Error {}
-
 function parseOrThrow(args: readonly string[], scenarios: Scenarios): CliOptions {
-  const { values, positionals } = parse(args)
+  const { values, positionals } = parseFlags(args, flags, { allowPositionals: true })
   if (values.help === true) return { kind: 'help' }
   if (values.list === true) return { kind: 'list' }
   const [name = scenarios[0].name, ...extra] = positionals
-  if (extra.length > 0) throw new InputError(`Expected one scenario, got ${positionals.join(' ')}`)
+  if (extra.length > 0) throw new ArgumentError(`Expected one scenario, got ${positionals.join(' ')}`)
   const scenario = scenarios.find((s) => s.name === name)
   if (scenario === undefined)
-    throw new InputError(`Unknown scenario '${name}'; choose from ${scenarios.map((s) => s.name).join(', ')}`)
+    throw new ArgumentError(
+      `Unknown scenario '${name}'; choose from ${scenarios.map((s) => s.name).join(', ')}`,
+    )
   if (values.verbose === true && values.json === true)
-    throw new InputError('Expected --verbose or --json, got both')
+    throw new ArgumentError('Expected --verbose or --json, got both')
   const output = values.json === true ? 'json' : values.verbose === true ? 'verbose' : 'text'
-  const seed = values.seed === undefined ? defaultSeed : parseInteger('--seed', values.seed, maxSeed)
+  const seed = values.seed === undefined ? defaultSeed : parseInteger('--seed', values.seed, 0, maxSeed)
   return { kind: 'run', scenario, nodes: nodeCount(scenario, values.nodes), seed, output }
-}
-
-/** Rewrites `--seed -1` as `--seed=-1`, which `parseArgs` would otherwise report as ambiguous. */
-export function joinNegativeValues(args: readonly string[]): string[] {
-  const joined: string[] = []
-  for (const arg of args) {
-    const flag = joined.at(-1) ?? ''
-    if (/^--[\w-]+$/.test(flag) && /^-\d/.test(arg)) joined.splice(-1, 1, `${flag}=${arg}`)
-    else joined.push(arg)
-  }
-  return joined
-}
-
-function parse(
-  args: readonly string[],
-): ReturnType<typeof parseArgs<{ options: typeof flags; allowPositionals: true }>> {
-  try {
-    return parseArgs({ args: joinNegativeValues(args), options: flags, allowPositionals: true })
-  } catch (error) {
-    // Keep the first sentence. The rest is generic advice that does not apply here.
-    const [description = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
-    const names = Object.keys(flags).map((flag) => `--${flag}`)
-    throw new InputError(`${description.replace(/\.$/, '')}; the options are ${names.join(', ')}`, {
-      cause: error,
-    })
-  }
 }
 
 function nodeCount({ name, nodes }: Scenario, text: string | undefined): number {
   if (text === undefined) return nodes.default
-  const number = parseInteger('--nodes', text, Infinity)
+  const number = parseInteger('--nodes', text, 0, Infinity)
   if (nodes.allowed.includes(number)) return number
   const allowed = nodes.allowed.length === 1 ? nodes.allowed[0] : `one of ${nodes.allowed.join(', ')}`
-  throw new InputError(`Expected --nodes of ${name} to be ${allowed} (${nodes.reason}), got ${text}`)
-}
-
-function parseInteger(flag: string, text: string, max: number): number {
-  const number = Number(text)
-  if (/^\d+$/.test(text) && number <= max) return number
-  const range = max === Infinity ? 'an integer' : `an integer from 0 to ${max}`
-  throw new InputError(`Expected ${flag} to be ${range}, got '${text}'`)
+  throw new ArgumentError(`Expected --nodes of ${name} to be ${allowed} (${nodes.reason}), got ${text}`)
 }

@@ -1,8 +1,7 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../test/support/child.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { pollOptions } from './service.ts'
 
@@ -14,19 +13,10 @@ function launch(...names: string[]) {
      setInterval(() => {}, 1000)
      console.error('port', process.env.PORT, 'raft', JSON.parse(process.env.MEMBERS)[process.env.NAME])`,
   )
-  const launcher = spawn(process.execPath, [
-    '--import',
-    'tsx',
-    'examples/launch.ts',
-    script,
-    '3100',
-    ...names,
-  ])
-  onTestFinished(() => void launcher.kill())
-  let output = ''
-  launcher.stdout.on('data', (chunk) => (output += String(chunk)))
+  const launcher = new TestProcess(['--import', 'tsx', 'examples/launch.ts', script, '3100', ...names])
+  onTestFinished(async () => void (await launcher.kill('SIGTERM')))
   const lines = (text: string): string[] =>
-    output
+    launcher.output
       .split('\n')
       .filter((line) => line.includes(text))
       .sort()
@@ -38,8 +28,7 @@ test('keeps the other members running after one is killed, and stops them on Ctr
   await expect.poll(() => lines('] port'), pollOptions).toHaveLength(3)
   process.kill(Number(/pid (\d+)/.exec(lines('[b] pid')[0]!)![1]), 'SIGKILL')
   await expect.poll(() => lines('exited'), pollOptions).toEqual(['[b] exited with SIGKILL'])
-  launcher.kill('SIGINT')
-  expect(await once(launcher, 'close')).toEqual([0, null])
+  expect(await launcher.kill('SIGINT')).toBe(0)
   expect(lines('code 0')).toEqual(['[a] exited with code 0', '[c] exited with code 0'])
 })
 

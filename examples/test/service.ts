@@ -1,13 +1,11 @@
 /** Runs an example as three processes. */
 
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import { build } from 'esbuild'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
+import { TestProcess } from '../../test/support/child.ts'
 import { freePorts } from '../../test/support/tcp-network.ts'
 import { temporaryDirectory } from '../../test/support/temporary.ts'
 
@@ -22,34 +20,32 @@ export class Member {
   readonly name: string
   readonly url: string
   readonly directory: string
-  /** The output of all runs. */
-  readonly lines: string[] = []
   readonly #script: string
   readonly #env: NodeJS.ProcessEnv
-  #process: ChildProcess | undefined
+  readonly #runs: TestProcess[] = []
 
   constructor(script: string, env: Record<'NAME' | 'PORT' | 'DIRECTORY' | 'MEMBERS', string>) {
     this.name = env.NAME
     this.url = `http://127.0.0.1:${env.PORT}`
     this.directory = env.DIRECTORY
     this.#script = script
-    this.#env = { ...process.env, ...env }
+    this.#env = env
+  }
+
+  /** The complete lines of output of all runs. */
+  get lines(): string[] {
+    return this.#runs.flatMap(({ output }) => output.split('\n').slice(0, -1))
   }
 
   /** Resolves once the member is ready. */
   async start(): Promise<void> {
-    const child = spawn(process.execPath, [this.#script], { env: this.#env })
-    this.#process = child
-    for (const input of [child.stdout, child.stderr])
-      createInterface({ input }).on('line', (line) => this.lines.push(line))
+    this.#runs.push(new TestProcess([this.#script], [], this.#env))
     await expect.poll(async () => (await this.request('/health/ready')).status, pollOptions).toBe(200)
   }
 
   /** Returns the exit code. */
   async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
-    const child = this.#process
-    if (child?.kill(signal) === true) await once(child, 'close')
-    return child?.exitCode ?? null
+    return (await this.#runs.at(-1)?.kill(signal)) ?? null
   }
 
   /** Sends a GET request, or a POST request if there is a body. */

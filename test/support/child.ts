@@ -1,4 +1,5 @@
-import { execFile } from 'node:child_process'
+import { type ChildProcessWithoutNullStreams, execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 
 export interface ProcessResult {
@@ -18,4 +19,24 @@ export function runExample(path: string, ...args: readonly string[]): Promise<Pr
       else reject(new Error(`${path} did not exit normally`, { cause: failure }))
     })
   })
+}
+
+/** A Node.js child process with stdout and stderr captured. */
+export class TestProcess {
+  readonly child: ChildProcessWithoutNullStreams
+  readonly exited: Promise<number | null>
+  output = ''
+
+  constructor(args: readonly string[], commandPrefix: readonly string[] = [], env: NodeJS.ProcessEnv = {}) {
+    const [command, ...prefixArgs] = [...commandPrefix, process.execPath]
+    this.child = spawn(command, [...prefixArgs, ...args], { env: { ...process.env, ...env } })
+    for (const stream of [this.child.stdout, this.child.stderr])
+      stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()))
+    this.exited = once(this.child, 'close').then(() => this.child.exitCode)
+  }
+
+  kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
+    this.child.kill(signal)
+    return this.exited
+  }
 }

@@ -1,4 +1,4 @@
-/** Builds the Go and Rust programs used by the interop tests and the benchmarks. */
+/** Builds the Go and Rust programs of the interop tests, the differential tests and the benchmarks. */
 
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -30,6 +30,21 @@ export interface BuildSpec {
   /** Compiles the program into `folder`. `null` to install the dependencies only. */
   readonly command: Command | null
 }
+
+export const goToolchain: Pick<BuildSpec, 'probe' | 'needs' | 'fetch'> = {
+  probe: ['go', 'version'],
+  needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
+  fetch: ['go', 'mod', 'download'],
+}
+
+export const rustToolchain: typeof goToolchain = {
+  probe: ['cargo', '--version'],
+  needs: 'Rust with cargo on the PATH (https://rustup.rs; tested with 1.95)',
+  fetch: ['cargo', 'fetch', '--locked', '--color=never'],
+}
+
+/** The suffix of an executable file. */
+export const exe: string = process.platform === 'win32' ? '.exe' : ''
 
 /**
  * Builds a program and passes each line of toolchain output to `log`.

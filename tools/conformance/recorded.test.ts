@@ -1,13 +1,12 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { recordedScripts, noScriptsMessage } from './recorded.ts'
 
 let dir: string
-beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'scripts-'))))
-afterEach(() => rmSync(dir, { recursive: true }))
+beforeEach(() => void (dir = temporaryDirectory()))
 
 function write(folder: string, name: string, ...lines: readonly string[]): void {
   mkdirSync(join(dir, folder), { recursive: true })

@@ -3,14 +3,10 @@
  * Exits with 0 if they agree, 1 if they diverge, and 2 if the comparison cannot run.
  */
 
+import { BuildError, UnavailableError } from '../../test/support/compile.ts'
 import { helpText, readOptions } from './options.ts'
-import { buildReference, ReferenceBuildError, Reference } from './reference.ts'
+import { buildReference, type Reference } from './reference.ts'
 import { record, runMany, runOne } from './run.ts'
-
-const signals = [
-  ['SIGINT', 130],
-  ['SIGTERM', 143],
-] as const
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`)
 
@@ -23,21 +19,9 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
     return 0
   }
   if (request.kind === 'error') return fail(request.message)
-  let cleanUp = (): void => {}
-  // Remove the temporary build on interruption. The build is synchronous, so it finishes before the handler runs.
-  for (const [signal, code] of signals)
-    process.once(signal, () => {
-      cleanUp()
-      process.exit(code)
-    })
-  const program = build()
-  if (program instanceof ReferenceBuildError) return fail(program.message)
-  const reference = Reference.of(program)
-  cleanUp = (): void => {
-    reference.close()
-    program.remove()
-  }
+  let reference: Reference | undefined
   try {
+    reference = await buildReference()
     if (request.kind === 'record') {
       await record(reference, request.dir, print)
       return 0
@@ -48,18 +32,10 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
         : await runMany(reference, request, print)
     return agree ? 0 : 1
   } catch (error) {
+    if (error instanceof UnavailableError || error instanceof BuildError) return fail(error.message)
     return fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   } finally {
-    cleanUp()
-  }
-}
-
-function build(): ReturnType<typeof buildReference> | ReferenceBuildError {
-  try {
-    return buildReference()
-  } catch (error) {
-    if (error instanceof ReferenceBuildError) return error
-    throw error
+    reference?.close()
   }
 }
 

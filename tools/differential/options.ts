@@ -1,8 +1,6 @@
 /** Command-line parsing. */
 
-import { parseArgs } from 'node:util'
-
-import { joinNegativeValues } from '../../test/support/arguments.ts'
+import { ArgumentError, catchArgumentError, parseFlags, parseInteger } from '../../examples/arguments.ts'
 import { maxScripts } from './generator/generate.ts'
 
 /** A parsed command line. */
@@ -41,25 +39,18 @@ export const helpText: readonly string[] = [
   'Exit code: 0 if the outputs agree, 1 if they diverge, 2 on a usage error or if Go is not installed.',
 ]
 
-class InputError extends Error {}
-
 /** Parses the arguments that follow the program name. */
 export function readOptions(args: readonly string[]): Request {
-  try {
-    return parseRequest(args)
-  } catch (error) {
-    if (error instanceof InputError) return { kind: 'error', message: error.message }
-    throw error
-  }
+  return catchArgumentError(() => parseRequest(args))
 }
 
 function parseRequest(args: readonly string[]): Request {
-  const values = parse(args)
+  const { values } = parseFlags(args, flags)
   if (values.help === true) return { kind: 'help' }
   for (const flag of ['script-seed', 'record'] as const) {
     const other = Object.keys(values).find((name) => name !== flag)
     if (values[flag] !== undefined && other !== undefined)
-      throw new InputError(`--${flag} cannot be combined with --${other}`)
+      throw new ArgumentError(`--${flag} cannot be combined with --${other}`)
   }
   if (values.record !== undefined) return { kind: 'record', dir: values.record }
   const scriptSeed = values['script-seed']
@@ -72,23 +63,4 @@ function parseRequest(args: readonly string[]): Request {
     seed: seed === undefined ? defaults.seed : parseInteger('--seed', seed, 0, maxSeed),
     keep,
   }
-}
-
-function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof flags }>>['values'] {
-  try {
-    return parseArgs({ args: joinNegativeValues(args), options: flags }).values
-  } catch (error) {
-    // Keep only the first sentence. The advice that parseArgs appends does not apply here.
-    const [detail = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
-    const names = Object.keys(flags).map((flag) => `--${flag}`)
-    throw new InputError(`${detail.replace(/\.$/, '')}; the options are ${names.join(', ')}`, {
-      cause: error,
-    })
-  }
-}
-
-function parseInteger(flag: string, text: string, min: number, max: number): number {
-  const number = Number(text)
-  if (/^\d+$/.test(text) && number >= min && number <= max) return number
-  throw new InputError(`Expected ${flag} to be an integer from ${min} to ${max}, got '${text}'`)
 }

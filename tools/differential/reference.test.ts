@@ -1,17 +1,16 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { Reference } from './reference.ts'
 import { command, type Script } from './script.ts'
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 let dir: string
-beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
-afterEach(() => rmSync(dir, { recursive: true }))
+beforeEach(() => void (dir = temporaryDirectory()))
 
 /** Starts a fake harness that runs `body` per request, with `line` and `respond()` in scope. */
 function fakeReference(body: string): Reference {
@@ -64,8 +63,6 @@ it('exits with 2 when Go is not installed', () => {
     env: { ...process.env, PATH: dir, Path: dir },
   })
   expect(stdout).toBe('')
-  expect(stderr).toBe(
-    'error: Go was not found; the differential run needs Go 1.26 or newer on the PATH: https://go.dev\n',
-  )
+  expect(stderr).toBe('error: go not found: the build needs Go 1.26 or newer on the PATH (https://go.dev)\n')
   expect(status).toBe(2)
 })

@@ -1,11 +1,10 @@
 /** Builds and runs the reference: etcd/raft behind the Go harness in reference/. */
 
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { type ChildProcess, spawn } from 'node:child_process'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { compile, exe, goToolchain } from '../../test/support/compile.ts'
 import { render, type Script } from './script.ts'
 
 /** The states that a cluster reached during a script. */
@@ -56,39 +55,14 @@ function parseLine(text: string): HarnessResponse | null {
   return text.startsWith('{') ? (JSON.parse(text) as HarnessResponse) : null
 }
 
-/** Go is not installed, or the harness failed to build. */
-export class ReferenceBuildError extends Error {
-  override readonly name = 'ReferenceBuildError'
-}
-
-/** The compiled harness, in a temporary directory. */
-export interface Program {
-  readonly path: string
-  remove(): void
-}
-
-const source = join(dirname(fileURLToPath(import.meta.url)), 'reference')
-const goRequirement = 'the differential run needs Go 1.26 or newer on the PATH: https://go.dev'
-
-/** Builds the reference into a temporary directory. Throws {@link ReferenceBuildError}. */
-export function buildReference(): Program {
-  const version = spawnSync('go', ['version'], { cwd: source, encoding: 'utf8' })
-  if (version.error !== undefined) throw new ReferenceBuildError(`Go was not found; ${goRequirement}`)
-  if (version.status !== 0)
-    throw new ReferenceBuildError(`go version failed; ${goRequirement}\n${version.stderr}`)
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-reference-'))
-  const path = join(dir, process.platform === 'win32' ? 'reference.exe' : 'reference')
-  const remove = (): void => rmSync(dir, { recursive: true, force: true })
-  const built = spawnSync('go', ['test', '-c', '-mod=readonly', '-o', path, '.'], {
-    cwd: source,
-    encoding: 'utf8',
-  })
-  if (built.status === 0) return { path, remove }
-  remove()
-  const output = `${built.stdout}${built.stderr}`.trim()
-  throw new ReferenceBuildError(
-    `Failed to build the etcd/raft harness (${version.stdout.trim()}):\n${output}`,
-  )
+/** Builds the harness and returns a client for it. Throws the errors of {@link compile}. */
+export async function buildReference(): Promise<Reference> {
+  const source = fileURLToPath(new URL('reference', import.meta.url))
+  const folder = fileURLToPath(new URL('../../.interop/differential', import.meta.url))
+  const program = join(folder, `reference${exe}`)
+  const command = ['go', 'test', '-c', '-mod=readonly', '-o', program, '.'] as const
+  await compile({ ...goToolchain, source, folder, command }, () => {})
+  return new Reference([program, '-test.run=^TestServe$', '-test.timeout=0'])
 }
 
 interface PendingRequest {
@@ -108,11 +82,6 @@ export class Reference {
   /** @param command - the program and its arguments */
   constructor(command: readonly [string, ...string[]]) {
     this.#command = command
-  }
-
-  /** Creates a client for the result of {@link buildReference}. */
-  static of({ path }: Program): Reference {
-    return new Reference([path, '-test.run=^TestServe$', '-test.timeout=0'])
   }
 
   /** Runs a script on etcd/raft. Concurrent calls are pipelined and complete in order. */

@@ -1,8 +1,8 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import type { ReferenceResult } from './reference.ts'
 import { parseScript } from '../conformance/datadriven.ts'
 import { handlers, recordedScripts } from '../conformance/recorded.ts'
@@ -10,8 +10,7 @@ import { record, runMany, runOne } from './run.ts'
 import { render, type Script } from './script.ts'
 
 let dir: string
-beforeEach(() => (dir = mkdtempSync(join(tmpdir(), 'differential-'))))
-afterEach(() => rmSync(dir, { recursive: true }))
+beforeEach(() => void (dir = temporaryDirectory()))
 
 /** Creates an oracle that returns quorate's own output, modified by `alter`. */
 function fakeOracle(alter: (command: string, output: string) => string = (_, output) => output): {

@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { parseOptions } from './options.ts'
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
@@ -48,8 +48,7 @@ describe('parseOptions', () => {
 
 describe('the interop command with a missing or failing toolchain', () => {
   let binDir = ''
-  beforeEach(() => (binDir = mkdtempSync(join(tmpdir(), 'interop-'))))
-  afterEach(() => rmSync(binDir, { recursive: true }))
+  beforeEach(() => void (binDir = temporaryDirectory()))
 
   /** Runs the command with `binDir` as the only directory on the PATH. */
   function run(...args: readonly string[]) {

@@ -1,7 +1,6 @@
 /** Command-line options of `npm run interop`. */
 
-import { parseArgs } from 'node:util'
-import { joinNegativeValues } from '../../test/support/arguments.ts'
+import { ArgumentError, catchArgumentError, parseFlags, parseInteger } from '../../examples/arguments.ts'
 import type { Language } from './toolchains.ts'
 
 export type ParsedOptions =
@@ -45,30 +44,24 @@ export const helpText: readonly string[] = [
 ]
 
 export function parseOptions(args: readonly string[]): ParsedOptions {
-  let values: ReturnType<typeof parseArgs<{ options: typeof flags }>>['values']
-  try {
-    values = parseArgs({ args: joinNegativeValues(args), options: flags }).values
-  } catch (error) {
-    // Keep only the first sentence. The advice that `parseArgs` appends does not apply here.
-    const [reason = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
-    const names = Object.keys(flags).map((flag) => `--${flag}`)
-    return { kind: 'error', message: `${reason.replace(/\.$/, '')}; the options are ${names.join(', ')}` }
-  }
-  if (values.help === true) return { kind: 'help' }
-  const { with: only, seed = '1', minutes, verbose = false } = values
-  const languages = only === undefined ? allLanguages : allLanguages.filter((language) => language === only)
-  if (languages.length === 0)
-    return { kind: 'error', message: `Expected --with to be ${allLanguages.join(' or ')}, got '${only}'` }
-  if (!/^\d+$/.test(seed) || Number(seed) > maxSeed)
+  return catchArgumentError((): ParsedOptions => {
+    const { values } = parseFlags(args, flags)
+    if (values.help === true) return { kind: 'help' }
+    const { with: only, seed = '1', minutes, verbose = false } = values
+    const languages = only === undefined ? allLanguages : allLanguages.filter((language) => language === only)
+    if (languages.length === 0)
+      throw new ArgumentError(`Expected --with to be ${allLanguages.join(' or ')}, got '${only}'`)
+    const duration = minutes === undefined ? null : Number(minutes)
+    if (duration !== null && !(duration > 0 && duration <= maxMinutes))
+      throw new ArgumentError(
+        `Expected --minutes to be a number above 0, and at most ${maxMinutes}, got '${minutes}'`,
+      )
     return {
-      kind: 'error',
-      message: `Expected --seed to be an integer from 0 to ${maxSeed}, got '${seed}'`,
+      kind: 'run',
+      languages,
+      seed: parseInteger('--seed', seed, 0, maxSeed),
+      verbose,
+      minutes: duration,
     }
-  const duration = minutes === undefined ? null : Number(minutes)
-  if (duration !== null && !(duration > 0 && duration <= maxMinutes))
-    return {
-      kind: 'error',
-      message: `Expected --minutes to be a number above 0, and at most ${maxMinutes}, got '${minutes}'`,
-    }
-  return { kind: 'run', languages, seed: Number(seed), verbose, minutes: duration }
+  })
 }

@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Dialect } from 'quorate/codec'
-import { compile, type BuildSpec } from '../../test/support/compile.ts'
+import { type BuildSpec, compile, exe, goToolchain, rustToolchain } from '../../test/support/compile.ts'
 
 export type Language = 'go' | 'rust'
 
@@ -28,15 +28,12 @@ interface Toolchain extends Pick<BuildSpec, 'probe' | 'needs' | 'fetch'> {
 const sourceDir = dirname(fileURLToPath(import.meta.url))
 /** Build cache. Kept outside node_modules, which `npm ci` deletes. */
 const cache = join(dirname(dirname(sourceDir)), '.interop')
-const exe = process.platform === 'win32' ? '.exe' : ''
 
 const toolchains: Readonly<Record<Language, Toolchain>> = {
   go: {
     name: 'etcd-io/raft',
     dialect: 'etcd',
-    probe: ['go', 'version'],
-    needs: 'Go 1.26 or newer on the PATH (https://go.dev)',
-    fetch: ['go', 'mod', 'download'],
+    ...goToolchain,
     asyncArgs: ['--async'],
     build: (folder) => ['go', 'build', '-mod=readonly', '-o', join(folder, `node${exe}`), '.'],
     program: `node${exe}`,
@@ -44,9 +41,7 @@ const toolchains: Readonly<Record<Language, Toolchain>> = {
   rust: {
     name: 'raft-rs',
     dialect: 'raft-rs',
-    probe: ['cargo', '--version'],
-    needs: 'Rust with cargo on the PATH (https://rustup.rs; tested with 1.95)',
-    fetch: ['cargo', 'fetch', '--locked', '--color=never'],
+    ...rustToolchain,
     asyncArgs: [],
     build: (folder) => ['cargo', 'build', '--locked', '--color=never', '--target-dir', folder],
     program: join('debug', `interop-node${exe}`),

@@ -5,8 +5,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { parseArgs, promisify } from 'node:util'
-import { joinNegativeValues } from '../../test/support/arguments.ts'
+import { promisify } from 'node:util'
+import { ArgumentError, parseFlags, parseInteger } from '../../examples/arguments.ts'
 import type { SimulatorName } from '../sim/simulators.ts'
 import { fullStackMutants, hostMutants, type Mutant, mutants, type SuiteMutant } from './catalog.ts'
 import { bundle, InvalidMutantError } from './inject.ts'
@@ -51,8 +51,6 @@ interface VitestReport {
   }[]
 }
 
-class UsageError extends Error {}
-
 process.exitCode = await main()
 
 async function main(): Promise<0 | 1 | 2> {
@@ -95,7 +93,7 @@ async function main(): Promise<0 | 1 | 2> {
     print(`${killed} of ${options.selected.length} mutants detected in every search`)
     return killed === options.selected.length ? 0 : 1
   } catch (error) {
-    if (!(error instanceof InvalidMutantError || error instanceof UsageError)) throw error
+    if (!(error instanceof InvalidMutantError || error instanceof ArgumentError)) throw error
     process.stderr.write(`error: ${error.message}\n`)
     return 2
   } finally {
@@ -112,17 +110,11 @@ function parseOptions(args: readonly string[]): Options {
     shrink: { type: 'boolean', default: false },
     help: { type: 'boolean', short: 'h', default: false },
   } as const
-  let parsed
-  try {
-    parsed = parseArgs({ args: joinNegativeValues(args), options, allowPositionals: true })
-  } catch (error) {
-    throw new UsageError((error as Error).message.split(/\. |\n/, 1)[0], { cause: error })
-  }
-  const { values, positionals } = parsed
+  const { values, positionals } = parseFlags(args, options, { allowPositionals: true })
   const ids = mutants.map(({ id }) => id)
   const unknown = positionals.find((id) => !ids.includes(id))
   if (unknown !== undefined)
-    throw new UsageError(`Unknown mutant '${unknown}'; the mutants are ${ids.join(' ')}`)
+    throw new ArgumentError(`Unknown mutant '${unknown}'; the mutants are ${ids.join(' ')}`)
   return {
     help: values.help,
     selected: positionals.length === 0 ? mutants : mutants.filter(({ id }) => positionals.includes(id)),
@@ -135,8 +127,7 @@ function parseOptions(args: readonly string[]): Options {
 }
 
 function parseCount(name: string, text: string): number {
-  if (/^[1-9]\d{0,6}$/.test(text)) return Number(text)
-  throw new UsageError(`Expected ${name} to be an integer from 1 to 9999999, got '${text}'`)
+  return parseInteger(name, text, 1, 9_999_999)
 }
 
 interface Search {

@@ -1,9 +1,8 @@
 /** Command-line parsing for `npm run sim`. */
 
 import { availableParallelism } from 'node:os'
-import { parseArgs } from 'node:util'
+import { ArgumentError, catchArgumentError, parseFlags, parseInteger } from '../../examples/arguments.ts'
 import { type MachineKind, machineKinds } from '../../src/sim/full-stack/config.ts'
-import { joinNegativeValues } from '../../test/support/arguments.ts'
 import type { SeedOptions } from './batch.ts'
 import type { SimulatorName } from './simulators.ts'
 
@@ -67,61 +66,42 @@ Exit code: 0 on success, 1 on a violation or missing coverage, 2 on invalid argu
 export function parseSimOptions(
   args: readonly string[],
 ): SimOptions | { kind: 'help' } | { kind: 'error'; message: string } {
-  try {
-    const { values } = parseArgs({ args: joinNegativeValues(args), options: flags })
+  return catchArgumentError((): SimOptions | { kind: 'help' } => {
+    const { values } = parseFlags(args, flags)
     if (values.help === true) return { kind: 'help' }
     const etcdTrace = values['etcd-trace']
     if (etcdTrace !== undefined && (values.seed === undefined || values.seeds !== undefined))
-      return {
-        kind: 'error',
-        message: 'Expected --seed S with --etcd-trace, and no --seeds: it traces a single run',
-      }
-    const count = parseInteger('--seeds', values.seeds, values.seed === undefined ? 100 : 1, 1, 10_000_000)
+      throw new ArgumentError('Expected --seed S with --etcd-trace, and no --seeds: it traces a single run')
+    const count = parseInteger(
+      '--seeds',
+      values.seeds ?? (values.seed === undefined ? '100' : '1'),
+      1,
+      10_000_000,
+    )
     const isRawNode = values['raw-node'] === true || etcdTrace !== undefined
     const selected = (['nodes', 'hosts'] as const).filter((name) => values[name] === true)
     if (isRawNode && selected.length > 0)
-      return { kind: 'error', message: `Expected --${selected[0]} without --raw-node and --etcd-trace` }
+      throw new ArgumentError(`Expected --${selected[0]} without --raw-node and --etcd-trace`)
     const machine = values.machine as MachineKind | undefined
     if (machine !== undefined && (isRawNode || !machineKinds.includes(machine)))
-      return {
-        kind: 'error',
-        message: `Expected --machine to be one of ${machineKinds.join(', ')}, without --raw-node, got '${machine}'`,
-      }
+      throw new ArgumentError(
+        `Expected --machine to be one of ${machineKinds.join(', ')}, without --raw-node, got '${machine}'`,
+      )
     return {
       kind: 'run',
       machine,
       simulators: isRawNode ? ['raw-node'] : selected.length > 0 ? selected : ['nodes', 'hosts'],
-      first: parseInteger('--seed', values.seed, 1, 0, 2 ** 32 - 1),
+      first: parseInteger('--seed', values.seed ?? '1', 0, 2 ** 32 - 1),
       count,
-      seconds: parseInteger('--seconds', values.seconds, isRawNode ? 20 : 10, 1, 1_000_000),
-      workers: Math.min(count, parseInteger('--workers', values.workers, availableParallelism(), 1, 256)),
+      seconds: parseInteger('--seconds', values.seconds ?? (isRawNode ? '20' : '10'), 1, 1_000_000),
+      workers: Math.min(
+        count,
+        parseInteger('--workers', values.workers ?? `${availableParallelism()}`, 1, 256),
+      ),
       json: values.json === true,
       shrink: values['no-shrink'] !== true,
       twice: values.twice === true,
       etcdTrace: etcdTrace ?? null,
     }
-  } catch (error) {
-    const [message = ''] = (error instanceof Error ? error.message : String(error)).split(/\. |\n/, 1)
-    const names = Object.keys(flags).map((name) => `--${name}`)
-    return {
-      kind: 'error',
-      message:
-        error instanceof InvalidNumberError ? message : `${message}; the options are ${names.join(', ')}`,
-    }
-  }
-}
-
-class InvalidNumberError extends Error {}
-
-function parseInteger(
-  flag: string,
-  text: string | undefined,
-  defaultValue: number,
-  min: number,
-  max: number,
-): number {
-  if (text === undefined) return defaultValue
-  const number = Number(text)
-  if (/^\d+$/.test(text) && number >= min && number <= max) return number
-  throw new InvalidNumberError(`Expected ${flag} to be an integer from ${min} to ${max}, got '${text}'`)
+  })
 }

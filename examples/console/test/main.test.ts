@@ -69,16 +69,16 @@ test.each([
   [['--nodes', '1e1'], "Expected --nodes to be an integer from 1 to 9, got '1e1'"],
   [['--seed', '-1'], "Expected --seed to be an integer from 0 to 4294967295, got '-1'"],
   [['--tick-ms', '0'], "Expected --tick-ms to be an integer from 1 to 10000, got '0'"],
-  [['demo'], "Unexpected argument 'demo'"],
+  [['demo'], "Unexpected argument 'demo'; the options are --nodes, --seed, --tick-ms, --help"],
 ])('rejects the arguments %j', (args, message) => {
-  expect(parseOptions(args)).toEqual({ kind: 'error', message: `${message}; see --help` })
+  expect(parseOptions(args)).toEqual({ kind: 'error', message })
 })
 
 test('exits with 2 for an unknown option', async () => {
   expect(await run('', '--tea')).toEqual({
     code: 2,
     out: '',
-    error: "error: Unknown option '--tea'; see --help\n",
+    error: "error: Unknown option '--tea'; the options are --nodes, --seed, --tick-ms, --help\n",
   })
 })
 
