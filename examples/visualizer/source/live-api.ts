@@ -44,7 +44,7 @@ export class LiveApi {
 
   /** Returns the JSON body, or `null` for 404. Throws on other errors. */
   async #request<Body>(path: string, init?: RequestInit): Promise<Body | null> {
-    const response = await fetch(this.#origin + path, { ...init, signal: AbortSignal.timeout(5000) })
+    const response = await fetch(this.#origin + path, init)
     if (response.status === 404) return null
     if (!response.ok) throw new Error(`HTTP status ${response.status}`)
     return (await response.json()) as Body

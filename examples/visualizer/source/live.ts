@@ -53,7 +53,6 @@ export class LiveSource implements Source {
   readonly #feeds: readonly Feed[]
   readonly #onNotice: (text: string) => void
   readonly #messages: MessageTracker
-  readonly #pollTimer: ReturnType<typeof setInterval>
   #isClosed = false
   #hasWarnedAboutVersion = false
 
@@ -85,10 +84,10 @@ export class LiveSource implements Source {
       retryMs: minRetryMs,
       timer: null,
     }))
-    for (const feed of this.#feeds) this.#connect(feed)
-    this.#pollTimer = setInterval(() => {
-      for (const feed of this.#feeds) if (feed.faults) void this.#syncFaults(feed)
-    }, faultPollMs)
+    for (const feed of this.#feeds) {
+      this.#connect(feed)
+      void this.#pollFaults(feed)
+    }
   }
 
   /** The faults of the connected nodes that run with `--faults`, or `null` until a node has responded. */
@@ -156,7 +155,6 @@ export class LiveSource implements Source {
 
   close(): void {
     this.#isClosed = true
-    clearInterval(this.#pollTimer)
     clearNodeNames()
     for (const { socket, timer } of this.#feeds) {
       if (timer !== null) clearTimeout(timer)
@@ -179,6 +177,13 @@ export class LiveSource implements Source {
     this.#emit({ type: 'action', action, refused: null })
     const response = await api.put(decodeKey(key), decodeValue(value))
     this.#emit({ type: 'responded', node, request: 'submit', key, response })
+  }
+
+  async #pollFaults(feed: Feed): Promise<void> {
+    while (!this.#isClosed) {
+      if (feed.disconnectedAt === null && feed.faults !== null) await this.#syncFaults(feed)
+      await new Promise((resolve) => setTimeout(resolve, faultPollMs))
+    }
   }
 
   /** Applies `changes`, if any, and reads the node's faults. */
