@@ -3,6 +3,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { nodeName } from '../../cli/local-node.ts'
 import {
   bundle,
@@ -12,7 +13,6 @@ import {
   stubServer,
   temporaryDirectory,
   TestCluster,
-  TestProcess,
 } from '../support/cluster.ts'
 import { nodeStatus } from '../support/node-status.ts'
 

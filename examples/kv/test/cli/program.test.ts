@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
 import { fetchStatus } from '../../client.ts'
@@ -15,7 +16,6 @@ import {
   stubServer,
   temporaryDirectory,
   TestCluster,
-  TestProcess,
 } from '../support/cluster.ts'
 
 test.each([

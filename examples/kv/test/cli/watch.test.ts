@@ -1,8 +1,9 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { type Counters, latencyBounds } from '../../api.ts'
 import { formatDashboard, health, sparkline } from '../../cli/dashboard.ts'
 import { Sampler, summarize } from '../../cli/sampler.ts'
-import { bundle, eventually, expectExit, run, TestCluster, TestProcess } from '../support/cluster.ts'
+import { bundle, eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
 import { nodeStatus, reachable, unreachable } from '../support/node-status.ts'
 
 function counters(latenciesMs: readonly number[]): Counters {

@@ -4,9 +4,10 @@ import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { expect } from 'vitest'
+import type { TestProcess } from '../../../../test/support/child.ts'
 import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { tokenVariable } from '../../token.ts'
-import { TestCluster, type TestProcess } from '../support/cluster.ts'
+import { TestCluster } from '../support/cluster.ts'
 
 /** What the operator provides. */
 export const credentials = { secret: 'secret-of-the-deployment', token: 'token-of-the-deployment' }

@@ -1,8 +1,9 @@
 import { rmSync } from 'node:fs'
 import { expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { parse, parseAllDocuments } from 'yaml'
 import { nodeIds } from '../../cli/local-node.ts'
-import { eventually, type TestCluster, TestProcess } from '../support/cluster.ts'
+import { eventually, type TestCluster } from '../support/cluster.ts'
 import { containerName, createCluster, credentials, readDeployFile, startContainer } from './deployment.ts'
 import { Writer } from './writer.ts'
 

@@ -3,8 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { WebSocket } from 'ws'
-import { bundle, expectExit, run, TestCluster, TestProcess } from '../support/cluster.ts'
+import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const token = 'a/token+with.symbols=='
 const cluster = await TestCluster.create(1, 0, afterAll)

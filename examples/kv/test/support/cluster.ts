@@ -1,6 +1,5 @@
 /** Runs the KV program as real processes. */
 
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { createServer, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
@@ -10,6 +9,7 @@ import { join, resolve } from 'node:path'
 import { text as readText } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { freePorts } from '../../../../test/support/tcp-network.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
 import type { TransportName } from '../../cli/options.ts'
@@ -26,26 +26,6 @@ rmSync(staging, { recursive: true })
 
 /** Timing that avoids spurious elections on a loaded machine. */
 const relaxedTiming = ['--heartbeat-ms=100', '--election-ms=500']
-
-/** A Node.js child process with stdout and stderr captured. */
-export class TestProcess {
-  readonly child: ChildProcessWithoutNullStreams
-  readonly exited: Promise<number | null>
-  output = ''
-
-  constructor(args: readonly string[], commandPrefix: readonly string[] = [], env: NodeJS.ProcessEnv = {}) {
-    const [command, ...prefixArgs] = [...commandPrefix, process.execPath]
-    this.child = spawn(command, [...prefixArgs, ...args], { env: { ...process.env, ...env } })
-    for (const stream of [this.child.stdout, this.child.stderr])
-      stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()))
-    this.exited = once(this.child, 'close').then(() => this.child.exitCode)
-  }
-
-  kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
-    this.child.kill(signal)
-    return this.exited
-  }
-}
 
 interface RunResult {
   readonly code: number | null
