@@ -8,8 +8,10 @@ export default defineConfig({
     environment: 'node',
     // One browser at a time.
     fileParallelism: false,
+    // Load Vite, Playwright and the library once.
+    isolate: false,
     testTimeout: 60_000,
     hookTimeout: 60_000,
-    expect: { poll: { timeout: 10_000 } },
+    expect: { poll: { timeout: 10_000, interval: 20 } },
   },
 })

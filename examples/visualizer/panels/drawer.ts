@@ -173,6 +173,7 @@ export class Drawer implements Panel {
         },
         'Export as SVG',
       ),
+      h('span', { class: 'key' }, '? election    ★ elected    ✕ lost    dotted: response'),
     )
   }
 

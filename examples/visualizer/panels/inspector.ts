@@ -424,7 +424,7 @@ function progressRow({
     'tr',
     { class: recentActive ? '' : 'inactive' },
     h('th', { scope: 'row' }, `${nodeName(id)}${isLearner ? ' (learner)' : ''}`),
-    h('td', {}, String(match)),
+    h('td', {}, match === 0 ? 'unknown' : String(match)),
     h('td', {}, String(next)),
     h('td', { title }, mode),
     h('td', {}, String(inflight.count)),

@@ -59,9 +59,12 @@ export class Timeline {
   draw({ t, source }: Frame): void {
     const { width } = this.#canvas.getBoundingClientRect()
     const ratio = Math.min(2, devicePixelRatio)
-    if (this.#canvas.width !== Math.round(width * ratio)) {
+    if (
+      this.#canvas.width !== Math.round(width * ratio) ||
+      this.#canvas.height !== Math.round(height * ratio)
+    ) {
       this.#canvas.width = Math.round(width * ratio)
-      this.#canvas.height = height * ratio
+      this.#canvas.height = Math.round(height * ratio)
     }
     const context = this.#canvas.getContext('2d')
     if (context === null) return

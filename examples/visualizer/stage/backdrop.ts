@@ -54,7 +54,6 @@ function describeSides(sides: readonly Side[]): string {
 
 function renderSide(side: Side, { x, y, width, height }: Box): SVGElement {
   const counts = formatCounts(side)
-  const center = x + width / 2
   // Compress text that is wider than its column.
   const fit = (text: string, charWidth: number): Record<string, string | number> =>
     text.length * charWidth > width - 20 ? { textLength: width - 20, lengthAdjust: 'spacingAndGlyphs' } : {}
@@ -63,8 +62,8 @@ function renderSide(side: Side, { x, y, width, height }: Box): SVGElement {
     'g',
     { class: side.hasMajority ? 'side majority' : 'side' },
     s('rect', { x: x + 2, y, width: width - 4, height, rx: 10 }),
-    s('text', { class: 'title', x: center, y: y + 16, ...fit(title, 6.6) }, title),
-    s('text', { x: center, y: y + 29, ...fit(counts, 5.4) }, counts),
+    s('text', { class: 'title', x: x + 12, y: y + 16, ...fit(title, 6.6) }, title),
+    s('text', { x: x + 12, y: y + 29, ...fit(counts, 5.4) }, counts),
   )
 }
 

@@ -2,7 +2,7 @@
 
 import { byId, h, s } from '../panels/dom.ts'
 import { formatOutcome, formatRequest, type RequestView } from '../trace/client.ts'
-import { curveAround, ease, type Layout, type Point, pointOn } from './geometry.ts'
+import { curveAround, ease, labelStop, type Layout, type Point, pointOn } from './geometry.ts'
 
 /** The simulator delivers requests and responses instantly. These durations only make them visible. */
 const requestDuration = 14_000
@@ -19,15 +19,19 @@ export interface Transit {
 }
 
 /** Returns what to draw at time `t`: one item per node. A request stays at its node until the response. */
-export function transitsAt(requests: readonly RequestView[], t: number): readonly Transit[] {
+export function transitsAt(
+  requests: readonly RequestView[],
+  t: number,
+  reducedMotion = false,
+): readonly Transit[] {
   const transits = new Map<number, Transit>()
   for (const request of requests) {
     const { node, sentAt, response } = request
     if (response === null) {
-      const fraction = ease((t - sentAt) / requestDuration)
+      const fraction = reducedMotion ? 1 : ease((t - sentAt) / requestDuration)
       transits.set(node, { node, text: formatRequest(request), status: 'waiting', fraction })
     } else if (t - response.at < responseDuration) {
-      const fraction = 1 - (t - response.at) / responseDuration
+      const fraction = reducedMotion ? 0 : 1 - (t - response.at) / responseDuration
       transits.set(node, { node, text: formatOutcome(request), status: response.status, fraction })
     }
   }
@@ -57,9 +61,7 @@ export class ClientLayer {
     reducedMotion: boolean,
   ): void {
     if (requests !== this.#requests) this.#drawList(requests)
-    const transits = transitsAt(requests, t).map((item) =>
-      reducedMotion ? { ...item, fraction: 0.6 } : item,
-    )
+    const transits = transitsAt(requests, t, reducedMotion)
     const key = transits.length === 0 ? '' : JSON.stringify([transits, origin, [...layout.positions]])
     if (key === this.#renderKey) return
     this.#renderKey = key
@@ -84,7 +86,8 @@ export class ClientLayer {
     this.#list.replaceChildren(...(rows.length > 0 ? rows : [h('li', { class: 'empty' }, 'no requests yet')]))
   }
 
-  #drawTransit({ node, text, status, fraction }: Transit, origin: Point, { positions, scale }: Layout): void {
+  #drawTransit({ node, text, status, fraction }: Transit, origin: Point, layout: Layout): void {
+    const { positions, scale } = layout
     const target = positions.get(node)
     if (target === undefined) return
     const curve = curveAround(
@@ -95,10 +98,11 @@ export class ClientLayer {
     )
     const { from, control, to } = curve
     const width = 14 + 6.4 * text.length
-    // Stop short of both ends, so that the label covers neither the client nor the node.
+    // Keep the label off both the client and the nodes.
+    const end = labelStop(curve, { width, height: 20 }, target, layout)
     const length = Math.hypot(to.x - from.x, to.y - from.y) || 1
-    const margin = Math.min(0.5, (12 + ((width / 2) * Math.abs(to.x - from.x)) / length) / length)
-    const { x, y } = pointOn(curve, margin + fraction * (1 - 2 * margin))
+    const start = Math.min(end, (12 + ((width / 2) * Math.abs(to.x - from.x)) / length) / length)
+    const { x, y } = pointOn(curve, start + fraction * (end - start))
     this.paths.append(
       s('path', {
         class: 'request-path',

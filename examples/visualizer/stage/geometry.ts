@@ -23,6 +23,8 @@ const columnMargins = { top: 46, bottom: 62, side: 64 }
 type Margins = typeof wideMargins
 /** A node's bounding box, including its timer, label and padding. */
 const nodeBox = { width: 104, height: 104 }
+/** The width that a column needs in addition to its nodes. */
+const wallClearance = 24
 /** Labels are illegible below this scale. */
 const minScale = 0.62
 
@@ -50,11 +52,11 @@ const scales = [1, 0.95, 0.9, 0.85, 0.8, 0.75, 0.7, 0.66, minScale]
 export function layout(groups: readonly (readonly number[])[], area: Box, headingHeight: number): Layout {
   const ids = groups.flat().sort((a, b) => a - b)
   const margins = area.width < 600 ? narrowMargins : wideMargins
-  const scale = scales.find((size) => fits(ids.length, area, size, margins)) ?? minScale
-  const points = ellipse(ids.length, area, scale, margins)
+  const scale = scales.find((size) => fits(ids.length, area, size, margins))
+  const points = scale === undefined ? grid(ids.length, area) : ellipse(ids.length, area, scale, margins)
   const ring = {
     positions: new Map(ids.map((id, index) => [id, points[index] as Point])),
-    scale,
+    scale: scale ?? minScale,
     columns: [],
   }
   return groups.length < 2 ? ring : (sideBySide(groups, ring, area, headingHeight) ?? ring)
@@ -70,18 +72,25 @@ function sideBySide(
   const home = (id: number): Point => ring.positions.get(id) as Point
   const meanX = (ids: readonly number[]): number => sum(ids.map((id) => home(id).x)) / ids.length
   const leftToRight = groups.toSorted((a, b) => meanX(a) - meanX(b))
-  for (const scale of scales.filter((size) => size <= ring.scale)) {
-    const widths = leftToRight.map(({ length }) => minColumnWidth(length, body, scale))
+  const attempts = scales.filter((scale) => scale <= ring.scale).map((scale) => ({ scale, isGrid: false }))
+  for (const { scale, isGrid } of [...attempts, { scale: minScale, isGrid: true }]) {
+    const widths = leftToRight.map(({ length }) =>
+      isGrid
+        ? (Math.ceil(length / maxGridRows(body)) * nodeBox.width + wallClearance) * scale
+        : minColumnWidth(length, body, scale),
+    )
     const spare = (area.width - sum(widths)) / groups.length
     if (!(spare >= 0)) continue
     const columns = widths.map((width, index) => ({
-      ...area,
+      y: area.y,
+      height: area.height,
       x: area.x + sum(widths.slice(0, index)) + index * spare,
       width: width + spare,
     }))
     const positions = leftToRight.flatMap((ids, index) => {
       const { x, width } = columns[index] as Box
-      const points = ellipse(ids.length, { ...body, x, width }, scale, columnMargins)
+      const box = { ...body, x, width }
+      const points = isGrid ? grid(ids.length, box) : ellipse(ids.length, box, scale, columnMargins)
       return assignPoints(ids, points, home)
     })
     return {
@@ -125,6 +134,26 @@ function ellipse(count: number, box: Box, scale: number, { top, bottom, side }: 
     x: center.x + x + shift * Math.sign(y),
     y: center.y + y,
   }))
+}
+
+function maxGridRows({ height }: Box): number {
+  return Math.max(1, Math.floor(height / (nodeBox.height * minScale)))
+}
+
+/** Places points in rows. It is the last resort, because messages cross the nodes between their endpoints. */
+function grid(count: number, box: Box): readonly Point[] {
+  const { x, y, width, height } = box
+  const perRow = Math.ceil(count / maxGridRows(box))
+  const rows = Math.ceil(count / perRow)
+  const pitch = (width - wallClearance * minScale) / perRow
+  return Array.from({ length: count }, (_, index) => {
+    const row = Math.floor(index / perRow)
+    const inRow = Math.min(perRow, count - row * perRow)
+    return {
+      x: x + width / 2 + ((index % perRow) - (inRow - 1) / 2) * pitch,
+      y: y + ((row + 0.45) * height) / rows,
+    }
+  })
 }
 
 /** Spaces points by arc length. Equal angles would crowd the ends of a flat ellipse. */
@@ -198,6 +227,29 @@ export function curveAround(from: Point, node: Point, others: readonly Point[], 
   return curves.reduce((best, curve) => (clearance(curve) > clearance(best) ? curve : best))
 }
 
+/** How far a label may stay back from its node to avoid covering another one. */
+const maxLabelShift = 40
+
+/** Returns the fraction of a curve at which its label stops, next to the node `target`. */
+export function labelStop(
+  curve: Curve,
+  label: { width: number; height: number },
+  target: Point,
+  { positions, scale }: Layout,
+): number {
+  const covers = (node: Point, fraction: number): boolean => {
+    const { x, y } = pointOn(curve, fraction)
+    return (
+      Math.abs(node.x - x) < label.width / 2 + scale * (radius + 11) &&
+      Math.abs(node.y + 8 * scale - y) < label.height / 2 + (scale * nodeBox.height) / 2
+    )
+  }
+  const closest = samples.findLast((fraction) => !covers(target, fraction)) ?? 0
+  const clear =
+    samples.findLast((fraction) => ![...positions.values()].some((node) => covers(node, fraction))) ?? closest
+  return distance(pointOn(curve, clear), pointOn(curve, closest)) <= maxLabelShift ? clear : closest
+}
+
 const samples = Array.from({ length: 51 }, (_, step) => step / 50)
 
 /** Returns the fraction of a curve that comes before the first wall, or `null` if it crosses none. */
@@ -244,32 +296,15 @@ function towards(from: Point, to: Point, offset: number): Point {
   return { x: from.x + ((to.x - from.x) * offset) / length, y: from.y + ((to.y - from.y) * offset) / length }
 }
 
-/** Returns SVG path data for the convex hull of `points`, expanded by `offset`. */
+/** Returns SVG path data for the convex hull of one or more points, expanded by `offset`. */
 export function hull(points: readonly Point[], offset: number): string {
-  const [first] = points
-  if (first === undefined) return ''
-  if (points.length === 1) return circle(first, offset)
-  const center = {
-    x: points.reduce((sum, { x }) => sum + x, 0) / points.length,
-    y: points.reduce((sum, { y }) => sum + y, 0) / points.length,
-  }
   // For each direction, take the farthest point and move it outward.
   const outline: Point[] = []
   for (let step = 0; step < 48; step++) {
     const angle = (2 * Math.PI * step) / 48
     const [ux, uy] = [Math.cos(angle), Math.sin(angle)]
-    let farthest = points[0] as Point
-    for (const point of points)
-      if (
-        (point.x - center.x) * ux + (point.y - center.y) * uy >
-        (farthest.x - center.x) * ux + (farthest.y - center.y) * uy
-      )
-        farthest = point
+    const farthest = points.reduce((a, b) => (b.x * ux + b.y * uy > a.x * ux + a.y * uy ? b : a))
     outline.push({ x: farthest.x + offset * ux, y: farthest.y + offset * uy })
   }
   return `M${outline.map(({ x, y }) => `${x.toFixed(1)} ${y.toFixed(1)}`).join('L')}Z`
-}
-
-function circle({ x, y }: Point, offset: number): string {
-  return `M${x - offset} ${y}a${offset} ${offset} 0 1 0 ${2 * offset} 0a${offset} ${offset} 0 1 0 ${-2 * offset} 0Z`
 }

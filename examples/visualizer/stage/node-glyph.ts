@@ -139,16 +139,11 @@ export class NodeGlyph {
     setAttr(this.element, 'style', `--text-scale: ${this.#textScale.toFixed(2)}`)
   }
 
-  draw(
-    node: NodeView,
-    view: ClusterView,
-    t: number,
-    scene: { tickMicros: number; positions: ReadonlyMap<number, Point> },
-  ): void {
+  draw(node: NodeView, view: ClusterView, t: number, tickMicros: number): void {
     const nodeState = nodeStateOf(node, view)
     const { status } = node
     setAttr(this.element, 'data-state', nodeState)
-    const remaining = remainingTimeout(node, t, scene.tickMicros)
+    const remaining = remainingTimeout(node, t, tickMicros)
     setAttr(
       this.#timer,
       'stroke-dasharray',
@@ -159,7 +154,7 @@ export class NodeGlyph {
     this.#role.draw(roleLabel(node, nodeState, view), this.#textScale)
     this.#drawValue(node, isStale(node, view))
     setAttr(this.#disk, 'data-disk', diskState(node))
-    this.#drawVotes(node, scene.positions)
+    this.#drawVotes(node)
     this.#drawQueue(node)
     setText(this.#name, nodeName(node.id))
     setAttr(this.element, 'aria-label', `${nodeName(node.id)}, ${nodeState}, ${describeNode(node, view)}`)
@@ -173,19 +168,16 @@ export class NodeGlyph {
     setAttr(this.#value.element, 'data-value', stale ? 'stale' : state === null ? 'empty' : 'current')
   }
 
-  #drawVotes(node: NodeView, positions: ReadonlyMap<number, Point>): void {
+  /** Draws the votes on an arc to the left, between the two labels. */
+  #drawVotes(node: NodeView): void {
     const votes = node.isUp && node.status !== null ? node.status.votes : []
-    const position = positions.get(node.id)
-    const key = `${votes.map(({ id, granted }) => `${id}${granted}`).join()} ${position?.x} ${position?.y}`
+    const key = votes.map(({ granted }) => granted).join()
     if (key === this.#votesKey) return
     this.#votesKey = key
+    const spacing = Math.min(0.28, 1.4 / votes.length)
     this.#votes.replaceChildren(
-      ...votes.map(({ id, granted }) => {
-        const voterPosition = positions.get(id)
-        const angle =
-          voterPosition === undefined || position === undefined || id === node.id
-            ? (3 * Math.PI) / 4
-            : Math.atan2(voterPosition.y - position.y, voterPosition.x - position.x)
+      ...votes.map(({ granted }, index) => {
+        const angle = Math.PI - spacing * (index - (votes.length - 1) / 2)
         const [x, y] = [voteRadius * Math.cos(angle), voteRadius * Math.sin(angle)]
         return granted
           ? s(

@@ -106,7 +106,7 @@ export class Stage {
     const { positions, scale } = this.#layout
     for (const node of view.nodes) {
       const glyph = this.#glyphs.get(node.id)
-      glyph?.draw(node, view, t, { tickMicros, positions })
+      glyph?.draw(node, view, t, tickMicros)
       glyph?.element.classList.toggle('selected', selection.node === node.id)
     }
     this.#backdrop.draw(view, sides, this.#layout)

@@ -1,67 +1,104 @@
 import { describe, expect, test } from 'vitest'
-import { layout, radius } from '../stage/geometry.ts'
+import {
+  type Box,
+  curveAround,
+  curveBetween,
+  fractionBeforeWall,
+  type Layout,
+  layout,
+  pointOn,
+  radius,
+  wallsOf,
+} from '../stage/geometry.ts'
 
-/** The outer radius of the timer ring. */
-const timerRadius = radius + 9
+const headingHeight = 34
+const idsUpTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
+const areaOf = (width: number, height: number): Box => ({ x: 2, y: 44, width, height })
 
-test.each([
-  [5, 390, 190],
-  [3, 390, 190],
-  [5, 1055, 470],
-  [9, 720, 300],
-  [9, 1055, 420],
-] as const)('keeps %i nodes apart on a stage of %i by %i', (count, width, height) => {
-  const { points, scale } = layout(count, width, height)
-  for (const [index, { x, y }] of points.entries()) {
-    expect(x - scale * timerRadius).toBeGreaterThanOrEqual(0)
-    expect(x + scale * timerRadius).toBeLessThanOrEqual(width)
-    expect(y - scale * timerRadius).toBeGreaterThanOrEqual(0)
-    for (const other of points.slice(index + 1))
-      expect(Math.hypot(other.x - x, other.y - y)).toBeGreaterThan(2 * scale * timerRadius)
-  }
-})
+/** Lists the nodes whose ring and labels leave `area` or overlap another node. */
+function findOverlaps({ positions, scale }: Layout, area: Box): string[] {
+  const boxes = [...positions].map(([id, { x, y }]) => ({
+    id,
+    left: x - scale * (radius + 19),
+    right: x + scale * (radius + 19),
+    top: y - scale * (radius + 12),
+    bottom: y + scale * (radius + 29),
+  }))
+  return boxes.flatMap((a, index) => {
+    const isInside =
+      a.left >= area.x &&
+      a.right <= area.x + area.width &&
+      a.top >= area.y &&
+      a.bottom <= area.y + area.height
+    return boxes
+      .slice(index + 1)
+      .filter((b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom)
+      .map((b) => `${a.id} and ${b.id}`)
+      .concat(isInside ? [] : [`${a.id} overflows`])
+  })
+}
 
 test('does not shrink nodes on a large stage', () => {
-  expect(layout(5, 1055, 470).scale).toBe(1)
+  expect(layout([idsUpTo(5)], areaOf(735, 440), headingHeight).scale).toBe(1)
 })
 
 test.each([
-  [5, 637, 190],
-  [5, 390, 200],
-  [9, 637, 200],
-] as const)('keeps %i nodes and their labels inside a short stage of %i by %i', (count, width, height) => {
-  const { points, scale } = layout(count, width, height)
-  const labelOffset = radius + 28
-  for (const { y } of points) {
-    expect(y - scale * timerRadius).toBeGreaterThanOrEqual(0)
-    expect(y + scale * labelOffset).toBeLessThanOrEqual(height)
-  }
+  [316, 212, 9],
+  [386, 150, 5],
+  [633, 190, 9],
+  [764, 460, 9],
+  [735, 380, 9],
+])('fits an area of %i by %i with up to %i nodes', (width, height, max) => {
+  const area = areaOf(width, height)
+  for (const count of idsUpTo(max))
+    expect(findOverlaps(layout([idsUpTo(count)], area, headingHeight), area), `${count} nodes`).toEqual([])
 })
 
-/** The area available for nodes at viewport widths of 320, 390, 768 and 1280 pixels. */
-const stages = [
-  [320, 218],
-  [390, 218],
-  [768, 460],
-  [893, 333],
-] as const
+describe.each([
+  [386, 212],
+  [633, 236],
+  [735, 380],
+])('a partition in an area of %i by %i', (width, height) => {
+  const area = areaOf(width, height)
+  test.each(['1|23', '12|345', '14|235', '1245|3', '1|24|35', '1357|24689', '12345689|7'])(
+    'puts a wall between the sides of %s, and none within a side',
+    (text) => {
+      const groups = text.split('|').map((side) => side.split('').map(Number))
+      const result = layout(groups, area, headingHeight)
+      expect(
+        findOverlaps(result, { ...area, y: area.y + headingHeight - 4, height: height - headingHeight + 4 }),
+      ).toEqual([])
+      const walls = wallsOf(result)
+      expect(walls).toHaveLength(groups.length - 1)
+      const sideOf = (id: number): number => groups.findIndex((ids) => ids.includes(id))
+      for (const [from, a] of result.positions) {
+        const column = result.columns[sideOf(from)]!
+        expect(Math.min(a.x - column.x, column.x + column.width - a.x)).toBeGreaterThan(result.scale * 50)
+        for (const [to, b] of result.positions) {
+          if (from === to) continue
+          const isBlocked = fractionBeforeWall(curveBetween(a, b, result.scale), walls) !== null
+          expect(isBlocked, `n${from} to n${to}`).toBe(sideOf(from) !== sideOf(to))
+        }
+      }
+    },
+  )
+})
 
-describe.each(stages)('on a stage of %i by %i', (width, height) => {
-  test.each([1, 3, 5, 7, 9])('places %i nodes and their labels without overlap', (count) => {
-    const { points, scale } = layout(count, width, height)
-    const boxes = points.map(({ x, y }) => ({
-      left: x - scale * timerRadius,
-      right: x + scale * timerRadius,
-      top: y - scale * timerRadius,
-      bottom: y + scale * (radius + 28),
-    }))
-    for (const [index, a] of boxes.entries()) {
-      expect(a.left).toBeGreaterThanOrEqual(0)
-      expect(a.right).toBeLessThanOrEqual(width)
-      expect(a.top).toBeGreaterThanOrEqual(0)
-      expect(a.bottom).toBeLessThanOrEqual(height)
-      for (const b of boxes.slice(index + 1))
-        expect(a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom).toBe(false)
-    }
-  })
+test('keeps one ellipse if the sides do not fit next to each other', () => {
+  const area = areaOf(386, 212)
+  expect(
+    layout(
+      idsUpTo(9).map((id) => [id]),
+      area,
+      headingHeight,
+    ),
+  ).toEqual(layout([idsUpTo(9)], area, headingHeight))
+})
+
+test('bends the path of a request around a node that is in the way', () => {
+  const obstacle = { x: 200, y: 0 }
+  const middle = (others: (typeof obstacle)[]): number =>
+    Math.abs(pointOn(curveAround({ x: 400, y: 0 }, { x: 0, y: 0 }, others, 1), 0.5).y)
+  expect(middle([])).toBe(0)
+  expect(middle([obstacle])).toBeGreaterThan(radius + 9)
 })

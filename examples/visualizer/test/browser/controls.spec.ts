@@ -1,12 +1,17 @@
 /** Mouse, touch and keyboard controls. */
 
 import type { Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { freePlay, readHeader, speedUp, waitForLeader, Site, pauseAndHash } from './site.ts'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { advance, justElected, nextFrame, openRun, readHeader, Site, waitForLeader } from './site.ts'
 
 let site: Site
+let page: Page
 beforeAll(async () => {
   site = await Site.start()
+  page = await site.open(justElected)
+})
+beforeEach(async () => {
+  await openRun(page, justElected)
 })
 afterAll(async () => {
   await site.stop()
@@ -21,9 +26,6 @@ describe('in-flight messages', () => {
     ['Duplicate', /Message \d+ arrives twice/],
     ['Drop', /Message \d+ is lost/],
   ])('drags a message onto %s with the mouse', async (zoneName, expected) => {
-    const page = await site.open()
-    await waitForLeader(page)
-    await pauseAndHash(page)
     const { x, y } = await messagePosition(page)
     await page.mouse.move(x, y)
     await expect.poll(() => page.locator('#tip b').innerText()).toMatch(/n\d → n\d/)
@@ -35,49 +37,43 @@ describe('in-flight messages', () => {
     await expect.poll(() => page.locator('.zone.over').innerText()).toContain(zoneName)
     await page.mouse.up()
     await expect.poll(() => caption(page)).toMatch(expected)
-    await page.context().close()
   })
 
   test('drags a message with an imprecise touch', async () => {
-    const page = await site.open(freePlay, {
+    const ownPage = await site.open(justElected, {
       viewport: { width: 390, height: 844 },
       hasTouch: true,
       isMobile: true,
     })
-    await waitForLeader(page)
-    await pauseAndHash(page)
-    const { x, y } = await messagePosition(page)
-    const cdp = await page.context().newCDPSession(page)
+    await waitForLeader(ownPage)
+    const { x, y } = await messagePosition(ownPage)
+    const cdp = await ownPage.context().newCDPSession(ownPage)
     const touch = (type: string, ...touchPoints: { x: number; y: number }[]): Promise<unknown> =>
       cdp.send('Input.dispatchTouchEvent', { type: type as 'touchStart', touchPoints })
     await touch('touchStart', { x: x + 12, y: y + 12 })
     await touch('touchMove', { x: x + 30, y: y + 30 })
-    await touch('touchMove', await centerOf(page, '.zone', 'Drop'))
-    await expect.poll(() => page.locator('.zone.over').innerText()).toBe('Drop')
+    await touch('touchMove', await centerOf(ownPage, '.zone', 'Drop'))
+    await expect.poll(() => ownPage.locator('.zone.over').innerText()).toBe('Drop')
     await touch('touchEnd')
-    await expect.poll(() => caption(page)).toMatch(/Message \d+ is lost/)
-    await page.context().close()
+    await expect.poll(() => caption(ownPage)).toMatch(/Message \d+ is lost/)
+    await ownPage.context().close()
   })
 
   test('duplicates a message with the keyboard', async () => {
-    const page = await site.open()
-    await waitForLeader(page)
     await page.keyboard.press('m')
-    await expect.poll(() => page.locator('#side h2').innerText()).toMatch(/^Msg.*in flight/s)
+    await expect.poll(() => page.locator('#side h2').innerText()).toMatch(/^(Vote|Append).*in flight/s)
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
     await expect.poll(() => caption(page)).toMatch(/Message \d+ arrives twice/)
-    await page.context().close()
   })
 })
 
 test('transfers leadership and lists the transfer as an event', async () => {
-  const page = await site.open()
-  await speedUp(page)
   const before = await waitForLeader(page)
   const next = before === 'n2' ? 3 : 2
   await page.locator(`.node[data-node="${next}"]`).click()
   await page.getByRole('button', { name: 'Make leader' }).click()
+  await advance(page, 600)
   expect(await waitForLeader(page, before)).toBe(`n${next}`)
   await expect.poll(() => nodeState(page, next)).toBe('leader')
   await expect.poll(() => nodeState(page, Number(before.slice(1)))).toBe('follower')
@@ -85,23 +81,19 @@ test('transfers leadership and lists the transfer as an event', async () => {
   await expect
     .poll(() => page.locator('.event-list').innerText())
     .toContain(`${before} transfers leadership to n${next}`)
-  await page.context().close()
+  await page.keyboard.press('v')
 })
 
 test('explains why an action was rejected', async () => {
-  const page = await site.open()
-  await speedUp(page)
-  await waitForLeader(page)
+  await advance(page, 300)
   await page.keyboard.press('a')
+  await advance(page, 600)
   await page.locator('.node[data-node="6"][data-state="learner"]').click()
   await page.getByRole('button', { name: 'Make leader' }).click()
   await expect.poll(() => caption(page)).toBe('Action rejected: only a voter can lead')
-  await page.context().close()
 })
 
 test('shows a one-way cut as an arrow and marks a disk that ignores fsync', async () => {
-  const page = await site.open()
-  await waitForLeader(page)
   await page.locator('.node[data-node="3"]').click()
   await page.getByText('Membership, network, disk').click()
   await page.getByRole('button', { name: 'Cut', exact: true }).click()
@@ -111,19 +103,16 @@ test('shows a one-way cut as an arrow and marks a disk that ignores fsync', asyn
   await expect.poll(() => disk.getAttribute('data-disk')).toBe('ignores-fsync')
   await page.getByRole('button', { name: 'Restore fsync' }).click()
   await expect.poll(() => disk.getAttribute('data-disk')).not.toBe('ignores-fsync')
-  await page.context().close()
 })
 
 test('skips to the commit and response of a command without creating a branch', async () => {
-  const page = await site.open()
-  await waitForLeader(page)
-  await pauseAndHash(page)
+  await advance(page, 300)
   const skipTo = async (expected: RegExp): Promise<void> => {
     await expect
       .poll(async () => {
         await page.keyboard.press('n')
         // The caption updates in the next frame.
-        await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
+        await nextFrame(page)
         return caption(page)
       })
       .toMatch(expected)
@@ -137,44 +126,36 @@ test('skips to the commit and response of a command without creating a branch', 
   await page.locator('#play').focus()
   await skipTo(/The client reads key “x”: 1/)
   expect(await page.locator('#branches').isVisible()).toBe(false)
-  await page.context().close()
 })
 
 test('shows the term of the leader, not that of an isolated candidate', async () => {
-  const page = await site.open()
-  await speedUp(page)
-  await waitForLeader(page)
   await page.keyboard.press('1')
   await page.keyboard.press('x')
+  await advance(page, 1500)
   await page.locator('.node[data-node="1"][data-state="candidate"]').waitFor()
   expect((await readHeader(page)).term).toBe(1)
-  await page.context().close()
 })
 
 test('keeps a node isolated when a second node is isolated', async () => {
-  const page = await site.open()
-  await waitForLeader(page)
   for (const key of ['2', 'x', '3', 'x']) await page.keyboard.press(key)
   await expect.poll(() => caption(page)).toBe('Partition: n2 | n3 | the rest')
-  await page.context().close()
 })
 
 test('opens the inspector and scrolls to its top when a node is selected', async () => {
-  const page = await site.open(freePlay, { viewport: { width: 1280, height: 600 } })
-  await waitForLeader(page)
-  await page.locator('#panel-0').evaluate((panel) => {
+  const ownPage = await site.open(justElected, { viewport: { width: 1280, height: 600 } })
+  await waitForLeader(ownPage)
+  await ownPage.locator('#panel-0').evaluate((panel) => {
     panel.scrollTop = 200
   })
-  await page.keyboard.press('3')
-  expect(await page.locator('#panel-0').evaluate((panel) => panel.scrollTop)).toBe(0)
-  await page.getByRole('tab', { name: 'Dashboard' }).click()
-  await page.locator('.node[data-node="2"]').click()
-  await expect.poll(() => page.locator('#side h2').innerText()).toContain('Node n2')
-  await page.context().close()
+  await ownPage.keyboard.press('3')
+  expect(await ownPage.locator('#panel-0').evaluate((panel) => panel.scrollTop)).toBe(0)
+  await ownPage.getByRole('tab', { name: 'Dashboard' }).click()
+  await ownPage.locator('.node[data-node="2"]').click()
+  await expect.poll(() => ownPage.locator('#side h2').innerText()).toContain('Node n2')
+  await ownPage.context().close()
 })
 
 test('links each safety property to its section of the paper', async () => {
-  const page = await site.open()
   const sections = []
   for (const indicator of await page.locator('.indicator').all()) {
     await indicator.click()
@@ -193,15 +174,14 @@ test('links each safety property to its section of the paper', async () => {
     '§5.4 Safety',
     '§5.4.3 Safety argument',
   ])
-  await page.context().close()
 })
 
 test('does not animate messages when reduced motion is preferred', async () => {
-  const page = await site.open(freePlay, { reducedMotion: 'reduce' })
-  await waitForLeader(page)
-  await pauseAndHash(page)
+  const ownPage = await site.open(justElected, { reducedMotion: 'reduce' })
+  await waitForLeader(ownPage)
   // Capture the canvas at two times with no send or arrival between them.
-  const pictures = await page.evaluate(`(() => {
+  const pictures = await ownPage.evaluate(`(() => {
+    visualizer.seek(1_500_000)
     const { trace } = visualizer.source
     const index = trace.records.findIndex(({ at }, i, records) => {
       const { flights, losses } = trace.view(at)
@@ -216,19 +196,19 @@ test('does not animate messages when reduced motion is preferred', async () => {
   })()`)
   const [before, after] = pictures as [string, string]
   expect(after === before).toBe(true)
-  await page.context().close()
+  await ownPage.context().close()
 })
 
-function caption(page: Page): Promise<string> {
-  return page.locator('#caption').innerText()
+function caption(target: Page): Promise<string> {
+  return target.locator('#caption').innerText()
 }
 
-function nodeState(page: Page, node: number): Promise<string | null> {
-  return page.locator(`.node[data-node="${node}"]`).getAttribute('data-state')
+function nodeState(target: Page, node: number): Promise<string | null> {
+  return target.locator(`.node[data-node="${node}"]`).getAttribute('data-state')
 }
 
-async function centerOf(page: Page, selector: string, hasText: string): Promise<{ x: number; y: number }> {
-  const element = page.locator(selector, { hasText })
+async function centerOf(target: Page, selector: string, hasText: string): Promise<{ x: number; y: number }> {
+  const element = target.locator(selector, { hasText })
   await element.waitFor()
   const box = await element.boundingBox()
   if (box === null) throw new Error(`${hasText} is not visible`)
@@ -236,8 +216,8 @@ async function centerOf(page: Page, selector: string, hasText: string): Promise<
 }
 
 /** Returns the page position of an in-flight message. Playback must be paused. */
-async function messagePosition(page: Page): Promise<{ x: number; y: number }> {
-  const found = await page.evaluate(`(() => {
+async function messagePosition(target: Page): Promise<{ x: number; y: number }> {
+  const found = await target.evaluate(`(() => {
     const { view, stage } = visualizer
     const { left, top } = document.getElementById('stage').getBoundingClientRect()
     const positions = view.flights.map(({ id }) => stage.flights.positionOf(id)).filter((position) => position !== null)

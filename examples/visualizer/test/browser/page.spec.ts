@@ -10,7 +10,6 @@ import {
   advance,
   justElected,
   linkTo,
-  freePlay,
   readHeader,
   speedUp,
   waitForLeader,
@@ -58,7 +57,7 @@ describe('the page', () => {
   })
 
   test('replicates a command and elects a new leader after a crash', async () => {
-    const page = await site.open()
+    const page = await site.load()
     await speedUp(page)
     const first = await waitForLeader(page)
     await page.getByLabel('Command, as in x=1').fill('pet=cat')
@@ -75,11 +74,10 @@ describe('the page', () => {
     const second = await waitForLeader(page, first)
     expect(second).not.toBe(first)
     expect((await readHeader(page)).term).toBe(2)
-    await page.context().close()
   })
 
   test('reproduces a state by seeking or from a link, and branches on an action in the past', async () => {
-    const page = await site.open()
+    const page = await site.load()
     await speedUp(page)
     await waitForLeader(page)
     await page.keyboard.press('h')
@@ -111,11 +109,10 @@ describe('the page', () => {
     // The original branch is still available.
     await page.getByLabel('Timeline branch').selectOption({ label: 'first branch' })
     await expect.poll(() => page.locator('.node[data-node="1"]').getAttribute('data-state')).not.toBe('down')
-    await page.context().close()
   })
 
   test('supports keyboard-only operation', async () => {
-    const page = await site.open()
+    const page = await site.load()
     await speedUp(page)
     await waitForLeader(page)
     // Shortcuts still work while the speed slider has focus.
@@ -141,21 +138,19 @@ describe('the page', () => {
     await page.keyboard.press('?')
     await expect.poll(() => page.getByRole('dialog').isVisible()).toBe(true)
     await page.keyboard.press('Escape')
-    await page.context().close()
   })
 
   test('focuses the controls from the skip link without changing the route', async () => {
-    const page = await site.open(justElected)
+    const page = await site.load(justElected)
     await waitForLeader(page)
     await page.keyboard.press('Tab')
     await page.keyboard.press('Enter')
     await expect.poll(() => page.evaluate(() => document.activeElement?.id)).toBe('play')
     expect(await page.locator('#notice').isVisible()).toBe(false)
-    await page.context().close()
   })
 
   test('preserves form state across a role change and clears an old error', async () => {
-    const page = await site.open(justElected)
+    const page = await site.load(justElected)
     await waitForLeader(page)
     await page.locator('.node[data-node="1"]').click()
     await page.getByText('Membership, network, disk').click()
@@ -177,11 +172,10 @@ describe('the page', () => {
     await page.locator('.node[data-node="2"]').click()
     await expect.poll(() => page.getByLabel('Delay in milliseconds').inputValue()).toBe('0')
     expect(await page.getByRole('button', { name: 'Corrupt record' }).isVisible()).toBe(true)
-    await page.context().close()
   })
 
   test('exports the diagram as SVG with hex colors', async () => {
-    const page = await site.open(justElected)
+    const page = await site.load(justElected)
     await waitForLeader(page)
     await page.getByRole('button', { name: 'Space-time' }).click()
     const [saved] = await Promise.all([
@@ -193,16 +187,14 @@ describe('the page', () => {
     const colors = [...svg.matchAll(/(?:fill|stroke)="([^"]+)"/g)].map(([, color]) => color)
     expect(colors.filter((color) => !/^(#[0-9a-f]{6}|none)$/.test(color ?? ''))).toEqual([])
     expect(colors.length).toBeGreaterThan(10)
-    await page.context().close()
   })
 
   test('shows the first-lesson link until a node is selected', async () => {
-    const page = await site.open()
+    const page = await site.load()
     const introLink = page.locator('#side').getByRole('link', { name: 'New to Raft?' })
     await introLink.waitFor()
     await page.locator('.node[data-node="1"]').click()
     await expect.poll(() => introLink.count()).toBe(0)
-    await page.context().close()
   })
 
   test('opens a failing run at the violation and does not step past it', async () => {
@@ -217,14 +209,13 @@ describe('the page', () => {
       script: [...script, submit],
       checkRecovery: true,
     }
-    const page = await site.open(linkTo(recording, null))
+    const page = await site.load(linkTo(recording, null))
     await expect.poll(() => page.locator('.indicator[data-color="red"]').count()).toBe(1)
     await expect.poll(() => page.locator('#caption').innerText()).toMatch(/PersistBeforeSend/)
     expect(await page.locator('#notice').isVisible()).toBe(false)
     const before = await page.locator('.clock').innerText()
     await page.keyboard.press('.')
     expect(await page.locator('.clock').innerText()).toBe(before)
-    await page.context().close()
   })
 
   test('reports when a linked failure no longer reproduces', async () => {
@@ -234,10 +225,9 @@ describe('the page', () => {
       script: [],
       checkRecovery: true,
     }
-    const page = await site.open(linkTo(recording, null))
+    const page = await site.load(linkTo(recording, null))
     await expect.poll(() => page.locator('#notice').innerText()).toMatch(/failure no longer reproduces/)
     expect(await page.locator('.indicator[data-color="green"]').count()).toBe(6)
-    await page.context().close()
   })
 })
 
@@ -270,12 +260,13 @@ describe('accessibility', () => {
       expect(await violations(page, 'html')).toEqual([])
       for (const tab of ['Dashboard', 'Lessons']) {
         await page.getByRole('tab', { name: tab }).click()
-        expect(await violations(page)).toEqual([])
+        expect(await violations(page, '#side')).toEqual([])
       }
       await page.locator('[data-lesson="figure-8"]').click()
       await page.getByRole('button', { name: 'Back to (c)' }).click()
-      await page.getByRole('button', { name: 'Events', exact: true }).click()
-      expect(await violations(page)).toEqual([])
+      expect(await violations(page, '#side')).toEqual([])
+      await page.getByRole('button', { name: 'Legend' }).click()
+      expect(await violations(page, 'dialog')).toEqual([])
       await page.context().close()
     },
   )

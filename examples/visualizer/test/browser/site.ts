@@ -2,19 +2,33 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { deflateRawSync } from 'node:zlib'
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core'
+import type { Recording } from 'quorate/sim/raw-node'
 import { build, preview, type PreviewServer } from 'vite'
 import { chromiumPath, launch } from '../../../../test/support/browser/chromium.ts'
+import { defaultRecording, defaultSeed } from '../../session/default-run.ts'
+import { serializeRun, toFragment } from '../../session/link.ts'
 
 const configFile = fileURLToPath(new URL('../../../../vite.config.ts', import.meta.url))
 
 /** The link to the default run. Without a link, the page opens on the introduction. */
 export const freePlay = '#seed=7'
 
+/** Returns the link to a recording. The page opens paused at `at`, unless that is `null`. */
+export function linkTo(recording: Recording, at: number | null): string {
+  return `#${toFragment(deflateRawSync(serializeRun({ recording, at })))}`
+}
+
+/** The link to the default run, paused just after n4 has become leader, with its first appends in flight. */
+export const justElected = linkTo(defaultRecording(defaultSeed), 770_000)
+
 /** Builds the page into a temporary folder, serves it and opens it in Chromium. */
 export class Site {
   readonly #server: PreviewServer
   readonly #browser: Browser
+  #sharedPage: Page | null = null
+  #loads = 0
   readonly address: string
   /** The folder that contains the built page. */
   readonly folder: string
@@ -40,6 +54,15 @@ export class Site {
     return new Site(server, await launch(path))
   }
 
+  /** Loads the page afresh in a tab that the tests share, which is much faster than {@link open}. */
+  async load(hash = freePlay): Promise<Page> {
+    if (this.#sharedPage === null) return (this.#sharedPage = await this.open(hash))
+    // A change of the fragment alone would not reload the page.
+    await this.#sharedPage.goto(`${this.address}?${++this.#loads}${hash}`)
+    return this.#sharedPage
+  }
+
+  /** Opens the page in a new browser context. The caller closes it. */
   async open(hash = freePlay, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
     const page = await context.newPage()
@@ -63,6 +86,28 @@ export class Site {
 export async function readHeader(page: Page): Promise<{ term: number; leader: string; committed: number }> {
   const [term = '', leaderId = '', committed = ''] = await page.locator('#bar dd').allInnerTexts()
   return { term: Number(term), leader: leaderId, committed: Number(committed) }
+}
+
+/** Waits until every panel shows the current state. */
+export async function nextFrame(page: Page): Promise<void> {
+  await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
+}
+
+/** Opens a link to a paused run in a page that is already loaded, which is much faster than a new page. */
+export async function openRun(page: Page, link: string): Promise<void> {
+  await page.evaluate(`{
+    globalThis.previousSource = visualizer.source
+    history.replaceState(null, '', '${link}')
+    dispatchEvent(new HashChangeEvent('hashchange'))
+  }`)
+  await page.waitForFunction('visualizer.source !== previousSource')
+  await nextFrame(page)
+}
+
+/** Moves simulated time forward without waiting for playback. */
+export async function advance(page: Page, ms: number): Promise<void> {
+  await page.evaluate(`visualizer.seek(visualizer.player.t + ${ms * 1000})`)
+  await nextFrame(page)
 }
 
 /** Sets playback to slightly faster than real time. */

@@ -1,14 +1,18 @@
 /** Layout from phone to desktop sizes. */
 
-import { deflateRawSync } from 'node:zlib'
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import type { Page } from 'playwright-core'
+import { faultFreeConfig, type ScheduledAction } from 'quorate/sim/raw-node'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { toFragment, serializeRun } from '../../session/link.ts'
-import { freePlay, waitForLeader, Site } from './site.ts'
+import { encodeKey, encodeValue } from '../../session/key-codec.ts'
+import { justElected, linkTo, nextFrame, openRun, Site } from './site.ts'
 
 let site: Site
+let page: Page
 beforeAll(async () => {
   site = await Site.start()
+  // With reduced motion, the nodes are in their final positions at once.
+  page = await site.open(justElected, { reducedMotion: 'reduce' })
+  await page.evaluate(() => document.fonts.ready)
 })
 afterAll(async () => {
   await site.stop()
@@ -31,8 +35,9 @@ const findOverlaps = `(() => {
   const boxes = [
     ...[...document.querySelectorAll('.node')].map((node) => ({
       name: 'n' + node.dataset.node,
-      ...boxOf([...node.querySelectorAll('.timer-track, .name, .term, .foot, .disk')]),
+      ...boxOf([...node.querySelectorAll('.timer-track, .name, .term, .role, .value, .disk')]),
     })),
+    ...[...document.querySelectorAll('#client, .wall, .side .title')].map((part) => ({ name: part.outerHTML.slice(0, 30), ...boxOf([part]) })),
     { name: 'caption', ...boxOf([captionRange]) },
     { name: 'tools', ...boxOf([document.getElementById('tools')]) },
   ]
@@ -48,58 +53,85 @@ const findOverlaps = `(() => {
 
 /** A page script that returns the smallest rendered font size on a node, in pixels. */
 const minFontSize = `Math.min(...[...document.querySelectorAll('.node text')]
-  .filter((text) => text.textContent !== '' && !text.closest('.queue') && !text.matches('.badge'))
+  .filter((text) => text.textContent !== '' && !text.closest('.queue'))
   .map((text) => parseFloat(getComputedStyle(text).fontSize) * text.getCTM().a))`
+
+/** Returns the link to a cluster that holds the longest possible value. `groups` are partitioned off. */
+function clusterLink(voters: number, groups: number[][] = []): string {
+  const write = {
+    kind: 'submit',
+    node: 'leader',
+    key: encodeKey('color')!,
+    value: encodeValue('maroon')!,
+  } as const
+  const script: ScheduledAction[] = [
+    { at: 1_300_000, action: write },
+    { at: 1_600_000, action: { kind: 'partition', groups } },
+  ]
+  const config = { ...faultFreeConfig(7), voters }
+  return linkTo({ config, excludedFaults: [], script, checkRecovery: false }, 1_610_000)
+}
 
 describe.each([
   [320, 640],
   [390, 844],
   [768, 1024],
-  [1280, 800],
+  [1024, 700],
+  [1100, 800],
+  [1440, 900],
 ])('on a screen of %i by %i', (width, height) => {
+  beforeAll(async () => {
+    await page.setViewportSize({ width, height })
+  })
+
   test.each([1, 3, 5, 7, 9])('fits %i nodes with legible labels', async (voters) => {
-    const recording = {
-      config: { ...faultFreeConfig(7), voters },
-      excludedFaults: [],
-      script: [],
-      checkRecovery: false,
-    }
-    const page = await site.open(
-      `#${toFragment(deflateRawSync(serializeRun({ recording, at: 1_300_000 })))}`,
-      {
-        viewport: { width, height },
-      },
-    )
-    await expect.poll(() => page.locator('.node').count()).toBe(voters)
-    await waitForLeader(page)
+    await openRun(page, clusterLink(voters))
+    expect(await page.locator('.node .value[data-value="current"]').count()).toBe(voters)
     expect(await page.evaluate(findOverlaps)).toEqual([])
     expect(await page.evaluate(minFontSize)).toBeGreaterThanOrEqual(9)
     expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
-    await page.context().close()
   })
 
+  test('fits a partition', async () => {
+    await openRun(page, clusterLink(width < 390 ? 5 : 9, [[1, 3]]))
+    expect(await page.locator('.wall').count()).toBe(1)
+    expect(await page.evaluate(findOverlaps)).toEqual([])
+  })
+
+  test('draws the timeline without distortion', async () => {
+    const timeline = page.locator('#timeline')
+    expect(await timeline.getAttribute('height')).toBe(String((await timeline.boundingBox())?.height))
+  })
+
+  test('keeps the header buttons visible', async () => {
+    const box = await page.getByRole('button', { name: 'Help (?)' }).boundingBox()
+    expect((box?.x ?? Infinity) + (box?.width ?? 0)).toBeLessThanOrEqual(width)
+  })
+
+  if (width >= 1024)
+    test('keeps the controls on one line', async () => {
+      const rows = await page
+        .locator('.playback > *')
+        .evaluateAll((all) => all.map((item) => item.getBoundingClientRect()).filter((box) => box.width > 0))
+      expect(Math.max(...rows.map(({ top }) => top))).toBeLessThan(
+        Math.min(...rows.map(({ bottom }) => bottom)),
+      )
+    })
+
   test('fits the space-time diagram to the screen width', async () => {
-    const page = await site.open(freePlay, { viewport: { width, height } })
-    await waitForLeader(page)
-    await page.getByRole('button', { name: 'Space-time' }).click()
-    // Poll, because each redraw replaces the SVG element.
-    await expect
-      .poll(async () => {
-        const diagram = await page.locator('.diagram svg').boundingBox()
-        return (diagram?.x ?? Infinity) + (diagram?.width ?? 0)
-      })
-      .toBeLessThanOrEqual(width)
-    await page.context().close()
+    await openRun(page, justElected)
+    await page.keyboard.press('d')
+    await nextFrame(page)
+    const diagram = await page.locator('.diagram svg').boundingBox()
+    await page.keyboard.press('d')
+    expect((diagram?.x ?? Infinity) + (diagram?.width ?? 0)).toBeLessThanOrEqual(width)
   })
 
   test('scrolls the actions of the selected node into view', async () => {
-    const page = await site.open(freePlay, { viewport: { width, height } })
-    await waitForLeader(page)
     await page.locator('.node[data-node="2"]').click()
     await expect.poll(() => page.locator('#side h2').innerText()).toContain('Node n2')
     const crash = await page.getByRole('button', { name: 'Crash' }).boundingBox()
     const controls = await page.locator('#controls').boundingBox()
     expect((crash?.y ?? Infinity) + (crash?.height ?? 0)).toBeLessThanOrEqual(controls?.y ?? 0)
-    await page.context().close()
   })
 })
