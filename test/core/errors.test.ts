@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
 import {
   ConfChangeError,
   InvariantError,
@@ -162,8 +164,10 @@ test('unreachable reports the unexpected value', () => {
 describe('instanceof', () => {
   class Subclass extends UsageError {}
   /** Loads a second copy of the module, as happens with two versions or module formats of the package. */
-  const loadCopy = (): Promise<{ UsageError: typeof UsageError }> =>
-    import(`${'../../src/core/errors.ts'}?copy`)
+  function loadCopy(): Promise<{ UsageError: typeof UsageError }> {
+    const { code } = transformSync(readFileSync('src/core/errors.ts', 'utf8'), { loader: 'ts', minify: true })
+    return import(`data:text/javascript,${encodeURIComponent(code)}`)
+  }
 
   test('recognizes an error from another copy of the package by its class and base classes', async () => {
     const copy = await loadCopy()

@@ -247,7 +247,7 @@ describe('transferLeadership', () => {
     expect(await cluster.converged()).toHaveLength(30)
   })
 
-  clusterTest('refuses a learner, a stranger and an unreachable voter', async (cluster) => {
+  clusterTest('refuses a learner, a non-member and an unreachable voter', async (cluster) => {
     const leader = await cluster.found(3)
     await cluster.join(4, 'learner')
     cluster.network.isolate(3)

@@ -114,9 +114,9 @@ test('errors refer to members by name, not by their generated ids', async () => 
   const founder = await Member.create('founder')
   const leader = await founder.open()
   const learner = await (
-    await Member.create('newcomer')
+    await Member.create('joiner')
   ).open({ join: [founder.address], role: 'learner', forward: false })
-  await untilMembers(learner, 'founder:voter newcomer:learner')
-  await expect(leader.transferLeadership('newcomer')).rejects.toThrow('Node newcomer is not a voter')
-  await expect(learner.propose(1)).rejects.toThrow('Node newcomer is not the leader')
+  await untilMembers(learner, 'founder:voter joiner:learner')
+  await expect(leader.transferLeadership('joiner')).rejects.toThrow('Node joiner is not a voter')
+  await expect(learner.propose(1)).rejects.toThrow('Node joiner is not the leader')
 })

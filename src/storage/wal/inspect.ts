@@ -110,8 +110,9 @@ function* inspectSegment(
         printer?.print(record, records)
       const { offset, next } = scanner
       const tail = tailDescriptions[yield* scanner.classifyTail()]
+      const count = next.number - span.number
       lines.push(
-        `${file}: ${next.number - span.number} records starting at ${span.number}, ${offset} of ${span.end} bytes used; ${tail}`,
+        `${file}: ${count} ${count === 1 ? 'record' : 'records'} starting at ${span.number}, ${offset} of ${span.end} bytes used; ${tail}`,
       )
     })
     for (const record of records) lines.push(record)
@@ -145,8 +146,10 @@ class RecordPrinter {
         ? [`${name === '' ? '' : `[${name}] `}${describeOperation(operation)}`]
         : []
     })
-    if (operations.length > 0 || this.#filter === undefined)
-      lines.push(`  ${span.number} at ${span.offset}, ${payload.length} bytes: ${operations.join(', ')}`)
+    if (operations.length === 0 && this.#filter !== undefined) return
+    // A record of a host may have operations of thousands of logs.
+    const text = operations.length > 4 ? `\n    ${operations.join('\n    ')}` : ` ${operations.join(', ')}`
+    lines.push(`  ${span.number} at ${span.offset}, ${payload.length} bytes:${text}`)
   }
 }
 
