@@ -258,7 +258,8 @@ export class App {
   }
 
   get tickMicros(): number {
-    return (this.simulated?.recording.config.tickMs ?? 100) * 1000
+    // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
+    return (this.simulated?.recording.config.tickMs ?? 25) * 1000
   }
 
   #notifySwitch(): void {

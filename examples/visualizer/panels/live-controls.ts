@@ -15,7 +15,7 @@ export class LiveControls implements Panel {
     value: 0,
     'aria-label': 'Message delay in milliseconds',
   }) as HTMLInputElement
-  readonly #delay = h('output', { class: 'speed' })
+  readonly #delay = h('output', { class: 'delay' })
   readonly #pause = h('button', { title: 'Stop the clock of every node, and hold the messages in flight' })
   readonly #controls = h(
     'div',

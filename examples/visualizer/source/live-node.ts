@@ -28,6 +28,7 @@ export class LiveNode {
   readonly #sink: LiveSink
   #status: Status
   #hasState = false
+  #durable = 0
   #isFailed = false
   #isPaused = false
   incarnation: string | null = null
@@ -93,6 +94,7 @@ export class LiveNode {
         log: { firstIndex, entries, snapshot },
       })
       this.#hasState = true
+      this.#durable = firstIndex - 1 + entries.length
     } else this.#handleAppended(entries, null)
     if (status === null) return
     this.#updateStatus(status)
@@ -168,7 +170,7 @@ export class LiveNode {
         this.#emitTrace({ type: 'committed', from: this.#status.commit, to: event.index })
         return this.#updateStatus({ commit: event.index })
       case 'applied':
-        this.#sink.emit({ type: 'synced', node, lastIndex: event.index })
+        this.#markDurable(event.index)
         return this.#sink.emit({ type: 'applied', node, index: event.index, digest: 0 })
       case 'snapshotTaken':
         return this.#sink.emit({ type: 'snapshotted', node, index: event.index })
@@ -195,9 +197,15 @@ export class LiveNode {
 
   #handleSent(message: PeerMessage): void {
     // The feed has no fsync events, but an acknowledgment implies that the entries are durable.
-    if (message.type === 'MsgAppResp' && !message.reject)
-      this.#sink.emit({ type: 'synced', node: this.id, lastIndex: message.match })
+    if (message.type === 'MsgAppResp' && !message.reject) this.#markDurable(message.match)
     this.#sink.sent(message)
+  }
+
+  /** Ignores a lower index, such as the 0 in a response to a deposed leader. */
+  #markDurable(index: number): void {
+    if (index <= this.#durable) return
+    this.#durable = index
+    this.#sink.emit({ type: 'synced', node: this.id, lastIndex: index })
   }
 
   #handleReceived(message: PeerMessage): void {
@@ -234,6 +242,7 @@ export class LiveNode {
   #handleAppended(entries: readonly Entry[], truncatedFrom: number | null): void {
     const last = entries.at(-1)
     if (last === undefined) return
+    if (truncatedFrom !== null) this.#durable = Math.min(this.#durable, truncatedFrom - 1)
     this.#emitTrace({ type: 'entriesAppended', entries, truncatedFrom })
     this.#updateStatus({ lastIndex: last.index })
     this.#updateMatch(this.id, last.index)
@@ -331,7 +340,7 @@ function describeCommand(data: Uint8Array): Pick<Slot, 'text' | 'write'> | null 
   if (kind !== 0 || type === undefined || type > 3 || condition === undefined) return null
   const keyLength = 256 * keyLengthHigh + keyLengthLow
   const key = printableText(bytes.subarray(5, 5 + keyLength))
-  if (type === 2) return { text: `address ${key}` }
+  if (type === 2) return { text: 'address' }
   if (type === 3) return { text: `del ${key}*`, write: { key, value: null, isPrefix: true } }
   // The feed does not report whether a condition held.
   if (condition !== 0)

@@ -169,7 +169,8 @@ export class LiveSource implements Source {
   #receiverState(id: number): Receiver {
     const feed = this.#feedOf(id)
     if (feed === undefined || this.#silentSince(feed) !== null) return 'unknown'
-    return feed.faults?.paused && !feed.faults.failed ? 'paused' : 'observed'
+    if (feed.faults?.failed) return 'failed'
+    return feed.faults?.paused ? 'paused' : 'observed'
   }
 
   async #submit({ api }: Feed, action: Action & { kind: 'submit'; node: number }): Promise<void> {

@@ -20,7 +20,7 @@ interface TrackedMessage {
 }
 
 /** `unknown` means that the page has no working feed from the node. */
-export type Receiver = 'observed' | 'paused' | 'unknown'
+export type Receiver = 'observed' | 'failed' | 'paused' | 'unknown'
 
 export interface MessageSink {
   sent(id: number, message: PeerMessage, arrival: number): void
@@ -32,8 +32,8 @@ export interface MessageSink {
 export class MessageTracker {
   readonly #sink: MessageSink
   readonly #inFlight: TrackedMessage[] = []
-  /** Receives that were reported before the matching send, with their times. */
-  readonly #earlyReceives = new Map<string, number>()
+  /** Receives that were reported before the matching send. Successive heartbeats have the same key. */
+  #earlyReceives: { readonly key: string; readonly at: number }[] = []
   #lastId = 0
 
   constructor(sink: MessageSink) {
@@ -44,7 +44,9 @@ export class MessageTracker {
   sent(message: PeerMessage, now: number, delay: number): void {
     if (this.#inFlight.length >= maxTracked) return
     const key = JSON.stringify(message)
-    const isReceived = this.#earlyReceives.delete(key)
+    const early = this.#earlyReceives.findIndex((item) => item.key === key)
+    const isReceived = early >= 0
+    if (isReceived) this.#earlyReceives.splice(early, 1)
     const id = ++this.#lastId
     const due = now + Math.max(minFlightDuration, delay)
     this.#inFlight.push({ id, key, message, due, isReceived, isQueued: false })
@@ -55,7 +57,7 @@ export class MessageTracker {
     const key = JSON.stringify(message)
     const tracked = this.#inFlight.find((item) => !item.isReceived && item.key === key)
     if (tracked !== undefined) tracked.isReceived = true
-    else if (this.#earlyReceives.size < maxTracked) this.#earlyReceives.set(key, now)
+    else if (this.#earlyReceives.length < maxTracked) this.#earlyReceives.push({ key, at: now })
   }
 
   /** Completes the flights that are due. Assumes delivery if the receiver's state is unknown. */
@@ -71,12 +73,12 @@ export class MessageTracker {
         continue
       }
       const isDelivered = isReceived || state === 'unknown'
-      if (!isDelivered && now - due < lossTimeout) continue
+      if (!isDelivered && state !== 'failed' && now - due < lossTimeout) continue
       if (isDelivered && !isQueued) this.#sink.arrived(id, message)
       if (isDelivered || isQueued) this.#sink.received(id, message)
       else this.#sink.lost(id, message)
       this.#inFlight.splice(this.#inFlight.indexOf(tracked), 1)
     }
-    for (const [key, at] of this.#earlyReceives) if (now - at > lossTimeout) this.#earlyReceives.delete(key)
+    this.#earlyReceives = this.#earlyReceives.filter(({ at }) => now - at <= lossTimeout)
   }
 }

@@ -1,0 +1,50 @@
+import type { PeerMessage } from 'quorate'
+import type { FeedLine } from 'quorate/events'
+import { expect, test } from 'vitest'
+import { LiveNode } from '../source/live-node.ts'
+import { MessageTracker } from '../source/message-tracker.ts'
+
+const heartbeat = { type: 'MsgHeartbeat', from: 1, to: 2 } as PeerMessage
+const second = 1_000_000
+
+function createTracker(): [MessageTracker, string[]] {
+  const events: string[] = []
+  const record = (name: string) => (id: number) => void events.push(`${name} ${id}`)
+  const sink = { sent() {}, arrived: record('arrived'), received: record('received'), lost: record('lost') }
+  return [new MessageTracker(sink), events]
+}
+
+test('matches equal messages whose receives are reported before their sends', () => {
+  const [tracker, events] = createTracker()
+  for (let i = 0; i < 2; i++) tracker.received(heartbeat, 0)
+  for (let i = 0; i < 3; i++) tracker.sent(heartbeat, 0, 0)
+  tracker.settle(10 * second, () => 'observed')
+  expect(events).toEqual(['arrived 1', 'received 1', 'arrived 2', 'received 2', 'lost 3'])
+})
+
+test('keeps a delayed message in flight, then queues it while its receiver is paused', () => {
+  const [tracker, events] = createTracker()
+  tracker.sent(heartbeat, 0, second)
+  tracker.settle(second - 1, () => 'paused')
+  expect(events).toEqual([])
+  for (const now of [second, 60 * second]) tracker.settle(now, () => 'paused')
+  tracker.settle(61 * second, () => 'observed')
+  expect(events).toEqual(['arrived 1'])
+  tracker.received(heartbeat, 61 * second)
+  tracker.settle(61 * second, () => 'observed')
+  expect(events).toEqual(['arrived 1', 'received 1'])
+})
+
+test('does not lower the durable index when a node responds to a deposed leader', () => {
+  const synced: number[] = []
+  const node = new LiveNode(2, {
+    emit: (record) => void (record.type === 'synced' && synced.push(record.lastIndex)),
+    sent() {},
+    received() {},
+  })
+  for (const match of [5, 0]) {
+    const message = { type: 'MsgAppResp', from: 2, to: 1, reject: false, match }
+    node.handleLine({ type: 'messageSent', message } as FeedLine)
+  }
+  expect(synced).toEqual([5])
+})
