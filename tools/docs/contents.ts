@@ -34,6 +34,7 @@ export const contents: Readonly<Record<string, readonly string[]>> = {
     'examples/sqlite/README.md',
     'examples/locks/README.md',
     'examples/kv/README.md',
+    'examples/kv/deploy/README.md',
     'examples/sharded-kv/README.md',
     'examples/metrics/README.md',
     'examples/custom-storage/README.md',

@@ -2,6 +2,7 @@
 
 import {
   type Application,
+  type DeclarationReflection,
   DefaultTheme,
   DocumentReflection,
   IndexEvent,
@@ -10,19 +11,26 @@ import {
   PageEvent,
   type ProjectReflection,
   type Reflection,
-  ReflectionKind,
+  ReflectionGroup,
+  RendererEvent,
   type RouterTarget,
   Slugger,
 } from 'typedoc'
 import { contents } from './contents.ts'
 import { Page } from './pages.ts'
 
+/** The weight of search results by folder of docs/, relative to the API reference. */
+const searchBoosts: Readonly<Record<string, number>> = { guide: 12, reference: 3, internals: 0.5 }
+
 /** The text under one heading of a page. It exists only in the search index. */
 class Section extends DocumentReflection {
+  readonly page: Page
   readonly anchor: string
 
   constructor(page: Page, heading: string, anchor: string, text: string) {
-    super(heading, page, [{ kind: 'text', text }], {})
+    // A search result shows the name of the parent, then its own.
+    super(heading, heading === page.name ? page.project : page, [{ kind: 'text', text }], {})
+    this.page = page
     this.anchor = anchor
   }
 }
@@ -39,7 +47,7 @@ class SiteRouter extends KindRouter {
   }
 
   override getFullUrl(target: RouterTarget): string {
-    if (target instanceof Section) return `${super.getFullUrl(target.parent as Page)}#${target.anchor}`
+    if (target instanceof Section) return `${super.getFullUrl(target.page)}#${target.anchor}`
     return super.getFullUrl(target)
   }
 }
@@ -52,13 +60,12 @@ class SiteTheme extends DefaultTheme {
       text,
       children: paths.flatMap((path) => pages.filter((page) => page.path === path).map(link)),
     }))
-    // The page of a module lists its types too. They would make the sidebar several hundred lines long.
+    // The page of a module lists its types and errors too. They would make the sidebar several hundred lines long.
     const modules = (project.children ?? []).map((module) => ({
       ...link(module),
-      children: (module.children ?? [])
-        .filter((member) => member.kindOf([ReflectionKind.Class, ReflectionKind.Function]))
-        .map((member) => ({ ...link(member), kind: member.kind }))
-        .toSorted((a, b) => a.text.localeCompare(b.text, 'en')),
+      children: (module.groups ?? [])
+        .filter(({ title }) => title === 'Classes' || title === 'Functions')
+        .flatMap(({ children }) => children.map((member) => ({ ...link(member), kind: member.kind }))),
     }))
     return [{ text: 'Overview', path: 'index.html' }, ...sections, { text: 'API', children: modules }]
   }
@@ -68,6 +75,7 @@ class SiteTheme extends DefaultTheme {
 export function defineTheme({ renderer }: Application): void {
   renderer.defineTheme('site', SiteTheme)
   renderer.defineRouter('site', SiteRouter)
+  renderer.on(RendererEvent.BEGIN, ({ project }) => project.children?.forEach(regroup))
 
   // TypeDoc copies `navigationLinks` to every page unchanged, and the site must work under any base path.
   renderer.on(PageEvent.END, (page) => {
@@ -84,6 +92,18 @@ export function defineTheme({ renderer }: Application): void {
   })
 }
 
+/** Sorts the exports of a module by name, and separates the errors from the other classes. */
+function regroup(module: DeclarationReflection): void {
+  const errors = new ReflectionGroup('Errors', module)
+  for (const group of module.groups ?? []) {
+    group.children.sort((a, b) => a.name.localeCompare(b.name, 'en'))
+    if (group.title !== 'Classes') continue
+    errors.children = group.children.filter(({ name }) => name.endsWith('Error'))
+    group.children = group.children.filter(({ name }) => !name.endsWith('Error'))
+  }
+  module.groups = [...(module.groups ?? []), errors].filter(({ children }) => children.length > 0)
+}
+
 function sectionsOf(page: Page): Section[] {
   const slugger = new Slugger({ lowercase: true })
   // A comment in a shell snippet looks like a heading.
@@ -91,11 +111,7 @@ function sectionsOf(page: Page): Section[] {
   return [...text.join('').matchAll(/^#+ (.+)\n((?:(?!#+ ).*\n?)*)/gm)].map(([, title = '', body = '']) => {
     const heading = title.replaceAll('`', '')
     const section = new Section(page, heading, slugger.slug(heading), body.replaceAll(/\W+/g, ' '))
-    section.relevanceBoost = page.path.startsWith('docs/guide/')
-      ? 4
-      : page.path.includes('/internals/')
-        ? 0.5
-        : 2
+    section.relevanceBoost = searchBoosts[page.path.split('/')[1] ?? ''] ?? 1
     return section
   })
 }
