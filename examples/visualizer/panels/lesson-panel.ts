@@ -23,6 +23,8 @@ export class LessonPanel {
   readonly #app: App
   #active: ActiveLesson | null = null
   #renderKey = ''
+  /** The speed from before playback was sped up to reach a step. */
+  #slowdownToRestore: number | null = null
 
   constructor(app: App) {
     this.#app = app
@@ -49,8 +51,8 @@ export class LessonPanel {
     const lesson = lessons.find((item) => item.name === name)
     if (lesson === undefined) return false
     this.#active = { lesson, pauses: runLesson(lesson), index: 0 }
-    this.#app.player.slowdown = defaultSlowdown
     this.#showStep(this.#active, 0)
+    this.#app.player.slowdown = defaultSlowdown
     return true
   }
 
@@ -103,6 +105,8 @@ export class LessonPanel {
   #showStep(active: ActiveLesson, index: number): void {
     const pause = active.pauses[index] as Pause
     active.index = index
+    this.#app.player.slowdown = this.#slowdownToRestore ?? this.#app.player.slowdown
+    this.#slowdownToRestore = null
     this.#seek(pause, pause.at)
     const { title, caption } = pause.step
     const text = caption.map(textOf).join(' ').replaceAll('*', '')
@@ -115,8 +119,11 @@ export class LessonPanel {
     const { player } = this.#app
     this.#seek(next, next.from)
     // Speed up over a long gap, unless the user has slowed playback down.
-    if (player.slowdown <= defaultSlowdown)
-      player.slowdown = Math.min(defaultSlowdown, maxStepWait / (next.at - next.from))
+    const limit = maxStepWait / (next.at - next.from)
+    if (player.slowdown <= defaultSlowdown && player.slowdown > limit) {
+      this.#slowdownToRestore = player.slowdown
+      player.slowdown = limit
+    }
     player.isPlaying = true
   }
 
