@@ -73,5 +73,9 @@ export function sendError(error: unknown, _request: FastifyRequest, reply: Fasti
   // Fastify would close the connection while the client is still uploading, and the TCP reset could
   // discard this response (RFC 9112 §9.6). Let Node drain the body instead, up to `requestTimeout`.
   if (status === 413) reply.removeHeader('connection')
-  reply.code(status).send({ error: message, code, ...details })
+  // A route may already have set the type of a stream that then failed.
+  reply
+    .code(status)
+    .type('application/json')
+    .send({ error: message, code, ...details })
 }

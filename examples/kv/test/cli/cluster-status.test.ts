@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { formatSummary } from '../../cli/cluster-status.ts'
-import { reachable } from '../support/node-status.ts'
+import { formatStatusTable, formatSummary } from '../../cli/cluster-status.ts'
+import { reachable, unreachable } from '../support/node-status.ts'
 
 test.each([{ voters: ['n1', 'n2'] }, { voters: ['n1'], learners: ['n2'] }])(
   'names the leader of %j',
@@ -10,6 +10,10 @@ test.each([{ voters: ['n1', 'n2'] }, { voters: ['n1'], learners: ['n2'] }])(
     )
   },
 )
+
+test('prints one line per node if all are unreachable', () => {
+  expect(formatStatusTable([unreachable(1), unreachable(2)])).toHaveLength(3)
+})
 
 test('does not mistake a node that bootstrapped its own cluster for the leader', () => {
   const separate = reachable(3, { clusterId: '0000000000001', leader: 'n3', voters: ['n3'], term: 9 })

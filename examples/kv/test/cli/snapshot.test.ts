@@ -3,7 +3,10 @@ import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from '
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { fastify } from 'fastify'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { sendError } from '../../server/errors.ts'
+import { clusterRoutes } from '../../server/routes/cluster.ts'
 import { announcedAddress, startService } from '../../server/service.ts'
 import { eventually, expectExit, run, temporaryDirectory, TestCluster } from '../support/cluster.ts'
 
@@ -83,6 +86,22 @@ test.each([
   const endpoints = `--endpoints=127.0.0.1:${(server.address() as AddressInfo).port}`
   expectExit(await run('snapshot', 'save', file, endpoints), exitCode, message)
   expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['kv.backup'], 'previous'])
+})
+
+test('responds with 503 if the node refuses the backup', async () => {
+  const layout = await TestCluster.create(1)
+  const service = await startService({
+    name: 'n1',
+    directory: layout.dataDirectory(1),
+    wal: { segmentSize: 2 ** 20 },
+  })
+  onTestFinished(() => service.node.stop())
+  // Without a quorum, the node would wait ten seconds before it refuses.
+  const backup = service.node.backup.bind(service.node)
+  service.node.backup = () => backup({ signal: AbortSignal.abort() })
+  const app = fastify().setErrorHandler(sendError).register(clusterRoutes, { service })
+  const response = await app.inject('/backup')
+  expect([response.statusCode, response.json()]).toMatchObject([503, { code: 'ERR_REFUSED' }])
 })
 
 test('does not create the data directory if the backup is missing', async () => {
