@@ -259,7 +259,7 @@ export class App {
 
   get tickMicros(): number {
     // A live feed does not report the tick, so assume that of a RaftNode with the default heartbeat interval.
-    return (this.simulated?.recording.config.tickMs ?? 25) * 1000
+    return (this.simulated?.recording.config.tickMs ?? 20) * 1000
   }
 
   #notifySwitch(): void {

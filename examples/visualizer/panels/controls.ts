@@ -142,7 +142,8 @@ export class Controls implements Panel {
       Math.round((100 * Math.log(player.slowdown / maxSlowdown)) / Math.log(minSlowdown / maxSlowdown)),
     )
     if (this.#slider.value !== sliderValue) this.#slider.value = sliderValue
-    this.#speedControl.hidden = this.#readButton.hidden = frame.source.kind === 'live'
+    for (const control of [this.#speedControl, this.#readButton])
+      control.hidden = frame.source.kind === 'live'
     this.#liveControls.draw()
     // Hashing reads every log, so do it only while paused.
     setText(this.#stateHash, player.isPlaying ? '' : `hash ${stateHash(frame.view)}`)

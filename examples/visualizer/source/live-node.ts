@@ -62,7 +62,8 @@ export class LiveNode {
   /** Shows the node as down when its feed disconnects. */
   disconnected(): void {
     if (this.#hasState && !this.#isFailed) this.#sink.emit({ type: 'stopped', node: this.id })
-    this.#isFailed = this.#isPaused = false
+    this.#isFailed = false
+    this.#isPaused = false
   }
 
   /** Shows the injected faults, which the feed does not report. */
