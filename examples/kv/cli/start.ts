@@ -22,7 +22,7 @@ import {
 } from './options.ts'
 import { CommandFailure, requestShutdown, shutdownRequested } from './program.ts'
 
-export interface StartOptions
+interface StartOptions
   extends
     Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults'>,
     Partial<TimingOptions> {

@@ -103,7 +103,10 @@ describe('keys', () => {
     const batches = Array.from({ length: 11 }, (_, i) => puts.slice(91 * i, 91 * (i + 1)).join(''))
     await Promise.all(batches.map((batch) => connect(batch).statuses(91)))
     const { json } = await request('GET', '/kv?prefix=page/&limit=5000')
-    expect(json).toMatchObject({ items: { length: 1000, 0: { key: 'page/1000', base64: 'eA==' } }, more: true })
+    expect(json).toMatchObject({
+      items: { length: 1000, 0: { key: 'page/1000', base64: 'eA==' } },
+      more: true,
+    })
     expect((await request('GET', '/kv?prefix=page/&after=page/1999&keysOnly=1')).json).toEqual({
       items: [{ key: 'page/2000', version: expect.any(Number) as number }],
       more: false,
@@ -163,7 +166,12 @@ test.each<[name: string, args: RequestArgs, status: number, code: string | undef
   ['removal of an unknown member', ['DELETE', `/members/${'n'.repeat(128)}`], 404, 'ERR_MEMBER_NOT_FOUND'],
   ['removal of an unknown ID', ['DELETE', '/members/7'], 404, 'ERR_MEMBER_NOT_FOUND'],
   ['a deletion without a prefix', ['DELETE', '/kv'], 400, invalid],
-  ['a precondition on a prefix', ['DELETE', '/kv?prefix=', undefined, { 'if-match': '*' }], 400, 'ERR_INVALID_CONDITION'],
+  [
+    'a precondition on a prefix',
+    ['DELETE', '/kv?prefix=', undefined, { 'if-match': '*' }],
+    400,
+    'ERR_INVALID_CONDITION',
+  ],
   ['a limit of zero', ['GET', '/kv?prefix=&limit=0'], 400, invalid],
   ['a misspelled precondition', ['DELETE', '/members/n7?expectedIndex=9'], 400, invalid],
   ['a non-numeric index', ['DELETE', '/members/n7?expectedConfIndex=x'], 400, invalid],
