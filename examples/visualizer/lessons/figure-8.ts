@@ -123,7 +123,7 @@ export const figure8: Lesson = {
         ['Yet its commit index stays at 2.', role(1, 'leader', 4), commitIndex(all, 2), value(1, null)],
         'A leader commits by counting copies only if the entry is from its own term.',
         ['The term 4 entry is on just two nodes (one in the paper).', holds([1, 2], 4, 4, 'no-op')],
-        'Parts (d) and (e) are two possible endings.',
+        'Two endings are possible.',
       ],
     },
     {
