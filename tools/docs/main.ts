@@ -16,7 +16,7 @@ import { defineTheme } from './theme.ts'
 
 const { values } = parseArgs({ options: { serve: { type: 'boolean' } } })
 
-const app = await Application.bootstrapWithPlugins()
+const app = await Application.bootstrapWithPlugins({ theme: 'site', router: 'site' })
 const { logger } = app
 const outDir = app.options.getValue('out')
 defineTheme(app)

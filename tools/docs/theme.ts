@@ -62,7 +62,8 @@ class SiteTheme extends DefaultTheme {
     }))
     // The page of a module lists its types and errors too. They would make the sidebar several hundred lines long.
     const modules = (project.children ?? []).map((module) => ({
-      ...link(module),
+      text: module.name,
+      path: this.router.getFullUrl(module),
       children: (module.groups ?? [])
         .filter(({ title }) => title === 'Classes' || title === 'Functions')
         .flatMap(({ children }) => children.map((member) => ({ ...link(member), kind: member.kind }))),
@@ -71,7 +72,7 @@ class SiteTheme extends DefaultTheme {
   }
 }
 
-/** Defines the `site` theme and router, which typedoc.json selects. */
+/** Defines the `site` theme and router. */
 export function defineTheme({ renderer }: Application): void {
   renderer.defineTheme('site', SiteTheme)
   renderer.defineRouter('site', SiteRouter)
