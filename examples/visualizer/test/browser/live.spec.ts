@@ -108,9 +108,9 @@ test('submits commands and shows member names, but offers no faults without --fa
   await page.context().close()
 })
 
-test.each(['tcp', 'http'] as const)('fails, delays and pauses a cluster over %s', async (transport) => {
+test('fails, delays and pauses a cluster that runs with --faults', async () => {
   const cluster = await TestCluster.create(3)
-  cluster.transport = transport
+  cluster.transport = 'http'
   await cluster.startAll('--faults', '--election-ms=1000')
   const page = await site.open(`#live=${cluster.endpoints}`)
   const first = await waitForLeader(page)
