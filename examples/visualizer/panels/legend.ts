@@ -57,6 +57,12 @@ const sections: Readonly<Record<string, readonly Item[]>> = {
     { sample: 'message hollow', short: 'response', meaning: 'Hollow: a response' },
     { sample: 'message square', meaning: 'Snapshot' },
     { sample: 'message diamond', meaning: 'Confirms leadership for a read' },
+    { sample: 'plain election', text: '✳', meaning: 'A burst: the message is lost' },
+  ],
+  Client: [
+    { sample: 'plain leader', text: 'OK', meaning: 'The command is committed and applied' },
+    { sample: 'plain warning', text: 'failed', meaning: 'The request had no effect and can be retried' },
+    { sample: 'plain warning', text: 'unknown', meaning: 'The command may or may not take effect' },
   ],
   Timeline: [
     { sample: 'plain election', text: '▴', meaning: 'An election starts' },

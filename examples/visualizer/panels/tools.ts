@@ -34,7 +34,7 @@ export class Tools implements Panel {
       button('heal', 'Heal', 'Heal the network (h)', () => {
         app.act({ kind: 'heal' })
       }),
-      button('add', 'Add node', 'Add a learner (a)', () => {
+      button('add', 'Add node', 'Add node as a learner (a)', () => {
         this.add()
       }),
       button(

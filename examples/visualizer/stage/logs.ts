@@ -58,6 +58,8 @@ export class LogLayer {
     context.setTransform(ratio, 0, 0, ratio, 0, 0)
     context.clearRect(0, 0, width, height)
     context.textBaseline = 'middle'
+    // At this size, kerning joins the characters of `x=1`.
+    context.fontKerning = 'none'
     this.#nodes = view.nodes
     const last = view.nodes.reduce((max, { log }) => Math.max(max, log.last), 0)
     const columns = Math.max(3, Math.floor((width - labelWidth - 2) / minCellWidth))

@@ -101,7 +101,7 @@ export class NodeGlyph {
     this.id = id
     this.#disk = s(
       'g',
-      { class: 'disk', transform: `translate(${radius - 5} ${radius - 9})` },
+      { class: 'disk', transform: `translate(${radius} ${radius - 10})` },
       s('path', { class: 'drum', d: 'M-7 -5v10c0 2 3.2 3.4 7 3.4s7 -1.4 7 -3.4v-10' }),
       s('ellipse', { class: 'lid', cy: -5, rx: 7, ry: 2.8 }),
       s('path', { class: 'fault', d: 'M-4 -3l8 8m0 -8l-8 8' }),

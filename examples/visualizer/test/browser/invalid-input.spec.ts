@@ -1,9 +1,11 @@
 /** The page reports invalid links, feeds and form input, and keeps running. */
 
 import { once } from 'node:events'
+import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deflateRawSync } from 'node:zlib'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import type { Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { toFragment } from '../../session/link.ts'
 import { readHeader, waitForLeader, Site, pauseAndHash } from './site.ts'
@@ -74,9 +76,24 @@ describe('invalid input', () => {
   })
 })
 
+/** Opens live mode on a fake node whose feed sends `lines`. Its HTTP routes all return `null`. */
+async function openFeed(lines: readonly string[]): Promise<Page> {
+  const server = createServer((_, response) => {
+    response.writeHead(200, { 'access-control-allow-origin': '*' }).end('null')
+  })
+  new WebSocketServer({ server }).on('connection', (socket) => {
+    for (const line of lines) socket.send(line)
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const page = await site.load(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
+  onTestFinished(async () => {
+    await page.goto('about:blank')
+    server.close()
+  })
+  return page
+}
+
 test('shows unknown, malformed and newer-version feed lines as raw text', async () => {
-  const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
-  await once(server, 'listening')
   const lines = [
     '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}',
     '{"v":1,"type":"coffeeMade","node":1,"sequence":1,"at":2,"cups":3}',
@@ -84,23 +101,14 @@ test('shows unknown, malformed and newer-version feed lines as raw text', async 
     '{"v":2,"type":"termChanged","node":1}',
     'nonsense',
   ]
-  server.on('connection', (socket) => {
-    for (const line of lines) socket.send(line)
-  })
-  const { port } = server.address() as AddressInfo
-  const page = await site.open(`#live=127.0.0.1:${port}`)
+  const page = await openFeed(lines)
   await expect.poll(() => page.locator('#notice').innerText()).toMatch(/uses feed version 2/)
   await page.getByRole('button', { name: 'Events', exact: true }).click()
   for (const line of lines.slice(1))
     await expect.poll(() => page.locator('.event-list').innerText()).toContain(line)
-  await page.context().close()
-  for (const client of server.clients) client.terminate()
-  server.close()
 })
 
 test('ignores malformed state lines and accepts a later valid one', async () => {
-  const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
-  await once(server, 'listening')
   const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
   const electionState = {
     role: 'leader',
@@ -116,14 +124,8 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   const stateWith = (overrides: object): string =>
     JSON.stringify({ ...head, status: { ...status, ...overrides }, log: null })
   const malformed = [{ progress: [null] }, { votes: 'all' }, { confState: {} }, { term: 1e99 }].map(stateWith)
-  server.on('connection', (socket) => {
-    socket.send('{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}')
-    for (const line of malformed) socket.send(line)
-    setTimeout(() => {
-      socket.send(stateWith({}))
-    }, 500)
-  })
-  const page = await site.open(`#live=127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const hello = '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}'
+  const page = await openFeed([hello, ...malformed, stateWith({})])
   expect(await waitForLeader(page)).toBe('n1')
   expect((await readHeader(page)).term).toBe(3)
   await page.getByRole('button', { name: 'Events', exact: true }).click()

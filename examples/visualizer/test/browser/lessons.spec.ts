@@ -40,7 +40,7 @@ describe('the introduction', () => {
   })
 
   test('opens from the help dialog, even if the URL is unchanged', async () => {
-    const page = await site.open()
+    const page = await site.load()
     for (let attempt = 0; attempt < 2; attempt++) {
       await page.keyboard.press('?')
       await page.getByRole('dialog').getByRole('link', { name: 'New to Raft?' }).click()
@@ -49,12 +49,11 @@ describe('the introduction', () => {
       await page.getByRole('button', { name: 'All lessons' }).click()
       await expect.poll(() => page.locator('.lesson-list button').count()).toBe(lessons.length)
     }
-    await page.context().close()
   })
 })
 
 test('plays to the next step from the keyboard, and announces it', async () => {
-  const page = await site.open('#lesson=replication')
+  const page = await site.load('#lesson=replication')
   await expectStep(page, 'The leader appends an entry')
   await page.locator('#continue').focus()
   await page.keyboard.press('Enter')
@@ -63,11 +62,10 @@ test('plays to the next step from the keyboard, and announces it', async () => {
   expect(await page.locator('#live-region').textContent()).toBe(
     `Step 2 of 6: The leader sends the entry. ${await page.locator('.step p').innerText()}`,
   )
-  await page.context().close()
 })
 
 test('speeds through a long gap between steps, then restores the speed', async () => {
-  const page = await site.open('#lesson=pre-vote')
+  const page = await site.load('#lesson=pre-vote')
   await page.getByRole('button', { name: 'A follower is cut off' }).click()
   // The second click jumps to the step.
   const [during, after] = await page.evaluate<number[]>(`[1, 2].map(() => {
@@ -76,11 +74,10 @@ test('speeds through a long gap between steps, then restores the speed', async (
   })`)
   expect(during).toBeLessThan(3)
   expect(after).toBe(14)
-  await page.context().close()
 })
 
 test('shows the tested state at every step of figure 8, forward and back across the rewind', async () => {
-  const page = await site.open('#lesson=figure-8')
+  const page = await site.load('#lesson=figure-8')
   // Playback overshoots a pause by more at a higher speed.
   await page.getByLabel('Speed').fill('88')
   const states = runLesson(figure8).map(({ step, recording, at }) => {
@@ -101,11 +98,10 @@ test('shows the tested state at every step of figure 8, forward and back across 
       if (title.includes('On a majority'))
         expect(await page.locator('.known td').allInnerTexts()).toEqual(['4', '4', '3', 'unknown', 'unknown'])
     }
-  await page.context().close()
 })
 
 test('marks a caption as out of date after an action or a seek, and returns to its step', async () => {
-  const page = await site.open('#lesson=replication')
+  const page = await site.load('#lesson=replication')
   await expectStep(page, 'The leader appends an entry')
   const hash = await page.locator('#state').textContent()
   const submit = (): Promise<void> => page.getByRole('button', { name: 'Submit' }).click()
@@ -116,7 +112,6 @@ test('marks a caption as out of date after an action or a seek, and returns to i
     await expectStep(page, 'The leader appends an entry')
     await expect.poll(() => page.locator('#state').textContent()).toBe(hash)
   }
-  await page.context().close()
 })
 
 /** Visits every step of every lesson, and lists the parts that are not entirely visible. */

@@ -48,6 +48,9 @@ test('follows a live cluster through a write and a leader hang, crash and restar
   await expect
     .poll(() => readLogs(page), { timeout: 10_000 })
     .toEqual(Array.from({ length: 3 }, (): unknown => expect.stringContaining('color=blue')))
+  await expect
+    .poll(() => page.locator('.node .value').allTextContents())
+    .toEqual(['color=blue', 'color=blue', 'color=blue'])
   // The leader's progress table shows all nodes caught up.
   await expect
     .poll(async () => {

@@ -64,6 +64,8 @@ export class Site {
 
   /** Opens the page in a new browser context. The caller closes it. */
   async open(hash = freePlay, options: BrowserContextOptions = {}): Promise<Page> {
+    // Playback in the shared tab would compete with the new page for the CPU.
+    await this.#sharedPage?.evaluate('if (globalThis.visualizer) visualizer.player.isPlaying = false')
     const context = await this.#browser.newContext({ viewport: { width: 1440, height: 900 }, ...options })
     const page = await context.newPage()
     page.on('console', (message) => {

@@ -148,7 +148,7 @@ test('names the safety checks in words, and opens the complete legend from the c
   expect(new Set(rows).size).toBe(1)
   expect(await texts('#legend li')).toEqual(expect.arrayContaining(['committed', 'uncommitted']))
   await page.getByRole('button', { name: 'Legend' }).click()
-  expect(await texts('dialog h3')).toEqual(['Logs', 'Nodes', 'Messages', 'Timeline', 'Keyboard'])
+  expect(await texts('dialog h3')).toEqual(['Logs', 'Nodes', 'Messages', 'Client', 'Timeline', 'Keyboard'])
   await page.keyboard.press('Escape')
 })
 
