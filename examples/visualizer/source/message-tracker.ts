@@ -43,7 +43,7 @@ export class MessageTracker {
   /** @param delay - The delay that is injected at the receiver. */
   sent(message: PeerMessage, now: number, delay: number): void {
     if (this.#inFlight.length >= maxTracked) return
-    const key = JSON.stringify(message)
+    const key = keyOf(message)
     const early = this.#earlyReceives.findIndex((item) => item.key === key)
     const isReceived = early >= 0
     if (isReceived) this.#earlyReceives.splice(early, 1)
@@ -54,7 +54,7 @@ export class MessageTracker {
   }
 
   received(message: PeerMessage, now: number): void {
-    const key = JSON.stringify(message)
+    const key = keyOf(message)
     const tracked = this.#inFlight.find((item) => !item.isReceived && item.key === key)
     if (tracked !== undefined) tracked.isReceived = true
     else if (this.#earlyReceives.length < maxTracked) this.#earlyReceives.push({ key, at: now })
@@ -81,4 +81,10 @@ export class MessageTracker {
     }
     this.#earlyReceives = this.#earlyReceives.filter(({ at }) => now - at <= lossTimeout)
   }
+}
+
+/** Only the received copy of a message has a fingerprint, and a codec may reorder its fields. */
+function keyOf(message: PeerMessage): string {
+  const fields = Object.entries(message).filter(([name]) => name !== 'fingerprint')
+  return JSON.stringify(fields.sort(([a], [b]) => (a < b ? -1 : 1)))
 }

@@ -14,6 +14,14 @@ function createTracker(): [MessageTracker, string[]] {
   return [new MessageTracker(sink), events]
 }
 
+test('matches a received message that has a fingerprint and another order of fields', () => {
+  const [tracker, events] = createTracker()
+  tracker.sent(heartbeat, 0, 0)
+  tracker.received({ fingerprint: 7, to: 2, from: 1, type: 'MsgHeartbeat' } as never, 0)
+  tracker.settle(10 * second, () => 'observed')
+  expect(events).toEqual(['arrived 1', 'received 1'])
+})
+
 test('matches equal messages whose receives are reported before their sends', () => {
   const [tracker, events] = createTracker()
   for (let i = 0; i < 2; i++) tracker.received(heartbeat, 0)
