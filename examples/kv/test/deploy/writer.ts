@@ -49,7 +49,7 @@ export class Writer {
         termBeforeSuccess = termBefore
       } else if (!this.isRestarting) failed.push(`node ${this.id}, ${key}: ${put?.text ?? 'no response'}`)
       // Leave CPU time for the restarting node.
-      await sleep(25)
+      await sleep(100)
     }
   }
 }
