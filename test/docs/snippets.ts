@@ -18,7 +18,7 @@ const block = /^( *)```(ts|js)\n(.*?)^\1```$(?:\s*^\1```text\n(.*?)^\1```$)?/gms
 export const snippets: readonly Snippet[] = repositoryFiles(
   '*.md',
   'src/*.ts',
-  ':!docs/reference/api-report*',
+  ':!test/package/api-report',
 ).flatMap((page) => {
   const source = readSource(page)
   const text = page.endsWith('.md') ? source : source.replaceAll(/^ *\* ?/gm, '')

@@ -6,11 +6,7 @@
  * ```ts
  * import { randomConfig, simulateRawNode } from 'quorate/sim/raw-node'
  *
- * console.log(simulateRawNode(randomConfig(42)).failure)
- * ```
- *
- * ```text
- * null
+ * const { failure } = simulateRawNode(randomConfig(42))
  * ```
  *
  * @module quorate/sim/raw-node
