@@ -1,4 +1,5 @@
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { defineConfig, type Options } from 'tsup'
 
 const entryPoints = {
@@ -44,7 +45,7 @@ export default defineConfig([
     // Both formats share the CommonJS declarations, so that their classes are the same types.
     onSuccess: async () => {
       for (const name of Object.keys(entryPoints))
-        writeFileSync(`dist/${name}.d.ts`, `export * from './${name}.cjs'\n`)
+        await writeFile(`dist/${name}.d.ts`, `export * from './${name}.cjs'\n`)
     },
   },
   {

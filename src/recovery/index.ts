@@ -14,5 +14,5 @@
  */
 
 export { inspectLog, recoverCluster, type LogSummary, type RecoveryOptions } from './recover.ts'
-export { restoreBackup, type RestoreOptions } from './restore.ts'
+export { restoreBackup, type RestoreOptions, verifyBackup } from './restore.ts'
 export type { BackupInfo } from '../node/backup-format.ts'

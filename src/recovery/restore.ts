@@ -3,7 +3,7 @@ import type { Random } from '../core/random.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertNodeId, isBytes, isObject, withDefaults } from '../core/validate.ts'
 import { type BackupInfo, decodeBackup } from '../node/backup-format.ts'
-import { ChunkReader, concatChunks } from '../node/chunks.ts'
+import { ChunkReader, type Chunks, concatChunks } from '../node/chunks.ts'
 import { type Clock, systemClock, systemRandom } from '../node/clock.ts'
 import { isEmpty, renewIdentity } from '../node/identity.ts'
 import { initialMembership, isMemberName } from '../node/membership.ts'
@@ -72,8 +72,7 @@ export async function restoreBackup(
   assertNodeId(id)
   if (name !== null && !isMemberName(name))
     throw new OptionsError('name', '1 to 128 letters, digits, ".", "_" or "-"', name)
-  if (!isObject(backup) || !(Symbol.asyncIterator in backup || Symbol.iterator in backup))
-    throw new OptionsError('backup', 'a stream of bytes', backup, 'For a file, pass `createReadStream(path)`')
+  const chunks = toChunks(backup)
   const writer = toAsyncStorage(storage)
   if (!isEmpty(writer))
     throw argumentError(
@@ -83,7 +82,7 @@ export async function restoreBackup(
     )
   // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
   await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
-  const { info, data } = await decodeBackup(isBytes(backup) ? [backup] : backup)
+  const { info, data } = await decodeBackup(chunks)
   const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
   const ageMs = marginMs + Math.max(0, Math.ceil(clock.wallTime() - info.createdAt))
   const position = {
@@ -94,12 +93,38 @@ export async function restoreBackup(
   const reader = new ChunkReader(data)
   const state = await readHeader(position, reader, false)
   state.membership = { ...membership, confIndex: position.index }
-  async function* chunks(): AsyncGenerator<Uint8Array> {
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
     yield encodeHeader(state)
     yield* reader.rest()
   }
-  const ref = await (writer.snapshotStore?.save(chunks()) ?? concatChunks(chunks()))
+  const ref = await (writer.snapshotStore?.save(snapshot()) ?? concatChunks(snapshot()))
   const hardState = { term: position.term, vote: null, commit: position.index }
   await writer.write({ hardState, entries: [], snapshot: { ...position, data: ref }, mustSync: true })
   return info
+}
+
+/**
+ * Reads a backup to its end and validates its checksums, without storing it. It does not check that a state machine can
+ * restore the contents.
+ *
+ * @returns a description of the backup
+ * @throws BackupError if the backup is truncated or corrupt
+ * @example
+ * ```ts
+ * import { createReadStream } from 'node:fs'
+ * import { verifyBackup } from 'quorate/node'
+ *
+ * const { index, createdAt } = await verifyBackup(createReadStream('app.backup'))
+ * ```
+ */
+export async function verifyBackup(backup: RestoreOptions['backup']): Promise<BackupInfo> {
+  const { info, data } = await decodeBackup(toChunks(backup))
+  for await (const _ of data);
+  return info
+}
+
+function toChunks(backup: RestoreOptions['backup'] | undefined): Chunks {
+  if (!isObject(backup) || !(Symbol.asyncIterator in backup || Symbol.iterator in backup))
+    throw new OptionsError('backup', 'a stream of bytes', backup, 'For a file, pass `createReadStream(path)`')
+  return isBytes(backup) ? [backup] : backup
 }

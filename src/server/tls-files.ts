@@ -48,6 +48,7 @@ export class TlsLoader {
           `tls.${option}`,
           'the path of a PEM file',
           path === undefined ? path : redacted,
+          'Pass the path of the file, not its contents',
         )
     }
     const { ca, cert, key, reloadIntervalMs = 5000 } = files

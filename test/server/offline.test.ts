@@ -4,7 +4,7 @@ import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
-import { inspectLog, recoverCluster, restoreBackup } from 'quorate/node'
+import { inspectLog, recoverCluster, restoreBackup, verifyBackup } from 'quorate/node'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { foundCluster, Member, untilMembers } from './nodes.ts'
@@ -43,11 +43,14 @@ test('a restore rejects a damaged backup, a running node and existing data, and 
   const x = await Member.create('x')
   const corrupt = Buffer.from(backup)
   corrupt[corrupt.length >> 1]! ^= 1
-  for (const damaged of [backup.subarray(0, -1), corrupt])
+  for (const damaged of [backup.subarray(0, -1), corrupt]) {
+    await expect(verifyBackup(damaged)).rejects.toMatchObject({ code: 'ERR_BACKUP' })
     await expect(restoreBackup({ ...locate(x), backup: damaged })).rejects.toMatchObject({
       code: 'ERR_BACKUP',
     })
-  await restoreBackup({ ...locate(x), backup })
+  }
+  const info = await verifyBackup(backup)
+  expect(await restoreBackup({ ...locate(x), backup })).toEqual(info)
   expect(await (await x.open()).read(null)).toBe(5)
 })
 

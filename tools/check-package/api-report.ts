@@ -6,8 +6,9 @@ import { CompilerState, Extractor, ExtractorConfig, ExtractorLogLevel } from '@m
 import { type Project, repository } from './project.ts'
 
 /** @param update - whether to rewrite the reports instead of failing on a difference */
-export function checkApiReports({ folder }: Project, update: boolean): void {
-  const packageJson = join(folder, 'node_modules/quorate/package.json')
+export function checkApiReports({ folder, staged }: Project, update: boolean): void {
+  // API Extractor would treat the chunks of an installed copy as other packages.
+  const packageJson = join(staged, 'package.json')
   const { exports } = JSON.parse(readFileSync(packageJson, 'utf8')) as {
     exports: Record<string, string | { types: { require: string } }>
   }
@@ -19,7 +20,7 @@ export function checkApiReports({ folder }: Project, update: boolean): void {
           configObjectFullPath: undefined,
           packageJsonFullPath: packageJson,
           configObject: {
-            projectFolder: folder,
+            projectFolder: staged,
             mainEntryPointFilePath: join(packageJson, '..', target.types.require),
             compiler: { overrideTsconfig: { compilerOptions: { module: 'nodenext', types: ['node'] } } },
             newlineKind: 'lf',

@@ -5,7 +5,7 @@
  *   npm run check:package -- jest bun      these steps
  *   npm run check:package -- api --update  rewrites the API reports
  *
- * Exits with 1 if a step fails, and with 2 if a step cannot run. The runtimes need micromamba, and `browser` needs Chromium.
+ * Exits with 1 if a step fails, and with 2 if a step cannot run. The `node` steps need micromamba, and `browser` needs Chromium.
  */
 
 import assert from 'node:assert/strict'
@@ -28,14 +28,18 @@ const node = (...nodeArgs: string[]): Promise<string> => run(process.execPath, n
 const tool = (name: string, ...toolArgs: string[]): Promise<string> =>
   run(join(repository, 'node_modules/.bin', name), toolArgs, project.folder)
 
-async function checkRuntime(spec: string, executable: string, ...commands: string[][]): Promise<void> {
-  const path = await installRuntime(spec, executable)
+async function checkRuntime(
+  name: 'node' | 'bun' | 'deno',
+  version: string,
+  ...commands: string[][]
+): Promise<void> {
+  const path = await installRuntime(name, version)
   for (const command of commands)
     assert.deepEqual(JSON.parse(await run(path, command, project.folder)), expected)
 }
 
 const checkNode = (version: string) => (): Promise<void> =>
-  checkRuntime(`nodejs=${version}`, 'node', ['esm/main.js'], ['commonjs/main.js'])
+  checkRuntime('node', version, ['esm/main.js'], ['commonjs/main.js'])
 
 function bundleForBrowser(contents: string): string {
   const stdin = { contents, resolveDir: project.folder }
@@ -66,14 +70,13 @@ const steps: Record<string, () => unknown> = {
   async typescript() {
     const compile = (compiler: string, options: string): Promise<string> =>
       node(`node_modules/${compiler}/bin/tsc`, '--strict', '--noEmit', ...options.split(' '))
-    await compile('typescript', '--module nodenext esm/main.ts main.ts')
-    await compile(
-      'typescript',
-      '--module esnext --moduleResolution bundler --target es2022 --types node main.ts',
-    )
-    // Without the types of Node.js.
-    await compile('typescript', '--module commonjs --target es2016 --typeRoots none portable.ts')
-    await compile('typescript-oldest', '--module commonjs --target es2016 --typeRoots none portable.ts')
+    // `prepare` has compiled the whole program with `--module commonjs`, and checked the declarations.
+    await Promise.all([
+      compile('typescript', '--module nodenext --skipLibCheck --types node esm/main.ts main.ts'),
+      compile('typescript', '--module preserve --target es2022 --skipLibCheck --types node main.ts'),
+      // Without the types of Node.js.
+      compile('typescript-oldest', '--module commonjs --target es2015 --typeRoots none portable.ts'),
+    ])
   },
   jest: () => node('node_modules/jest/bin/jest.js'),
   'both-formats': () => node('both-formats.mjs'),
@@ -81,8 +84,8 @@ const steps: Record<string, () => unknown> = {
   'node-22': checkNode('22'),
   'node-24': checkNode('24'),
   'node-26': checkNode('26'),
-  bun: () => checkRuntime('bun', 'bun', ['esm/main.js']),
-  deno: () => checkRuntime('deno', 'deno', ['run', '--allow-all', 'esm/main.js']),
+  bun: () => checkRuntime('bun', '1.5.0', ['esm/main.js']),
+  deno: () => checkRuntime('deno', '2.9.6', ['run', '--allow-all', 'esm/main.js']),
   async browser() {
     const path = chromiumPath()
     if (path === null) throw new CannotRunError('Cannot find Chromium. Install it, or set CHROMIUM_PATH')
@@ -108,7 +111,7 @@ async function prepare(root: string): Promise<void> {
   const { folder } = project
   await node(
     'node_modules/typescript/bin/tsc',
-    ...'--strict --module commonjs --target es2016 --outDir commonjs main.ts'.split(' '),
+    ...'--strict --module commonjs --target es2016 --types node --outDir commonjs main.ts'.split(' '),
   )
   const sources = ['main.ts', 'portable.ts', 'server.ts']
   buildSync({ absWorkingDir: folder, entryPoints: sources, format: 'esm', outdir: 'esm' })

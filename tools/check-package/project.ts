@@ -4,6 +4,7 @@ import { execFile } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { TestCa } from '../../test/support/certificates.ts'
 
 export const repository: string = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -13,6 +14,8 @@ export class CannotRunError extends Error {}
 export interface Project {
   readonly folder: string
   readonly tarball: string
+  /** The folder in which the tarball was built. */
+  readonly staged: string
   /** The paths in the tarball. */
   readonly files: readonly string[]
 }
@@ -40,6 +43,11 @@ export async function install(root: string): Promise<Project> {
   ]
   const tarball = join(root, packed.filename)
   cpSync(join(repository, 'test/package/project'), folder, { recursive: true })
+  const authority = new TestCa()
+  mkdirSync(join(folder, 'tls'))
+  for (const [name, pem] of Object.entries(authority.issue('URI:quorate://quorate/*')))
+    writeFileSync(join(folder, `tls/${name}.pem`), pem as string)
+  authority.remove()
   const devDependencies = {
     '@types/node': '20.19.43',
     jest: '30.5.2',
@@ -48,22 +56,22 @@ export async function install(root: string): Promise<Project> {
   }
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, devDependencies }))
   await run('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund', tarball], folder)
-  return { folder, tarball, files: packed.files.map(({ path }) => path) }
+  return { folder, tarball, staged, files: packed.files.map(({ path }) => path) }
 }
 
-/** Installs a runtime from conda-forge, once per clone, and returns the path of its executable. */
-export async function installRuntime(spec: string, executable: string): Promise<string> {
-  const prefix = join(repository, 'node_modules/.cache/runtimes', spec.replace('=', '-'))
-  const path = join(prefix, 'bin', executable)
+/**
+ * Installs a runtime, once per clone, and returns the path of its executable. Bun and Deno publish themselves on npm.
+ * Node.js does not, so it comes from conda-forge.
+ */
+export async function installRuntime(name: 'node' | 'bun' | 'deno', version: string): Promise<string> {
+  const prefix = join(repository, 'node_modules/.cache/runtimes', `${name}-${version}`)
+  const [path, installer, ...args] =
+    name === 'node'
+      ? [join(prefix, 'bin/node'), 'micromamba', 'create', '-y', '-c', 'conda-forge', `nodejs=${version}`]
+      : [join(prefix, 'node_modules/.bin', name), 'npm', 'install', '--no-audit', `${name}@${version}`]
   if (!existsSync(path))
-    await run(
-      'micromamba',
-      ['create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', spec],
-      repository,
-    ).catch((error: unknown) => {
-      throw new CannotRunError(
-        `Cannot install ${spec}, which requires micromamba on the PATH. ${String(error)}`,
-      )
+    await run(installer, [...args, '--prefix', prefix], repository).catch((error: unknown) => {
+      throw new CannotRunError(`Cannot install ${name} ${version} with ${installer}. ${String(error)}`)
     })
   return path
 }

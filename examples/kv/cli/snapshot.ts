@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs'
 import { mkdtemp, open, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Command } from 'commander'
@@ -31,7 +32,7 @@ export function addSnapshotCommands(program: Command): void {
     )
 }
 
-/** Replaces `file` only with a backup that is complete, durable and restorable. */
+/** Replaces `file` only with a backup that is complete and durable. */
 async function save(file: string, options: Required<ClientOptions>): Promise<void> {
   const staging = await mkdtemp(`${file}.partial-`)
   try {
@@ -43,7 +44,10 @@ async function save(file: string, options: Required<ClientOptions>): Promise<voi
       probePath: options.consistency === 'local' ? '/members' : '/ready',
       output,
     }).finally(() => output.destroy())
-    const info = await restore(download, { name: 'trial', directory: staging, wal: { segmentSize: 2 ** 20 } })
+    const { verifyBackup } = await import('quorate/node')
+    const info = await verifyBackup(createReadStream(download)).catch((error: unknown) => {
+      throw new CommandFailure((error as Error).message, { cause: error })
+    })
     await sync(download)
     await rename(download, file)
     await sync(dirname(file))

@@ -41,7 +41,8 @@ export function runAsync<Result>(fileSystem: FileSystem, steps: Steps<Result>): 
       try {
         dispatch(step())
       } catch (error) {
-        reject(error as Error)
+        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- under Jest, system errors are from another realm
+        reject(error)
       }
     }
     advance(() => steps.next())

@@ -47,7 +47,7 @@ export interface TcpOptions {
   readonly tls?: TcpTlsOptions | undefined
   /**
    * A random string of at least 16 characters that all nodes share, as an alternative to `tls`. It enables
-   * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name.
+   * TLS 1.3 with a pre-shared key. A node that has the secret can claim any name. Not available on Bun and Deno.
    */
   readonly secret?: string | undefined
   /**

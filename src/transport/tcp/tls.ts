@@ -37,9 +37,18 @@ export const sameCredentialsFix = 'Pass the same `secret` on all nodes, or `tls`
 
 /**
  * Derives the pre-shared key. A recorded handshake allows offline guessing, which scrypt makes expensive.
- * @throws OptionsError if the secret is too short; the error does not contain it
+ * @throws OptionsError if the secret is too short, or the runtime lacks pre-shared keys; the error does not contain it
  */
 export function deriveKey(secret: unknown): Credentials {
+  // These runtimes ignore `pskCallback`, so every handshake would fail with a misleading error.
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime !== undefined)
+    throw new OptionsError(
+      'secret',
+      `omitted on ${runtime}, which lacks TLS with pre-shared keys`,
+      redacted,
+      'Use `tls` instead',
+    )
   if (typeof secret === 'string' && secret.length >= 16)
     return { psk: scryptSync(secret, 'quorate pre-shared key', 32) }
   throw new OptionsError(

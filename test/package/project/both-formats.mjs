@@ -32,6 +32,8 @@ const cluster = await testing.startTestCluster({
       if (amount < 0) throw new cjs.CommandRejectedError('negative')
       return amount
     },
+    snapshot: () => new Uint8Array(),
+    restore() {},
   }),
 })
 for (const node of cluster.nodes) {

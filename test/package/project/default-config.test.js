@@ -13,10 +13,12 @@ test('runs in memory', async () => expect(await runPortable()).toEqual(expected.
 test('runs on files and sockets', async () => expect(await runServer()).toEqual(expected.server))
 
 describe('storageSuite', () => {
+  const reason = 'test/storage covers durability'
   storageSuite({
     test,
     create: () =>
       WalStorage.open({ directory: mkdtempSync('data-'), cluster: 'jest', node: 1, segmentSize: 65_536 }),
+    skip: { reopen: reason, crash: reason, crashDuring: reason },
     destroy: (storage) => storage.close(),
   })
 })

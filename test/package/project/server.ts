@@ -4,6 +4,7 @@ import { createReadStream, createWriteStream, mkdtempSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
+import { OptionsError } from 'quorate'
 import { openHost, openNode, restoreBackup } from 'quorate/node'
 import { simulate } from 'quorate/sim'
 import { TransportError } from 'quorate/tcp'
@@ -26,7 +27,7 @@ export async function runServer(): Promise<object> {
     name,
     directory: join(root, name),
     stateMachine: counter(),
-    secret: 'correct horse battery staple',
+    tls: { ca: 'tls/ca.pem', cert: 'tls/cert.pem', key: 'tls/key.pem' },
     timeoutMs: 60_000,
     logger: false as const,
   })
@@ -55,6 +56,21 @@ export async function runServer(): Promise<object> {
     const d = await openNode(options('d'))
     expectEqual((await d.propose(1)).result, total)
     await d.stop()
+  }
+
+  const withSecret = (name: string) => ({
+    ...options(name),
+    tls: undefined,
+    secret: 'correct horse battery staple',
+  })
+  if ('bun' in process.versions || 'deno' in process.versions) {
+    const refusal: unknown = await openNode(withSecret('e')).catch((error: unknown) => error)
+    expectEqual(refusal instanceof OptionsError && refusal.option, 'secret')
+  } else {
+    const e = await openNode({ ...withSecret('e'), listen: address })
+    const f = await openNode({ ...withSecret('f'), listen: await freeAddress(), join: [address] })
+    expectEqual((await f.propose(6)).result, 6)
+    await Promise.all([e, f].map((node) => node.stop({ transfer: false })))
   }
 
   const host = await openHost({ ...options('host'), stateMachine: counter })
