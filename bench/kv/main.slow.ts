@@ -1,11 +1,11 @@
 import { readdirSync } from 'node:fs'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import {
   expectExit,
   randomBasePort,
   runFromSource,
   stubServer,
-  temporaryDirectory,
   TestCluster,
 } from '../../examples/kv/test/support/cluster.ts'
 import type { FailoverReport } from './failover.ts'

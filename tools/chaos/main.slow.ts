@@ -1,12 +1,12 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { temporaryDirectory } from '../../test/support/temporary.ts'
 import { TestProcess } from '../../test/support/child.ts'
 import {
   expectExit,
   randomBasePort,
   runFromSource,
   stubServer,
-  temporaryDirectory,
 } from '../../examples/kv/test/support/cluster.ts'
 
 test('passes a short chaos run and writes a history that the checker accepts', async () => {

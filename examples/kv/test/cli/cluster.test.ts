@@ -3,17 +3,10 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { TestProcess } from '../../../../test/support/child.ts'
 import { nodeName } from '../../cli/local-node.ts'
-import {
-  bundle,
-  eventually,
-  expectExit,
-  run,
-  stubServer,
-  temporaryDirectory,
-  TestCluster,
-} from '../support/cluster.ts'
+import { bundle, eventually, expectExit, run, stubServer, TestCluster } from '../support/cluster.ts'
 import { nodeStatus } from '../support/node-status.ts'
 
 test('changes members and transfers leadership, even with a node down', async () => {

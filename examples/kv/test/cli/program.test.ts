@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { TestProcess } from '../../../../test/support/child.ts'
 import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
@@ -14,7 +15,6 @@ import {
   randomBasePort,
   run,
   stubServer,
-  temporaryDirectory,
   TestCluster,
 } from '../support/cluster.ts'
 

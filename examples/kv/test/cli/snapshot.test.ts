@@ -5,10 +5,11 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { fastify } from 'fastify'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { sendError } from '../../server/errors.ts'
 import { clusterRoutes } from '../../server/routes/cluster.ts'
 import { announcedAddress, startService } from '../../server/service.ts'
-import { eventually, expectExit, run, temporaryDirectory, TestCluster } from '../support/cluster.ts'
+import { eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const original = await TestCluster.create(2, 0, afterAll)
 const value = 'x'.repeat(2 ** 20)

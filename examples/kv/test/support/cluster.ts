@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, onTestFinished } from 'vitest'
 import { TestProcess } from '../../../../test/support/child.ts'
 import { freePorts } from '../../../../test/support/tcp-network.ts'
+import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { nodeIds, nodeName } from '../../cli/local-node.ts'
 import type { TransportName } from '../../cli/options.ts'
 import { buildBundle } from '../../harness/bundle.ts'
@@ -250,12 +251,6 @@ export async function eventually(
 /** Returns a port below the ephemeral range, so that the ports derived from it are probably free too. */
 export function randomBasePort(): number {
   return 20_000 + Math.floor(Math.random() * 10_000)
-}
-
-export function temporaryDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-kv-test-'))
-  onTestFinished(() => rmSync(directory, { recursive: true }))
-  return directory
 }
 
 /** Serves fixed JSON responses by path, and HTML for other paths. Returns the server's address. */
