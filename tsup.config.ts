@@ -1,3 +1,4 @@
+/// <reference types="node" />
 import { rmSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { defineConfig, type Options } from 'tsup'
