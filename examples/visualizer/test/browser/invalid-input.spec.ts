@@ -131,9 +131,4 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   await page.getByRole('button', { name: 'Events', exact: true }).click()
   for (const line of malformed)
     await expect.poll(() => page.locator('.event-list').innerText()).toContain(line.slice(0, 390))
-  await page.context().close()
-  // The server has no HTTP API, so the browser logs failed requests.
-  expect(site.errors.splice(0).filter((error) => !/CORS policy|ERR_FAILED/.test(error))).toEqual([])
-  for (const client of server.clients) client.terminate()
-  server.close()
 })

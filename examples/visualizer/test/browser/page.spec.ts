@@ -257,16 +257,18 @@ describe('accessibility', () => {
       await advance(page, 300)
       await page.getByRole('button', { name: 'Events', exact: true }).click()
       await page.evaluate(axe)
-      expect(await violations(page, 'html')).toEqual([])
+      // The themes differ only in color.
+      const rules = colorScheme === 'dark' ? { runOnly: ['color-contrast'] } : {}
+      expect(await violations(page, 'html', rules)).toEqual([])
       for (const tab of ['Dashboard', 'Lessons']) {
         await page.getByRole('tab', { name: tab }).click()
-        expect(await violations(page, '#side')).toEqual([])
+        expect(await violations(page, '#side', rules)).toEqual([])
       }
       await page.locator('[data-lesson="figure-8"]').click()
       await page.getByRole('button', { name: 'Back to (c)' }).click()
-      expect(await violations(page, '#side')).toEqual([])
+      expect(await violations(page, '#side', rules)).toEqual([])
       await page.getByRole('button', { name: 'Legend' }).click()
-      expect(await violations(page, 'dialog')).toEqual([])
+      expect(await violations(page, 'dialog', rules)).toEqual([])
       await page.context().close()
     },
   )
@@ -287,12 +289,14 @@ describe('accessibility', () => {
 })
 
 /** Returns the serious and critical axe violations inside `selector`. */
-async function violations(page: Page, selector: string): Promise<readonly string[]> {
+async function violations(page: Page, selector: string, options: object): Promise<readonly string[]> {
   // Wait for transitions, whose intermediate colors could fail the contrast check.
   await expect
     .poll(() => page.evaluate(() => document.getAnimations().some((item) => item instanceof CSSTransition)))
     .toBe(false)
-  const found = (await page.evaluate(`axe.run('${selector}', { resultTypes: ['violations'] })`)) as {
+  const found = (await page.evaluate(
+    `axe.run('${selector}', ${JSON.stringify({ ...options, resultTypes: ['violations'] })})`,
+  )) as {
     violations: readonly {
       id: string
       impact: string
