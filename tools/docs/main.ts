@@ -33,7 +33,13 @@ for (const file of list('docs', '.md').map((name) => join('docs', name)))
 
 // Plugin timings would cause a warning on a busy machine.
 const rolldownOptions = { checks: { pluginTimings: false } }
-await build({ logLevel: 'warn', build: { outDir: join(outDir, 'visualizer'), rolldownOptions } })
+// The header of the visualizer shows this link, which the standalone page does not have.
+const docsLink = { tag: 'link', attrs: { rel: 'help', href: '../index.html' } }
+await build({
+  logLevel: 'warn',
+  plugins: [{ name: 'docs-link', transformIndexHtml: () => [docsLink] }],
+  build: { outDir: join(outDir, 'visualizer'), rolldownOptions },
+})
 for (const problem of findBrokenLinks(outDir, list(outDir, '.html'))) logger.error(problem)
 
 if (logger.hasErrors() || logger.hasWarnings()) process.exit(1)

@@ -1,17 +1,20 @@
-/** Adapts the default theme of TypeDoc: the URLs of the pages, the sidebar and the search index. */
+/** Adapts the default theme of TypeDoc: the URLs of the pages, their layout, the sidebar and the search index. */
 
 import {
   type Application,
   type DeclarationReflection,
   DefaultTheme,
+  type DefaultThemeRenderContext,
   DocumentReflection,
   IndexEvent,
+  JSX,
   KindRouter,
   type NavigationElement,
   PageEvent,
   type ProjectReflection,
   type Reflection,
   ReflectionGroup,
+  ReflectionKind,
   RendererEvent,
   type RouterTarget,
   Slugger,
@@ -20,17 +23,19 @@ import { contents } from './contents.ts'
 import { Page } from './pages.ts'
 
 /** The weight of search results by folder of docs/, relative to the API reference. */
-const searchBoosts: Readonly<Record<string, number>> = { guide: 12, reference: 3, internals: 0.5 }
+const searchBoosts: Readonly<Record<string, number>> = { guide: 24, reference: 3, internals: 0.5 }
 
 /** The text under one heading of a page. It exists only in the search index. */
 class Section extends DocumentReflection {
   readonly page: Page
+  readonly heading: string
   readonly anchor: string
 
   constructor(page: Page, heading: string, anchor: string, text: string) {
-    // A search result shows the name of the parent, then its own.
-    super(heading, heading === page.name ? page.project : page, [{ kind: 'text', text }], {})
+    const title = heading === page.name ? heading : `${page.name} › ${heading}`
+    super(title, page.project, [{ kind: 'text', text }], {})
     this.page = page
+    this.heading = heading
     this.anchor = anchor
   }
 }
@@ -53,6 +58,15 @@ class SiteRouter extends KindRouter {
 }
 
 class SiteTheme extends DefaultTheme {
+  override getRenderContext(page: PageEvent<Reflection>): DefaultThemeRenderContext {
+    const context = super.getRenderContext(page)
+    // These parts would push the documented members of an interface, inherited ones included, off the first screen.
+    if (page.model.kindOf(ReflectionKind.Interface))
+      for (const part of ['reflectionPreview', 'hierarchy', 'index'] as const)
+        context[part] = () => JSX.createElement(JSX.Fragment, null)
+    return context
+  }
+
   override buildNavigation(project: ProjectReflection): NavigationElement[] {
     const pages = (project.documents ?? []).filter((page) => page instanceof Page)
     const link = (target: Reflection) => ({ text: target.name, path: this.router.getFullUrl(target) })
@@ -60,13 +74,17 @@ class SiteTheme extends DefaultTheme {
       text,
       children: paths.flatMap((path) => pages.filter((page) => page.path === path).map(link)),
     }))
-    // The page of a module lists its types and errors too. They would make the sidebar several hundred lines long.
+    // Types and errors would make the sidebar several hundred lines long, so each appears only on its own page.
     const modules = (project.children ?? []).map((module) => ({
       text: module.name,
       path: this.router.getFullUrl(module),
-      children: (module.groups ?? [])
-        .filter(({ title }) => title === 'Classes' || title === 'Functions')
-        .flatMap(({ children }) => children.map((member) => ({ ...link(member), kind: member.kind }))),
+      children: (module.groups ?? []).flatMap(({ title, children }) =>
+        children.map((member) => ({
+          ...link(member),
+          kind: member.kind,
+          class: title === 'Classes' || title === 'Functions' ? '' : 'only-if-current',
+        })),
+      ),
     }))
     return [{ text: 'Overview', path: 'index.html' }, ...sections, { text: 'API', children: modules }]
   }
@@ -84,12 +102,20 @@ export function defineTheme({ renderer }: Application): void {
     page.contents = page.contents?.replaceAll('<a href="/', `<a href="${root}`) ?? ''
   })
 
+  // Lets a title wrap before its type parameters.
+  renderer.on(PageEvent.END, (page) => {
+    page.contents = page.contents?.replace(/(<h1[^<]*?)&lt;/, '$1<wbr/>&lt;') ?? ''
+  })
+
   renderer.on(IndexEvent.PREPARE_INDEX, (event) => {
     event.searchResults = event.searchResults.flatMap((result) => {
       if (result instanceof Page) return result.isSource ? [] : sectionsOf(result)
       return result.flags.isInherited ? [] : [result]
     })
-    event.searchFields = event.searchResults.map(() => ({}))
+    // The name of a page must not match each of its sections.
+    event.searchFields = event.searchResults.map((result) => ({
+      name: result instanceof Section ? result.heading : result.name,
+    }))
   })
 }
 

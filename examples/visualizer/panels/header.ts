@@ -25,7 +25,7 @@ export class Header implements Panel {
         h('div', {}, h('dt', {}, 'Committed'), h('dd', {}, this.#commit)),
       ),
       this.#indicators.element,
-      h('div', { class: 'end' }, this.#source, ...buttons),
+      h('div', { class: 'end' }, this.#source, docsLink(), ...buttons),
     )
   }
 
@@ -40,6 +40,12 @@ export class Header implements Panel {
     setText(this.#source, badge.text)
     setAttr(this.#source, 'data-state', badge.state)
   }
+}
+
+/** Returns a link to the documentation site if the page is part of it. See tools/docs/main.ts. */
+function docsLink(): HTMLElement | null {
+  const link = document.querySelector<HTMLLinkElement>('link[rel=help]')
+  return link === null ? null : h('a', { href: link.href }, 'Docs')
 }
 
 function logo(): SVGElement {
