@@ -31,8 +31,8 @@ jobs:
           node-version: '24'
       - name: Check that the tag matches the package version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
-      - name: Check that the changelog lists the version
-        run: grep -qF "## [${GITHUB_REF_NAME#v}]" CHANGELOG.md
+      - name: Check that the changelog lists the version with a date
+        run: grep -qF "## [${GITHUB_REF_NAME#v}] - 20" CHANGELOG.md
       - name: Check that package.json names this repository, as provenance requires
         run: test "$(jq -r .repository.url package.json)" = "git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm ci --ignore-scripts

@@ -146,7 +146,10 @@ export class Admin {
     const driver = this.#driver
     this.#assertLeader()
     if (this.#isChanging)
-      throw this.#refusal('conf-change-in-progress', 'Another membership change is in progress')
+      throw this.#refusal(
+        'conf-change-in-progress',
+        'Another membership change is in progress, such as a node joining or recording its address',
+      )
     this.#isChanging = true
     try {
       // A new leader may not have applied earlier changes yet, and a deposed one may not know of later ones (§8).

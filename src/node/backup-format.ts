@@ -57,7 +57,7 @@ export async function decodeBackup(
   const reader = new ChunkReader(backup)
   const prefix = await reader.read(magic.length + 1)
   if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== magic)
-    throw new BackupError('it is empty, or was not written by `node.backup()`')
+    throw new BackupError('it is empty, or is not a quorate backup')
   if (prefix.at(-1) !== version)
     throw new BackupError(`it has format version ${prefix.at(-1)}, and this release reads version ${version}`)
   const data = readFrames(reader, prefix.length)
@@ -73,7 +73,8 @@ async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<U
       throw new BackupError(`the frame at byte ${offset} is corrupt`)
     const payload = length === null ? null : await reader.read(length)
     const expected = payload === null ? null : await reader.readUint32()
-    if (payload === null || expected === null) throw new BackupError(`it is truncated after byte ${offset}`)
+    if (payload === null || expected === null)
+      throw new BackupError(`it is truncated within the frame that starts at byte ${offset}`)
     crc = crc32(payload, crc)
     if (crc !== expected) throw new BackupError(`the frame at byte ${offset} is corrupt`)
     offset += payload.length + 8

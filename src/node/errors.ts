@@ -52,7 +52,9 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'quorum-at-risk': 'Restore the unreachable voters first',
   'invalid-transferee': 'Choose an active voter',
   'name-in-use': 'Choose another name, or stop that member first',
-  'idempotency-key-reused': 'Use a new key for each distinct command',
+  'idempotency-key-reused':
+    'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
+  timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',
   removed: 'Stop this node, and send the request to a member',
@@ -260,7 +262,7 @@ export class JoinError extends RaftError {
       rejected: 'Start the node again after correcting its configuration',
       'name-in-use': 'Choose another name, or stop that member first',
       'other-cluster':
-        "To join that cluster, delete this node's data; a backup is restored on one node only. To keep the data, stop that cluster or remove its addresses from the options",
+        "Decide which data to keep. For this node's, stop that cluster or remove its addresses from the options. For that cluster's, delete this node's data and start it again. Restore a backup on one node only",
       'restart-required': 'Start the node again; it will join that cluster',
       timeout: 'Check that a quorum is running and that the members can reach this node',
     }
@@ -274,7 +276,7 @@ export class BackupError extends RaftError {
   static override readonly name = 'BackupError'
 
   constructor(problem: string) {
-    super('ERR_BACKUP', `Cannot restore the backup: ${problem}`, 'Use an intact copy or an earlier backup')
+    super('ERR_BACKUP', `Cannot read the backup: ${problem}`, 'Use an intact copy or an earlier backup')
   }
 }
 
@@ -302,9 +304,9 @@ export class StateMachineError extends RaftError {
     const position = entry === undefined ? '' : `, at index ${entry.index} (term ${entry.term})`
     super(
       'ERR_STATE_MACHINE',
-      `The state machine threw in ${method}${position}: ${describeCause(cause)}`,
+      `The state machine failed in ${method}${position}: ${describeCause(cause)}`,
       entry === undefined
-        ? 'Fix the cause and restart the node'
+        ? 'Fix the cause, and restart the node if it has stopped'
         : 'The entry is committed and is applied again at restart. If the cause is local, such as a full disk, fix it and restart; if it is the command, deploy to all nodes an `apply` that handles it or throws CommandRejectedError',
       undefined,
       cause,

@@ -440,7 +440,7 @@ type Origin = Pick<Cluster, 'initialState'> & { readonly founders: readonly Init
 
 /** Each founder starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
 function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
-  const name = ours.founders.find(({ id }) => id === peer)?.name
+  const name = [...theirs.founders, ...ours.founders].find(({ id }) => id === peer)?.name
   if (!haveSameMembers(ours.founders, theirs.founders))
     return mismatch(
       `node ${name ?? peer} has the founders ${formatFounders(theirs.founders)}, but this node has ${formatFounders(ours.founders)}; ` +

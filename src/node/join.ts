@@ -68,10 +68,8 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
   const { name, storage, founders, seeds, random } = options
   if (name === null) return options
   const metadata = readMetadata(storage, { name })
-  if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined) {
-    await assertNoOtherCluster(options, metadata.node, metadata.cluster)
+  if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined)
     return { ...options, id: metadata.node }
-  }
   const founder = founders?.find((candidate) => candidate.name === name)
   // Once a node has seen a running cluster, it must not found another while that one is unreachable.
   const mustJoin =
@@ -89,22 +87,18 @@ export async function assignId(options: ResolvedNodeOptions): Promise<ResolvedNo
   return { ...options, founders: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
 }
 
+/** Returns the cluster in the storage if this node is its only member although the options name peers, or else `null`. */
+export function soleMemberCluster({ id, name, storage, seeds }: ResolvedNodeOptions): Cluster | null {
+  const metadata = name === null || seeds.length === 0 ? null : readMetadata(storage, { name })
+  if (metadata?.node !== id || metadata.cluster?.founders.length !== 1) return null
+  return memberIds(finalConfState(storage)).every((member) => member === id) ? metadata.cluster : null
+}
+
 /**
  * Refuses to run a cluster of one beside the cluster that the options name, as after restoring a backup on every member.
  * @throws JoinError if a peer belongs to another cluster
  */
-async function assertNoOtherCluster(
-  options: ResolvedNodeOptions,
-  id: NodeId,
-  cluster: Cluster,
-): Promise<void> {
-  const { storage, seeds } = options
-  if (
-    seeds.length === 0 ||
-    cluster.founders.length > 1 ||
-    memberIds(finalConfState(storage)).some((member) => member !== id)
-  )
-    return
+export async function assertNoOtherCluster(options: ResolvedNodeOptions, cluster: Cluster): Promise<void> {
   const discovery = await discover(options).catch(() => null)
   const other = discovery?.responses.find((response) => !isSameCluster(cluster, response.cluster))
   if (other !== undefined)
@@ -244,7 +238,7 @@ function handleDiscovery(driver: Driver, { responses, problems }: Discovery, isF
       driver.fail(
         new JoinError(
           'restart-required',
-          `a cluster has started at ${running.address} while this node was waiting to found one`,
+          `a cluster has started at ${running.address} while this node was waiting to create one`,
         ),
       )
     else if (!isFirst && responses.length === 0)
@@ -256,7 +250,7 @@ function handleDiscovery(driver: Driver, { responses, problems }: Discovery, isF
       driver.reportMismatch(
         id,
         `the node at ${address} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(cluster)}) belong to different clusters; ` +
-          'correct the address, or delete the data of the node that has founded a cluster by mistake and let it join',
+          'correct the address, or delete the data of the node that has created a cluster by mistake and let it join',
       )
     else if (driver.activeLeader === null) {
       // If a quorum has moved at once, the replicated addresses are obsolete and cannot be updated without the new ones.

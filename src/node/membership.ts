@@ -218,7 +218,10 @@ export function validateChange(value: unknown): string | null {
   if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
   if (typeof address !== 'string') return '`address` is not a string'
   if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
-  if (kind === 'add') return isNodeId(target) ? null : '`add` is not a node id'
+  if (kind === 'add')
+    return isNodeId(target)
+      ? null
+      : '`add` is not a node id (a named node adds itself when it starts with `join`)'
   if (kind !== 'replace')
     return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
   if (!isObject(target)) return '`replace` is not an object'

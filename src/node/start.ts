@@ -2,7 +2,15 @@
 
 import { Admin } from './admin.ts'
 import { defaultWriteTimeoutMs, Driver } from './driver.ts'
-import { assignId, completeStartup, describeCluster, joinCluster, watchPeers } from './join.ts'
+import {
+  assertNoOtherCluster,
+  assignId,
+  completeStartup,
+  describeCluster,
+  joinCluster,
+  soleMemberCluster,
+  watchPeers,
+} from './join.ts'
 import type { RaftNodeOptions, ResolvedNodeOptions } from './options.ts'
 import { serveRequest } from './rpc-server.ts'
 
@@ -29,18 +37,25 @@ export async function startMember(
 ): Promise<NodeParts> {
   const resolved = await assignId(options)
   const isNew = resolved.storage.lastIndex() === 0
+  const clusterOfOne = soleMemberCluster(resolved)
+  if (clusterOfOne !== null) await assertNoOtherCluster(resolved, clusterOfOne)
   let hasStarted = false
   const { driver, admin } = await startReplica({
     ...resolved,
     onStopped: () => (hasStarted ? resolved.onStopped() : undefined),
   })
-  if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
-    await joinCluster(driver).catch(async (error: unknown) => {
-      await driver.stop(0, defaultWriteTimeoutMs)
-      // A fatal error is the cause of any other.
-      await driver.stopped
-      throw error
-    })
+  try {
+    // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
+    // finds the other before either accepts a request.
+    if (clusterOfOne !== null) await assertNoOtherCluster(resolved, clusterOfOne)
+    else if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
+      await joinCluster(driver)
+  } catch (error) {
+    await driver.stop(0, defaultWriteTimeoutMs)
+    // A fatal error is the cause of any other.
+    await driver.stopped
+    throw error
+  }
   hasStarted = true
   void completeStartup(driver, admin)
   if (resolved.name !== null) void watchPeers(driver)

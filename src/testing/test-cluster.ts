@@ -1,5 +1,6 @@
-import { argumentError, OptionsError } from '../core/errors.ts'
-import { assertInteger } from '../core/validate.ts'
+import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
+import type { NodeId } from '../core/types.ts'
+import { assertInteger, isObject } from '../core/validate.ts'
 import { systemClock } from '../node/clock.ts'
 import { RefusedError } from '../node/errors.ts'
 import type { RaftNodeOptions } from '../node/options.ts'
@@ -106,21 +107,45 @@ export async function startTestCluster<Command, Result, Query = void, QueryResul
   assertInteger('size', size, 1)
   if (typeof stateMachine !== 'function')
     throw new OptionsError('stateMachine', 'a function that creates a state machine', stateMachine)
-  const network = new MemNetwork()
+  // A misspelled name would otherwise let a test pass without the partition.
+  const network = new (class extends MemNetwork {
+    override cut(from: NodeId | string, to: NodeId | string): void {
+      super.cut(checkNode(from), checkNode(to))
+    }
+    override isolate(node: NodeId | string): void {
+      super.isolate(checkNode(node))
+    }
+  })()
+  const owners = new WeakMap<object, string>()
   const slots = new Map<string, { readonly storage: MemStorage; readonly seeds: Seeds; node?: Node }>()
 
   function slotOf(name: string) {
     const slot = slots.get(name)
     if (slot !== undefined) return slot
     throw argumentError(
-      `The cluster has no node ${name}`,
+      `The cluster has no node ${describeValue(name)}`,
       `Pass one of ${[...slots.keys()].join(', ')}`,
       name,
     )
   }
 
+  function checkNode(node: NodeId | string): NodeId | string {
+    if (![...slots.values()].some((slot) => slot.node?.id === node)) slotOf(node as string)
+    return node
+  }
+
   async function start(name: string): Promise<Node> {
     const slot = slotOf(name)
+    const machine = stateMachine(name)
+    const owner = owners.get(machine) ?? name
+    if (owner !== name)
+      throw new OptionsError(
+        'stateMachine',
+        'a function that returns a new object for each node',
+        machine,
+        `It returned the state machine of ${owner} for ${name}`,
+      )
+    if (isObject(machine)) owners.set(machine, name)
     slot.node = await RaftNode.start({
       ...rest,
       ...slot.seeds,
@@ -128,7 +153,7 @@ export async function startTestCluster<Command, Result, Query = void, QueryResul
       heartbeatIntervalMs,
       electionTimeoutMs,
       logger,
-      stateMachine: stateMachine(name),
+      stateMachine: machine,
       storage: slot.storage,
       transport: new MemTransport(network, { address: name }),
     })

@@ -280,7 +280,7 @@ describe('snapshot', () => {
   )
 
   const failures: Record<string, [() => unknown, string]> = {
-    throws: [fail, 'threw in snapshot: injected'],
+    throws: [fail, 'failed in snapshot: injected'],
     'returns a string': [() => '[]', 'expected a Uint8Array or an iterable of them, got "[]"'],
     'returns nothing': [() => {}, 'expected a Uint8Array or an iterable of them, got undefined'],
     'yields a string': [() => [encode([]), 'x'], 'expected a Uint8Array'],
@@ -289,12 +289,12 @@ describe('snapshot', () => {
         yield encode([])
         fail()
       },
-      'threw in snapshot: injected',
+      'failed in snapshot: injected',
     ],
-    'returns a view that cannot be serialized': [() => ({ serialize: fail }), 'threw in serialize'],
+    'returns a view that cannot be serialized': [() => ({ serialize: fail }), 'failed in serialize'],
     'returns a view that cannot be released': [
       () => ({ serialize: () => encode([]), release: fail }),
-      'threw in release',
+      'failed in release',
     ],
   }
 

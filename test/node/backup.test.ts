@@ -91,7 +91,7 @@ clusterTest('any truncation or changed byte is refused, and the storage stays em
 
 clusterTest('a node does not start as an empty cluster after a failed restore', async (cluster) => {
   const backup = await concatChunks((await cluster.found(1)).backup())
-  await expect(restore(cluster, 2, backup.subarray(0, 3))).rejects.toThrow('Cannot restore')
+  await expect(restore(cluster, 2, backup.subarray(0, 3))).rejects.toThrow('Cannot read the backup')
   await expect(cluster.start(2, { name: 'restored' })).rejects.toThrow('Restore the backup again')
 })
 
@@ -117,5 +117,22 @@ clusterTest(
     await expect(cluster.start(3, { name: 'restored', join: ['host-2'] })).rejects.toMatchObject({
       reason: 'other-cluster',
     })
+  },
+)
+
+clusterTest(
+  'members that are restored from one backup and start together form at most one cluster',
+  async (cluster) => {
+    const backup = await concatChunks((await cluster.found(1)).backup())
+    cluster.crash(1)
+    const hosts = [2, 3, 4]
+    for (const host of hosts) await restore(cluster, host, backup)
+    const join = hosts.map((host) => `host-${host}`)
+    const starts = await Promise.allSettled(
+      hosts.map((host) => cluster.start(host, { name: 'restored', join })),
+    )
+    const refusals = starts.flatMap((start) => (start.status === 'rejected' ? [start.reason as unknown] : []))
+    expect(refusals.length).toBeGreaterThanOrEqual(2)
+    for (const refusal of refusals) expect(refusal).toMatchObject({ reason: 'other-cluster' })
   },
 )

@@ -125,7 +125,7 @@ clusterTest('a failed batch is rolled back', async (cluster) => {
   const { leader, machine } = await foundOnDisk(cluster, 1)
   machine(1).commit = () => Promise.reject(new Error('disk full'))
   await expect(fill(leader, 3)).rejects.toThrow('disk full')
-  expect((await cluster.failure(1)).message).toContain('threw in commit: disk full')
+  expect((await cluster.failure(1)).message).toContain('failed in commit: disk full')
   expect(machine(1).items).toEqual([])
 })
 

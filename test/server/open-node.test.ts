@@ -27,6 +27,7 @@ test.each<[string, object, RegExp]>([
   ['an invalid timeout', { electionTimeoutMs: -1 }, /`electionTimeoutMs`/],
   ['an invalid logger', { logger: () => {} }, /`logger`/],
   ['a port as the address', { listen: 7000 }, /`listen` to be "host:port"/],
+  ['a URL as an address', { join: ['http://127.0.0.1:7000'] }, /`join\[0\]` to be "host:port"/],
   ['a join address without a port', { join: ['localhost'] }, /`join\[0\]` to be "host:port"/],
   ['a string as `join`', { join: '127.0.0.1:7000' }, /`join` to be an array/],
   ['a list as `members`', { members: ['127.0.0.1:7000'] }, /`members` to be an object/],

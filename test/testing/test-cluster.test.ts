@@ -74,7 +74,14 @@ test('rejects `leader` without a quorum, and an unknown name', async () => {
   onTestFinished(() => cluster.stop())
   await cluster.stopNode('node-1')
   await expect(cluster.leader()).rejects.toMatchObject({ reason: 'no-leader' })
-  await expect(cluster.restartNode('node-2')).rejects.toThrow('The cluster has no node node-2')
+  await expect(cluster.restartNode('node-2')).rejects.toThrow('The cluster has no node "node-2"')
+  expect(() => cluster.network.isolate('node1')).toThrow('The cluster has no node "node1"')
+  expect(() => cluster.network.cut('node-1', 2)).toThrow('The cluster has no node 2')
+})
+
+test('rejects a state machine that two nodes share', async () => {
+  const shared = counter()
+  await expect(startTestCluster({ stateMachine: () => shared })).rejects.toThrow('of node-1 for node-2')
 })
 
 test.each([

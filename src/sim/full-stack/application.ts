@@ -17,7 +17,7 @@ export interface WorkloadRandom {
  * call may reject with `CommandRejectedError`, `RefusedError` or `OutcomeUnknownError`, which the workload need not catch.
  */
 export interface SimulatedClient<Command, Result, Query, QueryResult> {
-  /** Replicates a command and resolves with its result. */
+  /** Replicates a command and resolves with its result itself, not with `{ result }`. It takes no options. */
   readonly propose: (command: Command) => Promise<Result>
   /** Runs a linearizable query. */
   readonly read: (query: Query) => Promise<QueryResult>

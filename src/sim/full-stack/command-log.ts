@@ -402,4 +402,4 @@ const determinismAdvice =
   'and other external input into the command, take the time from context.timestamp, and do not modify the state in query().'
 const snapshotAdvice =
   'The snapshot is incomplete. snapshot() must capture every field as of the call, and restore() must replace every ' +
-  'field. If the difference is in data that is not replicated, exclude it with the `state` option.'
+  'field, preserving the order of collections. If the difference is in data that is not replicated, exclude it with the `state` option.'

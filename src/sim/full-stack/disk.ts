@@ -216,7 +216,7 @@ export abstract class Disk<W extends Wal = Wal> {
   #schedule(call: FileCall, run: () => void): void {
     const { op } = call
     const user = this.#user
-    if (user === null) return queueMicrotask(run)
+    if (user === null) return void Promise.resolve().then(run)
     const { faults, config, time } = this.world
     const rng = this.#rng
     const isSync = op === 'write' || op === 'sync' || op === 'syncDirectory'

@@ -146,7 +146,7 @@ export function startNemesis(
 
 /** Stops the injection of faults, and ends those that last. */
 export function endFaults({ world, wire, all }: Deployment): void {
-  world.note('fault injection ends, and the final checks begin')
+  world.note('random faults end, and the final checks begin, which include a restart of the cluster')
   world.faults.stop()
   wire.network.heal()
   wire.filters.clear()

@@ -290,5 +290,14 @@ function applicationFor(
   { stateMachine, workload, check, model, state, codecs }: Resolved,
 ): Application {
   if (stateMachine === null || workload === null) return builtInApplication(config)
-  return { stateMachine, workload, check, model, state, codecs }
+  // Replicas that share an object would be reported as not deterministic.
+  let previous: unknown
+  const create: Application['stateMachine'] = (disk) => {
+    const machine = stateMachine(disk)
+    if (machine === previous)
+      throw new OptionsError('stateMachine', 'a function that returns a new object at each call', machine)
+    previous = machine
+    return machine
+  }
+  return { stateMachine: create, workload, check, model, state, codecs }
 }

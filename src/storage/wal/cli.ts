@@ -34,7 +34,7 @@ function main(): number {
   }
   const [command, directory, ...rest] = positionals
   if (command !== 'inspect' || directory === undefined || rest.length > 0)
-    throw new Error('Expected the command inspect and one directory')
+    throw new Error('Expected the command `inspect` and one directory')
   // `openNode` and `openHost` keep the log in a subdirectory.
   const { lines, isIntact } = runSync(
     nodeFileSystem,

@@ -134,7 +134,7 @@ export function isAddress(
   { host, port }: { readonly host?: unknown; readonly port?: unknown },
   allowAnyPort: boolean,
 ): boolean {
-  const isHost = typeof host === 'string' && /^[!-~]{1,255}$/.test(host)
+  const isHost = typeof host === 'string' && /^[!-~]{1,255}$/.test(host) && !host.includes('/')
   const isPort = typeof port === 'number' && Number.isInteger(port) && port >= (allowAnyPort ? 0 : 1)
   return isHost && isPort && port <= 65_535
 }

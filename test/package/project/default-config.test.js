@@ -1,6 +1,7 @@
 // Runs in Jest without configuration. Jest loads CommonJS only, in a realm that differs from that of Node.js's modules.
 const { mkdtempSync } = require('node:fs')
 const { setTimeout: wait } = require('node:timers/promises')
+const { simulate } = require('quorate/sim')
 const { MemNetwork, MemTransport, storageSuite, transportSuite } = require('quorate/testing')
 const { WalStorage } = require('quorate/wal')
 const expected = require('./expected.json')
@@ -11,6 +12,12 @@ jest.setTimeout(120_000)
 
 test('runs in memory', async () => expect(await runPortable()).toEqual(expected.portable))
 test('runs on files and sockets', async () => expect(await runServer()).toEqual(expected.server))
+
+test('simulates under fake timers', async () => {
+  jest.useFakeTimers()
+  const { calls } = await simulate({ durationMs: 500 }).finally(() => jest.useRealTimers())
+  expect(calls.succeeded).toBeGreaterThan(0)
+})
 
 describe('storageSuite', () => {
   const reason = 'test/storage covers durability'

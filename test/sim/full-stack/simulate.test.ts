@@ -1,5 +1,5 @@
 import { simulate, type SimulateOptions, SimulationError } from 'quorate/sim'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 
 const encode = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value))
 const decode = (bytes: Uint8Array): number => Number(Buffer.from(bytes).toString())
@@ -227,4 +227,16 @@ test.each<[string, object]>([
     code: 'ERR_INVALID_OPTION',
     option,
   })
+})
+
+test('names the mistake of a state machine that all nodes share', async () => {
+  const shared = new Counter()
+  const run = simulate({ stateMachine: () => shared, workload: ({ propose }) => propose(1), shrink: false })
+  await expect(run).rejects.toThrow('returns a new object at each call')
+})
+
+test("runs under a test runner's fake timers", async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'nextTick', 'queueMicrotask', 'Date'] })
+  onTestFinished(() => void vi.useRealTimers())
+  expect((await simulate({ durationMs: 500 })).calls.succeeded).toBeGreaterThan(0)
 })
