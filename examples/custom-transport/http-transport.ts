@@ -163,7 +163,7 @@ export class HttpTransport implements Transport {
       return reject('does not speak HTTP; all nodes must use the same transport')
     })
     if (response.status === 404) reject('does not serve /raft/; all nodes must use the same transport')
-    if (response.status === 403) reject('has another secret or cluster name')
+    if (response.status === 403) reject('has a different secret or cluster name')
     this.#rejecting.delete(address)
     return response
   }

@@ -4,7 +4,7 @@ import packageJson from '../../package.json' with { type: 'json' }
 import { addClusterCommands } from './cli/cluster.ts'
 import { addKeyCommands } from './cli/keys.ts'
 import { addGlobalOptions } from './cli/options.ts'
-import { createProgram, runProgram } from './cli/program.ts'
+import { addHelpCommand, createProgram, runProgram } from './cli/program.ts'
 import { addSnapshotCommands } from './cli/snapshot.ts'
 import { addStartCommand } from './cli/start.ts'
 import { addUpCommand } from './cli/up.ts'
@@ -30,5 +30,7 @@ if (process.argv[1]?.endsWith('.ts'))
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../tools/chaos/main.ts',
     })
+
+addHelpCommand(program)
 
 void runProgram(program)

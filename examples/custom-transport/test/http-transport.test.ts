@@ -74,7 +74,7 @@ describe('HttpTransport', () => {
       const { address } = await startTransport(1, options)
       const onRejected = vi.fn<(error: Error) => void>()
       const { transport } = await startTransport(2, { peers: new Map([[1, address]]), onRejected })
-      const message = `${address} has another secret or cluster name`
+      const message = `${address} has a different secret or cluster name`
       await expect(transport.discover(address)).rejects.toMatchObject({ message, isPermanent: true })
       await expect(transport.request(1, Uint8Array.of(1))).rejects.toMatchObject({ mayHaveArrived: false })
       expect(onRejected).toHaveBeenCalledOnce()

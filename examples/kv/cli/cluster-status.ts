@@ -65,6 +65,13 @@ function commonClusterId(statuses: readonly NodeStatus[]): string | undefined {
   return ids.toSorted((a, b) => count(b) - count(a))[0]
 }
 
+/** Returns the nodes whose cluster ID differs from the one that the most nodes report. */
+export function findForeignNodes(nodes: readonly NodeInfo[]): NodeStatus[] {
+  const statuses = reachableStatuses(nodes)
+  const clusterId = commonClusterId(statuses)
+  return statuses.filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
+}
+
 export interface QuorumLoss {
   readonly message: string
   /** Names of the unreachable voters. */
@@ -93,13 +100,11 @@ export function findQuorumLoss(nodes: readonly NodeInfo[]): QuorumLoss | null {
 
 export function formatSummary(nodes: readonly NodeInfo[]): string {
   const statuses = reachableStatuses(nodes)
-  const clusterId = commonClusterId(statuses)
   const leader = findLeader(nodes)
   return [
-    findQuorumLoss(nodes)?.message ?? `${statuses.length} of ${nodes.length} nodes reachable`,
-    ...statuses
-      .filter((node) => node.clusterId !== null && node.clusterId !== clusterId)
-      .map(({ name }) => `node ${name} belongs to another cluster`),
+    findQuorumLoss(nodes)?.message ??
+      `${statuses.length} of ${nodes.length} ${nodes.length === 1 ? 'node' : 'nodes'} reachable`,
+    ...findForeignNodes(nodes).map(({ name }) => `node ${name} belongs to another cluster`),
     leader === undefined ? 'no leader' : `node ${leader.name} is leader in term ${leader.term}`,
   ].join('; ')
 }

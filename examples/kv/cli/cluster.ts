@@ -4,6 +4,7 @@ import type { Membership } from '../api.ts'
 import { jsonPost, type KvResponse, parseResponse } from '../client.ts'
 import {
   discoverNodes,
+  findForeignNodes,
   findLeader,
   findQuorumLoss,
   formatStatusTable,
@@ -15,7 +16,10 @@ import { formatTable } from './table.ts'
 /** Adds `status`, `member` and `transfer`. */
 export function addClusterCommands(program: Command): void {
   clientCommand(program, 'status', 2)
-    .description('show the status of every node; fails if there is no leader')
+    .summary('show the status of every node')
+    .description(
+      'show the status of every node; fails if there is no leader, or a node belongs to another cluster',
+    )
     .option('--json', 'print JSON')
     .action(printStatus)
 
@@ -31,6 +35,15 @@ export function addClusterCommands(program: Command): void {
     .action(async (options: ClientOptions) => {
       const members = printMembers(await send(options, { method: 'GET', path: '/members' }))
       if (!members.some(({ leader }) => leader)) await checkQuorum(options.endpoints)
+    })
+
+  member
+    .command('add [arguments...]', { hidden: true })
+    .allowUnknownOption()
+    .action(() => {
+      throw new Error(
+        'A new node adds itself. Run: kv start --name NAME --data DIR --listen HOST:PORT --http HOST:PORT --join RAFT_ADDRESS_OF_A_MEMBER',
+      )
     })
 
   changeCommand('promote')
@@ -56,6 +69,7 @@ export function addClusterCommands(program: Command): void {
 
 async function printStatus({ endpoints, timeout, json }: ClientOptions & { json?: true }): Promise<void> {
   const nodes = await discoverNodes(endpoints, timeout * 1000)
+  const hasFailed = findLeader(nodes) === undefined || findForeignNodes(nodes).length > 0
   if (json) {
     const rows = nodes.map(({ name, address, status }) => ({
       name,
@@ -63,9 +77,9 @@ async function printStatus({ endpoints, timeout, json }: ClientOptions & { json?
       status,
     }))
     console.log(JSON.stringify(rows))
-    if (findQuorumLoss(nodes) !== null) console.error(formatSummary(nodes))
+    if (hasFailed || findQuorumLoss(nodes) !== null) console.error(formatSummary(nodes))
   } else console.log([formatSummary(nodes), '', ...formatStatusTable(nodes)].join('\n'))
-  if (findLeader(nodes) === undefined) process.exitCode = 1
+  if (hasFailed) process.exitCode = 1
 }
 
 async function changeMembers(

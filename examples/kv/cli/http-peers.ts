@@ -1,7 +1,7 @@
 /** Configures `kv start --transport http`, in which the HTTP port of a node also carries its Raft traffic. */
 
 import { HttpTransport } from '../../custom-transport/http-transport.ts'
-import { type Address, formatAddress, isLoopback, parseAddress } from '../address.ts'
+import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../address.ts'
 import type { ServiceOptions } from '../server/service.ts'
 import { secretVariable } from './options.ts'
 
@@ -46,7 +46,7 @@ export function withHttpTransport(
 function parseReachable(text: string): Address {
   const address = parseAddress(text)
   if (address === null) throw new Error(`expected an address such as 127.0.0.1:8000, got "${text}"`)
-  if (['0.0.0.0', '::'].includes(address.host))
+  if (isWildcard(address.host))
     throw new Error(
       `peers cannot connect to ${text}; use a host name or a specific IP address in --members or --advertise`,
     )

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
+import { isatty } from 'node:tty'
 import { type Command, Option } from 'commander'
 import type { KeyPage } from '../api.ts'
 import { keyPath, parseResponse } from '../client.ts'
@@ -33,13 +34,14 @@ export function addKeyCommands(program: Command): void {
     .option('--json', 'print a line of JSON per key, with the version; binary values are base64-encoded')
     .action((key: string, options: GetOptions) => (options.prefix ? getPrefix : get)(key, options))
 
-  clientCommand(program, 'put <key> <value>')
-    .description('set a key; a value of - reads stdin')
+  clientCommand(program, 'put <key> [value]')
+    .description('set a key; if the value is - or is omitted, reads it from stdin')
     .option('--if-absent', 'require that the key does not exist')
     .addOption(ifVersion)
-    .action((key: string, value: string, options: WriteOptions) =>
-      put(key, value, conditionHeaders(options), options),
-    )
+    .action((key: string, value: string | undefined, options: WriteOptions) => {
+      if (value === undefined && isatty(0)) throw new Error('Pass a value, or pipe it to stdin')
+      return put(key, value ?? '-', conditionHeaders(options), options)
+    })
 
   clientCommand(program, 'del <key>')
     .description('delete a key, or all keys with a prefix')

@@ -81,10 +81,12 @@ export const consistencyOption = new Option('--consistency <level>', 'read consi
   .choices(['linearizable', 'lease', 'local'])
   .default('linearizable')
 
+export const defaultCluster = 'kv'
+
 export const clusterOption = new Option(
   '--cluster <name>',
-  'cluster name; peers with another name are rejected',
-).default('kv')
+  'cluster name; peers with a different name are rejected',
+).default(defaultCluster)
 
 export function basePortOption(defaultPort: number): Option {
   return new Option('--port <port>', 'HTTP port of n1; n2 uses the next, and Raft ports are 1000 higher')

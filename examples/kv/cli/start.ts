@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
-import { type Address, formatAddress, isLoopback } from '../address.ts'
+import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from '../address.ts'
 import type { HttpServer } from '../server/http.ts'
 import { noFaults } from '../server/faults/injector.ts'
 import { Listener } from '../server/listener.ts'
@@ -27,6 +27,7 @@ interface StartOptions
     Pick<ServiceOptions, 'name' | 'cluster' | 'members' | 'join' | 'listen' | 'advertise' | 'faults'>,
     Partial<TimingOptions> {
   readonly data: string
+  readonly joinOnly?: true
   readonly learner?: true
   readonly transport: TransportName
   readonly http: Address
@@ -47,7 +48,7 @@ export function addStartCommand(program: Command): Command {
   const list = (text: string): string[] => text.split(',')
   return program
     .command('start')
-    .description('run one node; without --members and --join, a new node founds a cluster alone')
+    .description('run one node; without --members and --join, a new node creates a cluster alone')
     .requiredOption('--name <name>', 'member name, unique in the cluster')
     .requiredOption('--data <directory>', 'directory for the log and snapshots')
     .addOption(
@@ -59,6 +60,11 @@ export function addStartCommand(program: Command): Command {
         .argParser(membersArg),
     )
     .option('--join <host:port,...>', 'Raft addresses of running members to join', list)
+    .addOption(
+      new Option('--join-only', 'never create a cluster, even if --members lists this node').env(
+        'QUORATE_KV_JOIN_ONLY',
+      ),
+    )
     .option('--learner', 'join as a non-voting member')
     .addOption(transportOption)
     .option('--listen <host:port>', 'Raft bind address (default: --advertise)')
@@ -68,7 +74,11 @@ export function addStartCommand(program: Command): Command {
         .argParser(addressArg)
         .default({ host: '127.0.0.1', port: defaultBasePort }, '127.0.0.1:8000'),
     )
-    .option('--advertise-http <host:port>', 'HTTP address to publish (default: --http)', addressArg)
+    .option(
+      '--advertise-http <host:port>',
+      'HTTP address to publish (default: --http, with the Raft host instead of 0.0.0.0)',
+      addressArg,
+    )
     .option('--allow-host <name,...>', 'additional names to accept in the Host header', list)
     .addOption(tokenFileOption)
     .addOption(clusterOption)
@@ -91,7 +101,7 @@ export function addStartCommand(program: Command): Command {
 }
 
 async function start(options: StartOptions): Promise<void> {
-  const { name, http, advertiseHttp = http, allowHost = [] } = options
+  const { name, http, allowHost = [] } = options
   // Load the server on demand, so that client commands start quickly.
   const { announce, startService } = await import('../server/service.ts')
   const { startHttpServer } = await import('../server/http.ts')
@@ -100,6 +110,7 @@ async function start(options: StartOptions): Promise<void> {
   let service: Service | undefined
   let listener: Listener | undefined
   let server: HttpServer
+  let advertiseHttp: Address
   // A join cannot be cancelled, and the log survives an abrupt exit.
   void shutdownRequested.then(() => service ?? process.exit())
   try {
@@ -111,6 +122,7 @@ async function start(options: StartOptions): Promise<void> {
       )
     if (options.faults && !isLoopback(http.host))
       throw new Error(`--faults requires a loopback HTTP address, got ${formatAddress(http)}`)
+    advertiseHttp = advertisedHttpAddress(options)
     const overHttp =
       options.transport === 'http'
         ? withHttpTransport(serviceOptions, { http, advertiseHttp, token })
@@ -144,8 +156,41 @@ async function start(options: StartOptions): Promise<void> {
   console.log(`node ${name} stopped`)
 }
 
+/** Returns the HTTP address that the node publishes. Throws if clients could not connect to it. */
+function advertisedHttpAddress({
+  name,
+  http,
+  advertiseHttp,
+  advertise,
+  members,
+  listen,
+}: StartOptions): Address {
+  const raft = parseAddress(advertise ?? members?.[name] ?? listen ?? '')
+  const address =
+    advertiseHttp ?? (raft !== null && isWildcard(http.host) ? { ...http, host: raft.host } : http)
+  if (isWildcard(address.host))
+    throw new Error(
+      `clients cannot connect to ${formatAddress(address)}; pass a host name or a specific IP address in --advertise-http`,
+    )
+  return address
+}
+
+/** For `--join-only`, turns the founders into peers to join. */
+function peerOptions({
+  name,
+  members,
+  join,
+  advertise,
+  joinOnly,
+}: StartOptions): Pick<ServiceOptions, 'members' | 'join' | 'advertise'> {
+  if (!joinOnly) return { members, join, advertise }
+  const peers = [...(join ?? []), ...Object.values(members ?? {})]
+  if (peers.length === 0) throw new Error('--join-only requires --members or --join')
+  return { join: peers, advertise: advertise ?? members?.[name] }
+}
+
 function toServiceOptions(options: StartOptions): ServiceOptions {
-  const { name, cluster, members, join, listen, advertise, secretFile } = options
+  const { name, cluster, listen, secretFile } = options
   const { tlsCa: ca, tlsCert: cert, tlsKey: key } = options
   const tls = ca !== undefined && cert !== undefined && key !== undefined ? { ca, cert, key } : undefined
   if (tls === undefined && (ca ?? cert ?? key) !== undefined)
@@ -153,10 +198,8 @@ function toServiceOptions(options: StartOptions): ServiceOptions {
   return {
     name,
     cluster,
-    members,
-    join,
+    ...peerOptions(options),
     listen,
-    advertise,
     tls,
     // Not an argument, because other users of the machine can read the command line.
     secret: secretFile === undefined ? process.env[secretVariable] : readFileSync(secretFile, 'utf8').trim(),

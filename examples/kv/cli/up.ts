@@ -1,14 +1,22 @@
 import { once } from 'node:events'
-import { mkdtempSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { formatAddress } from '../address.ts'
-import { httpAddress, type LocalClusterOptions, nodeIds, nodeName, spawnNode } from './local-node.ts'
+import {
+  dataDirectory,
+  httpAddress,
+  type LocalClusterOptions,
+  nodeIds,
+  nodeName,
+  spawnNode,
+} from './local-node.ts'
 import {
   basePortOption,
   defaultBasePort,
+  defaultCluster,
   electionOption,
   faultsOption,
   heartbeatOption,
@@ -37,14 +45,22 @@ export function addUpCommand(program: Command): void {
 async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: string }): Promise<void> {
   const { nodes, port, data: directory = mkdtempSync(join(tmpdir(), 'quorate-kv-')) } = options
   const endpoints = nodeIds(nodes).map((id) => formatAddress(httpAddress(port, id)))
-  console.log(`Starting ${nodes} nodes in ${directory}. Ctrl-C stops them and keeps the data.`)
+  console.log(
+    `Starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} in ${directory}. Ctrl-C stops the cluster and keeps the data.`,
+  )
   console.log(`Live view: npm run visualizer, then ${visualizerUrl}#live=${endpoints.join(',')}`)
-  if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints[0]} to other commands.`)
+  if (port !== defaultBasePort) console.log(`Pass --endpoints ${endpoints.join(',')} to other commands.`)
 
+  const joiners = await findJoiners(directory, nodes)
   const thisProgram = [...process.execArgv, process.argv[1] as string]
   const exitCodes = await Promise.all(
     nodeIds(nodes).map(async (id) => {
-      const child = spawnNode(thisProgram, { ...options, directory }, id)
+      const child = spawnNode(
+        thisProgram,
+        { ...options, directory },
+        id,
+        joiners.includes(id) ? ['--join-only'] : [],
+      )
       createInterface(child.stdout).on('line', console.log)
       createInterface(child.stderr).on('line', console.error)
       void shutdownRequested.then(() => child.kill('SIGTERM'))
@@ -58,4 +74,21 @@ async function up(options: Omit<LocalClusterOptions, 'directory'> & { data?: str
     }),
   )
   if (exitCodes.some((code) => code !== 0)) process.exitCode = exitCodes.includes(2) ? 2 : 1
+}
+
+/** Returns the nodes with an empty directory if another node already belongs to a cluster, as after a restore. */
+export async function findJoiners(directory: string, nodes: number): Promise<number[]> {
+  const empty = nodeIds(nodes).filter((id) => {
+    const path = dataDirectory(directory, id)
+    return !existsSync(path) || readdirSync(path).length === 0
+  })
+  if (empty.length === 0 || empty.length === nodes) return []
+  const { inspectLog } = await import('quorate/node')
+  for (const id of nodeIds(nodes).filter((node) => !empty.includes(node))) {
+    const options = { name: nodeName(id), cluster: defaultCluster, directory: dataDirectory(directory, id) }
+    // A founder that was still waiting for the others has files but no entries. A node reports an unreadable log itself.
+    const log = await inspectLog(options).catch(() => null)
+    if (log !== null && log.lastIndex > 0) return empty
+  }
+  return []
 }

@@ -1,4 +1,4 @@
-# Lets the first three pods found a cluster. Apply it for the first start only, and delete it once all pods are ready.
+# Lets the first three pods create a cluster. Apply it for the first start only, and delete it once all pods are ready.
 
 apiVersion: v1
 kind: ConfigMap

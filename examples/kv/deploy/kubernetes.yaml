@@ -99,7 +99,7 @@ spec:
               valueFrom: { secretKeyRef: { name: kv, key: secret } }
             - name: QUORATE_KV_TOKEN
               valueFrom: { secretKeyRef: { name: kv, key: token } }
-            # Set only during the first start. Without it, a pod with an empty volume can join but never found a cluster.
+            # Set only during the first start. Without it, a pod with an empty volume can join but never create a cluster.
             - name: QUORATE_KV_MEMBERS
               valueFrom: { configMapKeyRef: { name: kv-founders, key: members, optional: true } }
           args:

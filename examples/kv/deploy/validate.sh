@@ -47,9 +47,12 @@ until "${kubectl[@]}" get --raw /readyz &>/dev/null; do
   sleep 1
 done
 
-# A violation of the restricted Pod Security Standard causes a warning, as does a deprecated API.
 "${kubectl[@]}" create namespace kv >/dev/null
+# Pods need this account, and no controller runs to create it.
+"${kubectl[@]}" create serviceaccount default --namespace kv >/dev/null
+# A violation of the restricted Pod Security Standard causes a warning, as does a deprecated API.
 "${kubectl[@]}" label namespace kv pod-security.kubernetes.io/warn=restricted >/dev/null
-"${kubectl[@]}" apply --namespace kv --validate=strict --warnings-as-errors -f kubernetes-founders.yaml -f kubernetes.yaml ||
+"${kubectl[@]}" apply --namespace kv --validate=strict --warnings-as-errors \
+  -f kubernetes-founders.yaml -f kubernetes.yaml -f kubernetes-restore.yaml ||
   fail 1 'The Kubernetes manifests are invalid'
 echo "The manifests are valid for $(kube-apiserver --version)"

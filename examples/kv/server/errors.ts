@@ -47,6 +47,21 @@ export function notReadyError(node: KvNode): HttpError {
   })
 }
 
+/** Names a lost quorum as the cause of a request that timed out. The code and the outcome stay the same. */
+export function explainQuorumLoss(error: unknown, node: KvNode): HttpError {
+  const original = toHttpError(error)
+  const { status, code, details } = original
+  const health = node.health()
+  if (health !== 'no-quorum' || status < 503 || error instanceof HttpError) return original
+  return new HttpError(status, code, notReadyError(node).message, {
+    ...details,
+    health,
+    ...(status === 503 && {
+      fix: 'Restart or reconnect the other voters, or send the request to another node',
+    }),
+  })
+}
+
 function toHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error
   if (error instanceof RefusedError)

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
 import { EventFeed } from 'quorate/events'
-import { HttpError, notReadyError, sendError } from './errors.ts'
+import { explainQuorumLoss, HttpError, notReadyError, sendError } from './errors.ts'
 import {
   allowLocalPages,
   checkHostAndOrigin,
@@ -77,6 +77,9 @@ export async function startHttpServer(
     feed: new EventFeed(node, { log: node.log, now: injector && (() => injector.clock.now()) }),
   })
   app.register(async (scope) => {
+    scope.setErrorHandler((error, request, reply) =>
+      sendError(explainQuorumLoss(error, node), request, reply),
+    )
     scope.addHook('onRequest', (_request, _reply, done) => {
       if (draining) throw new HttpError(503, 'ERR_STOPPING', 'This node is shutting down', { applied: 'no' })
       if (node.status().state !== 'running') throw notReadyError(node)

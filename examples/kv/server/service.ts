@@ -21,7 +21,7 @@ export interface ServiceOptions extends Omit<OpenNodeOptions<never, never>, 'sta
   readonly faults?: boolean | undefined
 }
 
-/** Resumes from `options.directory`. If that is empty, founds or joins a cluster. */
+/** Resumes from `options.directory`. If that is empty, creates or joins a cluster. */
 export async function startService({ faults = false, ...options }: ServiceOptions): Promise<Service> {
   const { electionTimeoutMs = 1000, transport } = options
   const injector = faults ? new FaultInjector() : undefined

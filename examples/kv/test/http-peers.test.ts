@@ -56,7 +56,7 @@ test('admits a node with the secret, but not with the token', async () => {
   expectExit(
     { code: await intruder.exited, output: intruder.output },
     2,
-    'has another secret or cluster name',
+    'has a different secret or cluster name',
   )
 
   cluster.env = { QUORATE_KV_SECRET: secret }

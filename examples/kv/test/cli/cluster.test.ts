@@ -78,7 +78,7 @@ test('counts a node with two HTTP addresses once', async () => {
     run(...args, `--endpoints=localhost:${cluster.httpPort(1)},${cluster.endpoints}`)
   await cluster.announced(1)
   expectExit(await kv('member', 'list'), 0, cluster.endpoints)
-  expectExit(await kv('status'), 0, '1 of 1 nodes reachable')
+  expectExit(await kv('status'), 0, '1 of 1 node reachable')
 })
 
 test('abandons a pending request on Ctrl-C', async () => {
@@ -120,4 +120,15 @@ test('exits with 1 if there is no leader', async () => {
   })
   expectExit(await run('status', '--endpoints', address), 1, /^n2 +unknown +unreachable/m)
   expectExit(await run('status', '--json', '--endpoints', address), 1, '"status":null')
+})
+
+test('status exits with 1 if a node belongs to another cluster', async () => {
+  const first = await stubServer({ '/members': [200, { members: [] }], '/status': [200, nodeStatus(1)] })
+  const second = await stubServer({ '/status': [200, nodeStatus(2, { clusterId: '0000000000001' })] })
+  for (const flags of [[], ['--json']])
+    expectExit(
+      await run('status', ...flags, `--endpoints=${first},${second}`),
+      1,
+      'node n2 belongs to another cluster; node n1 is leader',
+    )
 })

@@ -53,6 +53,11 @@ test('passes a binary value through stdin and stdout unchanged', async () => {
   })
 })
 
+test('reads an omitted value from stdin', async () => {
+  spawnSync(process.execPath, [bundle, 'put', 'piped', '--endpoints', cluster.endpoints], { input: 'v' })
+  expect((await cluster.request(1, 'GET', '/kv/piped')).text).toBe('v')
+})
+
 test('treats arguments after -- as values', async () => {
   expectExit(await kv('put', '--', '-1', '--help'), 0, /^created -1, /)
   expect((await cluster.request(1, 'GET', '/kv/-1')).text).toBe('--help')

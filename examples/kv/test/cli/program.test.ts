@@ -7,7 +7,9 @@ import { temporaryDirectory } from '../../../../test/support/temporary.ts'
 import { TestProcess } from '../../../../test/support/child.ts'
 import packageJson from '../../../../package.json' with { type: 'json' }
 import { pageAddress } from '../../../visualizer/url.ts'
+import { findJoiners } from '../../cli/up.ts'
 import { fetchStatus } from '../../client.ts'
+import { startService } from '../../server/service.ts'
 import {
   bundle,
   eventually,
@@ -29,6 +31,12 @@ test.each([
   ['start --name a --members a=127.0.0.1:1,a=127.0.0.1:2 --data x', 'A name is listed twice'],
   ['start --name a --tls-ca ca.crt --data x', '--tls-ca, --tls-cert and --tls-key must be used together'],
   ['member rename 1', "unknown command 'rename'"],
+  ['help member rename', "unknown command 'member rename'"],
+  ['member add n4 --peer-urls=x', 'A new node adds itself'],
+  ['start --name a --join-only --data x', '--join-only requires --members or --join'],
+  ['start --name a --advertise-http 0.0.0.0:1 --data x', 'clients cannot connect to 0.0.0.0:1'],
+  ['snapshot save /nonexistent/x', 'Cannot save the backup to /nonexistent/x: no such file or directory'],
+  ['snapshot save examples', 'Cannot save the backup to examples: it is a directory'],
   ['get a --keys-only', '--keys-only and --limit require --prefix'],
 ])('"%s" exits with 2', async (commandLine, message) => {
   expectExit(await run(...commandLine.split(' ')), 2, message)
@@ -37,6 +45,7 @@ test.each([
 test.each([
   ['--version', `${packageJson.version}\n`],
   ['help get', /^Usage: kv get [^]*--endpoints[^]*--prefix/],
+  ['help member remove', /^Usage: kv member remove /],
   ['member --help', /^Usage: kv member [^]*remove/],
 ])('"%s" prints information', async (commandLine, pattern) => {
   expectExit(await run(...commandLine.split(' ')), 0, pattern)
@@ -114,11 +123,25 @@ describe('up', () => {
       () => up.output,
     )
     expect(up.output).toContain(`${pageAddress}#live=${endpoints}`)
+    expect(up.output).toContain(`Pass --endpoints ${endpoints} `)
     expect(await up.kill(signal)).toBe(exitCode)
     for (const id of [1, 2])
       await eventually(
         async () => (await fetchStatus({ host: '127.0.0.1', port: port + id - 1 }, 5000)) === null,
       )
+  })
+
+  test('still creates the cluster if the first start was interrupted', async () => {
+    const [cluster, directory] = [await TestCluster.create(2), temporaryDirectory()]
+    const { node } = await startService({
+      name: 'n1',
+      cluster: 'kv',
+      directory: join(directory, 'n1'),
+      members: { n1: cluster.raftAddress(1), n2: cluster.raftAddress(2) },
+      wal: { segmentSize: 2 ** 20 },
+    })
+    await node.stop()
+    expect(await findJoiners(directory, 2)).toEqual([])
   })
 
   test('exits with 2 if a node cannot start', async () => {

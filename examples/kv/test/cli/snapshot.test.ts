@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -5,11 +6,15 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { fastify } from 'fastify'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { TestProcess } from '../../../../test/support/child.ts'
 import { temporaryDirectory } from '../../../../test/support/temporary.ts'
+import { httpAddress } from '../../cli/local-node.ts'
+import { findJoiners } from '../../cli/up.ts'
+import { fetchStatus } from '../../client.ts'
 import { sendError } from '../../server/errors.ts'
 import { clusterRoutes } from '../../server/routes/cluster.ts'
 import { announcedAddress, startService } from '../../server/service.ts'
-import { eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
+import { bundle, eventually, expectExit, randomBasePort, run, TestCluster } from '../support/cluster.ts'
 
 const original = await TestCluster.create(2, 0, afterAll)
 const value = 'x'.repeat(2 ** 20)
@@ -37,7 +42,7 @@ test('restores a backup as a new cluster that has the same names, while the old 
 
   const restored = await TestCluster.create(1, 1)
   const restore = () => run('snapshot', 'restore', file, '--name=n1', `--data=${restored.dataDirectory(1)}`)
-  expectExit(await restore(), 0, 'Start node n1 first')
+  expectExit(await restore(), 0, 'Start node n1')
   expectExit(await restore(), 1, 'already has a log')
   await restored.startAll()
 
@@ -67,6 +72,31 @@ test('restores a backup as a new cluster that has the same names, while the old 
   expect((await restored.request(2, 'GET', '/members')).json).toMatchObject({
     members: [1, 2].map((id) => ({ http: restored.httpAddress(id) })),
   })
+})
+
+test('up lets the empty nodes join a restored node', async () => {
+  const [directory, port] = [temporaryDirectory(), randomBasePort()]
+  const args = [bundle, 'snapshot', 'restore', '-', '--name=n2', `--data=${join(directory, 'n2')}`]
+  execFileSync(process.execPath, args, { input: await download() })
+  expect(await findJoiners(directory, 3)).toEqual([1, 3])
+  const up = new TestProcess([bundle, 'up', '--nodes=3', `--port=${port}`, `--data=${directory}`])
+  onTestFinished(async () => void (await up.kill('SIGINT')))
+  for (const id of [1, 2, 3])
+    await eventually(
+      async () => {
+        const status = await fetchStatus(httpAddress(port, id), 5000)
+        return status?.voters.length === 3 && status.bytes >= value.length
+      },
+      () => up.output,
+    )
+})
+
+test('snapshot status verifies a backup', async () => {
+  const [file, backup] = [join(temporaryDirectory(), 'kv.backup'), await download()]
+  writeFileSync(file, backup)
+  expectExit(await run('snapshot', 'status', file), 0, /is valid: cluster \w+ at index \d+/)
+  writeFileSync(file, backup.subarray(0, -1))
+  expectExit(await run('snapshot', 'status', file), 1, 'truncated')
 })
 
 test.each([

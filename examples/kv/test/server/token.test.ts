@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { TestProcess } from '../../../../test/support/child.ts'
 import { WebSocket } from 'ws'
-import { bundle, expectExit, run, TestCluster } from '../support/cluster.ts'
+import { bundle, eventually, expectExit, run, TestCluster } from '../support/cluster.ts'
 
 const token = 'a/token+with.symbols=='
 const cluster = await TestCluster.create(1, 0, afterAll)
@@ -20,6 +20,12 @@ afterAll(() => rmSync(directory, { recursive: true }))
 
 const get = (path: string, authorization?: string) =>
   cluster.request(1, 'GET', path, undefined, authorization === undefined ? {} : { authorization })
+
+test('publishes the Raft host instead of 0.0.0.0', async () => {
+  const members = () => get('/members', `Bearer ${token}`)
+  await eventually(async () => !(await members()).text.includes('"http":null'))
+  expect((await members()).json['members']).toMatchObject([{ http: cluster.httpAddress(1) }])
+})
 
 test.each([
   [undefined, 'missing'],
