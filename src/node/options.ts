@@ -119,6 +119,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * storage was wiped.
    */
   readonly id?: NodeId | undefined
+  /** The replicated state: a {@link StateMachine} in memory, or a {@link DurableStateMachine} in a database. */
   readonly stateMachine:
     | StateMachine<Command, Result, Query, QueryResult>
     | DurableStateMachine<Command, Result, Query, QueryResult>
