@@ -34,7 +34,7 @@ export class Database {
     if (owner === undefined || decodeText(owner) !== this.#owner)
       throw new StateMismatchError(
         'The database was written together with another Raft log',
-        'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To found a new cluster from its data, start with an empty log and delete only the records that `load` returns',
+        'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
       )
     this.isInitialized = true
     const state = new SystemState(records, true)
@@ -44,7 +44,7 @@ export class Database {
     if (log.term(index) === term) return state
     throw new StateMismatchError(
       `The database has applied entry ${index} of term ${term}, which is not in the log; the log ends at index ${log.lastIndex()}`,
-      'The log was replaced by an older copy. Delete both and rejoin the cluster, or delete the log and the records that `load` returns to found a new cluster from the data',
+      'The log was replaced by an older copy. Delete both and rejoin the cluster, or delete the log and the records that `load` returns to create a new cluster from the data',
     )
   }
 

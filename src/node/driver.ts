@@ -981,7 +981,7 @@ export class Driver {
     const voters = this.#identity.initialVoters
     if (voters !== null) {
       await this.#verifyInitialState()
-      this.log('info', `founding a new ${this.options.group === null ? 'cluster' : 'group'}`, {
+      this.log('info', `creating a new ${this.options.group === null ? 'cluster' : 'group'}`, {
         clusterId: this.status().clusterId,
       })
       await this.#applier.initialize(initialMembership(voters))

@@ -245,7 +245,7 @@ export class JoinError extends RaftError {
    * - `name-in-use`: a member with the same name is running.
    * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
    * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
-   * - `restart-required`: the node was waiting to found a cluster when a peer started one. It stops with this error, and
+   * - `restart-required`: the node was waiting to create a cluster when a peer started one. It stops with this error, and
    *   joins that cluster at its next start.
    */
   readonly reason:

@@ -56,7 +56,7 @@ export interface Hello {
   readonly cluster: Cluster | null
   /** The founders in the sender's options. */
   readonly bootstrap: readonly InitialVoter[] | null
-  /** The checksum of the sender's state, if it is waiting to found a cluster. */
+  /** The checksum of the sender's state, if it is waiting to create a cluster. */
   readonly initialState: string | null
   /** The term of the sender's last entry. */
   readonly lastTerm: Term

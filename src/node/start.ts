@@ -66,6 +66,6 @@ export async function startMember(
     (join ?? members) !== undefined &&
     !Object.hasOwn(members ?? {}, resolved.name ?? '')
   )
-    driver.log('warn', 'founded a cluster alone, because `members` and `join` list no peers')
+    driver.log('warn', 'created a cluster alone, because `members` and `join` list no peers')
   return { driver, admin }
 }

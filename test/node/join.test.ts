@@ -153,7 +153,7 @@ clusterTest('a wiped member that founds a cluster by mistake is reported on both
   await foundNamed(cluster)
   cluster.wipe(3)
   await start(cluster, 3, { join: [] })
-  expect(cluster.host(3).warnings).toEqual([expect.stringContaining('founded a cluster alone')])
+  expect(cluster.host(3).warnings).toEqual([expect.stringContaining('created a cluster alone')])
   await cluster.sleep(2000)
   await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({ reason: 'other-cluster' })
   expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('belong to different clusters'))

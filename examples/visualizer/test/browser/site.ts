@@ -13,7 +13,7 @@ import { serializeRun, toFragment } from '../../session/link.ts'
 const configFile = fileURLToPath(new URL('../../../../vite.config.ts', import.meta.url))
 
 /** The link to the default run. Without a link, the page opens on the introduction. */
-export const freePlay = '#seed=7'
+const freePlay = '#seed=7'
 
 /** Returns the link to a recording. The page opens paused at `at`, unless that is `null`. */
 export function linkTo(recording: Recording, at: number | null): string {
