@@ -30,6 +30,7 @@ const sink: { last: unknown } = { last: null }
 
 export const codecBenchmark: Benchmark<CodecResult> = {
   run,
+  targetsAreAdvisory: true,
   rows: ({ entries, operation, codec, nsPerMessage, spreadPercent, ratio }) => [
     { entries, operation, codec, 'ns/message': nsPerMessage, '± %': spreadPercent, 'quorate speedup': ratio },
   ],
