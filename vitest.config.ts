@@ -16,7 +16,7 @@ export default defineConfig({
     maxWorkers: availableParallelism() + 1,
     // Generous, because it only has to catch hangs and must not trigger on a loaded machine.
     testTimeout: 120_000,
-    hookTimeout: 180_000, // test/package builds the package
+    hookTimeout: 180_000,
     coverage: {
       provider: 'v8',
       include: ['src/**/*.ts'],

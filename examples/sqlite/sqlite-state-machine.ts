@@ -74,7 +74,7 @@ export class SqliteStateMachine implements DurableStateMachine<Call, unknown[], 
     this.#connection.db.exec('ROLLBACK')
   }
 
-  /** This is the fsync that `synchronous = NORMAL` omits at commit. A reader could keep a checkpoint from completing. */
+  /** Syncs SQLite's WAL, which `synchronous = NORMAL` skips at commit. A checkpoint would too, but a reader can block it. */
   sync(): Promise<void> {
     return promisify(fsync)(this.#connection.walFd)
   }

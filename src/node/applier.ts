@@ -18,7 +18,7 @@ import {
 } from './envelope.ts'
 import {
   callStateMachine,
-  isCommandRejection,
+  CommandRejectedError,
   OutcomeUnknownError,
   RefusedError,
   StateMachineError,
@@ -439,8 +439,8 @@ export class Applier {
     batch: AppliedBatch,
   ): undefined {
     const { index, term } = this.#state
-    if (!isCommandRejection(error)) throw new StateMachineError('apply', error, { index, term })
-    this.#complete(encodeRejection(error), operation, proposal, batch)
+    if (!(error instanceof CommandRejectedError)) throw new StateMachineError('apply', error, { index, term })
+    this.#complete(encodeRejection(error as CommandRejectedError), operation, proposal, batch)
   }
 
   #complete(

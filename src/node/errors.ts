@@ -155,11 +155,6 @@ export class CommandRejectedError<Reason extends string = string, Details = unkn
   }
 }
 
-/** Compares the code, because the state machine may import another copy of the package. */
-export function isCommandRejection(error: unknown): error is CommandRejectedError {
-  return (error as Partial<RaftError> | null | undefined)?.code === 'ERR_COMMAND_REJECTED'
-}
-
 /** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
 export class ResultCodecError extends RaftError {
   static override readonly name = 'ResultCodecError'
@@ -290,7 +285,7 @@ export class StateMismatchError extends RaftError {
 }
 
 /**
- * The state machine threw (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
+ * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
  * `snapshot`, which is retried, or `checksum`.
  */
 export class StateMachineError extends RaftError {

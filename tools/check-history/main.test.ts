@@ -40,7 +40,7 @@ test.concurrent('--json prints the verdict as JSON', async () => {
   const { code, out } = await check('json.ndjson', stale, '--json')
   const { verdict, violations } = JSON.parse(out) as Verdict
   expect({ code, verdict }).toEqual({ code: 1, verdict: 'violated' })
-  expect(violations[0]?.culprit).toMatchObject({ client: 1, kind: 'read', output: 'red' })
+  expect(violations[0]?.violating).toMatchObject({ client: 1, kind: 'read', output: 'red' })
 })
 
 test.concurrent('exits with 2 when the budget runs out', async () => {

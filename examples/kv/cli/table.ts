@@ -11,7 +11,7 @@ export function formatTable(head: string[], rows: (string | number)[][]): string
     chars,
     style: { head: [], border: [], 'padding-left': 0, 'padding-right': 0 },
   })
-  // The library adds blank lines if all rows are shorter than the header.
+  // Pad each row, because cli-table3 adds blank lines if all rows are shorter than the header.
   table.push(...rows.map((row) => head.map((_, i) => row[i] ?? '')))
   return table
     .toString()

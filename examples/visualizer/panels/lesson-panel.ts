@@ -1,4 +1,4 @@
-/** The Lessons tab: plays a lesson and pauses at each step to explain it. */
+/** Renders the Lessons tab, and pauses playback at each step of the open lesson. */
 
 import type { App, Frame } from '../app.ts'
 import { lessons } from '../lessons/index.ts'
@@ -8,7 +8,7 @@ import { type ClusterView, leaderOf } from '../trace/view.ts'
 import { byId, h, setText } from './dom.ts'
 
 const defaultSlowdown = 14
-/** The longest real time to play between two steps. */
+/** The maximum playback time between two steps, in microseconds of real time. */
 const maxStepWait = 5_000_000
 
 interface ActiveLesson {
@@ -23,12 +23,12 @@ export class LessonPanel {
   readonly #app: App
   #active: ActiveLesson | null = null
   #renderKey = ''
-  /** The speed from before playback was sped up to reach a step. */
+  /** The playback speed to restore after fast-forwarding to a step. */
   #slowdownToRestore: number | null = null
 
   constructor(app: App) {
     this.#app = app
-    // The latest notable event can be long past, and would then contradict the step's caption.
+    // An old event could contradict the step's caption.
     app.isExplained = () => this.element.hidden === false && this.#isAtStep()
     app.onSwitch(() => {
       // Opening another run ends the lesson.
@@ -78,7 +78,7 @@ export class LessonPanel {
     button?.focus()
   }
 
-  /** Returns whether the page shows the pause's recording, without any action by the user. */
+  /** Returns whether the page shows the step's recording, unmodified by the user. */
   #isReplaying({ recording }: Pause): boolean {
     const script = this.#app.simulated?.recording.script
     return (
@@ -95,7 +95,7 @@ export class LessonPanel {
     return this.#isAtStep() ? 'at-step' : 'away'
   }
 
-  /** Pauses the pause's recording at the time `t`. */
+  /** Loads the step's recording, and pauses it at time `t`. */
   #seek(pause: Pause, t: number): void {
     if (!this.#isReplaying(pause)) this.#app.open(pause.recording, t)
     this.#app.player.isPlaying = false
@@ -113,7 +113,7 @@ export class LessonPanel {
     setText(byId('live-region'), `Step ${index + 1} of ${active.pauses.length}: ${title}. ${text}`)
   }
 
-  /** Plays to the next step, or jumps there if playback is already under way. */
+  /** Plays to the next step, or jumps there if playback is already running. */
   #continue(active: ActiveLesson, next: Pause): void {
     if (this.#isPlayingTo(next) || next.from === next.at) return this.#showStep(active, active.index + 1)
     const { player } = this.#app

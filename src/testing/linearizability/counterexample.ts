@@ -7,16 +7,16 @@ import { describeOperation, keyTypes, type Operation, show, showList, type Value
 export interface Violation {
   readonly key: string
   /** The first operation whose response makes the history non-linearizable. */
-  readonly culprit: Operation
-  /** Number of operations on the key that completed before the culprit. */
+  readonly violating: Operation
+  /** Number of operations on the key that completed before the violating operation. */
   readonly completedBefore: number
   /**
    * A small, not always minimal, set of operations with no linearization, sorted by invocation time. It
-   * includes the culprit. Later or irrelevant responses and irrelevant list elements are omitted.
+   * includes the violating operation. Later or irrelevant responses and irrelevant list elements are omitted.
    */
   readonly window: readonly Operation[]
   /**
-   * A linearization of `window` without the culprit's response. Empty if none was found within the budget.
+   * A linearization of `window` without the violating operation's response. Empty if none was found within the budget.
    */
   readonly order: readonly Operation[]
   /** Observations that help to diagnose the violation, one sentence each. */
@@ -38,30 +38,30 @@ export function explainViolation(operations: readonly Operation[], placements: n
   const completed = operations.filter((op) => op.returned !== null && op.failed !== true)
   completed.sort((a, b) => (a.returned as number) - (b.returned as number))
   const completedBefore = longestPrefix(operations, completed, isViolation)
-  const culprit = completed[completedBefore] as Operation
+  const violating = completed[completedBefore] as Operation
   const items = historyAt(operations, completed.slice(0, completedBefore + 1)).map((op): ShrinkItem => ({
     shown: op,
     checked: op,
-    isCulprit: op === culprit,
+    isViolating: op === violating,
   }))
   const remaining = [...shrink(items, isViolation)].sort((a, b) => a.shown.invoked - b.shown.invoked)
   const window = remaining.map(({ shown }) => shown)
-  const relaxed = remaining.map(({ shown, isCulprit }) => (isCulprit ? withoutResponse(shown) : shown))
+  const relaxed = remaining.map(({ shown, isViolating }) => (isViolating ? withoutResponse(shown) : shown))
   const order = checkKey(relaxed, limits.placements, 'search').order ?? []
-  const shownCulprit = remaining.find(({ isCulprit }) => isCulprit)?.shown ?? culprit
-  const hints = [...hintsOf(shownCulprit, order, operations)]
-  if (hasErasedElements(shownCulprit, culprit)) hints.push('Irrelevant list elements are omitted.')
+  const shownViolating = remaining.find(({ isViolating }) => isViolating)?.shown ?? violating
+  const hints = [...hintsOf(shownViolating, order, operations)]
+  if (hasErasedElements(shownViolating, violating)) hints.push('Irrelevant list elements are omitted.')
   const originals = new Set(operations)
   if (window.some((op) => op.returned === null && !originals.has(op)))
     hints.push('A question mark stands for a response that came later or is irrelevant.')
   const text = formatReport({
-    culprit,
+    violating,
     completedBefore,
-    rows: remaining.map(({ shown, isCulprit }) => ({ operation: shown, isCulprit })),
+    rows: remaining.map(({ shown, isViolating }) => ({ operation: shown, isViolating })),
     order,
     hints,
   })
-  return { key: culprit.key, culprit, completedBefore, window, order, hints, text }
+  return { key: violating.key, violating, completedBefore, window, order, hints, text }
 }
 
 function hasErasedElements(shown: Operation, original: Operation): boolean {
@@ -116,7 +116,7 @@ interface ShrinkItem {
   readonly shown: Operation
   /** The operation to check: `shown`, possibly without its response. */
   readonly checked: Operation
-  readonly isCulprit: boolean
+  readonly isViolating: boolean
 }
 
 /** Returns `true` only if the operations are definitely not linearizable. */
@@ -152,7 +152,7 @@ function shrink(items: readonly ShrinkItem[], isViolation: IsViolation): readonl
   // pending.
   const isStrict = remaining.some(({ shown }) => shown.kind === 'cas' && shown.output === false)
   return isStrict
-    ? remaining.map(({ checked, isCulprit }) => ({ shown: checked, checked, isCulprit }))
+    ? remaining.map(({ checked, isViolating }) => ({ shown: checked, checked, isViolating }))
     : remaining
 }
 
@@ -179,16 +179,16 @@ function removeInChunks<Part>(parts: readonly Part[], accepts: (chunk: readonly 
 function weaken(items: readonly ShrinkItem[], chunk: ReadonlySet<ShrinkItem>): readonly ShrinkItem[] {
   const remaining: ShrinkItem[] = []
   for (const item of items) {
-    if (item.isCulprit || !chunk.has(item)) remaining.push(item)
+    if (item.isViolating || !chunk.has(item)) remaining.push(item)
     else if (!isReadOnly(item.checked)) remaining.push({ ...item, checked: withoutResponse(item.checked) })
   }
   const useful = new Set(relevantOperations(remaining.map(({ checked }) => checked)))
-  return remaining.filter(({ checked, isCulprit }) => isCulprit || useful.has(checked))
+  return remaining.filter(({ checked, isViolating }) => isViolating || useful.has(checked))
 }
 
 function erase(items: readonly ShrinkItem[], values: ReadonlySet<Value>): readonly ShrinkItem[] {
   return items.flatMap((item) => {
-    if (item.shown.kind === 'append' && values.has(item.shown.input)) return item.isCulprit ? [item] : []
+    if (item.shown.kind === 'append' && values.has(item.shown.input)) return item.isViolating ? [item] : []
     const shown = withoutElements(item.shown, values)
     return [
       {
@@ -219,30 +219,30 @@ function isReadOnly(operation: Operation): boolean {
 }
 
 /**
- * Returns diagnostic hints about the culprit.
+ * Returns diagnostic hints about the violating operation.
  * @param order - A linearization of the rest of the window.
  * @param operations - All operations on the key, including failed ones.
  */
 function hintsOf(
-  culprit: Operation,
+  violating: Operation,
   order: readonly Operation[],
   operations: readonly Operation[],
 ): readonly string[] {
-  const originHints = [...new Set(valuesSeen(culprit))].flatMap(
-    (value) => originHint(value, culprit, operations) ?? [],
+  const originHints = [...new Set(valuesSeen(violating))].flatMap(
+    (value) => originHint(value, violating, operations) ?? [],
   )
   return [
     ...originHints,
-    ...duplicateHints(culprit, operations),
-    ...(order.length > 0 ? [finalStateHint(culprit, order)] : []),
+    ...duplicateHints(violating, operations),
+    ...(order.length > 0 ? [finalStateHint(violating, order)] : []),
   ]
 }
 
-/** Returns a hint if no write could have produced `value` before the culprit returned. */
-function originHint(value: Value, culprit: Operation, operations: readonly Operation[]): string | null {
+/** Returns a hint if no write could have produced `value` before the violating operation returned. */
+function originHint(value: Value, violating: Operation, operations: readonly Operation[]): string | null {
   const sources = operations.filter((op) => writes(op, value))
   const effective = sources.filter(({ failed }) => failed !== true)
-  if (effective.some(({ invoked }) => invoked <= (culprit.returned as number))) return null
+  if (effective.some(({ invoked }) => invoked <= (violating.returned as number))) return null
   const first = effective[0] ?? sources[0]
   if (first === undefined) return `No operation wrote ${show(value)}.`
   const client = `client ${String(first.client)}`
@@ -251,8 +251,8 @@ function originHint(value: Value, culprit: Operation, operations: readonly Opera
   return `The ${first.kind} of ${show(value)} by ${client} was not invoked until ${first.invoked}.`
 }
 
-function duplicateHints(culprit: Operation, operations: readonly Operation[]): string[] {
-  const values = culprit.kind === 'read-list' ? (culprit.output ?? []) : []
+function duplicateHints(violating: Operation, operations: readonly Operation[]): string[] {
+  const values = violating.kind === 'read-list' ? (violating.output ?? []) : []
   return [...new Set(values)].flatMap((value) => {
     const seen = values.filter((element) => element === value).length
     const written = operations.filter((op) => op.failed !== true && writes(op, value)).length
@@ -261,8 +261,8 @@ function duplicateHints(culprit: Operation, operations: readonly Operation[]): s
   })
 }
 
-function finalStateHint(culprit: Operation, order: readonly Operation[]): string {
-  if (culprit.kind === 'read-list') {
+function finalStateHint(violating: Operation, order: readonly Operation[]): string {
+  if (violating.kind === 'read-list') {
     const list = order.flatMap((op) => (op.kind === 'append' ? [op.input] : []))
     return `The list is then ${showList(list)}.`
   }
@@ -275,10 +275,10 @@ function finalStateHint(culprit: Operation, order: readonly Operation[]): string
 }
 
 /** Returns the values that the operation observed, except the initial `null`. */
-function valuesSeen(culprit: Operation): readonly Value[] {
-  if (culprit.kind === 'read-list') return culprit.output ?? []
-  const value = culprit.kind === 'read' ? culprit.output : null
-  const current = culprit.kind === 'cas' && culprit.output === true ? culprit.input.from : value
+function valuesSeen(violating: Operation): readonly Value[] {
+  if (violating.kind === 'read-list') return violating.output ?? []
+  const value = violating.kind === 'read' ? violating.output : null
+  const current = violating.kind === 'cas' && violating.output === true ? violating.input.from : value
   return current === null || current === undefined ? [] : [current]
 }
 
@@ -288,18 +288,18 @@ function writes(operation: Operation, value: Value): boolean {
 }
 
 interface Report {
-  readonly culprit: Operation
+  readonly violating: Operation
   readonly completedBefore: number
   /** Sorted by invocation time. */
-  readonly rows: readonly { readonly operation: Operation; readonly isCulprit: boolean }[]
+  readonly rows: readonly { readonly operation: Operation; readonly isViolating: boolean }[]
   readonly order: readonly Operation[]
   readonly hints: readonly string[]
 }
 
 const maxRows = 24
 
-function formatReport({ culprit, completedBefore, rows, order, hints }: Report): string {
-  const key = show(culprit.key)
+function formatReport({ violating, completedBefore, rows, order, hints }: Report): string {
+  const key = show(violating.key)
   const lines = [
     `Key ${key} is not linearizable: no order explains ${rows.length === 1 ? 'this operation' : `these ${rows.length} operations`}.`,
     '',
@@ -309,7 +309,7 @@ function formatReport({ culprit, completedBefore, rows, order, hints }: Report):
   if (order.length > 0) lines.push(`  A valid order for the others: ${describeOrder(order)}.`)
   lines.push(...hints.map((hint) => `  ${hint}`))
   lines.push(
-    `  The marked operation returned at ${String(culprit.returned)}. Until then the key was linearizable (${completedBefore} completed).`,
+    `  The marked operation returned at ${String(violating.returned)}. Until then the key was linearizable (${completedBefore} completed).`,
   )
   return lines.join('\n')
 }
@@ -317,7 +317,7 @@ function formatReport({ culprit, completedBefore, rows, order, hints }: Report):
 /** Draws one row per operation. Distinct timestamps are evenly spaced, not to scale. */
 function drawRows(rows: Report['rows']): string[] {
   let excess = rows.length - maxRows
-  const shown = rows.filter(({ isCulprit }) => isCulprit || excess-- <= 0)
+  const shown = rows.filter(({ isViolating }) => isViolating || excess-- <= 0)
   const times = new Set(
     shown.flatMap(({ operation }) => [operation.invoked, operation.returned ?? operation.invoked]),
   )
@@ -328,10 +328,10 @@ function drawRows(rows: Report['rows']): string[] {
   const names = shown.map(({ operation }) => `client ${String(operation.client)}`)
   const texts = shown.map(({ operation }) => describeOperation(operation))
   const [nameWidth, textWidth] = [widest(names), widest(texts)]
-  const lines = shown.map(({ operation, isCulprit }, i) => {
-    const bar = drawBar(operation, columns, end, isCulprit ? '=' : '-')
+  const lines = shown.map(({ operation, isViolating }, i) => {
+    const bar = drawBar(operation, columns, end, isViolating ? '=' : '-')
     const label = `  ${names[i]?.padEnd(nameWidth)}  ${texts[i]?.padEnd(textWidth)}`
-    return `${label}  ${isCulprit ? `${bar.padEnd(end + 1)} <- cannot be placed` : bar}`
+    return `${label}  ${isViolating ? `${bar.padEnd(end + 1)} <- cannot be placed` : bar}`
   })
   return shown.length === rows.length
     ? lines
@@ -351,7 +351,7 @@ function drawBar(
   return `${' '.repeat(from)}|${to > from ? `${line.repeat(to - from - 1)}|` : ''}`
 }
 
-/** Lists only the last six operations, which are the closest to the culprit. */
+/** Lists only the last six operations, which are the closest to the violating operation. */
 function describeOrder(order: readonly Operation[]): string {
   const texts = order.slice(-6).map((op) => `${describeOperation(op)} (client ${String(op.client)})`)
   return `${order.length > 6 ? `${order.length - 6} others, ` : ''}${texts.join(', ')}`

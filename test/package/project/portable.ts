@@ -30,7 +30,7 @@ export async function runPortable(): Promise<string> {
   expectEqual(new RawNode({ id: 1, storage: new MemStorage() }).status().role, 'follower')
   const message = { type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 } as const
   expectEqual(decodeMessage(encodeMessage(message)).type, message.type)
-  expectEqual(typeof parseFeedLine, 'function')
+  expectEqual(parseFeedLine('{ "v": 99 }').kind, 'newer')
 
   const cluster = await startTestCluster({ stateMachine: counter })
   for (const node of cluster.nodes) await node.propose(5)

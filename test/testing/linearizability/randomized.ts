@@ -189,15 +189,15 @@ export function randomizedTests(scale: number): void {
   })
 
   test.each(['register', 'list'] as const)(
-    'a %s counterexample is a violation only with the response of its culprit',
+    'a %s counterexample is a violation only with the response of its violating operation',
     (type) => {
       let violations = 0
       for (let seed = 1; seed <= 3000 * scale; seed++) {
         const history = smallHistory(seed, type)
         if (checkKey(history, 100_000).outcome === 'found') continue
         violations++
-        const { window, order, culprit } = explainViolation(history, 0)
-        const i = window.findIndex((op) => op.client === culprit.client && op.invoked === culprit.invoked)
+        const { window, order, violating } = explainViolation(history, 0)
+        const i = window.findIndex((op) => op.client === violating.client && op.invoked === violating.invoked)
         expect({ seed, explained: bruteForce(window) }).toEqual({ seed, explained: false })
         const rest = window.with(i, withoutResponse(window[i]!))
         expect({ seed, explained: bruteForce(rest) }).toEqual({ seed, explained: true })
@@ -297,20 +297,22 @@ export function randomizedTests(scale: number): void {
       const history = generateMutable({ ...optionsFor(seed), type: anomaly.type })
       if (inject(history, anomaly, seededRandom(seed)) === null) continue
       const [violation] = checkLinearizability(history as unknown as Operation[]).violations
-      const { window, order, culprit, text, completedBefore } = violation!
+      const { window, order, violating, text, completedBefore } = violation!
 
       expect(window.length).toBeLessThanOrEqual(8)
       expect(checkKey(window, 1_000_000, 'search').outcome).toBe('none')
       if (window.length <= 6) expect(bruteForce(window)).toBe(false)
-      const completed = window.filter((op) => op.returned !== null && op.returned < culprit.returned!)
+      const completed = window.filter((op) => op.returned !== null && op.returned < violating.returned!)
       expect(order).toEqual(expect.arrayContaining(completed))
-      expect(window.some((op) => op.client === culprit.client && op.invoked === culprit.invoked)).toBe(true)
+      expect(window.some((op) => op.client === violating.client && op.invoked === violating.invoked)).toBe(
+        true,
+      )
       expect(text).toContain('<- cannot be placed')
 
-      // The history is linearizable up to the culprit's response.
-      const now = culprit.returned!
+      // The history is linearizable up to the violating operation's response.
+      const now = violating.returned!
       const keyHistory = (history as unknown as Operation[]).filter(
-        (op) => op.key === culprit.key && op.failed !== true,
+        (op) => op.key === violating.key && op.failed !== true,
       )
       const before = keyHistory.filter(({ returned }) => returned !== null && returned < now)
       expect(before).toHaveLength(completedBefore)

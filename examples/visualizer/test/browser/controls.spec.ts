@@ -1,23 +1,17 @@
 /** Mouse, touch and keyboard controls. */
 
 import type { Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { advance, justElected, nextFrame, openRun, readHeader, Site, waitForLeader } from './site.ts'
+import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { advance, justElected, nextFrame, openRun, readHeader, waitForLeader } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
+const site = await useSite()
 let page: Page
 beforeAll(async () => {
-  site = await Site.start()
   page = await site.open(justElected)
 })
 beforeEach(async () => {
   await openRun(page, justElected)
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
 })
 
 describe('in-flight messages', () => {

@@ -5,21 +5,13 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deflateRawSync } from 'node:zlib'
 import type { Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import { toFragment } from '../../session/link.ts'
-import { readHeader, waitForLeader, Site, pauseAndHash } from './site.ts'
+import { readHeader, waitForLeader, pauseAndHash } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
-beforeAll(async () => {
-  site = await Site.start()
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
-})
+const site = await useSite()
 
 describe('invalid input', () => {
   test.each([

@@ -1,24 +1,16 @@
 /** The introduction and the lessons. */
 
 import type { Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { figure8 } from '../../lessons/figure-8.ts'
 import { lessons } from '../../lessons/index.ts'
 import { runLesson } from '../../lessons/lesson.ts'
 import { SimSource } from '../../source/simulated.ts'
 import { stateHash } from '../../trace/view.ts'
-import { Site, waitForLeader } from './site.ts'
+import { waitForLeader } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
-beforeAll(async () => {
-  site = await Site.start()
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
-})
+const site = await useSite()
 
 /** Waits until the page is paused at the step with this title. */
 async function expectStep(page: Page, title: string): Promise<void> {

@@ -1,20 +1,15 @@
-/** Live mode against real examples/kv processes. */
+/** Tests live mode against a cluster of examples/kv processes. */
 
 import { rmSync } from 'node:fs'
 import type { Page } from 'playwright-core'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { expect, test } from 'vitest'
 import { TestCluster } from '../../../kv/test/support/cluster.ts'
-import { readHeader, waitForLeader, readLogs, Site } from './site.ts'
+import { readHeader, waitForLeader, readLogs } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
-beforeAll(async () => {
-  site = await Site.start()
-})
-afterAll(async () => {
-  await site.stop()
-})
+const site = await useSite({ allowErrors: true })
 
-const patience = { timeout: 15_000 }
+const pollOptions = { timeout: 15_000 }
 
 /** Returns the element of the node with this name. */
 const nodeNamed = (page: Page, name: string) => page.locator(`.node[aria-label^="${name},"]`)
@@ -26,12 +21,12 @@ async function submit(page: Page, command: string, count: number): Promise<void>
   await page.locator('#command').fill(command)
   await button(page, 'Submit').click()
   await expect
-    .poll(() => page.locator('#client li').last().innerText(), patience)
+    .poll(() => page.locator('#client li').last().innerText(), pollOptions)
     .toMatch(new RegExp(`${command}\\s*OK`))
   await expect
-    .poll(async () => (await readLogs(page)).filter((log) => log.includes(command)).length, patience)
+    .poll(async () => (await readLogs(page)).filter((log) => log.includes(command)).length, pollOptions)
     .toBe(count)
-  await expect.poll(() => page.locator('.node', { hasText: command }).count(), patience).toBe(count)
+  await expect.poll(() => page.locator('.node', { hasText: command }).count(), pollOptions).toBe(count)
 }
 
 test('follows a live cluster through a write and a leader hang, crash and restart', async () => {
@@ -88,7 +83,7 @@ test('submits commands and shows member names, but offers no faults without --fa
   const cluster = await TestCluster.start(3)
   const page = await site.open(`#live=${cluster.endpoints}`)
   await waitForLeader(page)
-  await expect.poll(() => page.locator('.faults-hint').isVisible(), patience).toBe(true)
+  await expect.poll(() => page.locator('.faults-hint').isVisible(), pollOptions).toBe(true)
   for (const control of [
     button(page, 'Fail'),
     button(page, 'Pause cluster'),
@@ -105,8 +100,8 @@ test('submits commands and shows member names, but offers no faults without --fa
   cluster.startNode(2)
   await cluster.ready(2)
   const { id } = (await cluster.request(2, 'GET', '/status')).json
-  await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), patience).toBe(String(id))
-  await expect.poll(() => page.locator('.node').count(), patience).toBe(3)
+  await expect.poll(() => nodeNamed(page, 'n2').getAttribute('data-node'), pollOptions).toBe(String(id))
+  await expect.poll(() => page.locator('.node').count(), pollOptions).toBe(3)
   expect(await page.locator('body').innerText()).not.toContain(String(id))
   await page.context().close()
 })
@@ -120,31 +115,31 @@ test('fails, delays and pauses a cluster that runs with --faults', async () => {
   const stateOf = (name: string) => nodeNamed(page, name).getAttribute('data-state')
 
   await button(page, 'Fail').click()
-  await expect.poll(() => stateOf(first), patience).toBe('down')
+  await expect.poll(() => stateOf(first), pollOptions).toBe('down')
   const second = await waitForLeader(page, first)
   expect(await page.locator('.faults-hint').isVisible()).toBe(false)
   await submit(page, 'x=1', 2)
   await button(page, 'Recover').click()
-  await expect.poll(() => stateOf(first), patience).toBe('follower')
+  await expect.poll(() => stateOf(first), pollOptions).toBe('follower')
   await submit(page, 'x=2', 3)
 
   await page.getByLabel('Message delay').fill('200')
   for (const id of [1, 2, 3])
     await expect
-      .poll(async () => (await cluster.request(id, 'GET', '/faults')).json['delayMs'], patience)
+      .poll(async () => (await cluster.request(id, 'GET', '/faults')).json['delayMs'], pollOptions)
       .toBe(200)
   const start = performance.now()
   await cluster.request(Number(second.slice(1)), 'PUT', '/kv/y', '1')
-  // One round trip. It is a lower bound, which a loaded machine cannot violate.
+  // A write takes at least one delayed round trip, however busy the machine is.
   expect(performance.now() - start).toBeGreaterThan(395)
 
-  // The pause is longer than any election timeout, but no node notices it.
+  // The pause is longer than any election timeout, but starts no election because the nodes' clocks are paused too.
   const { term } = await readHeader(page)
   await button(page, 'Pause cluster').click()
-  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), patience).toBe(3)
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(3)
   await page.waitForTimeout(2500)
   await button(page, 'Resume cluster').click()
-  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), patience).toBe(0)
+  await expect.poll(() => page.locator('.node[data-state="paused"]').count(), pollOptions).toBe(0)
   await submit(page, 'x=3', 3)
   expect(await readHeader(page)).toMatchObject({ term, leader: second })
   await page.context().close()

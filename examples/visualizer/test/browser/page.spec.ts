@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import type { Page } from 'playwright-core'
 import { faultFreeConfig } from 'quorate/sim/raw-node'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import {
   advance,
   justElected,
@@ -14,20 +14,11 @@ import {
   speedUp,
   waitForLeader,
   readLogs,
-  Site,
   pauseAndHash,
 } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
-beforeAll(async () => {
-  site = await Site.start()
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
-})
+const site = await useSite()
 
 const axe = readFileSync(new URL('../../../../node_modules/axe-core/axe.min.js', import.meta.url), 'utf8')
 

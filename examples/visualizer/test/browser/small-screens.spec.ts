@@ -2,23 +2,17 @@
 
 import type { Page } from 'playwright-core'
 import { faultFreeConfig, type ScheduledAction } from 'quorate/sim/raw-node'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { encodeKey, encodeValue } from '../../session/key-codec.ts'
-import { justElected, linkTo, nextFrame, openRun, Site } from './site.ts'
+import { justElected, linkTo, nextFrame, openRun } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
+const site = await useSite()
 let page: Page
 beforeAll(async () => {
-  site = await Site.start()
   // With reduced motion, the nodes are in their final positions at once.
   page = await site.open(justElected, { reducedMotion: 'reduce' })
   await page.evaluate(() => document.fonts.ready)
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
 })
 
 /** A page script that lists the stage elements that overlap or overflow. */

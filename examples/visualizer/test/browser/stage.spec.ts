@@ -1,24 +1,18 @@
 /** What the stage, the logs and the charts show, and their labels for screen readers. */
 
 import type { Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
-import { advance, justElected, nextFrame, openRun, readLogs, Site } from './site.ts'
+import { beforeAll, beforeEach, expect, test } from 'vitest'
+import { advance, justElected, nextFrame, openRun, readLogs } from './site.ts'
+import { useSite } from './use-site.ts'
 
-let site: Site
+const site = await useSite()
 let page: Page
 beforeAll(async () => {
-  site = await Site.start()
   page = await site.open(justElected)
 })
 beforeEach(async () => {
   await openRun(page, justElected)
   await advance(page, 300)
-})
-afterAll(async () => {
-  await site.stop()
-})
-afterEach(() => {
-  expect(site.errors.splice(0)).toEqual([])
 })
 
 const texts = (selector: string): Promise<string[]> => page.locator(selector).allTextContents()
