@@ -816,9 +816,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N43',
     description: 'a rejection is not cached for retries',
     file: 'src/node/applier.ts',
-    find: 'this.#complete(encodeRejection(error), operation,',
-    replace:
-      'this.#complete(encodeRejection(error), { ...operation, requestId: null, idempotencyKey: null },',
+    find: 'CommandRejectedError), operation,',
+    replace: 'CommandRejectedError), { ...operation, requestId: null, idempotencyKey: null },',
   },
   // Leader tasks, backups and named nodes.
   {
