@@ -110,10 +110,7 @@ function parseIndex(text: string): number {
 }
 
 /** Draws one bar per voter, whose length is the number of voters with a lower index. */
-export function describeQuorum(
-  voters: ReadonlySet<NodeId>,
-  responses: ReadonlyMap<NodeId, LogIndex>,
-): string {
+function describeQuorum(voters: ReadonlySet<NodeId>, responses: ReadonlyMap<NodeId, LogIndex>): string {
   if (voters.size === 0) return '<empty majority quorum>'
   const ids = [...voters].toSorted((a, b) => a - b)
   const lines = ids.map((id) => {

@@ -1,20 +1,10 @@
 /** Fixtures that inject only the faults that a test asks for. */
 
 import { randomConfig, type SimRaftOptions, type SimConfig } from '../../../src/sim/raw-node/config.ts'
-import { Faults, type FaultRates, noFaults } from '../../../src/sim/raw-node/faults/faults.ts'
-
-/** A probability of 1, in parts per million. */
-export const always = 1_000_000
+import { type FaultRates, noFaults } from '../../../src/sim/raw-node/faults/faults.ts'
 
 export function rates(overrides: Partial<FaultRates> = {}): FaultRates {
   return { ...noFaults, ...overrides }
-}
-
-export function faultsWith(
-  overrides: Partial<FaultRates> = {},
-  excludedFaults: readonly string[] = [],
-): Faults {
-  return new Faults(rates(overrides), new Set(excludedFaults), true)
 }
 
 /** Returns a fault-free configuration with three voters, with the given overrides. */
