@@ -17,7 +17,7 @@ const entryPoints = {
 }
 
 const common = {
-  tsconfig: 'tsconfig.src.json',
+  tsconfig: 'src/tsconfig.json',
   target: 'node20',
   platform: 'node',
   // By default tsup writes `fs` for `node:fs`.

@@ -23,22 +23,22 @@ const tsc7 = 'node node_modules/ts7/bin/tsc --pretty false -p'
 const steps = [
   ['format', ['oxfmt --check']],
   ['lint', ['oxlint --type-aware']],
-  ['layers', ['depcruise src examples']],
+  ['layers', ['depcruise --config tools/layers.config.mjs src examples']],
   ['citations', ['node tools/citations.mjs']],
   // tsup and typedoc compile src/ with TypeScript 6. Everything else needs only the much faster version 7.
-  ['types-6', [`${tsc6} tsconfig.src.json`]],
+  ['types-6', [`${tsc6} src/tsconfig.json`]],
   [
     'types-7',
     [
       'tsconfig.json',
-      'tsconfig.src.json',
-      'tsconfig.web.json',
-      'tsconfig.core.json',
-      'tsconfig.browser-tests.json',
+      'src/tsconfig.json',
+      'src/tsconfig.web.json',
+      'src/tsconfig.core.json',
+      'test/support/browser/tsconfig.json',
       'examples/visualizer/tsconfig.json',
     ].map((config) => `${tsc7} ${config}`),
   ],
-  ['knip', ['knip']],
+  ['knip', ['knip --config tools/knip.json']],
 ]
 
 const selected = process.argv.slice(2)

@@ -1,4 +1,4 @@
-# Publishes a tag through npm trusted publishing, which needs no stored token. See "Releasing" in CONTRIBUTING.md.
+# Publishes a tag through npm trusted publishing, which needs no stored token. See "Releasing" in docs/CONTRIBUTING.md.
 name: release
 
 on:

@@ -27,7 +27,7 @@ export const contents: Readonly<Record<string, readonly string[]>> = {
     'docs/performance.md',
     'docs/glossary.md',
     'CHANGELOG.md',
-    'SECURITY.md',
+    'docs/SECURITY.md',
   ],
   Examples: [
     'examples/README.md',
@@ -49,6 +49,6 @@ export const contents: Readonly<Record<string, readonly string[]>> = {
     'docs/internals/simulator.md',
     'docs/internals/testing.md',
     'docs/internals/adr/README.md',
-    'CONTRIBUTING.md',
+    'docs/CONTRIBUTING.md',
   ],
 }

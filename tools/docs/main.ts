@@ -36,6 +36,7 @@ const rolldownOptions = { checks: { pluginTimings: false } }
 // The header of the visualizer shows this link, which the standalone page does not have.
 const docsLink = { tag: 'link', attrs: { rel: 'help', href: '../index.html' } }
 await build({
+  configFile: 'examples/visualizer/vite.config.ts',
   logLevel: 'warn',
   plugins: [{ name: 'docs-link', transformIndexHtml: () => [docsLink] }],
   build: { outDir: join(outDir, 'visualizer'), rolldownOptions },

@@ -9,7 +9,7 @@ try {
   console.error(`Cannot run the visualizer tests: ${(error as Error).message}`)
   process.exit(2)
 }
-const args = ['run', '--config', 'vitest.visualizer.config.ts', ...process.argv.slice(2)]
+const args = ['run', '--project', 'visualizer', ...process.argv.slice(2)]
 const { status } = spawnSync(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], {
   stdio: 'inherit',
 })

@@ -10,7 +10,7 @@ import { chromiumPath, launch } from '../../../../test/support/browser/chromium.
 import { defaultRecording, defaultSeed } from '../../session/default-run.ts'
 import { serializeRun, toFragment } from '../../session/link.ts'
 
-const configFile = fileURLToPath(new URL('../../../../vite.config.ts', import.meta.url))
+const configFile = fileURLToPath(new URL('../../vite.config.ts', import.meta.url))
 
 /** The link to the default run. Without a link, the page opens on the introduction. */
 const freePlay = '#seed=7'

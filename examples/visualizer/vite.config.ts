@@ -1,15 +1,12 @@
-import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vite'
-import { pagePort as port } from './examples/visualizer/url.ts'
+import { pagePort as port } from './url.ts'
 
-/** Builds and serves examples/visualizer. Vitest has its own configuration files. */
 export default defineConfig({
-  root: fileURLToPath(new URL('examples/visualizer', import.meta.url)),
+  root: import.meta.dirname,
   base: './',
   // Resolve `quorate` to src/, so that the page runs the current checkout.
   resolve: { tsconfigPaths: true },
   build: {
-    outDir: fileURLToPath(new URL('dist-visualizer', import.meta.url)),
     emptyOutDir: true,
     target: 'es2022',
     modulePreload: { polyfill: false },

@@ -1,7 +1,7 @@
 // Mutation testing of src/core. To limit a run: npm run mutation -- --mutate 'src/core/quorum/*.ts'
 export default {
   testRunner: 'vitest',
-  vitest: { configFile: 'vitest.mutation.config.ts' },
+  vitest: { configFile: 'tools/stryker/vitest.config.ts' },
   // Weakening an invariant check cannot make a test of correct code fail.
   mutate: ['src/core/**/*.ts', '!src/core/raft/invariants.ts'],
   // Most string literals are error messages, whose wording is not part of the contract.
