@@ -6,11 +6,8 @@ import { defineConfig, type Options } from 'tsup'
 const entryPoints = {
   index: 'src/index.ts',
   codec: 'src/codec/index.ts',
-  events: 'src/events/index.ts',
   node: 'src/server/index.ts',
-  recovery: 'src/recovery/index.ts',
   sim: 'src/sim/index.ts',
-  'sim-raw-node': 'src/sim/raw-node/index.ts',
   tcp: 'src/transport/tcp/index.ts',
   testing: 'src/testing/index.ts',
   wal: 'src/storage/wal/index.ts',
@@ -42,7 +39,6 @@ export default defineConfig([
       'raft-node': 'src/node/raft-node.ts',
       'quorate-wal': 'src/storage/wal/cli.ts',
     },
-    sourcemap: true,
     // Both formats share the CommonJS declarations, so that their classes are the same types.
     onSuccess: async () => {
       for (const name of Object.keys(entryPoints))

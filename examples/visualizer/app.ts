@@ -1,6 +1,6 @@
 /** Application state and the render loop. Times are in microseconds unless a name ends in `Ms`. */
 
-import type { Action, Recording } from 'quorate/sim/raw-node'
+import type { Action, Recording } from '../../tools/core-sim/index.ts'
 import { byId, h, setText } from './panels/dom.ts'
 import { Player } from './player.ts'
 import { Branches } from './session/branches.ts'

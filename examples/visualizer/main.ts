@@ -1,6 +1,6 @@
 /** Entry point: builds the page and opens the route in the URL fragment. */
 
-import type { Recording } from 'quorate/sim/raw-node'
+import type { Recording } from '../../tools/core-sim/index.ts'
 import { App } from './app.ts'
 import { bindKeys } from './keys.ts'
 import { introduction } from './lessons/introduction.ts'

@@ -1,10 +1,15 @@
 /** The message codec, and the mapping between `PeerMessage` and the fields of raftpb.Message. */
 
 import { isRaftError, OptionsError } from '../core/errors.ts'
-import type { HeartbeatContext, MsgAppResp, PeerMessage, ProposedEntry } from '../core/messages.ts'
+import type {
+  HeartbeatContext,
+  MsgAppResp,
+  PeerMessage,
+  ProposedEntry,
+  TransportMessage,
+} from '../core/messages.ts'
 import type { Entry, EntryId } from '../core/types.ts'
 import { isUint } from '../core/validate.ts'
-import type { TransportMessage } from '../transport/transport.ts'
 import { ByteWriter } from './bytes.ts'
 import { decodeError, encodeError } from './codec-error.ts'
 import { changeTypes, type Dialect } from './dialect.ts'

@@ -217,6 +217,15 @@ export type PeerMessage =
   | MsgReadIndex
   | MsgReadIndexResp
 
+/** A Raft message in transit. Transports and codecs must deliver every field unchanged. */
+export type TransportMessage = PeerMessage & {
+  /**
+   * Identifies the sender's cluster: an integer from 0 to 2^52 - 1. `RaftNode` sets it, and drops messages
+   * that lack the right one. `RawNode` does not use it.
+   */
+  readonly fingerprint?: number
+}
+
 /** The two work queues used with `asyncStorageWrites`. Each must be processed in order and without loss. */
 export type StorageThread = 'AppendThread' | 'ApplyThread'
 

@@ -5,7 +5,6 @@
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger, isBytes } from '../core/validate.ts'
-import type { AsyncStorage } from '../storage/storage.ts'
 import type { Admin } from './admin.ts'
 import type { Applied } from './applier.ts'
 import { encodeBackup } from './backup-format.ts'
@@ -142,11 +141,6 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /** The id of the leader known to this node, or `null`. {@link RaftNode.members} has its name and address. */
   get leader(): NodeId | null {
     return this.#driver.leader
-  }
-
-  /** Read access to the stored log, for the `log` option of `EventFeed`. Its last entries may be uncommitted. */
-  get log(): Pick<AsyncStorage, 'firstIndex' | 'lastIndex' | 'term' | 'entries'> {
-    return this.#driver.options.storage
   }
 
   /** Resolves after {@link RaftNode.stop}. Rejects if a fatal error stops the node. */

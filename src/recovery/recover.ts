@@ -19,13 +19,6 @@ export interface LogSummary {
 
 /**
  * Summarizes the log of a stopped node, so that an operator can choose the node to recover from.
- *
- * @example
- * ```ts
- * import { inspectLog } from 'quorate/recovery'
- *
- * const { lastTerm, lastIndex } = inspectLog(storage)
- * ```
  */
 export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
   const lastIndex = storage.lastIndex()
@@ -55,12 +48,6 @@ export interface RecoveryOptions {
  * @returns the previous configuration
  * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
  * @throws UsageError if the node is not a member of the configuration in its own log
- * @example
- * ```ts
- * import { recoverCluster } from 'quorate/recovery'
- *
- * await recoverCluster(storage, { acceptDataLoss: true })
- * ```
  */
 export async function recoverCluster(
   storage: AsyncStorage | Storage,

@@ -50,13 +50,6 @@ const maxTermsPerMs = 1
  * @returns a description of the backup
  * @throws BackupError if the backup is truncated or corrupt
  * @throws UsageError if the storage already has a log
- * @example
- * ```ts
- * import { createReadStream } from 'node:fs'
- * import { restoreBackup } from 'quorate/recovery'
- *
- * await restoreBackup(storage, { name: 'app-0', backup: createReadStream('app.backup') })
- * ```
  */
 export async function restoreBackup(
   storage: AsyncStorage | Storage,

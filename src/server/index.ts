@@ -1,7 +1,7 @@
 /**
  * Runs a durable cluster member in a Node.js process: {@link openNode} combines a `RaftNode`, a write-ahead log and a TCP
- * transport, and {@link openHost} does the same for many groups. The other functions work on the directory of a stopped
- * node.
+ * transport, and {@link openHost} does the same for many groups. The other functions work on the directory or the storage
+ * of a stopped node.
  *
  * @example
  * ```ts
@@ -34,5 +34,7 @@ export { openHost, type OpenHostOptions } from './open-host.ts'
 export type { DirectoryOptions } from './directory.ts'
 export type { NetworkOptions } from './network.ts'
 export type { TlsFiles } from './tls-files.ts'
-export { inspectLog, recoverCluster, restoreBackup } from './offline.ts'
-export { verifyBackup } from '../recovery/restore.ts'
+export { inspectLog, recoverCluster, restoreBackup, type StorageOptions } from './offline.ts'
+export type { LogSummary, RecoveryOptions } from '../recovery/recover.ts'
+export { type RestoreOptions, verifyBackup } from '../recovery/restore.ts'
+export type { BackupInfo } from '../node/backup-format.ts'

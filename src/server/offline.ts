@@ -1,17 +1,28 @@
-/** The operations of `quorate/recovery`, on the directory of a stopped member. */
+/** Disaster recovery on the directory or the storage of a stopped member. */
 
 import { existsSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import { OptionsError } from '../core/errors.ts'
 import type { ConfState } from '../core/types.ts'
+import { isObject } from '../core/validate.ts'
+import type { BackupInfo } from '../node/backup-format.ts'
 import { assertKnownOptions } from '../node/options.ts'
-import * as recovery from '../recovery/index.ts'
+import * as recovery from '../recovery/recover.ts'
+import * as restore from '../recovery/restore.ts'
+import type { AsyncStorage, Storage } from '../storage/storage.ts'
 import { WalStorage } from '../storage/wal/wal-storage.ts'
 import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions } from './directory.ts'
 
+/** Takes the place of {@link DirectoryOptions} for a member that is started with `RaftNode.start`. */
+export interface StorageOptions {
+  /** The storage of the stopped member. It is left open. */
+  readonly storage: AsyncStorage | Storage
+}
+
 /**
- * Makes an empty directory the only member of a new cluster with the state in a backup from `node.backup()`. Then start
- * this member with {@link openNode}, and let the others `join` it with empty directories.
+ * Makes an empty directory or storage the only member of a new cluster with the state in a backup from `node.backup()`.
+ * Then start this member, and let the others `join` it with empty directories. The cluster has a new identity, so it
+ * ignores the old members. Indexes and terms skip far ahead, so that fencing tokens keep increasing.
  *
  * @example
  * ```ts
@@ -22,23 +33,30 @@ import { type DirectoryOptions, directoryOptionNames, openStorage, toWalOptions 
  * ```
  *
  * @throws BackupError if the backup is truncated or corrupt; the call may be repeated with another one
- * @throws UsageError (`ERR_INVALID_ARGUMENT`) if the directory already has a log
+ * @throws UsageError (`ERR_INVALID_ARGUMENT`) if the directory or storage already has a log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
  */
 export async function restoreBackup(
-  options: DirectoryOptions & Pick<recovery.RestoreOptions, 'backup'>,
-): Promise<recovery.BackupInfo> {
+  options:
+    | (DirectoryOptions & Pick<restore.RestoreOptions, 'backup'>)
+    | (StorageOptions & restore.RestoreOptions),
+): Promise<BackupInfo> {
+  if (hasStorage(options)) {
+    const { storage, ...rest } = options
+    return restore.restoreBackup(storage, rest)
+  }
   assertKnownOptions('options', options, [...directoryOptionNames, 'backup'])
   const { name, backup } = options
   // A stream that fails while the log is opening would crash the process. Reading it reports the error.
   if (backup instanceof Readable) backup.on('error', () => {})
-  return withStorage(options, 'create', (storage) => recovery.restoreBackup(storage, { name, backup }))
+  return withStorage(options, 'create', (storage) => restore.restoreBackup(storage, { name, backup }))
 }
 
 /**
  * Makes a stopped member the only voter of a new cluster that continues its log. Use it only if a quorum cannot be
  * restored, and only on the member with the most up-to-date log (see {@link inspectLog}). Then start this member, and let
- * the others `join` it with empty directories. Entries that are stored only on the other members are lost.
+ * the others `join` it with empty directories. Entries that are stored only on the other members are lost. If the call is
+ * interrupted, repeat it.
  *
  * @example
  * ```ts
@@ -49,11 +67,18 @@ export async function restoreBackup(
  *
  * @returns the previous configuration
  * @throws OptionsError if `acceptDataLoss` is not `true`, or the directory has no log
+ * @throws UsageError if the member is not in the last configuration of its own log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
  */
 export async function recoverCluster(
-  options: DirectoryOptions & Pick<recovery.RecoveryOptions, 'acceptDataLoss'>,
+  options:
+    | (DirectoryOptions & Pick<recovery.RecoveryOptions, 'acceptDataLoss'>)
+    | (StorageOptions & recovery.RecoveryOptions),
 ): Promise<ConfState> {
+  if (hasStorage(options)) {
+    const { storage, ...rest } = options
+    return recovery.recoverCluster(storage, rest)
+  }
   assertKnownOptions('options', options, [...directoryOptionNames, 'acceptDataLoss'])
   const { acceptDataLoss } = options
   return withStorage(options, 'existing', (storage) => recovery.recoverCluster(storage, { acceptDataLoss }))
@@ -72,9 +97,21 @@ export async function recoverCluster(
  * @throws OptionsError if the directory has no log
  * @throws WalError if the directory is in use, or belongs to another member or cluster
  */
-export async function inspectLog(options: DirectoryOptions): Promise<recovery.LogSummary> {
+export async function inspectLog(options: DirectoryOptions | StorageOptions): Promise<recovery.LogSummary> {
+  if (hasStorage(options)) {
+    assertKnownOptions('options', options, ['storage'])
+    return recovery.inspectLog(options.storage)
+  }
   assertKnownOptions('options', options, directoryOptionNames)
   return withStorage(options, 'existing', recovery.inspectLog)
+}
+
+/** @throws OptionsError if `storage` is given but is not a storage */
+function hasStorage(options: DirectoryOptions | StorageOptions): options is StorageOptions {
+  if (!isObject(options) || !('storage' in options)) return false
+  const storage: unknown = options.storage
+  if (isObject(storage) && 'lastIndex' in storage) return true
+  throw new OptionsError('storage', 'a Storage or an AsyncStorage', storage, 'For a path, pass `directory`')
 }
 
 async function withStorage<Value>(

@@ -4,7 +4,6 @@
  * - {@link startTestCluster} starts a cluster in memory.
  * - {@link MemNetwork} connects nodes in one process.
  * - {@link storageSuite} and {@link transportSuite} test custom implementations against their contracts.
- * - {@link checkLinearizability} checks a history of client operations.
  *
  * @example
  * ```ts
@@ -34,21 +33,3 @@ export {
 export type { MaybePromise, TestFunction } from './runner.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'
-
-export { checkLinearizability, type CheckOptions, type Verdict } from './linearizability/check.ts'
-export type { Violation } from './linearizability/counterexample.ts'
-export { formatHistory, HistoryError, HistoryRecorder, parseHistory } from './linearizability/history.ts'
-export type {
-  AppendOperation,
-  CasOperation,
-  HistoryLocation,
-  Invocation,
-  Operation,
-  OperationBase,
-  OperationKind,
-  PendingOperation,
-  ReadListOperation,
-  ReadOperation,
-  Value,
-  WriteOperation,
-} from './linearizability/history.ts'

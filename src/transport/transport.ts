@@ -1,14 +1,7 @@
-import type { PeerMessage } from '../core/messages.ts'
+import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
 
-/** A Raft message in transit. Transports and codecs must deliver every field unchanged. */
-export type TransportMessage = PeerMessage & {
-  /**
-   * Identifies the sender's cluster: an integer from 0 to 2^52 - 1. `RaftNode` sets it, and drops messages
-   * that lack the right one. `RawNode` does not use it.
-   */
-  readonly fingerprint?: number
-}
+export type { TransportMessage }
 
 /** The callbacks through which a {@link Transport} delivers messages and reports failures to its node. */
 export interface TransportHandler {

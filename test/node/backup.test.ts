@@ -1,7 +1,7 @@
 import { crc32 as nativeCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { MemStorage } from 'quorate'
-import { restoreBackup } from 'quorate/recovery'
+import { restoreBackup } from '../../src/recovery/restore.ts'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
 import { concatChunks } from '../../src/node/chunks.ts'

@@ -1,5 +1,5 @@
 import { MemStorage, type NodeId } from 'quorate'
-import { inspectLog, recoverCluster } from 'quorate/recovery'
+import { inspectLog, recoverCluster } from '../../src/recovery/recover.ts'
 import { expect, test } from 'vitest'
 import { fill, outcomeOf, range, track } from '../node/helpers.ts'
 import { clusterTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'

@@ -4,6 +4,7 @@ import { createReadStream, createWriteStream, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { pipeline } from 'node:stream/promises'
+import { MemStorage } from 'quorate'
 import { inspectLog, recoverCluster, restoreBackup, verifyBackup } from 'quorate/node'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary.ts'
@@ -79,4 +80,17 @@ test('inspection and recovery do not create a log', async () => {
   await expect(inspectLog(options)).rejects.toThrow('raft does not exist')
   await expect(recoverCluster({ ...options, acceptDataLoss: true })).rejects.toThrow('raft does not exist')
   expect(readdirSync(options.directory)).toEqual([])
+})
+
+test('the same functions work on a storage in place of a directory', async () => {
+  const node = await (await Member.create('a')).open()
+  const storage = new MemStorage()
+  const { index } = await restoreBackup({ storage, name: 'x', backup: node.backup() })
+  const restored = await inspectLog({ storage })
+  expect(restored.lastIndex).toBeGreaterThan(index)
+  expect(await recoverCluster({ storage, acceptDataLoss: true })).toEqual(restored.confState)
+  expect((await inspectLog({ storage })).lastIndex).toBeGreaterThan(restored.lastIndex)
+
+  await expect(inspectLog({ storage, directory: 'data' })).rejects.toMatchObject({ option: 'directory' })
+  await expect(inspectLog({ storage: 'data' as never })).rejects.toMatchObject({ option: 'storage' })
 })

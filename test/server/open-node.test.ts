@@ -213,12 +213,6 @@ describe('a failed join', () => {
   })
 })
 
-test('exposes the stored log, which the caller cannot otherwise reach', async () => {
-  const node = await (await Member.create('a')).open()
-  const { index } = await node.propose(5)
-  expect(node.log.entries(index, index + 1, Infinity)).toMatchObject([{ type: 'EntryNormal', index }])
-})
-
 test('a member with peers is not moved to a free port, and a port that peers do not dial is reported', async () => {
   const { members, nodes } = await foundCluster()
   const [a] = members

@@ -1,4 +1,4 @@
-/** Builds the Go and Rust programs of the interop tests, the differential tests and the benchmarks. */
+/** Builds the Go and Rust programs of the differential tests and the benchmarks. */
 
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Consistency } from 'quorate'
-import { HistoryRecorder } from 'quorate/testing'
+import { HistoryRecorder } from '../linearizability/index.ts'
 import { type Address, formatAddress } from '../../examples/kv/address.ts'
 import {
   keyPath,

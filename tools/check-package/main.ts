@@ -49,7 +49,7 @@ function bundleForBrowser(contents: string): string {
 
 const steps: Record<string, () => unknown> = {
   async contents() {
-    const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|js\.map|d\.c?ts)$/.test(path))
+    const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|d\.c?ts)$/.test(path))
     assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
     assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3'])

@@ -58,7 +58,7 @@ function parseLine(text: string): HarnessResponse | null {
 /** Builds the harness and returns a client for it. Throws the errors of {@link compile}. */
 export async function buildReference(): Promise<Reference> {
   const source = fileURLToPath(new URL('reference', import.meta.url))
-  const folder = fileURLToPath(new URL('../../.interop/differential', import.meta.url))
+  const folder = fileURLToPath(new URL('../../.differential', import.meta.url))
   const program = join(folder, `reference${exe}`)
   const command = ['go', 'test', '-c', '-mod=readonly', '-o', program, '.'] as const
   await compile({ ...goToolchain, source, folder, command }, () => {})

@@ -42,7 +42,7 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M03',
     description: 'term and vote are not written atomically',
-    file: 'src/sim/raw-node/env/disk.ts',
+    file: 'tools/core-sim/env/disk.ts',
     find: '    this.#visible.apply(record)\n    this.#pending.push(record)\n',
     replace: `    const before = this.#visible.hardState
     this.#visible.apply(record)
@@ -175,14 +175,14 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M20',
     description: 'a read is served before its index is applied',
-    file: 'src/sim/raw-node/env/applier.ts',
+    file: 'tools/core-sim/env/applier.ts',
     find: 'const ready = this.#confirmed.filter((read) => read.index <= index)',
     replace: 'const ready = this.#confirmed.filter((read) => read.index >= 0)',
   },
   {
     id: 'M21',
     description: 'ticks missed during a process pause do not count against the lease',
-    file: 'src/sim/raw-node/env/node.ts',
+    file: 'tools/core-sim/env/node.ts',
     find: "readOnly === 'lease-based' ? Math.min(this.#missedTicks, electionTick) : 0",
     replace: "readOnly === 'lease-based' ? Math.min(this.#missedTicks, 0 * electionTick) : 0",
   },
@@ -306,14 +306,14 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M30b',
     description: 'snapshots omit client sessions',
-    file: 'src/sim/raw-node/env/state-machine.ts',
+    file: 'tools/core-sim/env/state-machine.ts',
     find: '      words.push(client, serial, result)\n',
     replace: '    words[4] = 0\n',
   },
   {
     id: 'M31',
     description: 'the log is compacted beyond its snapshot',
-    file: 'src/sim/raw-node/env/applier.ts',
+    file: 'tools/core-sim/env/applier.ts',
     find: "this.#disk.write({ kind: 'compact', index: index - trailingEntries })",
     replace: "this.#disk.write({ kind: 'compact', index: this.#disk.visible.lastIndex })",
   },
@@ -334,7 +334,7 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M34',
     description: 'a restart loses the vote',
-    file: 'src/sim/raw-node/env/disk.ts',
+    file: 'tools/core-sim/env/disk.ts',
     find: '    this.#visible = this.#durable.clone()\n',
     replace:
       '    this.#visible = this.#durable.clone()\n    if (this.#visible.hardState !== null) this.#visible.hardState = { ...this.#visible.hardState, vote: null }\n',
@@ -370,21 +370,21 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M38',
     description: 'a duplicate command is applied again',
-    file: 'src/sim/raw-node/env/state-machine.ts',
+    file: 'tools/core-sim/env/state-machine.ts',
     find: 'if (session !== undefined && session.serial >= serial)',
     replace: 'if (session !== undefined && session.serial > serial)',
   },
   {
     id: 'M39',
     description: 'a command with an unknown outcome is reported as failed',
-    file: 'src/sim/raw-node/env/applier.ts',
+    file: 'tools/core-sim/env/applier.ts',
     find: "for (const reply of this.#commands.values()) reply({ status: 'unknown' })",
     replace: "for (const reply of this.#commands.values()) reply({ status: 'lost' })",
   },
   {
     id: 'M40',
     description: 'a corrupt log is truncated instead of rejected',
-    file: 'src/sim/raw-node/env/disk.ts',
+    file: 'tools/core-sim/env/disk.ts',
     find: "    if (this.#isCorrupt) return 'corrupt'\n",
     replace: `    if (this.#isCorrupt) {
       this.#isCorrupt = false
@@ -395,7 +395,7 @@ const rawNodeMutants: readonly Mutant[] = [
   {
     id: 'M42',
     description: 'a failed fsync is treated as successful',
-    file: 'src/sim/raw-node/env/disk.ts',
+    file: 'tools/core-sim/env/disk.ts',
     find: "      throw new DiskError('EIO: fsync')\n",
     replace: '',
   },

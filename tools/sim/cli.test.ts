@@ -26,8 +26,6 @@ test.each([
   { args: ['--machine', 'tape'], message: 'Expected --machine to be one of sync, async, disk' },
   { args: ['--hosts', '--raw-node'], message: 'Expected --hosts without --raw-node' },
   { args: ['7'], message: "Unexpected argument '7'" },
-  { args: ['--etcd-trace', 'x'], message: 'Expected --seed S with --etcd-trace' },
-  { args: ['--seed', '1', '--seeds', '2', '--etcd-trace', 'x'], message: 'it traces a single run' },
 ])('rejects $args with a one-line error', ({ args, message }) => {
   const options = parseSimOptions(args)
   expect(options.kind).toBe('error')

@@ -1,6 +1,5 @@
 /** Entry point of `npm run sim`. */
 
-import { writeEtcdTrace } from '../etcd-trace/etcd-trace.ts'
 import { minSeedsForCoverage, missingCoverage, type SeedOptions } from './batch.ts'
 import { failureLines } from './failure.ts'
 import { help, parseSimOptions, type SimOptions } from './options.ts'
@@ -24,11 +23,6 @@ async function main(args: readonly string[]): Promise<0 | 1 | 2> {
   if (options.kind === 'error') {
     stderr.write(`error: ${options.message}\n`)
     return 2
-  }
-  if (options.etcdTrace !== null) {
-    const lines = writeEtcdTrace(options.first, options.seconds, options.etcdTrace)
-    print(`wrote ${lines} events of seed ${options.first} to ${options.etcdTrace}`)
-    return 0
   }
   let hasPassed = true
   for (const simulator of options.simulators)

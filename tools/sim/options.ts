@@ -16,8 +16,6 @@ export interface SimOptions extends Omit<SeedOptions, 'simulator'> {
   readonly workers: number
   readonly json: boolean
   readonly shrink: boolean
-  /** The output file of `--etcd-trace`, or null. */
-  readonly etcdTrace: string | null
 }
 
 const flags = {
@@ -31,7 +29,6 @@ const flags = {
   workers: { type: 'string' },
   json: { type: 'boolean' },
   'no-shrink': { type: 'boolean' },
-  'etcd-trace': { type: 'string' },
   twice: { type: 'boolean' },
   help: { type: 'boolean', short: 'h' },
 } as const
@@ -53,8 +50,6 @@ runs once with single RaftNodes and once with RaftHosts.
   --workers W     number of worker processes (default: one per core)
   --twice         run each seed twice and compare the traces
   --no-shrink     do not shrink failing runs
-  --etcd-trace F  write a RawNode trace for etcd's TLA+ specification to file F;
-                  requires --seed, and about 3 seconds is a practical length
   --json          print the summary of each batch as one line of JSON
   -h, --help      show this help
 
@@ -69,19 +64,16 @@ export function parseSimOptions(
   return catchArgumentError((): SimOptions | { kind: 'help' } => {
     const { values } = parseFlags(args, flags)
     if (values.help === true) return { kind: 'help' }
-    const etcdTrace = values['etcd-trace']
-    if (etcdTrace !== undefined && (values.seed === undefined || values.seeds !== undefined))
-      throw new ArgumentError('Expected --seed S with --etcd-trace, and no --seeds: it traces a single run')
     const count = parseInteger(
       '--seeds',
       values.seeds ?? (values.seed === undefined ? '100' : '1'),
       1,
       10_000_000,
     )
-    const isRawNode = values['raw-node'] === true || etcdTrace !== undefined
+    const isRawNode = values['raw-node'] === true
     const selected = (['nodes', 'hosts'] as const).filter((name) => values[name] === true)
     if (isRawNode && selected.length > 0)
-      throw new ArgumentError(`Expected --${selected[0]} without --raw-node and --etcd-trace`)
+      throw new ArgumentError(`Expected --${selected[0]} without --raw-node`)
     const machine = values.machine as MachineKind | undefined
     if (machine !== undefined && (isRawNode || !machineKinds.includes(machine)))
       throw new ArgumentError(
@@ -101,7 +93,6 @@ export function parseSimOptions(
       json: values.json === true,
       shrink: values['no-shrink'] !== true,
       twice: values.twice === true,
-      etcdTrace: etcdTrace ?? null,
     }
   })
 }

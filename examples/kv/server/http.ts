@@ -2,7 +2,8 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import websocket from '@fastify/websocket'
 import { fastify } from 'fastify'
-import { EventFeed } from 'quorate/events'
+import { EventFeed } from '../feed/event-feed.ts'
+import { trackRecentEntries } from '../feed/recent-entries.ts'
 import { explainQuorumLoss, HttpError, notReadyError, sendError } from './errors.ts'
 import {
   allowLocalPages,
@@ -74,7 +75,10 @@ export async function startHttpServer(
   const metrics = new Metrics(service)
   app.register(statusRoutes, { service, metrics })
   app.register(eventRoutes, {
-    feed: new EventFeed(node, { log: node.log, now: injector && (() => injector.clock.now()) }),
+    feed: new EventFeed(node, {
+      recentEntries: trackRecentEntries(node),
+      now: () => (injector?.clock ?? performance).now(),
+    }),
   })
   app.register(async (scope) => {
     scope.setErrorHandler((error, request, reply) =>

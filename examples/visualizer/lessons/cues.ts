@@ -1,7 +1,7 @@
 /** The vocabulary for scripting a lesson: actions to perform and events to wait for. */
 
 import type { PeerMessage, TraceEvent } from 'quorate'
-import type { Action, Target } from 'quorate/sim/raw-node'
+import type { Action, Target } from '../../../tools/core-sim/index.ts'
 import { encodeKey, encodeValue } from '../session/key-codec.ts'
 import type { TraceRecord } from '../trace/record.ts'
 

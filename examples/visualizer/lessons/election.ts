@@ -1,4 +1,4 @@
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { carries, commitIndex, count, down, each, happened, holds, inFlight, role, votes } from './checks.ts'
 import { crash, received, restart, sent, traced } from './cues.ts'
 import type { Lesson } from './lesson.ts'

@@ -1,5 +1,5 @@
 import type { ConfChangeSingle, ConfChangeTransition } from 'quorate'
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { client, commitIndex, holds, knownToStore, members, reaches, role } from './checks.ts'
 import { type Cue, heal, recorded, separate, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'

@@ -1,6 +1,6 @@
 /** A lesson is a scripted run that pauses at each step to explain the state of the cluster. */
 
-import { type Action, InteractiveSim, type Recording, type SimConfig } from 'quorate/sim/raw-node'
+import { type Action, InteractiveSim, type Recording, type SimConfig } from '../../../tools/core-sim/index.ts'
 import type { TraceRecord } from '../trace/record.ts'
 import type { Check } from './checks.ts'
 import type { Cue } from './cues.ts'

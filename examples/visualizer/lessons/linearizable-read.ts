@@ -1,5 +1,5 @@
 import type { MsgHeartbeat } from 'quorate'
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { client, commitIndex, each, happened, inFlight, logEnds, reaches, role, value } from './checks.ts'
 import { heal, lost, read, received, recorded, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'

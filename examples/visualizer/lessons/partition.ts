@@ -1,4 +1,4 @@
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { client, commitIndex, count, each, happened, holds, reaches, role, value, votes } from './checks.ts'
 import { heal, recorded, separate, traced, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'

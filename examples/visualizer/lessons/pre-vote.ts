@@ -1,4 +1,4 @@
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { count, happened, inFlight, reaches, role } from './checks.ts'
 import { heal, lost, received, separate, traced } from './cues.ts'
 import type { Lesson } from './lesson.ts'

@@ -1,4 +1,4 @@
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import {
   carries,
   client,

@@ -1,4 +1,4 @@
-import { faultFreeConfig } from 'quorate/sim/raw-node'
+import { faultFreeConfig } from '../../../tools/core-sim/index.ts'
 import { commitIndex, down, each, holds, inFlight, logEnds, role, value } from './checks.ts'
 import { crash, type Cue, recorded, restart, sent, write } from './cues.ts'
 import type { Lesson } from './lesson.ts'

@@ -1,6 +1,6 @@
 /** The inspector's controls for a node. */
 
-import type { Action } from 'quorate/sim/raw-node'
+import type { Action } from '../../../tools/core-sim/index.ts'
 import type { App } from '../app.ts'
 import type { NodeState } from '../stage/node-glyph.ts'
 import type { NodeView } from '../trace/view.ts'

@@ -1,6 +1,6 @@
 /** The run for free play, which has no script. */
 
-import { faultFreeConfig, type Recording, InteractiveSim } from 'quorate/sim/raw-node'
+import { faultFreeConfig, type Recording, InteractiveSim } from '../../../tools/core-sim/index.ts'
 
 export const defaultSeed = 7
 export const freePlayLink = `#seed=${defaultSeed}`

@@ -9,7 +9,7 @@ import {
   type Recording,
   type SimConfig,
   validateRecording,
-} from 'quorate/sim/raw-node'
+} from '../../../tools/core-sim/index.ts'
 
 const version = 1
 

@@ -1,6 +1,6 @@
 /** The requests that live mode sends to a node of examples/kv. */
 
-import type { ClientResponse } from 'quorate/sim/raw-node'
+import type { ClientResponse } from '../../../tools/core-sim/index.ts'
 import type { Faults, Membership } from '../../kv/api.ts'
 
 export class LiveApi {

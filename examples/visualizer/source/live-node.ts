@@ -1,7 +1,7 @@
-/** Converts one live node's event feed (docs/reference/events.md) to trace records. */
+/** Converts one live node's event feed (examples/kv/feed/README.md) to trace records. */
 
 import type { Entry, PeerMessage, Status, TraceEvent } from 'quorate'
-import type { FeedJson, FeedLine, FeedState } from 'quorate/events'
+import type { FeedJson, FeedLine, FeedState } from '../../kv/feed/format.ts'
 import type { Faults } from '../../kv/api.ts'
 import { nodeName, setNodeName } from '../trace/names.ts'
 import type { TraceRecord } from '../trace/record.ts'
@@ -80,12 +80,13 @@ export class LiveNode {
     this.#updateStatus({})
   }
 
-  #handleState({ status, log }: FeedState): void {
+  #handleState({ status, entries: recent }: FeedState): void {
     const node = this.id
-    const entries = (log?.entries ?? []).map(decodeEntry)
+    const entries = recent.map(decodeEntry)
     if (!this.#hasState) {
-      const firstIndex = entries[0]?.index ?? (log?.lastIndex ?? 0) + 1
-      const snapshot = log === null ? null : log.compacted
+      const firstIndex = entries[0]?.index ?? (status?.lastIndex ?? 0) + 1
+      // The feed does not report the snapshot's term, which the page does not show.
+      const snapshot = status === null ? null : { index: status.firstIndex - 1, term: 0 }
       const applied = status?.applied ?? 0
       this.#sink.emit({
         type: 'started',
@@ -327,7 +328,7 @@ function decodeEntry(json: FeedJson<Entry>): Entry {
   return entry
 }
 
-/** Registers the names in the context of a configuration change (docs/reference/interop.md), which may be truncated. */
+/** Registers the names in the context of a configuration change (docs/reference/wire-format.md), which may be truncated. */
 function registerNames(contextBase64: string): void {
   const [, names = ''] = /"names":\{([^}]*)/.exec(atob(contextBase64)) ?? []
   for (const [, id, name = ''] of names.matchAll(/"(\d+)":"([^"]+)"/g)) setNodeName(Number(id), name)
@@ -335,7 +336,7 @@ function registerNames(contextBase64: string): void {
 
 /** Describes a command of examples/kv that was proposed without a session. Returns `null` for other data. */
 function describeCommand(data: Uint8Array): Pick<Slot, 'text' | 'write'> | null {
-  // The entry starts with a 6-byte timestamp and the proposer's tag (docs/reference/interop.md).
+  // The entry starts with a 6-byte timestamp and the proposer's tag (docs/reference/wire-format.md).
   const bytes = skipVarint(skipVarint(data.subarray(6)))
   const [kind, type, condition, keyLengthHigh = 0, keyLengthLow = 0] = bytes
   if (kind !== 0 || type === undefined || type > 3 || condition === undefined) return null

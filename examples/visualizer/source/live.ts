@@ -1,7 +1,7 @@
 /** A source that follows a running cluster of examples/kv over its event feeds, and acts on it over HTTP. */
 
-import { parseFeedLine } from 'quorate/events'
-import type { Action } from 'quorate/sim/raw-node'
+import { parseFeedLine } from '../../kv/feed/format.ts'
+import type { Action } from '../../../tools/core-sim/index.ts'
 import type { Faults } from '../../kv/api.ts'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { clearNodeNames, nodeName, setNodeName } from '../trace/names.ts'

@@ -1,4 +1,4 @@
-import { type Action, type Recording, InteractiveSim } from 'quorate/sim/raw-node'
+import { type Action, type Recording, InteractiveSim } from '../../../tools/core-sim/index.ts'
 import { Trace } from '../trace/trace.ts'
 import type { Badge, Source } from './source.ts'
 

@@ -1,6 +1,6 @@
 /** Validates feed lines, so that malformed network input cannot break rendering. */
 
-import type { FeedLine } from 'quorate/events'
+import type { FeedLine } from '../../kv/feed/format.ts'
 
 /** `0` matches a non-negative integer, `''` a string, `true` a boolean, `[s]` an array, and `[s, null]` a nullable value. */
 type Shape = 0 | '' | true | readonly [Shape] | readonly [Shape, null] | { readonly [name: string]: Shape }
@@ -36,7 +36,7 @@ const lineShapes: Readonly<Record<FeedLine['type'], Shape>> = {
   state: {
     sequence: [0, null],
     status: [status, null],
-    log: [{ compacted: entryId, lastIndex: 0, entries }, null],
+    entries,
   },
   summary: { from: 0, to: 0 },
   termChanged: { from: 0, term: 0 },

@@ -1,6 +1,6 @@
 import { deflateRawSync } from 'node:zlib'
 import { describe, expect, test } from 'vitest'
-import { faultFreeConfig, randomConfig, type Recording } from 'quorate/sim/raw-node'
+import { faultFreeConfig, randomConfig, type Recording } from '../../../tools/core-sim/index.ts'
 import { deflate, parseRoute, readLink, serializeRun, toFragment } from '../session/link.ts'
 import { decodeKey, decodeValue, encodeKey, encodeValue } from '../session/key-codec.ts'
 

@@ -1,5 +1,5 @@
 import type { PeerMessage } from 'quorate'
-import type { FeedLine } from 'quorate/events'
+import type { FeedLine } from '../../kv/feed/format.ts'
 import { expect, test } from 'vitest'
 import { LiveNode } from '../source/live-node.ts'
 import { MessageTracker } from '../source/message-tracker.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { InteractiveSim } from 'quorate/sim/raw-node'
+import { InteractiveSim } from '../../../tools/core-sim/index.ts'
 import { type Pause, runLesson } from '../lessons/lesson.ts'
 import { figure8 } from '../lessons/figure-8.ts'
 import { firstElectionTime, defaultRecording } from '../session/default-run.ts'

@@ -1,6 +1,11 @@
 /** What the stage shows of values, client requests and partitions, in real runs. */
 
-import { type Action, faultFreeConfig, InteractiveSim, type SimConfig } from 'quorate/sim/raw-node'
+import {
+  type Action,
+  faultFreeConfig,
+  InteractiveSim,
+  type SimConfig,
+} from '../../../tools/core-sim/index.ts'
 import { describe, expect, test } from 'vitest'
 import { axisTicks } from '../panels/chart.ts'
 import { encodeKey, encodeValue } from '../session/key-codec.ts'

@@ -1,6 +1,6 @@
 /** The client's requests and their responses. */
 
-import type { Action, ClientResponse } from 'quorate/sim/raw-node'
+import type { Action, ClientResponse } from '../../../tools/core-sim/index.ts'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import type { TraceRecord } from './record.ts'
 

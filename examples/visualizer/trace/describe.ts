@@ -1,7 +1,7 @@
 /** Describes trace records and actions in one sentence, for the caption and the event list. */
 
 import type { TraceEvent } from 'quorate'
-import type { Action } from 'quorate/sim/raw-node'
+import type { Action } from '../../../tools/core-sim/index.ts'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { formatEntries, formatMessage } from '../stage/format-message.ts'
 import { styleOf } from '../stage/message-style.ts'

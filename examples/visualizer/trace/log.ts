@@ -4,7 +4,7 @@
  */
 
 import type { Entry } from 'quorate'
-import { type Command, readCommand } from 'quorate/sim/raw-node'
+import { type Command, readCommand } from '../../../tools/core-sim/index.ts'
 import { decodeKey, decodeValue } from '../session/key-codec.ts'
 import { nodeName } from './names.ts'
 

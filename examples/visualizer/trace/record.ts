@@ -1,4 +1,4 @@
-import type { SimEvent } from 'quorate/sim/raw-node'
+import type { SimEvent } from '../../../tools/core-sim/index.ts'
 
 /** An event in the trace. Live feeds are converted to the simulator's event types. */
 export type TraceRecord =

@@ -1,6 +1,6 @@
 /** The pure reducer from trace records to cluster views. */
 
-import type { Action } from 'quorate/sim/raw-node'
+import type { Action } from '../../../tools/core-sim/index.ts'
 import { addRequest, addResponse } from './client.ts'
 import type { TraceRecord } from './record.ts'
 import { append, compact, createLog, emptyLog, slotOf, truncate } from './log.ts'

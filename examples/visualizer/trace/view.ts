@@ -1,7 +1,7 @@
 /** The immutable state of the cluster at one point in time. */
 
 import type { ConfState, PeerMessage, Status } from 'quorate'
-import type { NodeCondition, PendingIo } from 'quorate/sim/raw-node'
+import type { NodeCondition, PendingIo } from '../../../tools/core-sim/index.ts'
 import type { RequestView } from './client.ts'
 import type { LogView } from './log.ts'
 import { type State, versionOf } from './state-machine.ts'

@@ -2,9 +2,6 @@
 
 import { CommandRejectedError, MemStorage, RaftError, RawNode, type StateMachine } from 'quorate'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
-import { parseFeedLine } from 'quorate/events'
-import { inspectLog, restoreBackup } from 'quorate/recovery'
-import { randomConfig, simulateRawNode } from 'quorate/sim/raw-node'
 import { startTestCluster } from 'quorate/testing'
 
 export function counter(): StateMachine<number, number, void, number> {
@@ -25,12 +22,12 @@ export function expectEqual(actual: unknown, expected: unknown): void {
     throw new Error(`Expected ${JSON.stringify(expected)}, got ${JSON.stringify(actual)}`)
 }
 
-/** Returns the hash of a simulation, which must be the same in every runtime. */
+/** Returns an encoded message, which must be the same in every runtime. */
 export async function runPortable(): Promise<string> {
   expectEqual(new RawNode({ id: 1, storage: new MemStorage() }).status().role, 'follower')
   const message = { type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 } as const
-  expectEqual(decodeMessage(encodeMessage(message)).type, message.type)
-  expectEqual(parseFeedLine('{ "v": 99 }').kind, 'newer')
+  const encoded = encodeMessage(message)
+  expectEqual(decodeMessage(encoded).type, message.type)
 
   const cluster = await startTestCluster({ stateMachine: counter })
   for (const node of cluster.nodes) await node.propose(5)
@@ -38,12 +35,6 @@ export async function runPortable(): Promise<string> {
   const leader = await cluster.leader()
   const rejection: unknown = await leader.propose(-1).catch((error: unknown) => error)
   expectEqual(rejection instanceof RaftError && rejection.code, 'ERR_COMMAND_REJECTED')
-  const restored = new MemStorage()
-  await restoreBackup(restored, { name: 'copy', backup: leader.backup() })
-  expectEqual(inspectLog(restored).lastIndex > 3, true)
   await cluster.stop()
-
-  const { failure, hash } = simulateRawNode(randomConfig(1))
-  expectEqual(failure, null)
-  return hash
+  return Array.from(encoded).join(' ')
 }

@@ -1,6 +1,6 @@
 import type { WebSocket } from '@fastify/websocket'
 import type { FastifyPluginCallback } from 'fastify'
-import type { EventFeed } from 'quorate/events'
+import type { EventFeed } from '../../feed/event-feed.ts'
 import { HttpError } from '../errors.ts'
 import { digits } from './schemas.ts'
 

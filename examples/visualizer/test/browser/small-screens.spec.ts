@@ -1,7 +1,7 @@
 /** Layout from phone to desktop sizes. */
 
 import type { Page } from 'playwright-core'
-import { faultFreeConfig, type ScheduledAction } from 'quorate/sim/raw-node'
+import { faultFreeConfig, type ScheduledAction } from '../../../../tools/core-sim/index.ts'
 import { beforeAll, describe, expect, test } from 'vitest'
 import { encodeKey, encodeValue } from '../../session/key-codec.ts'
 import { justElected, linkTo, nextFrame, openRun } from './site.ts'

@@ -1,0 +1,192 @@
+/** The JSON format of the event feed. See README.md. */
+
+import type { Entry, NodeEvent, NodeId, NodeStatus } from 'quorate'
+
+/** The format version. It increases when a field is removed or changes meaning, but not for additions. */
+export const feedVersion = 1
+
+/** A byte array: its full length, and its first `maxBytes` bytes in base64. */
+export interface BytesJson {
+  readonly length: number
+  readonly base64: string
+}
+
+/** An error: its name, the first 1,000 characters of its message, and its `code` if it has one. */
+export interface ErrorJson {
+  readonly name: string
+  readonly message: string
+  readonly code?: string
+}
+
+/** The JSON form of `T`. Entry lists may be truncated; `entryCount` holds the original length. */
+export type FeedJson<T> = T extends string | number | boolean | null | undefined
+  ? T
+  : T extends Uint8Array
+    ? BytesJson
+    : T extends Error
+      ? ErrorJson
+      : T extends readonly (infer Item)[]
+        ? readonly FeedJson<Item>[]
+        : { readonly [Key in keyof T]: FeedJson<T[Key]> } & (T extends {
+            readonly entries: readonly unknown[]
+          }
+            ? { readonly entryCount: number }
+            : unknown)
+
+/** The fields common to all lines. */
+export interface FeedHeader {
+  readonly v: typeof feedVersion
+  readonly node: NodeId
+}
+
+/** One event of a node: {@link NodeEvent} in JSON. */
+export type FeedEvent = FeedHeader & FeedJson<NodeEvent>
+
+/** The first line sent to a reader. */
+export interface FeedHello extends FeedHeader {
+  readonly type: 'hello'
+  /** Identifies this run of the node. Sequence numbers restart with each incarnation. */
+  readonly incarnation: string
+  /** Whether the feed continues from the reader's cursor without a gap. */
+  readonly resumed: boolean
+  /** Monotonic time in milliseconds, on the same clock as the `at` of events. */
+  readonly at: number
+  /** Unix time in milliseconds at the same instant as `at`. */
+  readonly time: number
+}
+
+/**
+ * The node's current state, sent to a new reader, after each gap, and when a new node has bootstrapped or joined a cluster. It
+ * reflects all events up to `sequence` and possibly some later ones. Events are idempotent, so the reader can apply those again.
+ */
+export interface FeedState extends FeedHeader {
+  readonly type: 'state'
+  /** The sequence number of the latest buffered event, or `null` if there is none. */
+  readonly sequence: number | null
+  readonly at: number
+  /** `null` if the node's storage has failed. */
+  readonly status: FeedJson<NodeStatus> | null
+  /** The last entries that the node has appended since it started, in log order. */
+  readonly entries: readonly FeedJson<Entry>[]
+}
+
+/** Summarizes events that a slow or reconnecting reader missed. */
+export interface FeedSummary extends FeedHeader {
+  readonly type: 'summary'
+  /** The sequence number of the first missed event. */
+  readonly from: number
+  /** The sequence number of the last missed event. */
+  readonly to: number
+  /** The number of missed events by type. */
+  readonly missed: Readonly<Record<string, number>>
+  /** The number of additional missed events whose type is unknown. */
+  readonly unseen: number
+}
+
+/** One line of the feed. */
+export type FeedLine = FeedHello | FeedState | FeedSummary | FeedEvent
+
+/** Truncation limits. */
+export interface JsonLimits {
+  /** Maximum bytes per payload. */
+  readonly maxBytes: number
+  /** Maximum entries per list. */
+  readonly maxEntries: number
+}
+
+export function eventLine(event: NodeEvent, limits: JsonLimits): FeedEvent {
+  return { v: feedVersion, ...toJson(event, limits) }
+}
+
+/** Converts bytes and errors to plain objects, and truncates payloads and entry lists. */
+export function toJson<T>(value: T, limits: JsonLimits): FeedJson<T> {
+  return convert(value, limits) as FeedJson<T>
+}
+
+function convert(value: unknown, limits: JsonLimits): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Uint8Array) return bytesJson(value, limits.maxBytes)
+  if (value instanceof Error) return errorJson(value)
+  if (Array.isArray(value)) return value.map((item) => convert(item, limits))
+  const json: Record<string, unknown> = {}
+  for (const [key, item] of Object.entries(value)) {
+    if (key === 'entries' && Array.isArray(item)) {
+      json['entries'] = item.slice(0, limits.maxEntries).map((entry) => convert(entry, limits))
+      json['entryCount'] = item.length
+    } else json[key] = convert(item, limits)
+  }
+  return json
+}
+
+function bytesJson(bytes: Uint8Array, maxBytes: number): BytesJson {
+  let text = ''
+  for (const byte of bytes.subarray(0, maxBytes)) text += String.fromCharCode(byte)
+  return { length: bytes.length, base64: btoa(text) }
+}
+
+function errorJson(error: Error): ErrorJson {
+  const { code } = error as { readonly code?: unknown }
+  return {
+    name: error.name,
+    message: error.message.slice(0, 1000),
+    ...(typeof code === 'string' ? { code } : {}),
+  }
+}
+
+/** The result of {@link parseFeedLine}. */
+export type ParsedFeedLine =
+  /** A line with a known version and type. Only the header fields are validated. */
+  | { readonly kind: 'line'; readonly line: FeedLine }
+  /** A line with an unknown type, which the reader can ignore. */
+  | { readonly kind: 'unknown'; readonly type: string; readonly raw: Readonly<Record<string, unknown>> }
+  /** A line in a newer format, which the reader must not interpret. */
+  | { readonly kind: 'newer'; readonly version: number; readonly raw: Readonly<Record<string, unknown>> }
+  /** Malformed input. */
+  | { readonly kind: 'invalid'; readonly reason: string }
+
+/** The line types of the current version. */
+export const feedTypes: Readonly<Record<FeedLine['type'], true>> = {
+  hello: true,
+  state: true,
+  summary: true,
+  termChanged: true,
+  roleChanged: true,
+  electionStarted: true,
+  voteGranted: true,
+  leaderElected: true,
+  messageSent: true,
+  messageReceived: true,
+  logAppended: true,
+  logCommitted: true,
+  applied: true,
+  snapshotTaken: true,
+  snapshotInstalled: true,
+  membershipChanged: true,
+  removed: true,
+  clusterMismatch: true,
+  stateMismatch: true,
+  fatal: true,
+}
+
+/** Parses and classifies a line of the feed. Never throws. */
+export function parseFeedLine(text: string): ParsedFeedLine {
+  let raw: unknown
+  try {
+    raw = JSON.parse(text)
+  } catch {
+    return { kind: 'invalid', reason: 'the line is not valid JSON' }
+  }
+  if (!isRecord(raw)) return { kind: 'invalid', reason: 'the line is not a JSON object' }
+  const { v, type, node } = raw
+  if (typeof v !== 'number' || !Number.isSafeInteger(v) || v < 1)
+    return { kind: 'invalid', reason: '`v` is not a positive integer' }
+  if (v > feedVersion) return { kind: 'newer', version: v, raw }
+  if (typeof type !== 'string') return { kind: 'invalid', reason: '`type` is not a string' }
+  if (!Object.hasOwn(feedTypes, type)) return { kind: 'unknown', type, raw }
+  if (!Number.isSafeInteger(node)) return { kind: 'invalid', reason: '`node` is not an integer' }
+  return { kind: 'line', line: raw as unknown as FeedLine }
+}
+
+function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}

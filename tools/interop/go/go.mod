@@ -1,9 +1,0 @@
-// A node on etcd-io/raft, for `npm run interop`. A module of its own: nothing of it is part of the library.
-module quorate/tools/interop/go
-
-go 1.26
-
-require (
-	go.etcd.io/raft/v3 v3.7.0
-	google.golang.org/protobuf v1.36.11
-)
