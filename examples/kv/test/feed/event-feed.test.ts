@@ -98,7 +98,12 @@ class Reader {
   }
 }
 
-const options: Partial<FeedOptions> = { incarnation: 'a', now: () => 5, time: () => 1000, maxBufferedEvents: 10 }
+const options: Partial<FeedOptions> = {
+  incarnation: 'a',
+  now: () => 5,
+  time: () => 1000,
+  maxBufferedEvents: 10,
+}
 
 afterEach(() => {
   vi.useRealTimers()
