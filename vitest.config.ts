@@ -21,6 +21,8 @@ const common = {
 const test: TestUserConfig = {
   // What `npx vitest run PATH` selects from. The other projects run only with `--project`.
   project: ['unit', 'services'],
+  // One extra worker keeps the cores busy while tests wait for I/O or timers.
+  maxWorkers: availableParallelism() + 1,
   projects: [
     {
       resolve,
@@ -30,8 +32,6 @@ const test: TestUserConfig = {
         name: 'unit',
         include: [`${folders}/**/*.test.ts`],
         exclude: [...defaultExclude, `${serviceFolders}/**`],
-        // One extra worker keeps the cores busy while tests wait for I/O or timers.
-        maxWorkers: availableParallelism() + 1,
       },
     },
     {
@@ -41,9 +41,6 @@ const test: TestUserConfig = {
         ...common,
         name: 'services',
         include: [`${serviceFolders}/**/*.test.ts`],
-        // Each file starts clusters of processes.
-        maxWorkers: 2,
-        sequence: { groupOrder: 1 },
       },
     },
     {

@@ -153,7 +153,7 @@ const current = readFileSync(page, 'utf8')
 const [introduction] = current.split('<!-- generated -->')
 const updated = `${introduction}<!-- generated -->\n\n${rows.join('\n')}\n`
 if (process.argv.includes('--write')) writeFileSync(page, updated)
-else if (updated !== current) errors.push(`${page} is out of date. Run: npm run protocol`)
+else if (updated !== current) errors.push(`${page} is out of date. Run: node tools/citations.mjs --write`)
 
 for (const error of errors) console.error(error)
 process.exitCode = errors.length === 0 ? 0 : 1

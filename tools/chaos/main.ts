@@ -68,7 +68,7 @@ await runProgram(
     .addOption(basePortOption(8400))
     .addOption(heartbeatOption)
     .addOption(electionOption)
-    .option('--history <file>', 'write the history to this file, for `npm run linearizability`')
+    .option('--history <file>', 'write the history to this file, for tools/linearizability')
     .option('--stale-reads', 'read local state, to show that the check detects a violation')
     .option('--json', 'print the report as JSON')
     .action(chaos),

@@ -1,11 +1,11 @@
-/** `npm run linearizability -- FILE`: checks a history file. */
+/** Checks a history file. */
 
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { OptionsError } from 'quorate'
 import { checkLinearizability, HistoryError, parseHistory, type Verdict } from './index.ts'
 
-const usage = `Usage: npm run linearizability -- FILE [--budget N] [--json]
+const usage = `Usage: npx tsx tools/linearizability/main.ts FILE [--budget N] [--json]
 
 Checks whether the history in FILE is linearizable. FILE has one JSON operation per line (see tools/linearizability/README.md).
 

@@ -1,4 +1,7 @@
-// Mutation testing of src/core. To limit a run: npm run mutation -- --mutate 'src/core/quorum/*.ts'
+// Mutation testing of src/core. Stryker is not part of the root install:
+//
+//   npm ci --prefix tools/stryker
+//   npm start --prefix tools/stryker -- --mutate 'src/core/quorum/*.ts'
 export default {
   testRunner: 'vitest',
   vitest: { configFile: 'tools/stryker/vitest.config.ts' },

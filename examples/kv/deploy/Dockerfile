@@ -4,6 +4,7 @@
 FROM node:24-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc tsconfig.json ./
+COPY examples/package.json examples/
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY src src
 COPY examples examples

@@ -96,5 +96,5 @@ test.concurrent('exits with 2 for an empty history', async () => {
 test.concurrent('--help prints the usage and exits with 0', async () => {
   const { code, out } = await runExample(main, '--help')
   expect(code).toBe(0)
-  expect(out).toMatch(/^Usage: npm run linearizability -- FILE/)
+  expect(out).toMatch(/^Usage: npx tsx tools\/linearizability\/main.ts FILE/)
 })

@@ -1,7 +1,6 @@
 /**
- * `npm run visualizer:measure`: reports frame times with nine nodes, 10,000 entries per log and 500 messages
- * in flight. It measures main-thread script, style and layout. Rasterization is excluded, because headless
- * Chromium does it in software.
+ * Reports frame times with nine nodes, 10,000 entries per log and 500 messages in flight. It measures main-thread
+ * script, style and layout. Rasterization is excluded, because headless Chromium does it in software.
  */
 
 import type { CDPSession, Page } from 'playwright-core'
