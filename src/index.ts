@@ -76,25 +76,25 @@ export {
   RaftNode,
   type ReadOptions,
 } from './node/raft-node.ts'
-export type { StopOptions } from './node/call-options.ts'
+export type { StopOptions } from './node/operations/call-options.ts'
 export type {
   CallOptions,
   Codecs,
   BootstrapOptions,
   RaftNodeOptions,
   SnapshotPolicy,
-} from './node/options.ts'
-export type { Applied } from './node/applier.ts'
-export type { NodeStatus } from './node/driver.ts'
-export type { LogFields, Logger } from './node/logger.ts'
-export type { FollowerMetrics, Latency, Metrics } from './node/metrics.ts'
-export type { Health } from './node/monitor.ts'
-export type { Leadership, LeaderTask } from './node/leader-tasks.ts'
-export type { Session } from './node/session.ts'
-export type { SessionId, RequestId } from './node/envelope.ts'
-export type { Member, MembershipChange } from './node/membership.ts'
-export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/events.ts'
-export type { Clock } from './node/clock.ts'
+} from './node/api/options.ts'
+export type { Applied } from './node/state/applier.ts'
+export type { NodeStatus } from './node/driver/driver.ts'
+export type { LogFields, Logger } from './node/api/logger.ts'
+export type { FollowerMetrics, Latency, Metrics } from './node/api/metrics.ts'
+export type { Health } from './node/cluster/monitor.ts'
+export type { Leadership, LeaderTask } from './node/requests/leader-tasks.ts'
+export type { Session } from './node/operations/session.ts'
+export type { SessionId, RequestId } from './node/state/envelope.ts'
+export type { Member, MembershipChange } from './node/state/membership.ts'
+export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/api/events.ts'
+export type { Clock } from './node/api/clock.ts'
 export {
   BackupError,
   CommandRejectedError,
@@ -108,7 +108,7 @@ export {
   StateMismatchError,
   WipedNodeError,
   ShutdownTimeoutError,
-} from './node/errors.ts'
+} from './node/api/errors.ts'
 export {
   type CreateGroupOptions,
   type GroupInfo,
@@ -121,7 +121,7 @@ export type { RaftHostOptions } from './host/options.ts'
 export type { HostPeerMetrics } from './host/link.ts'
 export { GroupError } from './host/errors.ts'
 export { MemSharedStorage } from './host/mem-shared-storage.ts'
-export { bytesCodec, jsonCodec } from './node/codecs.ts'
+export { bytesCodec, jsonCodec } from './node/api/codecs.ts'
 export type {
   ApplyContext,
   Awaitable,
@@ -130,7 +130,7 @@ export type {
   SnapshotBytes,
   SnapshotView,
   StateMachine,
-} from './node/state-machine.ts'
+} from './node/api/state-machine.ts'
 
 export {
   ConfChangeError,

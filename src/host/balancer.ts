@@ -1,10 +1,10 @@
 /** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
-import type { Driver } from '../node/driver.ts'
-import { findMember, membersOf } from '../node/membership.ts'
-import type { Resources } from '../node/resources.ts'
-import { type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
+import type { Driver } from '../node/driver/driver.ts'
+import { findMember, membersOf } from '../node/state/membership.ts'
+import type { Resources } from '../node/runtime/resources.ts'
+import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import { forEachConcurrently, type Replicas } from './replicas.ts'
 

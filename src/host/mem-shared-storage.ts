@@ -1,4 +1,4 @@
-import { toAsyncStorage } from '../node/options.ts'
+import { toAsyncStorage } from '../node/api/options.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { AsyncStorage, SharedStorage } from '../storage/storage.ts'
 

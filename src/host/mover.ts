@@ -4,9 +4,9 @@
  * All progress is recorded in the catalog or in the group, so any later leader continues the move.
  */
 
-import type { Driver } from '../node/driver.ts'
-import { RefusedError, withoutFix } from '../node/errors.ts'
-import type { RequestContext } from '../node/waiters.ts'
+import type { Driver } from '../node/driver/driver.ts'
+import { RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { RequestContext } from '../node/runtime/waiters.ts'
 import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas, RunningReplica } from './replicas.ts'

@@ -4,17 +4,17 @@ import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
-import type { Log } from '../node/logger.ts'
+import type { Log } from '../node/api/logger.ts'
 import {
   assertKnownOptions,
   nodeOptionNames,
   type RaftNodeOptions,
   type ResolvedNodeOptions,
   resolveNodeOptions,
-} from '../node/options.ts'
+} from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { createResources } from '../node/resources.ts'
-import type { Awaitable, DurableStateMachine, StateMachine } from '../node/state-machine.ts'
+import { createResources } from '../node/runtime/resources.ts'
+import type { Awaitable, DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'

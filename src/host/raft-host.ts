@@ -4,17 +4,27 @@
 
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { deferred, promiseTry, settlesWithin } from '../node/async.ts'
-import { beginRequest, callOptionNames, resolveStopOptions, type StopOptions } from '../node/call-options.ts'
-import type { Driver } from '../node/driver.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/errors.ts'
-import { findMember, type Member, membersOf } from '../node/membership.ts'
-import type { Latency } from '../node/metrics.ts'
-import type { Health } from '../node/monitor.ts'
-import type { CallOptions, ResolvedNodeOptions } from '../node/options.ts'
+import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
+import {
+  beginRequest,
+  callOptionNames,
+  resolveStopOptions,
+  type StopOptions,
+} from '../node/operations/call-options.ts'
+import type { Driver } from '../node/driver/driver.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
+import { findMember, type Member, membersOf } from '../node/state/membership.ts'
+import type { Latency } from '../node/api/metrics.ts'
+import type { Health } from '../node/cluster/monitor.ts'
+import type { CallOptions, ResolvedNodeOptions } from '../node/api/options.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { type NodeParts, startMember } from '../node/start.ts'
-import { type Cancellation, refusalError, type RequestContext, unknownOutcomeError } from '../node/waiters.ts'
+import { type NodeParts, startMember } from '../node/operations/start.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../node/runtime/waiters.ts'
 import { Balancer } from './balancer.ts'
 import {
   activeHosts,

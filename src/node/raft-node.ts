@@ -5,20 +5,20 @@
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger, isBytes } from '../core/validate.ts'
-import type { Admin } from './admin.ts'
-import type { Applied } from './applier.ts'
-import { encodeBackup } from './backup-format.ts'
+import type { Admin } from './operations/admin.ts'
+import type { Applied } from './state/applier.ts'
+import { encodeBackup } from './snapshots/backup-format.ts'
 import {
   beginRequest,
   callOptionNames,
   checkSignal,
   resolveStopOptions,
   type StopOptions,
-} from './call-options.ts'
-import type { Driver, NodeStatus } from './driver.ts'
-import type { RequestId, SessionId } from './envelope.ts'
-import type { EventStream, Listener, NodeEvents } from './events.ts'
-import type { LeaderTask } from './leader-tasks.ts'
+} from './operations/call-options.ts'
+import type { Driver, NodeStatus } from './driver/driver.ts'
+import type { RequestId, SessionId } from './state/envelope.ts'
+import type { EventStream, Listener, NodeEvents } from './api/events.ts'
+import type { LeaderTask } from './requests/leader-tasks.ts'
 import {
   addressesOf,
   hasName,
@@ -28,14 +28,19 @@ import {
   resolveChange,
   resolveMember,
   validateChange,
-} from './membership.ts'
-import type { Metrics } from './metrics.ts'
-import type { Health } from './monitor.ts'
-import { assertKnownOptions, type CallOptions, type RaftNodeOptions, resolveNodeOptions } from './options.ts'
-import type { ReadTarget } from './reads.ts'
-import { type Session, SessionClient } from './session.ts'
-import { type NodeParts, startMember } from './start.ts'
-import type { RequestContext } from './waiters.ts'
+} from './state/membership.ts'
+import type { Metrics } from './api/metrics.ts'
+import type { Health } from './cluster/monitor.ts'
+import {
+  assertKnownOptions,
+  type CallOptions,
+  type RaftNodeOptions,
+  resolveNodeOptions,
+} from './api/options.ts'
+import type { ReadTarget } from './requests/reads.ts'
+import { type Session, SessionClient } from './operations/session.ts'
+import { type NodeParts, startMember } from './operations/start.ts'
+import type { RequestContext } from './runtime/waiters.ts'
 
 /** The consistency level of a read. */
 export type Consistency =

@@ -3,7 +3,7 @@
 import { join, resolve } from 'node:path'
 import { OptionsError, redacted } from '../core/errors.ts'
 import { isObject } from '../core/validate.ts'
-import { withoutFix } from '../node/errors.ts'
+import { withoutFix } from '../node/api/errors.ts'
 import { WalError } from '../storage/fs/wal-error.ts'
 import type { WalOptions } from '../storage/wal/index.ts'
 import { checkCluster, checkName } from '../transport/tcp/options.ts'

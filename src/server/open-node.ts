@@ -1,4 +1,4 @@
-import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/options.ts'
+import { nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
 import { RaftNode } from '../node/raft-node.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import { WalStorage } from '../storage/wal/wal-storage.ts'

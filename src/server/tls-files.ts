@@ -6,8 +6,8 @@ import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { describeCause, OptionsError, redacted } from '../core/errors.ts'
 import { assertInteger } from '../core/validate.ts'
-import type { Log } from '../node/logger.ts'
-import { assertKnownOptions } from '../node/options.ts'
+import type { Log } from '../node/api/logger.ts'
+import { assertKnownOptions } from '../node/api/options.ts'
 import { checkTls, type TcpTlsOptions, validateCertificateName } from '../transport/tcp/tls.ts'
 
 /** Paths of the PEM files for mutual TLS. See docs/reference/transport.md for how to create them. */

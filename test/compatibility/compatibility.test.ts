@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url'
 import { decodeMessage, encodeMessage } from 'quorate/codec'
 import { openHost, openNode, restoreBackup } from 'quorate/node'
 import { describe, expect, test } from 'vitest'
-import { systemClock } from '../../src/node/clock.ts'
-import { decodeRequest, encodeRequest } from '../../src/node/rpc.ts'
+import { systemClock } from '../../src/node/api/clock.ts'
+import { decodeRequest, encodeRequest } from '../../src/node/cluster/rpc.ts'
 import { encodeHeader, FrameReader, FrameType } from '../../src/transport/tcp/framing.ts'
 import {
   decodeHello,

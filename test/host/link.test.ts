@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { itemType, Link } from '../../src/host/link.ts'
-import { Scheduler } from '../../src/node/scheduler.ts'
+import { Scheduler } from '../../src/node/runtime/scheduler.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
 const KIB = 1024

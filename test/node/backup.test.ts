@@ -1,10 +1,10 @@
 import { crc32 as nativeCrc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { MemStorage } from 'quorate'
-import { restoreBackup } from '../../src/recovery/restore.ts'
+import { restoreBackup } from '../../src/node/operations/restore.ts'
 import { expect, test } from 'vitest'
 import { crc32 } from '../../src/codec/crc32.ts'
-import { concatChunks } from '../../src/node/chunks.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, rejectionOf } from './helpers.ts'
 

@@ -1,8 +1,8 @@
 import { deserialize, serialize } from 'node:v8'
 import type { DurableStateMachine } from 'quorate'
 import { describe, expect } from 'vitest'
-import { deferred } from '../../src/node/async.ts'
-import { concatChunks } from '../../src/node/chunks.ts'
+import { deferred } from '../../src/node/util/async.ts'
+import { concatChunks } from '../../src/node/util/chunks.ts'
 import { clusterTest, type Host, ListMachine, type TestCluster } from '../support/driver-cluster.ts'
 import { fill, range, rejectionOf } from './helpers.ts'
 

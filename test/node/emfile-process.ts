@@ -5,7 +5,7 @@ import { devNull } from 'node:os'
 import { RaftNode } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { WalStorage } from 'quorate/wal'
-import { deferred } from '../../src/node/async.ts'
+import { deferred } from '../../src/node/util/async.ts'
 
 const directory = process.argv[2]!
 const storage = await WalStorage.open({

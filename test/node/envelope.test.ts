@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../src/node/envelope.ts'
+import { decodeEnvelope, encodeEnvelope, type Envelope } from '../../src/node/state/envelope.ts'
 
 const plain = { noNullPrototype: true }
 const id = fc.maxSafeNat()

@@ -1,10 +1,10 @@
 import { MemStorage, WipedNodeError } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, test } from 'vitest'
-import { type Cluster, Identity } from '../../src/node/identity.ts'
-import { assignId } from '../../src/node/join.ts'
-import { emptyMembership } from '../../src/node/membership.ts'
-import { resolveNodeOptions } from '../../src/node/options.ts'
+import { type Cluster, Identity } from '../../src/node/cluster/identity.ts'
+import { assignId } from '../../src/node/operations/join.ts'
+import { emptyMembership } from '../../src/node/state/membership.ts'
+import { resolveNodeOptions } from '../../src/node/api/options.ts'
 
 test.each(['before', 'after'])(
   'a named founder rejoins if a peer reports its removal just %s it founds',

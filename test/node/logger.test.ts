@@ -1,6 +1,6 @@
 import type { Logger } from 'quorate'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { createLog } from '../../src/node/logger.ts'
+import { createLog } from '../../src/node/api/logger.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
 const loggerOf = (method: Logger['info']): Logger => ({ info: method, warn: method, error: method })

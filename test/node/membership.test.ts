@@ -7,7 +7,7 @@ import {
   type Membership,
   planChange,
   validateChange,
-} from '../../src/node/membership.ts'
+} from '../../src/node/state/membership.ts'
 
 const initial = initialMembership([1, 2].map((id) => ({ id, address: `host${id}` })))
 

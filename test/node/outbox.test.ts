@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Outbox } from '../../src/node/outbox.ts'
+import { Outbox } from '../../src/node/driver/outbox.ts'
 import { entriesOf } from '../support/entries.ts'
 import { message, msgApp } from '../support/messages.ts'
 

@@ -1,6 +1,6 @@
 import type { NodeId, PeerMessage } from 'quorate'
 import { describe, expect } from 'vitest'
-import type { RpcRequest } from '../../src/node/rpc.ts'
+import type { RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests } from './helpers.ts'
 

@@ -1,7 +1,7 @@
 import { RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
-import { decodeEnvelope } from '../../src/node/envelope.ts'
-import { encodeErrorResponse } from '../../src/node/rpc.ts'
+import { decodeEnvelope } from '../../src/node/state/envelope.ts'
+import { encodeErrorResponse } from '../../src/node/cluster/rpc.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import {
   fill,

@@ -9,7 +9,7 @@ import {
 } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/codec/bytes.ts'
-import { decodeRequest, encodeErrorResponse, RpcClient, type RpcRequest } from '../../src/node/rpc.ts'
+import { decodeRequest, encodeErrorResponse, RpcClient, type RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 import { confState } from '../support/entries.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'

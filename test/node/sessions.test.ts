@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { deferred } from '../../src/node/async.ts'
-import { IdempotencyKeys } from '../../src/node/idempotency-keys.ts'
-import type { RecordChanges, StateRecord } from '../../src/node/records.ts'
-import { SessionTable } from '../../src/node/session-table.ts'
+import { deferred } from '../../src/node/util/async.ts'
+import { IdempotencyKeys } from '../../src/node/state/idempotency-keys.ts'
+import type { RecordChanges, StateRecord } from '../../src/node/state/records.ts'
+import { SessionTable } from '../../src/node/state/session-table.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import { outcomeOf, range } from './helpers.ts'
 

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { StorageError } from 'quorate'
 import { expect, test } from 'vitest'
-import { ChunkReader, concatChunks } from '../../src/node/chunks.ts'
-import { initialMembership } from '../../src/node/membership.ts'
-import { encodeHeader, readHeader } from '../../src/node/snapshot-format.ts'
-import { SystemState } from '../../src/node/system-state.ts'
+import { ChunkReader, concatChunks } from '../../src/node/util/chunks.ts'
+import { initialMembership } from '../../src/node/state/membership.ts'
+import { encodeHeader, readHeader } from '../../src/node/state/snapshot-format.ts'
+import { SystemState } from '../../src/node/state/system-state.ts'
 
 const membership = {
   ...initialMembership([{ id: 1, name: 'a', address: 'höst' }]),

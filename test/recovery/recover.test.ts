@@ -1,5 +1,5 @@
 import { MemStorage, type NodeId } from 'quorate'
-import { inspectLog, recoverCluster } from '../../src/recovery/recover.ts'
+import { inspectLog, recoverCluster } from '../../src/node/operations/recover.ts'
 import { expect, test } from 'vitest'
 import { fill, outcomeOf, range, track } from '../node/helpers.ts'
 import { clusterTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'

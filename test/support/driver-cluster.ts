@@ -17,7 +17,7 @@ import {
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test } from 'vitest'
-import { decodeRequest, type RpcRequest } from '../../src/node/rpc.ts'
+import { decodeRequest, type RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 

@@ -1,7 +1,7 @@
 /** The application under test. */
 
-import type { Codecs } from '../../node/options.ts'
-import type { AnyStateMachine, StateMachine } from '../../node/state-machine.ts'
+import type { Codecs } from '../../node/api/options.ts'
+import type { AnyStateMachine, StateMachine } from '../../node/api/state-machine.ts'
 import type { SimulatedDisk } from './database.ts'
 
 /** Seeded random choices for a workload. */

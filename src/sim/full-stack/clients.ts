@@ -1,11 +1,11 @@
 /** Runs the workload, and checks the outcome of each call. */
 
 import { describeCause } from '../../core/errors.ts'
-import type { RequestId } from '../../node/envelope.ts'
-import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../node/errors.ts'
-import type { CallOptions } from '../../node/options.ts'
+import type { RequestId } from '../../node/state/envelope.ts'
+import { CommandRejectedError, OutcomeUnknownError, RefusedError } from '../../node/api/errors.ts'
+import type { CallOptions } from '../../node/api/options.ts'
 import type { ProposeOptions, RaftNode } from '../../node/raft-node.ts'
-import type { Session } from '../../node/session.ts'
+import type { Session } from '../../node/operations/session.ts'
 import type { Rng } from '../env/rng.ts'
 import { wallEpoch } from '../env/virtual-clock.ts'
 import type { Application } from './application.ts'

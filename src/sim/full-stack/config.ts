@@ -1,7 +1,7 @@
 /** The fault kinds of the full-stack simulator, and the settings that a seed chooses. */
 
 import type { RaftHostOptions } from '../../host/options.ts'
-import type { RaftNodeOptions } from '../../node/options.ts'
+import type { RaftNodeOptions } from '../../node/api/options.ts'
 import { type FaultSpecs, kindsOf, type Rates, swarmRates, zeroRates } from '../env/faults.ts'
 import type { NetworkConfig } from '../env/network.ts'
 import { Rng } from '../env/rng.ts'

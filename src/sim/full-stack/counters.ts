@@ -1,10 +1,10 @@
 /** The built-in application: counters whose values depend on the order of all additions. */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
-import { concatChunks } from '../../node/chunks.ts'
-import { jsonCodec } from '../../node/codecs.ts'
-import { CommandRejectedError } from '../../node/errors.ts'
-import type { ApplyContext, Codec } from '../../node/state-machine.ts'
+import { concatChunks } from '../../node/util/chunks.ts'
+import { jsonCodec } from '../../node/api/codecs.ts'
+import { CommandRejectedError } from '../../node/api/errors.ts'
+import type { ApplyContext, Codec } from '../../node/api/state-machine.ts'
 import type { Application, SimulatedClient } from './application.ts'
 import type { Config } from './config.ts'
 import type { SimulatedDisk } from './database.ts'

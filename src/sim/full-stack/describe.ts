@@ -3,7 +3,7 @@
 import { Buffer } from 'node:buffer'
 import { types } from 'node:util'
 import type { Status } from '../../core/status.ts'
-import { CommandRejectedError } from '../../node/errors.ts'
+import { CommandRejectedError } from '../../node/api/errors.ts'
 
 /**
  * Returns text that is equal for structurally equal values. It ignores classes, methods, and the order of properties, map

@@ -2,7 +2,7 @@
 
 import { describeCause, isRaftError } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
-import { readMetadata } from '../../node/identity.ts'
+import { readMetadata } from '../../node/cluster/identity.ts'
 import type { FileCall } from '../../storage/fs/file-system.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import type { WalOptions } from '../../storage/wal/wal-options.ts'

@@ -4,10 +4,10 @@ import { Buffer } from 'node:buffer'
 import { describeCause } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
-import { isThenable } from '../../node/async.ts'
-import { timeSliceMs } from '../../node/clock.ts'
-import { CommandRejectedError } from '../../node/errors.ts'
-import { concatChunks } from '../../node/chunks.ts'
+import { isThenable } from '../../node/util/async.ts'
+import { timeSliceMs } from '../../node/api/clock.ts'
+import { CommandRejectedError } from '../../node/api/errors.ts'
+import { concatChunks } from '../../node/util/chunks.ts'
 import {
   type AnyDurableStateMachine,
   type ApplyContext,
@@ -17,7 +17,7 @@ import {
   type SnapshotBytes,
   type SnapshotView,
   type StateMachine,
-} from '../../node/state-machine.ts'
+} from '../../node/api/state-machine.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Application, Machine } from './application.ts'

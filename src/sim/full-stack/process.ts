@@ -1,9 +1,9 @@
 /** One execution of a node or a host, from opening the storage until it exits. */
 
 import { describeCause, isRaftError } from '../../core/errors.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/errors.ts'
-import type { Logger } from '../../node/logger.ts'
-import type { StopOptions } from '../../node/call-options.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
+import type { Logger } from '../../node/api/logger.ts'
+import type { StopOptions } from '../../node/operations/call-options.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
 import type { Disk, DiskUser } from './disk.ts'

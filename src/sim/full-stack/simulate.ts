@@ -2,8 +2,8 @@
 
 import { OptionsError, RaftError } from '../../core/errors.ts'
 import { assertInteger, withDefaults } from '../../core/validate.ts'
-import { type Codecs, resolveCodecs } from '../../node/options.ts'
-import type { StateMachine } from '../../node/state-machine.ts'
+import { type Codecs, resolveCodecs } from '../../node/api/options.ts'
+import type { StateMachine } from '../../node/api/state-machine.ts'
 import { mix } from '../env/rng.ts'
 import type { Application, SequentialModel, SimulatedClient } from './application.ts'
 import {

@@ -3,7 +3,7 @@
 import { invariants } from '../../../core/invariants.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { catalogLog, RaftHost } from '../../../host/raft-host.ts'
-import { JoinError, WipedNodeError } from '../../../node/errors.ts'
+import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
 import type { SharedWal } from '../../../storage/wal/shared-wal.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { Application } from '../application.ts'

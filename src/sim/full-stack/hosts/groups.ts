@@ -1,7 +1,7 @@
 /** The groups of a run, and the checks of their creation and deletion. */
 
 import type { NodeId } from '../../../core/types.ts'
-import { type Cluster, readMetadata } from '../../../node/identity.ts'
+import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
 import type { AsyncStorage } from '../../../storage/storage.ts'
 import type { Application } from '../application.ts'
 import { Clients, type Target } from '../clients.ts'

@@ -2,7 +2,7 @@
 
 import { describeCause } from '../../../core/errors.ts'
 import { RaftNode } from '../../../node/raft-node.ts'
-import { restoreBackup } from '../../../recovery/restore.ts'
+import { restoreBackup } from '../../../node/operations/restore.ts'
 import type { Transport } from '../../../transport/transport.ts'
 import type { Rng } from '../../env/rng.ts'
 import type { History } from '../history.ts'

@@ -1,6 +1,6 @@
 /** The disk of a single node, with one `WalStorage` and one database. */
 
-import { type Cluster, readMetadata } from '../../../node/identity.ts'
+import { type Cluster, readMetadata } from '../../../node/cluster/identity.ts'
 import type { WalOptions } from '../../../storage/wal/wal-options.ts'
 import { WalStorage } from '../../../storage/wal/wal-storage.ts'
 import type { LogImage } from '../../checkers/context.ts'

@@ -2,8 +2,8 @@
 
 import { isJoint, memberIds } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { IncompleteChangeError } from '../../../node/errors.ts'
-import type { Member, MembershipChange } from '../../../node/membership.ts'
+import { IncompleteChangeError } from '../../../node/api/errors.ts'
+import type { Member, MembershipChange } from '../../../node/state/membership.ts'
 import { type Clients, isCallFailure } from '../clients.ts'
 import { describeStatus } from '../describe.ts'
 import { endFaults } from '../nemesis.ts'

@@ -1,0 +1,321 @@
+/**
+ * Errors of RaftNode. The error class shows whether a failed request may have taken effect: a refused request is
+ * safe to retry, and a request with an unknown outcome is not.
+ */
+
+import { describeCause, isRaftError, RaftError } from '../../core/errors.ts'
+import type { Status } from '../../core/status.ts'
+import type { ConfState, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
+
+/** The reason for a {@link RefusedError}. */
+export type RefusalReason =
+  /** No leader is known. An election may be in progress. */
+  | 'no-leader'
+  /** This node is not the leader and does not forward requests. */
+  | 'not-leader'
+  /** `maxPendingEntries`, `maxPendingBytes` or a host's `maxHostPendingBytes` is reached. */
+  | 'overloaded'
+  /** A leadership transfer is in progress. */
+  | 'transferring'
+  /** Leadership changed, and the request will never commit. */
+  | 'leadership-lost'
+  /** Another membership change is in progress. */
+  | 'conf-change-in-progress'
+  /** The configuration index differs from `expectedConfIndex`. */
+  | 'membership-changed'
+  /** A learner did not catch up in time. */
+  | 'learner-behind'
+  /** The change is not valid for the current configuration. */
+  | 'invalid-conf-change'
+  /** The new configuration would not have a quorum of recently active voters. */
+  | 'quorum-at-risk'
+  /** The target of a leadership transfer cannot become leader. */
+  | 'invalid-transferee'
+  /** A member with the same name is running. */
+  | 'name-in-use'
+  /** The idempotency key was used with a different command. */
+  | 'idempotency-key-reused'
+  /** The request timed out before submission. */
+  | 'timeout'
+  /** The signal was aborted before submission. */
+  | 'aborted'
+  /** The node is stopping or has stopped. */
+  | 'stopped'
+  /** The node has been removed from the cluster. */
+  | 'removed'
+
+const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
+  'no-leader': 'Check that a quorum of voters is running, then retry',
+  'not-leader': 'Send the request to the leader, or enable `forward`',
+  'membership-changed': 'Check members()',
+  'invalid-conf-change': 'Check members()',
+  'quorum-at-risk': 'Restore the unreachable voters first',
+  'invalid-transferee': 'Choose an active voter',
+  'name-in-use': 'Choose another name, or stop that member first',
+  'idempotency-key-reused':
+    'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
+  timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
+  overloaded: 'Retry after pending proposals have completed',
+  stopped: 'Send the request to another node',
+  removed: 'Stop this node, and send the request to a member',
+}
+
+/** Refusals caused by a change of leadership. A later attempt, possibly on another node, can succeed. */
+const retryableReasons: ReadonlySet<RefusalReason> = new Set([
+  'no-leader',
+  'not-leader',
+  'leadership-lost',
+  'transferring',
+  'stopped',
+])
+
+/** Returns whether the node should repeat a request that a leader refused for this reason. */
+export function isRetryable({ reason }: { readonly reason: RefusalReason }): boolean {
+  return retryableReasons.has(reason)
+}
+
+/** Returns the message of an error without its advice, for use in another message. */
+export function withoutFix(error: unknown): string {
+  const hasFix = isRaftError(error) && error.fix !== ''
+  return hasFix ? error.message.slice(0, -`. ${error.fix}`.length) : describeCause(error)
+}
+
+/** The request had no effect and is safe to retry (`ERR_REFUSED`). */
+export class RefusedError extends RaftError {
+  static override readonly name = 'RefusedError'
+  readonly reason: RefusalReason
+  /** The leader known to the node that refused the request, or `null`. */
+  readonly leader: NodeId | null
+  /** The request was not applied and never will be. */
+  readonly applied = 'no'
+
+  constructor(reason: RefusalReason, what: string, leader: NodeId | null = null, cause?: unknown) {
+    super('ERR_REFUSED', what, fixes[reason] ?? 'The request is safe to retry', reason, cause)
+    this.reason = reason
+    this.leader = leader
+  }
+}
+
+/**
+ * The request was submitted, but no result arrived (`ERR_OUTCOME_UNKNOWN`). It may have been applied or may be applied
+ * later. A retry can apply a command twice unless the command has an idempotency key or a {@link RequestId}.
+ */
+export class OutcomeUnknownError extends RaftError {
+  static override readonly name = 'OutcomeUnknownError'
+  /** The request may or may not be applied. */
+  readonly applied = 'unknown'
+  /** `'session-expired'` if the session is closed or has discarded the result. Retrying will not help. */
+  readonly reason: 'session-expired' | null
+
+  constructor(what: string, cause?: unknown, reason: 'session-expired' | null = null, fix?: string) {
+    super(
+      'ERR_OUTCOME_UNKNOWN',
+      what,
+      fix ??
+        (reason === null
+          ? 'The request may still take effect; retry it only if it is idempotent or has an `idempotencyKey` or a `requestId`'
+          : 'The command may have been applied; retrying will not help'),
+      undefined,
+      cause,
+    )
+    this.reason = reason
+  }
+}
+
+/**
+ * The state machine rejected the command (`ERR_COMMAND_REJECTED`). Throw it in `apply`, before changing any state; the node
+ * keeps running, and the proposer receives a copy. Like a result, it must be the same on every node.
+ *
+ * @example
+ * ```ts
+ * import { CommandRejectedError } from 'quorate'
+ *
+ * function withdraw(balance: number, amount: number): number {
+ *   if (amount > balance) throw new CommandRejectedError('insufficient-funds', { details: { balance } })
+ *   return balance - amount
+ * }
+ * ```
+ */
+export class CommandRejectedError<Reason extends string = string, Details = unknown> extends RaftError {
+  static override readonly name = 'CommandRejectedError'
+  /** The application's code for the rejection. */
+  readonly reason: Reason
+  /** `undefined` if the state machine passed none. */
+  readonly details: Details
+
+  /** @param options - a `message` for people, by default the reason, and `details` that {@link jsonCodec} can encode */
+  constructor(
+    reason: Reason,
+    options: { readonly message?: string | undefined; readonly details?: Details | undefined } = {},
+  ) {
+    super('ERR_COMMAND_REJECTED', '', '', reason)
+    this.message = options.message ?? reason
+    this.reason = reason
+    this.details = options.details as Details
+  }
+}
+
+/** The command was applied, but the result codec cannot encode or decode its result (`ERR_RESULT_CODEC`). */
+export class ResultCodecError extends RaftError {
+  static override readonly name = 'ResultCodecError'
+  /** The command was applied. */
+  readonly applied = 'yes'
+
+  constructor(problem: string) {
+    super(
+      'ERR_RESULT_CODEC',
+      `The command was applied, but its result cannot be serialized: ${problem}`,
+      'Do not retry; change the result or `codecs.result`',
+    )
+  }
+}
+
+/**
+ * A membership change stopped after some of its steps (`ERR_CHANGE_INCOMPLETE`). The completed steps remain in effect.
+ * Repeat the change to resume it.
+ */
+export class IncompleteChangeError extends RaftError {
+  static override readonly name = 'IncompleteChangeError'
+  /** The reason that the next step was refused. */
+  readonly reason: RefusalReason
+  /** The configuration after the completed steps. */
+  readonly confState: ConfState
+  /** The index of `confState`, for use as `expectedConfIndex`. */
+  readonly confIndex: LogIndex
+  /** Some of the steps were applied. */
+  readonly applied = 'partly'
+
+  constructor(
+    reason: RefusalReason,
+    what: string,
+    { confState, confIndex }: Pick<Status, 'confState' | 'confIndex'>,
+    cause?: unknown,
+  ) {
+    super('ERR_CHANGE_INCOMPLETE', what, 'Repeat the change to resume it', confState, cause)
+    this.reason = reason
+    this.confState = confState
+    this.confIndex = confIndex
+  }
+}
+
+/** The node has stopped, but `stop()` timed out waiting for the storage or the state machine (`ERR_SHUTDOWN_TIMEOUT`). */
+export class ShutdownTimeoutError extends RaftError {
+  static override readonly name = 'ShutdownTimeoutError'
+
+  constructor(name: string, waited: number) {
+    super(
+      'ERR_SHUTDOWN_TIMEOUT',
+      `Node ${name} has stopped, but a storage write or a call to the state machine is still in flight after ${waited} ms`,
+      'Exit the process before reopening its storage',
+      waited,
+    )
+  }
+}
+
+/**
+ * Fatal: the storage is empty, but a peer knows this node as an existing member (`ERR_LOG_LOST`). A node that has lost
+ * its vote and its acknowledged entries cannot safely rejoin under the same id (thesis §3.8).
+ */
+export class WipedNodeError extends RaftError {
+  static override readonly name = 'WipedNodeError'
+
+  constructor(id: NodeId, peer: NodeId, name: string | null) {
+    super(
+      'ERR_LOG_LOST',
+      `The storage of node ${name ?? id} is empty, but the peer with id ${peer} knows it as a current or former member`,
+      name !== null
+        ? 'Start it again; it will rejoin under a new id'
+        : 'Start it on its old storage, or remove it and add it under a new id',
+      id,
+    )
+  }
+}
+
+/** A named node could not join its cluster (`ERR_JOIN`). It may be started again on the same storage. */
+export class JoinError extends RaftError {
+  static override readonly name = 'JoinError'
+  /**
+   * - `unreachable`: no node responded within `joinTimeoutMs`.
+   * - `rejected`: the peers belong to another cluster, or do not accept this node's credentials or address.
+   * - `name-in-use`: a member with the same name is running.
+   * - `timeout`: a node responded, but the join did not complete within `joinTimeoutMs`.
+   * - `other-cluster`: the storage holds a cluster of which this node is the only member, and a peer belongs to another.
+   * - `restart-required`: the node was waiting to create a cluster when a peer started one. It stops with this error, and
+   *   joins that cluster at its next start.
+   */
+  readonly reason:
+    | 'unreachable'
+    | 'rejected'
+    | 'name-in-use'
+    | 'timeout'
+    | 'other-cluster'
+    | 'restart-required'
+
+  constructor(reason: JoinError['reason'], problem: string, cause?: unknown) {
+    const advice = {
+      unreachable: 'Check the addresses in `join` and `members`, and that the cluster is running',
+      rejected: 'Start the node again after correcting its configuration',
+      'name-in-use': 'Choose another name, or stop that member first',
+      'other-cluster':
+        "Decide which data to keep. For this node's, stop that cluster or remove its addresses from the options. For that cluster's, delete this node's data and start it again. Restore a backup on one node only",
+      'restart-required': 'Start the node again; it will join that cluster',
+      timeout: 'Check that a quorum is running and that the members can reach this node',
+    }
+    super('ERR_JOIN', `Cannot join the cluster: ${problem}`, advice[reason], reason, cause)
+    this.reason = reason
+  }
+}
+
+/** A backup is truncated or corrupt (`ERR_BACKUP`). Nothing was restored. */
+export class BackupError extends RaftError {
+  static override readonly name = 'BackupError'
+
+  constructor(problem: string) {
+    super('ERR_BACKUP', `Cannot read the backup: ${problem}`, 'Use an intact copy or an earlier backup')
+  }
+}
+
+/** The database of a {@link DurableStateMachine} does not match the log (`ERR_STATE_MISMATCH`). Neither was changed. */
+export class StateMismatchError extends RaftError {
+  static override readonly name = 'StateMismatchError'
+
+  constructor(problem: string, fix: string) {
+    super('ERR_STATE_MISMATCH', problem, fix)
+  }
+}
+
+/**
+ * The state machine threw or returned an invalid value (`ERR_STATE_MACHINE`). The node stops, so that replicas cannot diverge, unless the method was
+ * `snapshot`, which is retried, or `checksum`.
+ */
+export class StateMachineError extends RaftError {
+  static override readonly name = 'StateMachineError'
+  /** The index of the entry that could not be applied, or `null` if another method threw. */
+  readonly index: LogIndex | null
+  /** The term of that entry. */
+  readonly term: Term | null
+
+  constructor(method: string, cause: unknown, entry?: EntryId) {
+    const position = entry === undefined ? '' : `, at index ${entry.index} (term ${entry.term})`
+    super(
+      'ERR_STATE_MACHINE',
+      `The state machine failed in ${method}${position}: ${describeCause(cause)}`,
+      entry === undefined
+        ? 'Fix the cause, and restart the node if it has stopped'
+        : 'The entry is committed and is applied again at restart. If the cause is local, such as a full disk, fix it and restart; if it is the command, deploy to all nodes an `apply` that handles it or throws CommandRejectedError',
+      undefined,
+      cause,
+    )
+    this.index = entry?.index ?? null
+    this.term = entry?.term ?? null
+  }
+}
+
+/** Calls a method of the state machine, and wraps its exception. */
+export async function callStateMachine<T>(method: string, call: () => T | PromiseLike<T>): Promise<T> {
+  try {
+    return await call()
+  } catch (cause) {
+    throw new StateMachineError(method, cause)
+  }
+}

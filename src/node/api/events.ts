@@ -1,0 +1,244 @@
+/** Events of RaftNode. They are delivered after the work that caused them, so listeners can call the node. */
+
+import { EventEmitter } from 'eventemitter3'
+import { unexpectedArgumentError } from '../../core/errors.ts'
+import type { PeerMessage } from '../../core/messages.ts'
+import type { TraceEvent } from '../../core/trace.ts'
+import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
+import { deferred, promiseTry } from '../util/async.ts'
+import type { Clock } from './clock.ts'
+
+/** Maps each event name to its payload. */
+export interface NodeEvents {
+  /** The current term increased (§5.1). */
+  termChanged: { readonly from: Term; readonly term: Term }
+  /** The node's role changed. */
+  roleChanged: { readonly from: RoleName; readonly to: RoleName; readonly term: Term }
+  /** The node started an election or a pre-vote round. */
+  electionStarted: { readonly term: Term; readonly preVote: boolean }
+  /** The node granted a vote or pre-vote to a candidate. */
+  voteGranted: { readonly to: NodeId; readonly term: Term; readonly preVote: boolean }
+  /** The node learned the leader of `term`, which may be the node itself. */
+  leaderElected: { readonly leader: NodeId; readonly term: Term }
+  /** A message was passed to the transport. */
+  messageSent: { readonly message: PeerMessage }
+  /** A message arrived from a peer. */
+  messageReceived: { readonly message: PeerMessage }
+  /** Entries `from` to `to` were appended. `truncatedFrom` is the first overwritten index, or `null`. */
+  logAppended: {
+    readonly from: LogIndex
+    readonly to: LogIndex
+    readonly truncatedFrom: LogIndex | null
+    readonly entries: readonly Entry[]
+  }
+  /** The commit index advanced to `index`. `term` is the node's current term. */
+  logCommitted: { readonly index: LogIndex; readonly term: Term }
+  /** The state machine applied all entries up to `index`. */
+  applied: { readonly index: LogIndex }
+  /** The node took a snapshot. */
+  snapshotTaken: { readonly index: LogIndex; readonly term: Term }
+  /** The node restored its state from the leader's snapshot. */
+  snapshotInstalled: { readonly index: LogIndex; readonly term: Term }
+  /** The node applied the configuration change at `index`. */
+  membershipChanged: { readonly confState: ConfState; readonly index: LogIndex }
+  /** The node learned that it was removed from the cluster. It refuses all further requests. */
+  removed: { readonly term: Term }
+  /**
+   * `peer` belongs to another cluster or was configured with other founders or another initial state, so the two nodes ignore each other. Emitted
+   * about once a minute while the conflict lasts.
+   */
+  clusterMismatch: { readonly peer: NodeId; readonly message: string }
+  /** The checksum of `peer`'s state at `index` differs from this node's, so at least one of the two is wrong. */
+  stateMismatch: {
+    readonly peer: NodeId
+    readonly index: LogIndex
+    readonly checksum: string
+    readonly peerChecksum: string
+  }
+  /** The node stopped because of an unrecoverable error. */
+  fatal: { readonly error: Error }
+}
+
+/** An event with its type, source node, sequence number and timestamp. */
+export type NodeEvent = {
+  [Type in keyof NodeEvents]: {
+    readonly type: Type
+    readonly node: NodeId
+    /** Starts at 1 when the node starts and increases by 1 with each event. */
+    readonly sequence: number
+    /** Time on the node's monotonic clock, in milliseconds. */
+    readonly at: number
+  } & NodeEvents[Type]
+}[keyof NodeEvents]
+
+/** An async iterator over events. Leaving a `for await` loop or calling `return()` unsubscribes. */
+export interface EventStream extends AsyncIterableIterator<NodeEvent> {
+  /** Resolves with the next event. The stream ends when the node stops or the signal is aborted. */
+  next(): Promise<IteratorResult<NodeEvent>>
+  /** Ends the stream and resolves pending `next()` calls. */
+  return(): Promise<IteratorResult<NodeEvent>>
+  /** Returns this stream. */
+  [Symbol.asyncIterator](): EventStream
+}
+
+/** A listener for events of one type. */
+export type Listener<Type extends keyof NodeEvents> = (
+  event: Extract<NodeEvent, { readonly type: Type }>,
+) => void
+
+type AnyListener = (event: NodeEvent) => void
+
+const allEvents = '*'
+
+/** Buffers events until {@link EventQueue.flush}, which the driver calls when its state is consistent. */
+export class EventQueue {
+  readonly #emitter = new EventEmitter<Record<keyof NodeEvents | typeof allEvents, AnyListener>>()
+  readonly #node: NodeId
+  readonly #clock: Clock
+  readonly #onListenerError: (error: unknown) => void
+  readonly #guarded = new WeakMap<object, AnyListener>()
+  readonly #queue: NodeEvent[] = []
+  #sequence = 0
+
+  constructor(node: NodeId, clock: Clock, onListenerError: (error: unknown) => void) {
+    this.#node = node
+    this.#clock = clock
+    this.#onListenerError = onListenerError
+  }
+
+  /** Adds or removes a listener. */
+  listen<Type extends keyof NodeEvents>(
+    method: 'on' | 'once' | 'off',
+    type: Type,
+    listener: Listener<Type>,
+  ): void {
+    if (!Object.hasOwn(eventTypes, type))
+      throw unexpectedArgumentError(
+        'type',
+        `one of ${Object.keys(eventTypes).join(', ')}`,
+        'Check the spelling',
+        type,
+      )
+    if (typeof listener !== 'function')
+      throw unexpectedArgumentError('listener', 'a function', 'Pass a function', listener)
+    this.#emitter[method](type, this.#guard(listener as AnyListener))
+  }
+
+  enqueue<Type extends keyof NodeEvents>(type: Type, payload: NodeEvents[Type]): void {
+    const sequence = ++this.#sequence
+    if (this.#emitter.listenerCount(allEvents) + this.#emitter.listenerCount(type) === 0) return
+    this.#queue.push({
+      type,
+      node: this.#node,
+      sequence,
+      at: this.#clock.now(),
+      ...payload,
+    } as unknown as NodeEvent)
+  }
+
+  /** Enqueues the event that corresponds to a trace event of the core, if there is one. */
+  enqueueTrace(event: TraceEvent): void {
+    const { term } = event
+    if (event.type === 'entriesAppended') {
+      const { entries, truncatedFrom } = event
+      const from = (entries[0] as Entry).index
+      this.enqueue('logAppended', { from, to: from + entries.length - 1, truncatedFrom, entries })
+    } else if (event.type === 'committed') this.enqueue('logCommitted', { index: event.to, term })
+    else if (event.type === 'termChanged') this.enqueue('termChanged', { from: event.from, term })
+    else if (event.type === 'roleChanged')
+      this.enqueue('roleChanged', { from: event.from, to: event.to, term })
+    else if (event.type === 'electionStarted')
+      this.enqueue('electionStarted', { term, preVote: event.preVote })
+    else if (event.type === 'voteGranted')
+      this.enqueue('voteGranted', { to: event.candidate, term: event.voteTerm, preVote: event.preVote })
+    else if (event.type === 'leaderChanged' && event.leader !== null)
+      this.enqueue('leaderElected', { leader: event.leader, term })
+  }
+
+  flush(): void {
+    while (this.#queue.length > 0) {
+      for (const event of this.#queue.splice(0)) {
+        this.#emitter.emit(event.type, event)
+        this.#emitter.emit(allEvents, event)
+      }
+    }
+  }
+
+  /**
+   * Returns a stream of all future events that ends when `stopped` settles or `signal` is aborted.
+   * @param capacity - the number of events buffered for a slow reader; the oldest are dropped beyond it
+   */
+  stream(capacity: number, stopped: Promise<void>, signal: AbortSignal | null): EventStream {
+    const buffer: NodeEvent[] = []
+    let changed = deferred()
+    let isEnded = false
+    const notify = (): void => {
+      changed.resolve()
+      changed = deferred()
+    }
+    const listener = (event: NodeEvent): void => {
+      if (buffer.length >= capacity) buffer.shift()
+      buffer.push(event)
+      if (buffer.length === 1) notify()
+    }
+    const end = (): void => {
+      isEnded = true
+      this.#emitter.off(allEvents, listener)
+      signal?.removeEventListener('abort', end)
+      notify()
+    }
+    this.#emitter.on(allEvents, listener)
+    signal?.addEventListener('abort', end)
+    if (signal?.aborted === true) end()
+    stopped.then(end, end)
+    return {
+      async next() {
+        for (;;) {
+          const value = buffer.shift()
+          if (value !== undefined) return { done: false, value }
+          if (isEnded) return { done: true, value }
+          await changed.promise
+        }
+      },
+      return() {
+        // The reaction on `stopped` keeps the buffer reachable for as long as the node runs.
+        buffer.length = 0
+        end()
+        return this.next()
+      },
+      [Symbol.asyncIterator]() {
+        return this
+      },
+    }
+  }
+
+  /** Wraps a listener so that its exceptions affect neither the node nor other listeners. */
+  #guard(listener: AnyListener): AnyListener {
+    let guarded = this.#guarded.get(listener)
+    if (guarded === undefined) {
+      guarded = (event) => void promiseTry(() => listener(event)).catch(this.#onListenerError)
+      this.#guarded.set(listener, guarded)
+    }
+    return guarded
+  }
+}
+
+export const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
+  termChanged: true,
+  roleChanged: true,
+  electionStarted: true,
+  voteGranted: true,
+  leaderElected: true,
+  messageSent: true,
+  messageReceived: true,
+  logAppended: true,
+  logCommitted: true,
+  applied: true,
+  snapshotTaken: true,
+  snapshotInstalled: true,
+  membershipChanged: true,
+  removed: true,
+  clusterMismatch: true,
+  stateMismatch: true,
+  fatal: true,
+}

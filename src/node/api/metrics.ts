@@ -1,0 +1,122 @@
+/** Counters and latencies for monitoring. */
+
+import type { LogIndex, NodeId, Term } from '../../core/types.ts'
+import type { Clock } from './clock.ts'
+
+/** Summarizes the durations of one kind of operation. */
+export interface Latency {
+  /** The number of operations since the node started. */
+  readonly count: number
+  /** Their total duration in milliseconds. */
+  readonly sumMs: number
+  /** The median of the last 1,024 operations (32 for one replica of a host) in milliseconds, or 0 if there was none. */
+  readonly p50Ms: number
+  /** The 99th percentile of the same operations. */
+  readonly p99Ms: number
+}
+
+/** The leader's view of another member. */
+export interface FollowerMetrics {
+  readonly id: NodeId
+  readonly name: string
+  /** The number of entries in the leader's log that the member has not acknowledged. */
+  readonly lagEntries: number
+  /** Whether a message from the member arrived within two election timeouts. */
+  readonly isActive: boolean
+}
+
+/** The result of {@link RaftNode.metrics}. Counters start at 0 when the node starts. */
+export interface Metrics {
+  readonly isLeader: boolean
+  /** Whether the node is the leader or has recently heard from one. */
+  readonly hasLeader: boolean
+  readonly term: Term
+  readonly commitIndex: LogIndex
+  readonly appliedIndex: LogIndex
+  /** Counter: the leaders that the node has learned of, one per term. */
+  readonly leaderChanges: number
+  /** Counter: the snapshots that the node has received from a leader and restored. */
+  readonly snapshotsInstalled: number
+  /** Counter: the checksums of other replicas that differed from this node's. Any value above 0 needs attention. */
+  readonly stateMismatches: number
+  /** The time from the start of a log write until it is durable, including its wait for an earlier fsync. */
+  readonly fsync: Latency
+  /** On the leader, the time from appending a batch of proposals until it is committed. */
+  readonly commit: Latency
+  /** The time to apply a batch of entries, including the commit of an on-disk state machine. */
+  readonly apply: Latency
+  /** The proposals of this node that are not applied yet. */
+  readonly pendingProposals: number
+  /** The reads that wait for the leader or for the state machine. */
+  readonly pendingReads: number
+  /** The log writes in flight. */
+  readonly pendingWrites: number
+  /** The entries that are committed but not applied yet. */
+  readonly applyBacklog: number
+  /** On the leader, the other members. Empty on any other node. */
+  readonly followers: readonly FollowerMetrics[]
+}
+
+export class LatencyRecorder {
+  readonly #total: LatencyRecorder | null
+  readonly #recent: number[] = []
+  #count = 0
+  #sumMs = 0
+
+  /** @param total - also receives each duration. This recorder then keeps only a few, because a host has thousands */
+  constructor(total: LatencyRecorder | null = null) {
+    this.#total = total
+  }
+
+  record(ms: number): void {
+    this.#recent[this.#count++ % (this.#total === null ? 1024 : 32)] = ms
+    this.#sumMs += ms
+    this.#total?.record(ms)
+  }
+
+  summary(): Latency {
+    const sorted = this.#recent.toSorted((a, b) => a - b)
+    const quantile = (q: number): number => sorted[Math.ceil(q * sorted.length) - 1] ?? 0
+    return { count: this.#count, sumMs: this.#sumMs, p50Ms: quantile(0.5), p99Ms: quantile(0.99) }
+  }
+}
+
+export type Latencies = Readonly<Record<'fsync' | 'commit' | 'apply', LatencyRecorder>>
+
+/** @param total - the recorders of the host, which also receive each duration */
+export function createLatencies(total?: Latencies): Latencies {
+  return {
+    fsync: new LatencyRecorder(total?.fsync),
+    commit: new LatencyRecorder(total?.commit),
+    apply: new LatencyRecorder(total?.apply),
+  }
+}
+
+/** Measures how long a leader's entries take to commit. */
+export class CommitLatency {
+  readonly #recorder: LatencyRecorder
+  readonly #clock: Clock
+  #uncommitted: { readonly index: LogIndex; readonly appendedAt: number }[] = []
+
+  constructor(clock: Clock, recorder: LatencyRecorder) {
+    this.#recorder = recorder
+    this.#clock = clock
+  }
+
+  /** Records that the leader has appended a batch that ends at `index`. */
+  appended(index: LogIndex): void {
+    this.#uncommitted.push({ index, appendedAt: this.#clock.now() })
+  }
+
+  committed(index: LogIndex): void {
+    for (let batch; (batch = this.#uncommitted[0]) !== undefined && batch.index <= index;) {
+      this.#recorder.record(this.#clock.now() - batch.appendedAt)
+      this.#uncommitted.shift()
+    }
+  }
+
+  /** Forgets the uncommitted batches, which the next leader may overwrite. */
+  leaderChanged(): void {
+    this.#uncommitted = []
+  }
+}

@@ -1,0 +1,564 @@
+/** Options of RaftNode, with their defaults and validation. */
+
+import { emptyConfState } from '../../core/conf-state.ts'
+import { OptionsError, unknownOptionError } from '../../core/errors.ts'
+import { type RaftOptions, storageMethods } from '../../core/options.ts'
+import type { Random } from '../../core/random.ts'
+import type { NodeId } from '../../core/types.ts'
+import {
+  assertInteger,
+  assertMethods,
+  assertNodeId,
+  assertPositive,
+  isObject,
+  validateConfState,
+  withDefaults,
+} from '../../core/validate.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+import type { Transport } from '../../transport/transport.ts'
+import { promiseTry } from '../util/async.ts'
+import { type Clock, systemClock, systemRandom } from './clock.ts'
+import { jsonCodec } from './codecs.ts'
+import { createLog, type Logger } from './logger.ts'
+import { type InitialVoter, isAddresses, isMemberName } from '../state/membership.ts'
+import { createLatencies, type Latencies } from './metrics.ts'
+import { createResources, type Resources } from '../runtime/resources.ts'
+import { Scheduler, ticksPerHeartbeat } from '../runtime/scheduler.ts'
+import {
+  type AnyStateMachine,
+  type Codec,
+  type DurableStateMachine,
+  isDurable,
+  type StateMachine,
+} from './state-machine.ts'
+
+/** Limits how long a request waits. */
+export interface CallOptions {
+  /** Stops waiting when aborted. A proposal that was already submitted may still be applied. */
+  readonly signal?: AbortSignal | undefined
+  /**
+   * Timeout in milliseconds. Must be greater than 0.
+   * @defaultValue {@link RaftNodeOptions.timeoutMs}
+   */
+  readonly timeoutMs?: number | undefined
+}
+
+/** The initial configuration of a new cluster. The founders verify that theirs are identical. */
+export interface BootstrapOptions {
+  /** The ids of the founders, which are the initial voters. */
+  readonly voters: readonly NodeId[]
+  /** Transport addresses by node id, for transports that implement `setPeer`. */
+  readonly addresses?: Readonly<Record<number, string>> | undefined
+}
+
+/** Codecs for commands, which are stored in the log, and for results, which sessions cache. */
+export interface Codecs<Command, Result> {
+  readonly command: Codec<Command>
+  readonly result: Codec<Result>
+}
+
+/** Controls automatic snapshots and log compaction (§7). */
+export interface SnapshotPolicy {
+  /**
+   * Number of applied entries that triggers a snapshot. At least 1.
+   * @defaultValue 10_000
+   */
+  readonly everyEntries?: number | undefined
+  /**
+   * Size of applied commands, in bytes, that triggers a snapshot. At least 1.
+   * @defaultValue 64 MiB
+   */
+  readonly everyBytes?: number | undefined
+  /**
+   * Postpones a snapshot until the entries applied since the last one reach this fraction of its size, which limits
+   * write amplification for a large state (thesis §5.1.2). 0 disables the condition.
+   * @defaultValue 0.25
+   */
+  readonly minRatio?: number | undefined
+  /**
+   * Number of entries retained after compaction, so that a slightly lagging follower needs no snapshot.
+   * Their total size is limited to about a quarter of `everyBytes`.
+   * @defaultValue 1_000
+   */
+  readonly trailingEntries?: number | undefined
+  /**
+   * Maximum size of the log, in bytes, that a leader retains for a follower that is catching up. Beyond it, the leader
+   * logs a warning and the follower needs another snapshot. Choose more than is written during one snapshot transfer.
+   * @defaultValue 256 MiB
+   */
+  readonly maxRetainedBytes?: number | undefined
+}
+
+/** Options of {@link RaftNode.start}. */
+export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
+  /**
+   * The name of this member, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. A named node chooses its own id,
+   * joins by itself, and may return under the same name after losing its storage. Pass either `name` or `id`.
+   */
+  readonly name?: string | undefined
+  /**
+   * With `name`: the founders' addresses by name, the same on all founders. They found the cluster once a majority of them
+   * is running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
+   * node founds a cluster alone.
+   */
+  readonly members?: Readonly<Record<string, string>> | undefined
+  /** With `name`: the addresses of one or more running members, through which a new node joins. */
+  readonly join?: readonly string[] | undefined
+  /**
+   * With `name`: whether the node promotes itself to a voter once it has caught up, if it is a learner at startup.
+   * @defaultValue 'voter'
+   */
+  readonly role?: 'voter' | 'learner' | undefined
+  /**
+   * How long a new node keeps trying to join, in milliseconds. May be `Infinity`.
+   * @defaultValue 30_000
+   */
+  readonly joinTimeoutMs?: number | undefined
+  /**
+   * For an application that manages ids itself: the node id, a positive safe integer. Never reuse an id, even after its
+   * storage was wiped.
+   */
+  readonly id?: NodeId | undefined
+  /** The replicated state: a {@link StateMachine} in memory, or a {@link DurableStateMachine} in a database. */
+  readonly stateMachine:
+    | StateMachine<Command, Result, Query, QueryResult>
+    | DurableStateMachine<Command, Result, Query, QueryResult>
+  /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
+  readonly storage: AsyncStorage | Storage
+  /** Connects the node to its peers. It must implement `request`, unless `mixedCluster` is set. */
+  readonly transport: Transport
+  /**
+   * With `id`: founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
+   * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
+   */
+  readonly bootstrap?: BootstrapOptions | undefined
+  /**
+   * Serializes commands and results. Must be the same on every node.
+   * @defaultValue {@link jsonCodec}
+   */
+  readonly codecs?: Partial<Codecs<Command, Result>> | undefined
+  /**
+   * Interval between heartbeats, in milliseconds. A positive integer.
+   * @defaultValue 100, or a third of `electionTimeoutMs` if that is less
+   */
+  readonly heartbeatIntervalMs?: number | undefined
+  /**
+   * Minimum election timeout, in milliseconds. Each timeout is random between this value and twice this value (§5.2,
+   * thesis §9.3). An integer of at least three times `heartbeatIntervalMs`; choose it well above a round trip plus an fsync.
+   * @defaultValue 1_000
+   */
+  readonly electionTimeoutMs?: number | undefined
+  /**
+   * Enables lease reads, which skip the quorum round trip but assume bounded clock drift (thesis §6.4.1). All nodes must
+   * use the same value and the same `electionTimeoutMs`.
+   * @defaultValue false
+   */
+  readonly leases?: boolean | undefined
+  /**
+   * The snapshot policy. For a {@link DurableStateMachine}, it schedules `sync` and compaction instead.
+   * With `false`, the node takes a snapshot only on request or when a peer needs one.
+   * @defaultValue see {@link SnapshotPolicy}
+   */
+  readonly snapshots?: SnapshotPolicy | false | undefined
+  /**
+   * Maximum rate at which a leader sends a snapshot to each follower, in bytes per second. May be `Infinity`.
+   * @defaultValue 32 MiB
+   */
+  readonly maxSnapshotRate?: number | undefined
+  /**
+   * Whether a follower forwards requests to the leader. If `false`, it refuses them with `not-leader`.
+   * @defaultValue true
+   */
+  readonly forward?: boolean | undefined
+  /**
+   * Default request timeout, in milliseconds. Must be greater than 0.
+   * @defaultValue 10_000
+   */
+  readonly timeoutMs?: number | undefined
+  /**
+   * Maximum size of an encoded command, in bytes.
+   * @defaultValue 1 MiB
+   */
+  readonly maxCommandBytes?: number | undefined
+  /**
+   * Maximum number of commands that are proposed but not yet applied. Further proposals are refused with `overloaded`,
+   * and a follower with this many committed entries to apply stops accepting more.
+   * @defaultValue 65_536
+   */
+  readonly maxPendingEntries?: number | undefined
+  /**
+   * Maximum size in bytes of the commands that are proposed but not yet applied.
+   * @defaultValue 64 MiB
+   */
+  readonly maxPendingBytes?: number | undefined
+  /**
+   * Write latency, in milliseconds, at which a leader transfers leadership. `Infinity` disables the check.
+   * @defaultValue ten times `electionTimeoutMs`
+   */
+  readonly diskStallTimeoutMs?: number | undefined
+  /**
+   * Allows peers that run etcd/raft or raft-rs (docs/reference/interop.md). This disables the checks of cluster identity
+   * and of wiped storage, and keeps snapshots in memory. Must be the same on every quorate node.
+   * @defaultValue false
+   */
+  readonly mixedCluster?: boolean | undefined
+  /**
+   * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds. `Infinity`
+   * disables the comparison.
+   * @defaultValue 5 minutes
+   */
+  readonly checksumIntervalMs?: number | undefined
+  /**
+   * A pino-style logger, `console`, or `false` for no output. Elections, membership changes and snapshots are logged at
+   * `info`. A repeated message is logged at most once a minute.
+   * @defaultValue writes warnings and errors to stderr
+   */
+  readonly logger?: Logger | false | undefined
+  /** Releases resources such as the storage. Called once after the node has stopped or failed, but not if `start` rejects. */
+  readonly onStopped?: (() => void | Promise<void>) | undefined
+  /** Advanced options, passed to the underlying `RawNode`. */
+  readonly raft?:
+    | Pick<
+        RaftOptions,
+        | 'preVote'
+        | 'checkQuorum'
+        | 'maxSizePerMsg'
+        | 'maxInflightMsgs'
+        | 'maxInflightBytes'
+        | 'priority'
+        | 'trace'
+        | 'invariants'
+      >
+    | undefined
+  /**
+   * The source of time and timers, for tests and simulations.
+   * @defaultValue `performance.now`, `Date.now`, `setTimeout` and `setImmediate`
+   */
+  readonly clock?: Clock | undefined
+  /**
+   * The source of numbers in `[0, 1)`, for tests and simulations. Unique ids are drawn from it, so the sequence must differ
+   * between nodes and between restarts.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
+}
+
+type AnyOptions = RaftNodeOptions<unknown, unknown, unknown, unknown>
+type Defined<T> = { readonly [Name in keyof T]-?: NonNullable<T[Name]> }
+
+/** Validated options with defaults applied. */
+export interface ResolvedNodeOptions extends Defined<
+  Omit<
+    AnyOptions,
+    | 'name'
+    | 'members'
+    | 'join'
+    | 'stateMachine'
+    | 'storage'
+    | 'bootstrap'
+    | 'codecs'
+    | 'snapshots'
+    | 'raft'
+    | 'logger'
+  >
+> {
+  /** `null` if the node was started with an `id`. Otherwise `id` is 0 until it has been assigned. */
+  readonly name: string | null
+  /** The addresses in `join` and `members`, except this node's. */
+  readonly seeds: readonly string[]
+  /** The name of the group if the node is a replica on a host, otherwise `null`. */
+  readonly group: string | null
+  /** Whether the node is a replica or the catalog of a host. */
+  readonly isHosted: boolean
+  /** `Infinity` unless the node is a replica on a host, which detects the failures of its peers. */
+  readonly quiesceAfterMs: number
+  readonly resources: Resources
+  readonly latencies: Latencies
+  readonly stateMachine: AnyStateMachine
+  readonly storage: AsyncStorage
+  /** The `bootstrap` or `members` option, sorted by id. */
+  readonly founders: readonly InitialVoter[] | null
+  readonly codecs: Codecs<unknown, unknown>
+  readonly snapshots: Defined<SnapshotPolicy>
+  readonly raft: Omit<RaftOptions, 'id' | 'storage'> & {
+    readonly electionTick: number
+    readonly heartbeatTick: number
+  }
+  readonly tickMs: number
+  /** The transport's limit, or 1 GiB if it has none. */
+  readonly maxMessageBytes: number
+}
+
+const MIB = 1024 * 1024
+/** An upper bound for the size of a message besides its command. */
+const messageOverhead = 2048
+
+const defaults = () => ({
+  name: null,
+  members: null,
+  join: null,
+  role: 'voter' as const,
+  joinTimeoutMs: 30_000,
+  id: null,
+  stateMachine: undefined,
+  storage: undefined,
+  transport: undefined,
+  bootstrap: null,
+  codecs: {},
+  heartbeatIntervalMs: null,
+  electionTimeoutMs: 1000,
+  leases: false,
+  snapshots: {},
+  maxSnapshotRate: 32 * MIB,
+  forward: true,
+  timeoutMs: 10_000,
+  maxCommandBytes: MIB,
+  maxPendingEntries: 65_536,
+  maxPendingBytes: 64 * MIB,
+  diskStallTimeoutMs: null,
+  mixedCluster: false,
+  checksumIntervalMs: 300_000,
+  logger: null,
+  onStopped: () => {},
+  raft: {},
+  clock: systemClock,
+  random: systemRandom,
+})
+
+export function nodeOptionNames(): readonly string[] {
+  return Object.keys(defaults())
+}
+
+/** Applies defaults and validates the options. Throws {@link OptionsError}. */
+export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
+  const given = withDefaults(input, defaults)
+  const { name, transport, electionTimeoutMs, maxCommandBytes } = given
+  assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
+  const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
+  const options = { ...given, heartbeatIntervalMs }
+  assertStateMachine(options.stateMachine, options.mixedCluster)
+  assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
+  assertMethods('transport', transport, ['start', 'send', 'stop'])
+  assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
+  if (transport.request === undefined && !options.mixedCluster)
+    throw new OptionsError(
+      'transport',
+      'a transport with a `request` method',
+      transport,
+      'Implement it; nodes use it to verify that they belong to the same cluster',
+    )
+  for (const option of [
+    'heartbeatIntervalMs',
+    'maxCommandBytes',
+    'maxPendingEntries',
+    'maxPendingBytes',
+  ] as const)
+    assertInteger(option, options[option], 1)
+  if (electionTimeoutMs < 3 * heartbeatIntervalMs)
+    throw new OptionsError(
+      'electionTimeoutMs',
+      `at least three times heartbeatIntervalMs, ${3 * heartbeatIntervalMs}`,
+      electionTimeoutMs,
+    )
+  const diskStallTimeoutMs = options.diskStallTimeoutMs ?? 10 * electionTimeoutMs
+  assertPositive('diskStallTimeoutMs', diskStallTimeoutMs)
+  for (const option of ['timeoutMs', 'joinTimeoutMs', 'maxSnapshotRate', 'checksumIntervalMs'] as const)
+    assertPositive(option, options[option])
+  const { maxMessageBytes = 2 ** 30 } = transport
+  // An entry that the transport cannot carry would block all later entries.
+  if (maxCommandBytes + messageOverhead > maxMessageBytes)
+    throw new OptionsError(
+      'maxCommandBytes',
+      `less than maxMessageBytes, ${maxMessageBytes}`,
+      maxCommandBytes,
+    )
+  const tickMs = heartbeatIntervalMs / ticksPerHeartbeat
+  const raft = resolveRaftOptions(options.raft, maxMessageBytes)
+  const placement = name === null ? resolveId(input) : resolveName(name, input)
+  const log = createLog(name ?? String(placement.id), options.clock, options.logger ?? undefined)
+  return {
+    ...options,
+    ...placement,
+    storage: toAsyncStorage(options.storage),
+    group: null,
+    isHosted: false,
+    quiesceAfterMs: Infinity,
+    resources: createResources(new Scheduler(options.clock, tickMs), log, Infinity, Infinity),
+    latencies: createLatencies(),
+    codecs: resolveCodecs(options.codecs),
+    snapshots: resolveSnapshotPolicy(options.snapshots),
+    diskStallTimeoutMs,
+    maxMessageBytes,
+    tickMs,
+    raft: {
+      ...raft,
+      electionTick: Math.round(electionTimeoutMs / tickMs),
+      heartbeatTick: ticksPerHeartbeat,
+      readOnly: options.leases ? 'lease-based' : 'safe',
+      maxUncommittedSize: options.maxPendingBytes,
+      // A backlog stays in the storage, from which the core reads this much at a time.
+      maxCommittedSizePerReady: 4 * MIB,
+      asyncStorageWrites: true,
+      // MsgProp has no response and no term, so a lost one could not be retried safely.
+      disableProposalForwarding: true,
+      random: options.random,
+    },
+  }
+}
+
+/** Throws unless `value` is an object whose properties are all among `names`. `path` names it in errors. */
+export function assertKnownOptions(path: string, value: unknown, names: readonly string[]): void {
+  if (!isObject(value)) throw new OptionsError(path, 'an object', value)
+  for (const name in value) {
+    if (names.includes(name)) continue
+    const option = path === 'options' ? name : `${path}.${name}`
+    throw unknownOptionError(option, names, (value as Record<string, unknown>)[name])
+  }
+}
+
+export function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
+  if (typeof machine === 'function')
+    throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
+  assertMethods('stateMachine', machine, ['apply', 'snapshot'])
+  if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
+  if (!isDurable(machine)) return
+  assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
+  if (mixedCluster) throw new OptionsError('mixedCluster', 'false for a DurableStateMachine', mixedCluster)
+}
+
+type Placement = Pick<ResolvedNodeOptions, 'id' | 'founders' | 'seeds'>
+
+function resolveId(input: AnyOptions): Placement {
+  const { id, bootstrap, transport } = input
+  if (id === undefined) throw new OptionsError('name', 'a string', undefined, 'Pass `name` or `id`')
+  assertNodeId(id)
+  for (const option of ['members', 'join', 'role'] as const)
+    if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
+  return {
+    id,
+    seeds: [],
+    founders: bootstrap === undefined ? null : resolveFounders(bootstrap, id, transport),
+  }
+}
+
+function resolveName(name: string, input: AnyOptions): Placement {
+  const { members = {}, join = [], role = 'voter', transport } = input
+  const validName = '1 to 128 letters, digits, ".", "_" or "-"'
+  if (!isMemberName(name)) throw new OptionsError('name', validName, name)
+  for (const option of ['id', 'bootstrap', 'mixedCluster'] as const)
+    if ((input[option] ?? false) !== false)
+      throw new OptionsError(option, 'omitted with `name`', input[option])
+  if (!['voter', 'learner'].includes(role)) throw new OptionsError('role', '"voter" or "learner"', role)
+  const isPlainObject = isObject(members) && !(Symbol.iterator in members)
+  if (!isPlainObject || !Object.values(members).every((address) => typeof address === 'string'))
+    throw new OptionsError('members', 'an object that maps names to addresses', members)
+  if (!Object.keys(members).every(isMemberName))
+    throw new OptionsError('members', `an object whose keys have ${validName}`, members)
+  if (new Set(Object.values(members)).size < Object.keys(members).length)
+    throw new OptionsError('members', 'an object with a different address for each name', members)
+  if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
+    throw new OptionsError('join', 'an array of addresses', join)
+  const founders: InitialVoter[] = Object.keys(members)
+    .sort()
+    .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
+  const addresses = new Set([...join, ...Object.values(members)])
+  for (const address of addresses) transport.validateAddress?.(1, address)
+  if (addresses.size === 0) founders.push({ id: 1, name, address: null })
+  if (Object.hasOwn(members, name)) addresses.delete(members[name] as string)
+  if (addresses.size > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
+  if (role === 'learner' && founders.some((founder) => founder.name === name))
+    throw new OptionsError(
+      'role',
+      '"voter" for a founder',
+      role,
+      'Omit the node from `members`, and pass `join`',
+    )
+  return { id: 0, founders: founders.length > 0 ? founders : null, seeds: [...addresses] }
+}
+
+function resolveFounders(
+  bootstrap: BootstrapOptions,
+  id: NodeId,
+  transport: Transport,
+): readonly InitialVoter[] {
+  assertKnownOptions('bootstrap', bootstrap, ['voters', 'addresses'])
+  const { voters, addresses = {} } = bootstrap
+  if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))
+    throw new OptionsError('bootstrap.voters', `distinct node ids that include ${id}`, voters)
+  if (!isAddresses(addresses))
+    throw new OptionsError('bootstrap.addresses', 'an object that maps node ids to strings', addresses)
+  for (const [voter, address] of Object.entries(addresses))
+    transport.validateAddress?.(Number(voter), address)
+  return voters.toSorted((a, b) => a - b).map((voter) => ({ id: voter, address: addresses[voter] ?? null }))
+}
+
+export function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs<unknown, unknown> {
+  assertKnownOptions('codecs', codecs, ['command', 'result'])
+  const { command = jsonCodec(), result = jsonCodec() } = codecs
+  assertMethods('codecs.command', command, ['encode', 'decode'])
+  assertMethods('codecs.result', result, ['encode', 'decode'])
+  return { command, result }
+}
+
+function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotPolicy> {
+  const initial = {
+    everyEntries: 10_000,
+    everyBytes: 64 * MIB,
+    minRatio: 0.25,
+    trailingEntries: 1000,
+    maxRetainedBytes: 256 * MIB,
+  }
+  if (input === false) return { ...initial, everyEntries: Infinity, everyBytes: Infinity, trailingEntries: 0 }
+  assertKnownOptions('snapshots', input, Object.keys(initial))
+  const policy = withDefaults(input, () => initial)
+  assertInteger('snapshots.everyEntries', policy.everyEntries, 1)
+  assertInteger('snapshots.everyBytes', policy.everyBytes, 1)
+  assertInteger('snapshots.trailingEntries', policy.trailingEntries, 0)
+  assertInteger('snapshots.maxRetainedBytes', policy.maxRetainedBytes, 0)
+  if (!Number.isFinite(policy.minRatio) || policy.minRatio < 0)
+    throw new OptionsError('snapshots.minRatio', 'a number >= 0', policy.minRatio)
+  return policy
+}
+
+/** RawNode validates the values. */
+function resolveRaftOptions(raft: NonNullable<AnyOptions['raft']>, maxMessageBytes: number) {
+  assertKnownOptions('raft', raft, [
+    'preVote',
+    'checkQuorum',
+    'maxSizePerMsg',
+    'maxInflightMsgs',
+    'maxInflightBytes',
+    'priority',
+    'trace',
+    'invariants',
+  ])
+  if (raft.trace !== undefined && typeof raft.trace !== 'function')
+    throw new OptionsError('raft.trace', 'a function', raft.trace)
+  const maxSizePerMsg = Math.min(raft.maxSizePerMsg ?? MIB, Math.floor(maxMessageBytes / 2))
+  // Encoding everything that a follower lacks at once would delay the heartbeats of the others.
+  const maxInflightBytes = raft.maxInflightBytes ?? Math.max(4 * MIB, maxSizePerMsg)
+  return { ...raft, maxSizePerMsg, maxInflightBytes }
+}
+
+/** Adapts a synchronous storage to the asynchronous interface. */
+export function toAsyncStorage(storage: AsyncStorage | Storage): AsyncStorage {
+  if ('write' in storage) return storage
+  const { snapshotStore } = storage
+  return {
+    ...(snapshotStore !== undefined && { snapshotStore }),
+    hardState: () => storage.hardState(),
+    confState: () => storage.confState(),
+    firstIndex: () => storage.firstIndex(),
+    lastIndex: () => storage.lastIndex(),
+    term: (index) => storage.term(index),
+    entries: (lo, hi, maxSize) => storage.entries(lo, hi, maxSize),
+    snapshot: () => storage.snapshot(),
+    metadata: () => storage.metadata(),
+    compact: (index) => storage.compact(index),
+    write: (batch) => promiseTry(() => storage.append(batch)),
+    writeSnapshot: (index, confState, data) =>
+      promiseTry(() => storage.createSnapshot(index, confState, data)),
+    writeConfState: (confState, index) => promiseTry(() => storage.saveConfState(confState, index)),
+    writeMetadata: (data) => promiseTry(() => storage.saveMetadata(data)),
+  }
+}

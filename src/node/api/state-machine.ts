@@ -1,0 +1,172 @@
+/** Interfaces that the application implements (§2). */
+
+import type { LogIndex, Term } from '../../core/types.ts'
+
+/** A value, or a promise for it. */
+export type Awaitable<T> = T | PromiseLike<T>
+
+/** Describes the entry being applied. It is the same on every node. */
+export interface ApplyContext {
+  readonly index: LogIndex
+  readonly term: Term
+  /**
+   * The leader's wall-clock time when it appended the entry, in milliseconds since the epoch. It never decreases: if a
+   * leader's clock is behind, the timestamp stays at its previous value until that clock has caught up.
+   */
+  readonly timestamp: number
+}
+
+/** Serialized state: a single buffer, or chunks that are read sequentially. */
+export type SnapshotBytes = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>
+
+/** An immutable copy or view of the state, which the node serializes while it applies later commands. */
+export interface SnapshotView {
+  /** Serializes the captured state. It must not read the live state. */
+  serialize(): Awaitable<SnapshotBytes>
+  /** Frees the view. Called once, after serialization has completed or failed. */
+  release?(): Awaitable<void>
+}
+
+/**
+ * The replicated application state. It must be deterministic: the same commands in the same order must produce the
+ * same state and results on every node. Do not read clocks, random numbers or external state in `apply`.
+ *
+ * The state lives in memory: after a restart, the node restores the latest snapshot and replays the log. For state on
+ * disk, implement {@link DurableStateMachine}.
+ *
+ * @example
+ * ```ts
+ * import type { StateMachine } from 'quorate'
+ *
+ * class Counter implements StateMachine<number, number, void, number> {
+ *   value = 0
+ *   apply(amount: number) {
+ *     return (this.value += amount)
+ *   }
+ *   query() {
+ *     return this.value
+ *   }
+ *   snapshot() {
+ *     return new TextEncoder().encode(String(this.value))
+ *   }
+ *   restore(snapshot: Uint8Array) {
+ *     this.value = Number(new TextDecoder().decode(snapshot))
+ *   }
+ * }
+ * ```
+ */
+export interface StateMachine<Command = Uint8Array, Result = unknown, Query = void, QueryResult = never> {
+  /**
+   * Applies a committed command. If it returns a promise, the node waits for it before the next command or query.
+   *
+   * To reject the command, throw a {@link CommandRejectedError} before changing any state. Any other exception stops the node.
+   * @returns the result for the proposer, which receives a copy made by the result codec
+   */
+  apply(command: Command, context: ApplyContext): Awaitable<Result>
+  /**
+   * Runs a read-only query. The caller receives the return value itself, so do not return mutable internal state.
+   * Asynchronous queries may overlap each other, but no command is applied until they have completed.
+   */
+  query?(query: Query): Awaitable<QueryResult>
+  /**
+   * Serializes the state (§7). It may be async or a generator: no command is applied until the last chunk has been read.
+   * To avoid that pause for a large state, capture a copy and return a {@link SnapshotView}.
+   *
+   * @example
+   * ```ts
+   * class Table {
+   *   rows: string[] = []
+   *   snapshot() {
+   *     const rows = [...this.rows] // The rows themselves must be immutable.
+   *     return {
+   *       *serialize() {
+   *         for (const row of rows) yield new TextEncoder().encode(`${JSON.stringify(row)}\n`)
+   *       },
+   *     }
+   *   }
+   * }
+   * ```
+   */
+  snapshot(): Awaitable<SnapshotBytes | SnapshotView>
+  /** Replaces the entire state with a snapshot. No command or query runs until it completes. Required unless `restoreFrom` exists. */
+  restore?(snapshot: Uint8Array): Awaitable<void>
+  /** A streaming alternative to `restore`, used if present. Chunk boundaries may differ from those of `snapshot`. */
+  restoreFrom?(snapshot: AsyncIterable<Uint8Array>): PromiseLike<void>
+  /**
+   * Returns a short digest of the state, which must be equal for equal states. The replicas compare it at the same index
+   * every `checksumIntervalMs`, and emit `stateMismatch` if it differs. No command is applied until it completes.
+   */
+  checksum?(): Awaitable<string>
+}
+
+/**
+ * A state machine that keeps its state on disk, and resumes after a restart without restoring a snapshot or replaying
+ * the log.
+ *
+ * The node applies each batch of commands between `begin` and `commit`. With each commit, the state machine stores a few
+ * opaque records that hold the applied index, the membership and the deduplication state, so that these always match
+ * the data. Queries and snapshots run only between batches.
+ *
+ * `snapshot` is called only when a peer or a backup needs one. It may include or omit the records. `restoreFrom` need not
+ * be atomic, because the node calls it again after a crash. It is never called while a {@link SnapshotView} is open.
+ *
+ * @example
+ * ```ts
+ * import Database from 'better-sqlite3'
+ * import type { DurableStateMachine, StateMachine } from 'quorate'
+ *
+ * const db = new Database('data/app.db')
+ * db.exec('CREATE TABLE IF NOT EXISTS raft (key TEXT PRIMARY KEY, value BLOB)')
+ *
+ * const durable: Omit<DurableStateMachine, keyof StateMachine> = {
+ *   load: () => db.prepare<[], [string, Uint8Array]>('SELECT key, value FROM raft').raw().all(),
+ *   begin: () => void db.exec('BEGIN'),
+ *   commit(records) {
+ *     for (const [key, value] of records) {
+ *       if (value === null) db.prepare('DELETE FROM raft WHERE key = ?').run(key)
+ *       else db.prepare('REPLACE INTO raft VALUES (?, ?)').run(key, value)
+ *     }
+ *     db.exec('COMMIT')
+ *   },
+ *   rollback: () => void db.exec('ROLLBACK'),
+ *   sync() {}, // With `PRAGMA synchronous = FULL`, each commit is already durable.
+ * }
+ * ```
+ */
+export interface DurableStateMachine<
+  Command = Uint8Array,
+  Result = unknown,
+  Query = void,
+  QueryResult = never,
+> extends StateMachine<Command, Result, Query, QueryResult> {
+  /** Returns all records that `commit` has stored, in any order. A new database has none. */
+  load(): Awaitable<Iterable<readonly [key: string, value: Uint8Array]>>
+  /** Starts a transaction. */
+  begin(): Awaitable<void>
+  /**
+   * Stores the records and commits the transaction, atomically. After a power loss, commits since the last `sync` may be
+   * missing, provided that no later one is present.
+   * @param records - the changed records. Keys are short ASCII strings, and a `null` value deletes the record
+   * @param index - the last applied index. The records already include it
+   */
+  commit(records: ReadonlyMap<string, Uint8Array | null>, index: LogIndex): Awaitable<void>
+  /** Discards the transaction after a failure, before the node stops. */
+  rollback(): Awaitable<void>
+  /** Makes all commits durable. The node calls it before it compacts the log. Leave it empty if `commit` is durable. */
+  sync(): Awaitable<void>
+}
+
+/** Serializes values. `decode` must accept the output of `encode` from every application version in the cluster. */
+export interface Codec<T> {
+  /** Encodes a value. The node copies the returned bytes. */
+  encode(value: T): Uint8Array
+  /** Decodes a value. The bytes belong to the log: do not retain or modify them. */
+  decode(bytes: Uint8Array): T
+}
+
+export type AnyStateMachine = StateMachine<unknown, unknown, unknown, unknown>
+export type AnyDurableStateMachine = DurableStateMachine<unknown, unknown, unknown, unknown>
+
+export function isDurable(machine: AnyStateMachine): machine is AnyDurableStateMachine {
+  return 'load' in machine && 'commit' in machine
+}

@@ -1,0 +1,513 @@
+/**
+ * Cluster identity, which keeps separate histories from merging (docs/internals/adr/0016-cluster-identity.md).
+ *
+ * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its founders, and
+ * starts once a majority of them is known. Any two majorities share a founder, so two clusters with the same founders
+ * but separate histories disagree about a storage id. Members that are added later record theirs in the log.
+ */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { isMember } from '../../core/conf-state.ts'
+import { OptionsError, StorageError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import { isNodeId, isObject, isUint } from '../../core/validate.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import { idRange, randomId } from '../api/clock.ts'
+import { WipedNodeError } from '../api/errors.ts'
+import { type InitialVoter, isMemberName, type Membership } from '../state/membership.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+
+interface Founder extends InitialVoter {
+  /** `null` until the founder has started. */
+  readonly storageId: number | null
+}
+
+export interface Cluster {
+  readonly id: number
+  /** Sorted by id. */
+  readonly founders: readonly Founder[]
+  /** The checksum of the founders' initial state, or `null` if there is only one founder. */
+  readonly initialState: string | null
+}
+
+/** The contents of `Storage.metadata`. */
+interface Metadata {
+  readonly node: NodeId
+  readonly name: string | null
+  readonly storageId: number
+  /** Binds an on-disk state machine to this storage. Unlike `storageId`, it survives a recovery. */
+  readonly stateId: number
+  readonly cluster: Cluster | null
+  /** Whether an on-disk state machine is being overwritten with a snapshot, so that its contents may be incomplete. */
+  readonly isRestoring?: boolean | undefined
+  /** Whether the log starts from a backup, so that an empty log means an interrupted restore. */
+  readonly isFromBackup?: boolean | undefined
+  /** Whether a host has begun to delete this replica, so that its database may be gone. */
+  readonly isDeleted?: boolean | undefined
+  /** The peer that knew an earlier storage of this node, if any. */
+  readonly wipeReportedBy?: NodeId | undefined
+}
+
+/** The message by which two nodes compare their identities. The request and the response have the same form. */
+export interface Hello {
+  readonly storageId: number
+  /** `null` if the sender has not founded or joined a cluster. */
+  readonly cluster: Cluster | null
+  /** The founders in the sender's options. */
+  readonly bootstrap: readonly InitialVoter[] | null
+  /** The checksum of the sender's state, if it is waiting to create a cluster. */
+  readonly initialState: string | null
+  /** The term of the sender's last entry. */
+  readonly lastTerm: Term
+  /** What the sender's cluster has recorded about the recipient. */
+  readonly recipient: { readonly storageId: number | null; readonly isRemoved: boolean }
+}
+
+/** The conclusion drawn from a peer's {@link Hello}. */
+export type Verdict =
+  | { readonly type: 'compatible' }
+  | { readonly type: 'mismatch'; readonly message: string }
+  /** The peer was added as a member and is waiting for its storage id to be committed. */
+  | { readonly type: 'peer-needs-admission' }
+  /** This node has lost the storage that it had as a member. */
+  | { readonly type: 'wiped' }
+  /** This node has been removed. */
+  | { readonly type: 'removed' }
+
+/** Allows for name resolution and connection setup, which can take much longer than an election timeout. */
+const minFoundingDelayMs = 2000
+
+const compatible: Verdict = { type: 'compatible' }
+
+/** Owns a node's identity, and decides when a node with an empty storage may take part in a cluster. */
+export class Identity {
+  readonly #options: ResolvedNodeOptions
+  readonly #storage: AsyncStorage
+  #metadata: Metadata
+  #fingerprint: number | null
+  /** The checksum of this founder's state. The driver sets it before the first hello. */
+  initialState: string | null = null
+  /** Serializes writes of the metadata. */
+  #updates: Promise<void> = Promise.resolve()
+  /** Until this node has a cluster: the latest hello of each reachable peer. */
+  readonly #hellos = new Map<NodeId, Hello>()
+  /** The time since which this node could have started without the remaining founders. */
+  #readySince: number | null = null
+
+  private constructor(options: ResolvedNodeOptions, metadata: Metadata) {
+    this.#options = options
+    this.#storage = options.storage
+    this.#metadata = metadata
+    this.#fingerprint = fingerprintOf(metadata.cluster)
+  }
+
+  /**
+   * Reads the identity, or creates one in an empty storage.
+   * @throws OptionsError if the storage belongs to another node, or has a log but no identity
+   * @throws WipedNodeError if an earlier start found that this storage replaces a lost one
+   */
+  static async open(options: ResolvedNodeOptions): Promise<Identity> {
+    const { id, name, storage, random } = options
+    let metadata = readMetadata(storage, name === null ? { id } : { name })
+    // A named node may take another id for as long as it is not part of a cluster.
+    if (metadata?.node !== id) metadata = null
+    if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy, name)
+    if (!options.mixedCluster && (metadata?.cluster ?? null) === null && !isEmpty(storage))
+      throw new OptionsError(
+        'storage',
+        'empty or part of a cluster',
+        'a log without a cluster identity',
+        'Pass an empty storage and the `bootstrap` option, or set `mixedCluster` if the log was written with it',
+      )
+    if (metadata?.isFromBackup === true && isEmpty(storage))
+      throw new OptionsError(
+        'storage',
+        'complete',
+        'a failed or interrupted restore',
+        'Restore the backup again, or delete the data to start without it',
+      )
+    if (metadata === null) {
+      const storageId = randomId(random)
+      metadata = { node: id, name, storageId, stateId: storageId, cluster: null }
+      await writeMetadata(storage, metadata)
+    }
+    return new Identity(options, metadata)
+  }
+
+  get cluster(): Cluster | null {
+    return this.#metadata.cluster
+  }
+
+  get stateId(): number {
+    return this.#metadata.stateId
+  }
+
+  get isRestoring(): boolean {
+    return this.#metadata.isRestoring === true
+  }
+
+  setRestoring(isRestoring: boolean): Promise<void> {
+    return this.#write(() => ({ isRestoring }))
+  }
+
+  /** A digest of `cluster` that accompanies every message. Nodes exchange Raft messages only while theirs are equal. */
+  get fingerprint(): number | null {
+    return this.#fingerprint
+  }
+
+  /** The voters of the initial snapshot, if this node is a founder and has yet to write that snapshot. */
+  get initialVoters(): readonly InitialVoter[] | null {
+    const { id, founders, mixedCluster } = this.#options
+    const voters = mixedCluster ? founders : (this.cluster?.founders ?? null)
+    return voters?.some((voter) => voter.id === id) === true && isEmpty(this.#storage) ? voters : null
+  }
+
+  hello(peer: NodeId, membership: Membership): Hello {
+    return {
+      storageId: this.#metadata.storageId,
+      cluster: this.cluster,
+      bootstrap: this.#options.founders,
+      initialState: this.initialState,
+      lastTerm: this.#lastTerm(),
+      recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
+    }
+  }
+
+  /** Compares a peer's identity with this node's, and durably merges what the peer knows about late founders. */
+  async receive(peer: NodeId, hello: Hello, membership: Membership): Promise<Verdict> {
+    const cluster = this.cluster
+    if (cluster === null) {
+      const verdict = this.#receiveAsNewNode(peer, hello)
+      // Otherwise, wiped founders that a supervisor keeps restarting would found a cluster as soon as the peer is down.
+      if (verdict.type === 'wiped') await this.#write(() => ({ wipeReportedBy: peer }))
+      return verdict
+    }
+    if (hello.cluster === null) {
+      if (membership.removed.has(peer)) return compatible
+      const known = this.#storageIdOf(peer, membership)
+      if (known === hello.storageId) return compatible
+      if (known !== null)
+        return mismatch(
+          membership.names.has(peer)
+            ? `node ${membership.names.get(peer)} has lost its storage; it will rejoin at its next start`
+            : `node ${peer} has lost its storage; remove it and add it under a new id`,
+        )
+      if (hello.bootstrap !== null)
+        return compareOrigins(peer, cluster, { ...hello, founders: hello.bootstrap })
+      const needsAdmission = isMember(membership.confState, peer) && founderOf(cluster, peer) === undefined
+      return needsAdmission ? { type: 'peer-needs-admission' } : compatible
+    }
+    const theirs = hello.cluster
+    const verdict = compareClusters(peer, cluster, theirs)
+    if (verdict.type === 'mismatch' || membership.removed.has(peer)) return verdict
+    await this.#update((ours) =>
+      // An update that completed in the meantime may conflict.
+      compareClusters(peer, ours as Cluster, theirs).type === 'mismatch'
+        ? ours
+        : merge(ours as Cluster, theirs, hello.lastTerm - this.#lastTerm()),
+    )
+    return hello.recipient.isRemoved ? { type: 'removed' } : compatible
+  }
+
+  /** Forgets the hello of a peer that no longer responds, so that its configuration does not block founding. */
+  unreachable(peer: NodeId): void {
+    this.#hellos.delete(peer)
+  }
+
+  /** Returns the peers that a node without a cluster should contact. */
+  contacts(): readonly NodeId[] {
+    const founders = this.#options.founders ?? this.#clusterWithVacancy()?.founders ?? []
+    return founders.map(({ id }) => id).filter((id) => id !== this.#options.id)
+  }
+
+  /** Returns the cluster that this new node may found or join now, or `null` if it must keep waiting. */
+  decide(now: number): Cluster | null {
+    for (const { cluster, recipient } of this.#hellos.values())
+      if (cluster !== null && recipient.storageId === this.#metadata.storageId) return cluster
+    const cluster = this.#clusterWithVacancy() ?? this.#newCluster()
+    if (cluster === null) {
+      this.#readySince = null
+      return null
+    }
+    // A founder that has not responded yet may be the one that knows this node's earlier storage.
+    this.#readySince ??= now
+    const hasWaited =
+      now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minFoundingDelayMs)
+    if (!hasWaited && !this.contacts().every((id) => this.#hellos.has(id))) return null
+    const storageId = this.#metadata.storageId
+    const founders = cluster.founders.map((founder) =>
+      founder.id === this.#options.id ? { ...founder, storageId } : founder,
+    )
+    return { ...cluster, founders }
+  }
+
+  /**
+   * Durably makes this node part of a cluster that {@link Identity.decide} has returned.
+   * @throws WipedNodeError if a peer has reported a wipe in the meantime. The log must then stay empty
+   */
+  async join(cluster: Cluster): Promise<void> {
+    await this.#update(() => cluster)
+    // A report that arrived during the write is queued behind it.
+    await this.#updates
+    const { node, name, wipeReportedBy } = this.#metadata
+    if (wipeReportedBy !== undefined) throw new WipedNodeError(node, wipeReportedBy, name)
+    this.#hellos.clear()
+  }
+
+  #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
+    const { storageId, isRemoved } = hello.recipient
+    const { name, group } = this.#options
+    // A named node that chose its own id has taken that of a founder that was replaced, and must join under another.
+    if (isRemoved) return { type: name === null || group !== null ? 'removed' : 'wiped' }
+    if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
+    this.#hellos.set(peer, hello)
+    return this.#compareOrigin(peer, hello)
+  }
+
+  #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState }: Hello): Verdict {
+    const { id, founders } = this.#options
+    const theirs = cluster ?? (bootstrap && { founders: bootstrap, initialState })
+    if (theirs === null) return compatible
+    // A founder that was started without the list of founders learns it from its peers, but still has its own state.
+    const ours = founders ?? (cluster && founderOf(cluster, id) && cluster.founders)
+    return ours
+      ? compareOrigins(peer, { founders: ours, initialState: this.initialState }, theirs)
+      : compatible
+  }
+
+  /** Returns a running cluster of which this node is a founder that has never started. */
+  #clusterWithVacancy(): Cluster | null {
+    const { id } = this.#options
+    for (const [peer, hello] of this.#hellos) {
+      const { cluster } = hello
+      if (cluster === null || founderOf(cluster, id)?.storageId !== null) continue
+      if (this.#compareOrigin(peer, hello).type === 'compatible') return cluster
+    }
+    return null
+  }
+
+  /** Returns a new cluster if a majority of the founders is new and agrees, and no reachable founder disagrees. */
+  #newCluster(): Cluster | null {
+    const { id: self, founders: configured } = this.#options
+    if (configured === null) return null
+    const founders: Founder[] = []
+    for (const founder of configured) {
+      const hello = this.#hellos.get(founder.id)
+      const { cluster = null, bootstrap = null, storageId = null } = hello ?? {}
+      if (cluster !== null || (hello && this.#compareOrigin(founder.id, hello).type === 'mismatch'))
+        return null
+      if (founder.id === self) founders.push({ storageId: this.#metadata.storageId, ...founder })
+      else founders.push({ storageId: bootstrap === null ? null : storageId, ...founder })
+    }
+    const started = founders.filter(({ storageId }) => storageId !== null)
+    return 2 * started.length > founders.length
+      ? { id: digest(0, founders), founders, initialState: this.initialState }
+      : null
+  }
+
+  #storageIdOf(peer: NodeId, membership: Membership): number | null {
+    const founder = this.cluster === null ? undefined : founderOf(this.cluster, peer)
+    return founder?.storageId ?? membership.storageIds.get(peer) ?? null
+  }
+
+  #lastTerm(): Term {
+    return this.#storage.term(this.#storage.lastIndex()) as Term
+  }
+
+  #update(change: (cluster: Cluster | null) => Cluster | null): Promise<void> {
+    return this.#write(() => {
+      const cluster = change(this.cluster)
+      return cluster === null || fingerprintOf(cluster) === this.#fingerprint ? null : { cluster }
+    })
+  }
+
+  /** Writes a change before using it, because a peer that sees the fingerprint relies on this node's record. */
+  #write(change: () => Partial<Metadata> | null): Promise<void> {
+    const write = async (): Promise<void> => {
+      const changed = change()
+      if (changed === null) return
+      const metadata = { ...this.#metadata, ...changed }
+      await writeMetadata(this.#storage, metadata)
+      this.#metadata = metadata
+      this.#fingerprint = fingerprintOf(metadata.cluster)
+    }
+    this.#updates = this.#updates.then(write)
+    return this.#updates
+  }
+}
+
+/** Gives a stopped node's storage the identity of a new cluster, of which the node is the only founder. */
+export async function renewIdentity(
+  storage: AsyncStorage,
+  owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
+  random: Random,
+): Promise<void> {
+  const storageId = randomId(random)
+  const founders = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
+  const cluster = { id: randomId(random), founders, initialState: null }
+  await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
+}
+
+/** Records that a stopped replica is being deleted. */
+export async function markDeleted(storage: AsyncStorage): Promise<void> {
+  const metadata = readMetadata(storage, {})
+  if (metadata !== null && metadata.isDeleted !== true)
+    await writeMetadata(storage, { ...metadata, isDeleted: true })
+}
+
+/** @throws OptionsError if the storage belongs to another node */
+export function readMetadata(
+  storage: Pick<AsyncStorage, 'metadata'>,
+  owner: { readonly id?: NodeId | undefined; readonly name?: string },
+): Metadata | null {
+  const bytes = storage.metadata()
+  if (bytes === null) return null
+  let metadata: Metadata
+  try {
+    metadata = JSON.parse(decodeText(bytes)) as Metadata
+    if (!isId(metadata.storageId) || !(metadata.cluster === null || isCluster(metadata.cluster)))
+      throw new RangeError('unexpected contents')
+  } catch (cause) {
+    throw new StorageError('The metadata was not written by this version of RaftNode', bytes, cause)
+  }
+  const { id = metadata.node, name = metadata.name } = owner
+  if (id === metadata.node && name === metadata.name) return metadata
+  const [option, stored, value] =
+    id === metadata.node ? ['name', metadata.name, name] : ['id', metadata.node, id]
+  const expected = `${stored ?? 'omitted'}, as for the node that wrote this storage`
+  throw new OptionsError(option, expected, value, 'Use the storage that belongs to this node')
+}
+
+export function isEmpty(storage: AsyncStorage): boolean {
+  return storage.lastIndex() === 0 && storage.hardState() === null
+}
+
+function writeMetadata(storage: AsyncStorage, metadata: Metadata): Promise<void> {
+  return storage.writeMetadata(encodeText(JSON.stringify(metadata)))
+}
+
+export function formatClusterId({ id }: Cluster): string {
+  return id.toString(16).padStart(13, '0')
+}
+
+function founderOf({ founders }: Cluster, node: NodeId): Founder | undefined {
+  return founders.find(({ id }) => id === node)
+}
+
+function fingerprintOf(cluster: Cluster | null): number | null {
+  return cluster && digest(cluster.id, cluster.founders)
+}
+
+/** The ids are random, so their sum is as good as a hash. */
+function digest(seed: number, founders: readonly Founder[]): number {
+  return founders.reduce((sum, { storageId }) => (sum + (storageId ?? 0)) % idRange, seed)
+}
+
+/**
+ * Merges two views of one cluster. Founders that started it concurrently may have chosen different ids. The id of the node
+ * with the later log wins, so the id is final once an entry has been committed (§5.4.1).
+ */
+function merge(ours: Cluster, theirs: Cluster, theirTermLead: number): Cluster {
+  const takesTheirs = theirTermLead > 0 || (theirTermLead === 0 && theirs.id < ours.id)
+  const founders = ours.founders.map((founder) => ({
+    ...founder,
+    storageId: founder.storageId ?? founderOf(theirs, founder.id)?.storageId ?? null,
+  }))
+  return { ...ours, id: takesTheirs ? theirs.id : ours.id, founders }
+}
+
+export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
+  return compareClusters(0, ours, theirs).type === 'compatible'
+}
+
+function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict {
+  const replaced = ours.founders.find(({ id, storageId }) => {
+    const other = founderOf(theirs, id)?.storageId ?? null
+    return storageId !== null && other !== null && storageId !== other
+  })
+  if (replaced === undefined && haveSameMembers(ours.founders, theirs.founders)) return compatible
+  const cause =
+    replaced === undefined
+      ? `their founders are ${formatFounders(theirs.founders)} and ${formatFounders(ours.founders)}`
+      : `the storage of node ${replaced.id} was wiped or recovered`
+  return mismatch(
+    `node ${peer} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(ours)}) have separate histories: ${cause}`,
+  )
+}
+
+type Origin = Pick<Cluster, 'initialState'> & { readonly founders: readonly InitialVoter[] }
+
+/** Each founder starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
+function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
+  const name = [...theirs.founders, ...ours.founders].find(({ id }) => id === peer)?.name
+  if (!haveSameMembers(ours.founders, theirs.founders))
+    return mismatch(
+      `node ${name ?? peer} has the founders ${formatFounders(theirs.founders)}, but this node has ${formatFounders(ours.founders)}; ` +
+        (ours.founders[0]?.name === undefined
+          ? '`bootstrap` must be the same on all founders, and omitted on nodes that are added later'
+          : '`members` must be the same on all founders'),
+    )
+  if (ours.initialState === theirs.initialState) return compatible
+  return mismatch(
+    `the initial state of node ${name ?? peer} (checksum ${theirs.initialState}) differs from that of this node (${ours.initialState}); ` +
+      'start a node with `join` instead of as a founder to replace its state with that of the cluster, ' +
+      'or implement `checksum` if equal states have different snapshots',
+  )
+}
+
+function mismatch(message: string): Verdict {
+  return { type: 'mismatch', message }
+}
+
+export function haveSameMembers(a: readonly InitialVoter[], b: readonly InitialVoter[]): boolean {
+  return formatFounders(a) === formatFounders(b)
+}
+
+function formatFounders(founders: readonly InitialVoter[]): string {
+  return `[${founders.map(({ id, name = id, address }) => (address === null ? name : `${name} at ${address}`)).join(', ')}]`
+}
+
+/** Validates a hello from the network. */
+export function isHello(value: unknown): value is Hello {
+  if (!isObject(value)) return false
+  const { storageId, cluster, bootstrap, initialState, lastTerm, recipient } = value as Record<
+    keyof Hello,
+    unknown
+  >
+  if (!isId(storageId) || !isUint(lastTerm) || !isObject(recipient)) return false
+  const known = recipient as Record<keyof Hello['recipient'], unknown>
+  return (
+    (cluster === null || isCluster(cluster)) &&
+    (bootstrap === null || isInitialVoters(bootstrap)) &&
+    (initialState === null || typeof initialState === 'string') &&
+    (known.storageId === null || isId(known.storageId)) &&
+    typeof known.isRemoved === 'boolean'
+  )
+}
+
+export function isCluster(value: unknown): boolean {
+  const { id, founders, initialState } = (value ?? {}) as Cluster
+  return (
+    isId(id) &&
+    (initialState === null || typeof initialState === 'string') &&
+    isInitialVoters(founders) &&
+    founders.every(({ storageId }) => storageId === null || isId(storageId))
+  )
+}
+
+function isInitialVoters(value: unknown): boolean {
+  if (!Array.isArray(value) || value.length === 0) return false
+  let previous = 0
+  return value.every((founder: unknown) => {
+    const { id, name, address } = (founder ?? {}) as Record<keyof InitialVoter, unknown>
+    if (!isNodeId(id) || id <= previous) return false
+    previous = id
+    if (name !== undefined && !isMemberName(name)) return false
+    return address === null || typeof address === 'string'
+  })
+}
+
+function isId(value: unknown): boolean {
+  return isUint(value) && value < idRange
+}

@@ -1,0 +1,70 @@
+/** Sends Raft messages. */
+
+import type { MsgApp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
+
+/**
+ * Delays a MsgApp without entries until the next tick. Under load, the next entries carry the commit index instead, which
+ * halves the number of messages. Raft tolerates the delay and the loss, as it does on any network.
+ */
+export class Outbox {
+  /** The latest delayed message for each follower. */
+  readonly #delayed = new Map<NodeId, MsgApp>()
+  /** For each follower, the last entry that it has forwarded and is waiting to apply. */
+  readonly #awaited = new Map<NodeId, LogIndex>()
+  /** For each follower, the commit index of the last message that a heartbeat has replaced. */
+  readonly #announced = new Map<NodeId, LogIndex>()
+
+  /** Stops delaying messages to a follower until it has been sent commit index `index`. */
+  expedite(follower: NodeId, index: LogIndex): void {
+    this.#awaited.set(follower, index)
+  }
+
+  /** Returns the messages to send now, and keeps the others for {@link Outbox.takeDelayed}. */
+  filter(messages: readonly PeerMessage[]): readonly PeerMessage[] {
+    const immediate: PeerMessage[] = []
+    for (const message of messages) {
+      const { type, to } = message
+      if (type === 'MsgApp') {
+        const awaited = this.#awaited.get(to)
+        if (awaited !== undefined && message.commit >= awaited) this.#awaited.delete(to)
+        if (message.entries.length === 0 && awaited === undefined) {
+          this.#delayed.set(to, message)
+          continue
+        }
+        this.#delayed.delete(to)
+      } else if (type === 'MsgHeartbeat') {
+        // Overdue ticks produce several heartbeats, which would add to the overload that has delayed them.
+        if (messages.findLast((later) => later.type === type && later.to === to) !== message) continue
+        this.#dropIfRedundant(message)
+      } else if (type === 'MsgReadIndexResp') {
+        // The follower cannot serve the read until it knows that the read index is committed.
+        const delayed = this.#delayed.get(to)
+        if (delayed !== undefined) immediate.push(delayed)
+        this.#delayed.delete(to)
+      }
+      immediate.push(message)
+    }
+    return immediate
+  }
+
+  /** Drops a delayed message that only announces a commit index. A repeated one is a probe, which needs a response. */
+  #dropIfRedundant({ to, commit }: MsgHeartbeat): void {
+    const delayed = this.#delayed.get(to)
+    if (
+      delayed === undefined ||
+      commit < Math.max(delayed.commit, delayed.prevLogIndex) ||
+      this.#announced.get(to) === commit
+    )
+      return
+    this.#delayed.delete(to)
+    this.#announced.set(to, commit)
+  }
+
+  takeDelayed(): readonly PeerMessage[] {
+    if (this.#delayed.size === 0) return []
+    const messages = [...this.#delayed.values()]
+    this.#delayed.clear()
+    return messages
+  }
+}

@@ -1,0 +1,438 @@
+/** Membership changes and leadership transfers, which the leader carries out in several steps (thesis §3.10, thesis §4). */
+
+import { isJoint, isMember } from '../../core/conf-state.ts'
+import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
+import type { Driver } from '../driver/driver.ts'
+import {
+  IncompleteChangeError,
+  isRetryable,
+  OutcomeUnknownError,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../api/errors.ts'
+import {
+  findMember,
+  type Membership,
+  type MembershipChange,
+  planChange,
+  type ResolvedChange,
+  type Step,
+} from '../state/membership.ts'
+import type { RpcResponses } from '../cluster/rpc.ts'
+import { refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
+
+type ChangeResult = RpcResponses['changeMembership']
+
+export class Admin {
+  readonly #driver: Driver
+  #isChanging = false
+
+  constructor(driver: Driver) {
+    this.#driver = driver
+  }
+
+  async waitForLeader(context: RequestContext): Promise<NodeId> {
+    const driver = this.#driver
+    const hasLeader = (): boolean => {
+      driver.assertServing()
+      return driver.leader !== null
+    }
+    do await this.#until(hasLeader, context, 'No leader has been elected')
+    while (driver.leader === null)
+    return driver.leader
+  }
+
+  /**
+   * Carries out a change on the leader, and resumes it on the next leader if leadership changes between two steps.
+   * @param forward - overrides the `forward` option, for the node's own requests
+   */
+  async changeMembership(
+    change: MembershipChange<NodeId>,
+    expectedConfIndex: LogIndex | null,
+    context: RequestContext,
+    forward: boolean = this.#driver.options.forward,
+  ): Promise<ConfState> {
+    const driver = this.#driver
+    let partial: IncompleteChangeError | null = null
+    for (;;) {
+      // A resumed change must not override one that another caller has made in the meantime.
+      const expected = partial?.confIndex ?? expectedConfIndex
+      try {
+        const result = await this.#onLeader(context, {
+          isIdempotent: false,
+          forward,
+          local: () => this.changeAsLeader(change, expected, context),
+          remote: (leader, timeoutMs) =>
+            driver.rpc.request(
+              leader,
+              { type: 'changeMembership', change, expectedConfIndex: expected, timeoutMs },
+              context.timeoutMs,
+            ),
+        })
+        await this.#awaitLocally(result, context)
+        return result.confState
+      } catch (error) {
+        if (error instanceof IncompleteChangeError && isRetryable(error)) partial = error
+        else throw partial !== null && error instanceof RefusedError ? incomplete(error, partial) : error
+      }
+    }
+  }
+
+  transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
+    return this.#onLeader(context, {
+      isIdempotent: target !== null,
+      forward: this.#driver.options.forward,
+      local: () => this.transferAsLeader(target, context),
+      remote: (leader, timeoutMs) =>
+        this.#driver.rpc.request(
+          leader,
+          { type: 'transferLeadership', target, timeoutMs },
+          context.timeoutMs,
+        ),
+    })
+  }
+
+  /**
+   * Adds a named node as a learner. A member with the same name is removed first, unless it is running.
+   * @throws RefusedError if the node was not added
+   */
+  async joinAsLeader(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const { id: self, clock, electionTimeoutMs, transport } = driver.options
+    this.#assertLeader()
+    try {
+      transport.validateAddress?.(id, address)
+    } catch (error) {
+      throw this.#refusal('invalid-conf-change', withoutFix(error))
+    }
+    const namesake = findMember(driver.membership, name)
+    if (namesake !== undefined && namesake.id !== id) {
+      // Messages from a process that has just died may arrive during the first election timeout.
+      const since = clock.now() + electionTimeoutMs
+      const isAlive = (): boolean => namesake.id === self || driver.peers.lastSeen(namesake.id) > since
+      const isDecided = (): boolean => {
+        this.#assertLeader()
+        return isAlive() || clock.now() >= since + electionTimeoutMs
+      }
+      await this.#until(isDecided, context, `Node ${name} may still be running`)
+      if (isAlive())
+        throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
+      driver.log(
+        'warn',
+        `node ${name} has restarted with an empty storage; replacing id ${namesake.id} with ${id}`,
+        {
+          member: name,
+          oldId: namesake.id,
+          newId: id,
+        },
+      )
+      await this.changeAsLeader({ remove: namesake.id }, null, context, id)
+    }
+    await this.changeAsLeader({ add: id, as: 'learner', address, name }, null, context, id)
+  }
+
+  /**
+   * Carries out all steps of a change.
+   * @throws RefusedError if nothing changed, for example because this node is not the leader
+   * @throws IncompleteChangeError if only some steps took effect
+   */
+  async changeAsLeader(
+    change: ResolvedChange,
+    expectedConfIndex: LogIndex | null,
+    context: RequestContext,
+    requester: NodeId = this.#driver.options.id,
+  ): Promise<ChangeResult> {
+    const driver = this.#driver
+    this.#assertLeader()
+    if (this.#isChanging)
+      throw this.#refusal(
+        'conf-change-in-progress',
+        'Another membership change is in progress, such as a node joining or recording its address',
+      )
+    this.#isChanging = true
+    try {
+      // A new leader may not have applied earlier changes yet, and a deposed one may not know of later ones (§8).
+      await driver.barrier('linearizable', context).catch((error: unknown) => {
+        // A peer must not take this node's removal for its own.
+        this.#assertLeader()
+        throw error
+      })
+      await this.#leaveJoint(context)
+      this.#assertLeader()
+      // The requester's removal may be among the changes that were applied just now.
+      if (driver.membership.removed.has(requester))
+        throw new RefusedError('removed', `Node ${this.#nameOf(requester)} has been removed from the cluster`)
+      this.#assertConfIndex(expectedConfIndex ?? driver.membership.confIndex)
+      await this.#runSteps(planChange(change, driver.membership), context)
+      return { confState: driver.membership.confState, index: driver.applied.index }
+    } finally {
+      this.#isChanging = false
+    }
+  }
+
+  /**
+   * Transfers leadership to `target`, or to the first voter that is ready, and returns the new leader.
+   * @throws RefusedError if the transfer was not started
+   */
+  async transferAsLeader(target: NodeId | null, context: RequestContext): Promise<NodeId> {
+    const driver = this.#driver
+    const { id } = driver.options
+    this.#assertLeader()
+    if (target === id) return id
+    if (target !== null && !driver.membership.confState.voters.includes(target))
+      throw this.#refusal('invalid-transferee', `Node ${this.#nameOf(target)} is not a voter`)
+    const transferee = await driver.race(
+      driver.findTransferee(target === null ? null : [target]),
+      context,
+      (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
+    )
+    this.#assertLeader()
+    if (transferee === null)
+      throw this.#refusal(
+        'invalid-transferee',
+        `${target === null ? 'Every other voter' : `Node ${this.#nameOf(target)}`} is unreachable, stopping or behind`,
+      )
+    const { refused } = driver.raw.transferLeadership(transferee)
+    if (refused !== undefined && refused !== 'in-progress')
+      throw this.#refusal(
+        'invalid-transferee',
+        `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
+      )
+    driver.wake()
+    // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
+    const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
+    const hasEnded = (): boolean => {
+      const status = driver.raw.status()
+      return status.leader !== null && status.leader === driver.leader && status.transferee === null
+    }
+    await driver.until(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
+    if (driver.leader === transferee) return transferee
+    throw new OutcomeUnknownError(`${started}, but did not complete in time`)
+  }
+
+  /** Runs an operation locally or on the leader, and repeats it while a change of leadership prevents it. */
+  async #onLeader<T>(
+    context: RequestContext,
+    operation: {
+      /** Whether it may be sent to a new leader while the old one has not responded. */
+      readonly isIdempotent: boolean
+      readonly forward: boolean
+      readonly local: () => Promise<T>
+      readonly remote: (leader: NodeId, timeoutMs: number) => Promise<T>
+    },
+  ): Promise<T> {
+    const driver = this.#driver
+    const { id, clock, transport, tickMs } = driver.options
+    let isInDoubt = false
+    const attempt = async (leader: NodeId): Promise<{ readonly value: T } | null> => {
+      if (leader === id) return { value: await operation.local() }
+      // The leader times out first, so that its response still arrives. JSON cannot represent Infinity.
+      const timeoutMs = Math.min(Math.max(1, 0.9 * (context.deadline - clock.now())), 1e9)
+      let hasResponded = false
+      const response = operation.remote(leader, timeoutMs).finally(() => {
+        hasResponded = true
+        driver.wake()
+      })
+      response.catch(() => {})
+      const isReplaced = (): boolean => operation.isIdempotent && (driver.leader ?? leader) !== leader
+      await driver.until(
+        () => hasResponded || isReplaced(),
+        context,
+        (cancellation) =>
+          unknownOutcomeError(`The request was forwarded to node ${this.#nameOf(leader)}`, cancellation),
+      )
+      if (hasResponded as boolean) return { value: await response }
+      isInDoubt = true
+      return null
+    }
+    try {
+      for (;;) {
+        const leader = await this.waitForLeader(context)
+        if (leader !== id && (!operation.forward || transport.request === undefined))
+          throw new RefusedError('not-leader', `Node ${this.#nameOf(id)} is not the leader`, leader)
+        const result = await attempt(leader).catch((error: unknown) => {
+          if (error instanceof RefusedError && isRetryable(error)) return null
+          throw error
+        })
+        if (result !== null) return result.value
+        const retryAt = clock.now() + tickMs
+        await this.#until(() => clock.now() >= retryAt, context, 'No leader has accepted the request')
+      }
+    } catch (error) {
+      if (!(isInDoubt as boolean) || !(error instanceof RefusedError)) throw error
+      throw new OutcomeUnknownError(
+        `An earlier leader did not respond, and a retry failed: ${withoutFix(error)}`,
+        error,
+      )
+    }
+  }
+
+  /** Waits until this node has applied a change, since the caller may go on to stop the members that it removed. */
+  async #awaitLocally({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    if (!isMember(confState, driver.options.id)) return driver.markRemoved()
+    await driver.until(
+      () => driver.applied.index >= index,
+      context,
+      ({ message, cause }) =>
+        new OutcomeUnknownError(
+          `The change is committed, but this node has not applied it: ${message}`,
+          cause,
+        ),
+    )
+  }
+
+  async #runSteps(steps: readonly Step[], context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const initial = driver.membership
+    let reached: Pick<Membership, 'confState' | 'confIndex'> = initial
+    try {
+      for (const step of steps) {
+        const confIndex = await this.#runStep(step, reached.confIndex, context)
+        reached = { confState: driver.membership.confState, confIndex }
+        await this.#leaveJoint(context)
+        reached = { confState: driver.membership.confState, confIndex }
+      }
+    } catch (error) {
+      // A refusal promises that nothing has changed.
+      throw reached !== initial && error instanceof RefusedError ? incomplete(error, reached) : error
+    }
+  }
+
+  /** Commits and applies one configuration change, and returns its index. */
+  async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
+    const driver = this.#driver
+    for (const learner of step.promoted) await this.#catchUp(learner, context)
+    await this.#awaitQuorum(step, context)
+    this.#assertLeader()
+    this.#assertConfIndex(confIndex)
+    const { index, term, refused } = driver.raw.proposeConfChange(step.change)
+    driver.wake()
+    if (refused !== undefined)
+      throw this.#refusal(
+        refused === 'conf-change-in-progress' ? refused : 'invalid-conf-change',
+        `The change was refused: ${refused}`,
+      )
+    if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
+    const appended = `The change was appended at index ${index}`
+    await driver.until(
+      () => driver.applied.index >= index || driver.applied.term > term,
+      context,
+      (cancellation) => unknownOutcomeError(appended, cancellation),
+    )
+    // An applied entry of this term at or after the index implies the change, even if the log has been compacted (§5.3).
+    const { index: applied, term: appliedTerm } = driver.applied
+    const committedTerm = applied >= index ? driver.options.storage.term(index) : null
+    if (appliedTerm === term || committedTerm === term) return index
+    if (committedTerm !== 'compacted')
+      throw new RefusedError('leadership-lost', 'Leadership was lost', driver.leader)
+    throw new OutcomeUnknownError(`${appended}, but a snapshot has replaced that entry`)
+  }
+
+  /** Waits until the leader has left a joint configuration, which completes a change (thesis §4.3). */
+  #leaveJoint(context: RequestContext): Promise<void> {
+    const hasLeft = (): boolean => {
+      if (!isJoint(this.#driver.membership.confState)) return true
+      this.#assertLeader()
+      return false
+    }
+    return this.#until(hasLeft, context, 'The joint configuration has not ended')
+  }
+
+  /**
+   * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The learner has caught
+   * up after a round that was shorter than an election timeout (thesis §4.2.1).
+   */
+  async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const { clock, electionTimeoutMs } = driver.options
+    let round = { target: driver.raw.status().lastIndex, start: clock.now() }
+    const hasCaughtUp = (): boolean => {
+      this.#assertLeader()
+      const { progress, lastIndex } = driver.raw.status()
+      const match = progress.find(({ id }) => id === learner)?.match
+      if (match === undefined)
+        throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
+      if (match < round.target) return false
+      const duration = clock.now() - round.start
+      round = { target: lastIndex, start: clock.now() }
+      return duration < electionTimeoutMs
+    }
+    await driver.until(hasCaughtUp, context, (cancellation) =>
+      cancellation.reason === 'stopped'
+        ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
+        : this.#refusal(
+            'learner-behind',
+            `Node ${this.#nameOf(learner)} has not caught up: ${cancellation.message}`,
+          ),
+    )
+  }
+
+  /** Refuses a configuration without an active quorum, which could not even commit the change that reverts it. */
+  #awaitQuorum({ change }: Step, context: RequestContext): Promise<void> {
+    const driver = this.#driver
+    const { id: self, clock, electionTimeoutMs } = driver.options
+    const voters = new Set(driver.membership.confState.voters)
+    for (const { type, nodeId } of change.changes) {
+      if (type === 'AddNode') voters.add(nodeId)
+      else if (type !== 'UpdateNode') voters.delete(nodeId)
+    }
+    if (voters.size === 0) throw this.#refusal('invalid-conf-change', 'The change removes every voter')
+    // The leader may not have heard from every voter since its last quorum check.
+    const deadline = clock.now() + 2 * electionTimeoutMs
+    const hasQuorum = (): boolean => {
+      this.#assertLeader()
+      // Only ticks clear `recentActive`, so it is outdated after quiescence.
+      const active = driver.raw
+        .status()
+        .progress.filter(({ id, recentActive }) => recentActive && driver.peers.isActive(id))
+      const inactive = [...voters].filter((voter) => voter !== self && !active.some(({ id }) => id === voter))
+      if (2 * inactive.length < voters.size) return true
+      if (clock.now() < deadline) return false
+      const problem = `Voters ${inactive.join(', ')} are inactive, so the new configuration would have no quorum`
+      throw this.#refusal('quorum-at-risk', problem)
+    }
+    return this.#until(hasQuorum, context, 'The new configuration has no active quorum')
+  }
+
+  #assertLeader(): void {
+    const { id, role, leader, state } = this.#driver.status()
+    if (role !== 'leader' || state !== 'running')
+      throw new RefusedError(
+        'not-leader',
+        `Node ${this.#nameOf(id)} is not the leader`,
+        leader === id ? null : leader,
+      )
+  }
+
+  #assertConfIndex(expected: LogIndex): void {
+    const { confIndex } = this.#driver.membership
+    if (confIndex !== expected)
+      throw this.#refusal(
+        'membership-changed',
+        `Expected configuration index ${expected}, but it is ${confIndex}`,
+      )
+  }
+
+  /** Waits before anything has been submitted, so that a cancellation is a refusal. */
+  #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
+    return this.#driver.until(condition, context, (cancellation) => refusalError(what, cancellation))
+  }
+
+  #nameOf(id: NodeId): string {
+    return this.#driver.peers.nameOf(id)
+  }
+
+  #refusal(reason: RefusalReason, what: string): RefusedError {
+    return new RefusedError(reason, what, this.#driver.options.id)
+  }
+}
+
+function incomplete(
+  cause: RefusedError,
+  reached: Pick<Membership, 'confState' | 'confIndex'>,
+): IncompleteChangeError {
+  const what = `The membership change is incomplete: ${withoutFix(cause)}`
+  return new IncompleteChangeError(cause.reason, what, reached, cause)
+}

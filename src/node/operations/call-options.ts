@@ -1,0 +1,65 @@
+/** Validates the options of the methods of `RaftNode` and `RaftHost`. */
+
+import { OptionsError } from '../../core/errors.ts'
+import { assertPositive } from '../../core/validate.ts'
+import { defaultWriteTimeoutMs, type Driver } from '../driver/driver.ts'
+import { assertKnownOptions, type CallOptions } from '../api/options.ts'
+import { abortCancellation, refusalError, type RequestContext } from '../runtime/waiters.ts'
+
+/** Options of {@link RaftNode.stop} and {@link RaftHost.stop}. */
+export interface StopOptions {
+  /**
+   * Whether a leader transfers leadership first, so that the cluster does not wait for an election timeout.
+   * @defaultValue true
+   */
+  readonly transfer?: boolean | undefined
+  /**
+   * Timeout in milliseconds, applied in turn to `whileLeader` tasks, the transfer and pending requests. 0 skips them.
+   * @defaultValue 1,000 for a node, 5,000 for a host
+   */
+  readonly timeoutMs?: number | undefined
+  /**
+   * Timeout in milliseconds for storage writes and state machine calls in flight. May be `Infinity`.
+   * @defaultValue 10,000
+   */
+  readonly writeTimeoutMs?: number | undefined
+}
+
+export const callOptionNames: readonly string[] = ['signal', 'timeoutMs']
+
+/**
+ * Returns the context of a request.
+ * @throws RefusedError if the signal is aborted or the node does not accept requests
+ */
+export function beginRequest(
+  driver: Driver,
+  options: CallOptions,
+  names: readonly string[] = callOptionNames,
+  defaultTimeoutMs: number = driver.options.timeoutMs,
+): RequestContext {
+  assertKnownOptions('options', options, names)
+  const { timeoutMs = defaultTimeoutMs } = options
+  assertPositive('timeoutMs', timeoutMs)
+  const signal = checkSignal(options.signal)
+  if (signal?.aborted === true) throw refusalError('The request was not submitted', abortCancellation(signal))
+  driver.assertServing()
+  return driver.context(timeoutMs, signal)
+}
+
+export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {
+  if (signal === undefined) return null
+  if (typeof (signal as Partial<AbortSignal> | null)?.addEventListener === 'function') return signal
+  throw new OptionsError('signal', 'an AbortSignal', signal)
+}
+
+export function resolveStopOptions(
+  options: StopOptions,
+  defaultTimeoutMs: number,
+): { readonly transfer: boolean; readonly timeoutMs: number; readonly writeTimeoutMs: number } {
+  assertKnownOptions('options', options, ['transfer', 'timeoutMs', 'writeTimeoutMs'])
+  const { transfer = true, timeoutMs = defaultTimeoutMs, writeTimeoutMs = defaultWriteTimeoutMs } = options
+  if (typeof transfer !== 'boolean') throw new OptionsError('transfer', 'true or false', transfer)
+  if (timeoutMs !== 0) assertPositive('timeoutMs', timeoutMs)
+  assertPositive('writeTimeoutMs', writeTimeoutMs)
+  return { transfer, timeoutMs, writeTimeoutMs }
+}

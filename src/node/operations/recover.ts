@@ -1,0 +1,116 @@
+import { isJoint, isMember, memberIds } from '../../core/conf-state.ts'
+import { argumentError, OptionsError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
+import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
+import { assertNodeId, withDefaults } from '../../core/validate.ts'
+import { systemRandom } from '../api/clock.ts'
+import { readMetadata, renewIdentity } from '../cluster/identity.ts'
+import { finalConfState } from './join.ts'
+import { toAsyncStorage } from '../api/options.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+
+/** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
+export interface LogSummary {
+  readonly lastTerm: number
+  readonly lastIndex: LogIndex
+  /** The configuration after all changes in the log, including uncommitted ones. */
+  readonly confState: ConfState
+}
+
+/**
+ * Summarizes the log of a stopped node, so that an operator can choose the node to recover from.
+ */
+export function inspectLog(storage: AsyncStorage | Storage): LogSummary {
+  const lastIndex = storage.lastIndex()
+  return { lastIndex, lastTerm: lastTermOf(storage), confState: finalConfState(storage) }
+}
+
+/** Options of {@link recoverCluster}. */
+export interface RecoveryOptions {
+  /** The id of the node that owns the storage. Required only for the storage of a `RawNode`, which does not record it. */
+  readonly id?: NodeId | undefined
+  /** Must be `true`. Entries that are stored only on the other nodes are lost, even if they were acknowledged. */
+  readonly acceptDataLoss: boolean
+  /**
+   * The source of the new identity, for tests and simulations.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
+}
+
+/**
+ * Makes a stopped node the only voter of a new cluster that continues its log. Use it only if a quorum cannot be restored,
+ * and only on the node with the most up-to-date log. Then start the node, and let empty nodes join or add them under new ids.
+ *
+ * The whole log is marked as committed. The cluster gets a new identity, so it ignores the old members if they return. If
+ * the call is interrupted, repeat it.
+ *
+ * @returns the previous configuration
+ * @throws OptionsError if an option is invalid, data loss is not accepted, or the storage belongs to another node
+ * @throws UsageError if the node is not a member of the configuration in its own log
+ */
+export async function recoverCluster(
+  storage: AsyncStorage | Storage,
+  options: RecoveryOptions,
+): Promise<ConfState> {
+  const { acceptDataLoss, random } = withDefaults(options, () => ({
+    id: null,
+    acceptDataLoss: false,
+    random: systemRandom,
+  }))
+  if (!acceptDataLoss)
+    throw new OptionsError(
+      'acceptDataLoss',
+      'true',
+      options.acceptDataLoss,
+      'Recovery may lose acknowledged writes; use it only if the quorum is permanently lost',
+    )
+  if (options.id !== undefined) assertNodeId(options.id)
+  const metadata = readMetadata(storage, { id: options.id })
+  const id = options.id ?? metadata?.node
+  if (id === undefined)
+    throw argumentError(
+      'Cannot recover: the storage was not written by a RaftNode',
+      'Check that it is the right storage; for a RawNode, pass `id`',
+      undefined,
+    )
+  const before = finalConfState(storage)
+  // An outgoing voter would be recorded as removed when the joint configuration ends.
+  if (!isMember({ ...before, votersOutgoing: before.learnersNext }, id))
+    throw argumentError(
+      `Cannot recover from node ${id}: it is not a member of the last configuration in its log`,
+      'Use inspectLog to choose another node',
+      before,
+    )
+  const term = Math.max(storage.hardState()?.term ?? 0, lastTermOf(storage)) + 1
+  const entries = changesTo(id, before, { term, index: storage.lastIndex() })
+  const hardState = { term, vote: null, commit: storage.lastIndex() + entries.length }
+  const writer = toAsyncStorage(storage)
+  // The identity changes first, so that a crash cannot leave the rewritten log in the old cluster. The storage of a RawNode
+  // or of a mixed cluster has no identity.
+  if (metadata !== null && metadata.cluster !== null) await renewIdentity(writer, metadata, random)
+  await writer.write({ hardState, entries, snapshot: null, mustSync: true })
+  return before
+}
+
+/** Returns the entries that replace the configuration through joint consensus (thesis §4.3). */
+function changesTo(survivor: NodeId, before: ConfState, last: EntryId): readonly Entry[] {
+  const changes = memberIds(before).map((nodeId): ConfChangeSingle => ({
+    type: nodeId === survivor ? 'AddNode' : 'RemoveNode',
+    nodeId,
+  }))
+  const leave = null
+  const enter = { version: 2, transition: 'explicit', changes, context: null } as const
+  const steps = isJoint(before) ? [leave, enter, leave] : [enter, leave]
+  return steps.map((change, i) => ({
+    type: 'EntryConfChangeV2',
+    term: last.term,
+    index: last.index + 1 + i,
+    change,
+  }))
+}
+
+function lastTermOf(storage: AsyncStorage | Storage): Term {
+  const term = storage.term(storage.lastIndex())
+  return typeof term === 'number' ? term : 0
+}

@@ -1,0 +1,123 @@
+import { argumentError, OptionsError } from '../../core/errors.ts'
+import type { Random } from '../../core/random.ts'
+import type { NodeId } from '../../core/types.ts'
+import { assertNodeId, isBytes, isObject, withDefaults } from '../../core/validate.ts'
+import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
+import { ChunkReader, type Chunks, concatChunks } from '../util/chunks.ts'
+import { type Clock, systemClock, systemRandom } from '../api/clock.ts'
+import { isEmpty, renewIdentity } from '../cluster/identity.ts'
+import { initialMembership, isMemberName } from '../state/membership.ts'
+import { toAsyncStorage } from '../api/options.ts'
+import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
+
+/** Options of {@link restoreBackup}. */
+export interface RestoreOptions {
+  /** The output of `RaftNode.backup`, for example from `createReadStream`. */
+  readonly backup: AsyncIterable<Uint8Array> | Iterable<Uint8Array> | Uint8Array
+  /** The `name` with which the node will be started. It need not be a name from the old cluster. */
+  readonly name?: string | undefined
+  /**
+   * The `id` with which the node will be started, if it has no name.
+   * @defaultValue 1
+   */
+  readonly id?: NodeId | undefined
+  /**
+   * The source of the new identity, for tests and simulations.
+   * @defaultValue `crypto.getRandomValues`
+   */
+  readonly random?: Random | undefined
+  /**
+   * The source of the current time, for tests and simulations.
+   * @defaultValue `Date.now`
+   */
+  readonly clock?: Clock | undefined
+}
+
+// The old cluster, or one restored earlier, kept running after the backup. Skipping further ahead than it can have come keeps
+// its session ids and fencing tokens from being reused. The margin covers clock errors.
+const marginMs = 1e6
+const maxEntriesPerMs = 1e3
+const maxTermsPerMs = 1
+
+/**
+ * Makes an empty storage the only voter of a new cluster that has the state in a backup. Start that node first, then let
+ * any number of empty nodes join. The cluster has a new identity, so it ignores the old members.
+ *
+ * Indexes and terms skip far ahead, the more the older the backup is, so fencing tokens keep increasing. If the call fails or
+ * is interrupted, repeat it.
+ *
+ * @returns a description of the backup
+ * @throws BackupError if the backup is truncated or corrupt
+ * @throws UsageError if the storage already has a log
+ */
+export async function restoreBackup(
+  storage: AsyncStorage | Storage,
+  options: RestoreOptions,
+): Promise<BackupInfo> {
+  const { backup, name, id, random, clock } = withDefaults(options, () => ({
+    backup: undefined,
+    name: null,
+    id: 1,
+    random: systemRandom,
+    clock: systemClock,
+  }))
+  assertNodeId(id)
+  if (name !== null && !isMemberName(name))
+    throw new OptionsError('name', '1 to 128 letters, digits, ".", "_" or "-"', name)
+  const chunks = toChunks(backup)
+  const writer = toAsyncStorage(storage)
+  if (!isEmpty(writer))
+    throw argumentError(
+      `Cannot restore the backup: the storage already has a log, which ends at index ${storage.lastIndex()}`,
+      'Restore into an empty directory',
+      storage.lastIndex(),
+    )
+  // This comes first, so that the node refuses to start as an empty cluster if the restore fails.
+  await renewIdentity(writer, { node: id, name, isFromBackup: true }, random)
+  const { info, data } = await decodeBackup(chunks)
+  const membership = initialMembership([{ id, name: name ?? undefined, address: null }])
+  const ageMs = marginMs + Math.max(0, Math.ceil(clock.wallTime() - info.createdAt))
+  const position = {
+    index: info.index + ageMs * maxEntriesPerMs,
+    term: info.term + ageMs * maxTermsPerMs,
+    confState: membership.confState,
+  }
+  const reader = new ChunkReader(data)
+  const state = await readHeader(position, reader, false)
+  state.membership = { ...membership, confIndex: position.index }
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    yield encodeHeader(state)
+    yield* reader.rest()
+  }
+  const ref = await (writer.snapshotStore?.save(snapshot()) ?? concatChunks(snapshot()))
+  const hardState = { term: position.term, vote: null, commit: position.index }
+  await writer.write({ hardState, entries: [], snapshot: { ...position, data: ref }, mustSync: true })
+  return info
+}
+
+/**
+ * Reads a backup to its end and validates its checksums, without storing it. It does not check that a state machine can
+ * restore the contents.
+ *
+ * @returns a description of the backup
+ * @throws BackupError if the backup is truncated or corrupt
+ * @example
+ * ```ts
+ * import { createReadStream } from 'node:fs'
+ * import { verifyBackup } from 'quorate/node'
+ *
+ * const { index, createdAt } = await verifyBackup(createReadStream('app.backup'))
+ * ```
+ */
+export async function verifyBackup(backup: RestoreOptions['backup']): Promise<BackupInfo> {
+  const { info, data } = await decodeBackup(toChunks(backup))
+  for await (const _ of data);
+  return info
+}
+
+function toChunks(backup: RestoreOptions['backup'] | undefined): Chunks {
+  if (!isObject(backup) || !(Symbol.asyncIterator in backup || Symbol.iterator in backup))
+    throw new OptionsError('backup', 'a stream of bytes', backup, 'For a file, pass `createReadStream(path)`')
+  return isBytes(backup) ? [backup] : backup
+}

@@ -1,0 +1,136 @@
+/** The client side of a session (thesis §6.3). */
+
+import { UsageError } from '../../core/errors.ts'
+import type { Applied } from '../state/applier.ts'
+import type { Driver } from '../driver/driver.ts'
+import type { SessionId } from '../state/envelope.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import type { CallOptions } from '../api/options.ts'
+import { maxResultsPerSession } from '../state/session-table.ts'
+import { refusalError, type RequestContext } from '../runtime/waiters.ts'
+
+/**
+ * Proposes commands exactly once. It numbers them, retries them until they are applied, and acknowledges their results.
+ * It belongs to one process; to deduplicate across restarts of the caller, use an idempotency key.
+ *
+ * @example
+ * ```ts
+ * const session = await node.openSession()
+ * const { result } = await session.propose({ type: 'debit', amount: 5 })
+ * await session.close()
+ * ```
+ */
+export interface Session<Command, Result> extends AsyncDisposable {
+  /** The id, for a remote client that builds each {@link RequestId} itself. Do not combine that with `propose`. */
+  readonly id: SessionId
+  /**
+   * Like {@link RaftNode.propose}, but waits out elections, partitions and overload. By default there is no timeout.
+   * Concurrent commands may be applied in any order.
+   * @throws OutcomeUnknownError only after a timeout, an abort or a stop, or if the session has expired
+   * @throws UsageError if the session is closed
+   */
+  propose(command: Command, options?: CallOptions): Promise<Applied<Result>>
+  /** Closes the session and discards its cached results. Call it after all proposals have completed. */
+  close(options?: CallOptions): Promise<void>
+}
+
+/** Numbers the commands of one session. */
+export class SessionClient {
+  readonly #driver: Driver
+  readonly #id: SessionId
+  /** The sequence numbers of the pending commands, in ascending order. */
+  readonly #pending = new Set<number>()
+  #nextSequence = 1
+  #isClosed = false
+  /** The commands that wait for a sequence number, in order of arrival. */
+  readonly #waiting = new Set<(sequence: number) => void>()
+
+  constructor(driver: Driver, id: SessionId) {
+    this.#driver = driver
+    this.#id = id
+  }
+
+  async propose(command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+    if (this.#isClosed)
+      throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
+    const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
+    try {
+      return await this.#submit(sequence, command, context)
+    } finally {
+      this.#release(sequence)
+    }
+  }
+
+  async close(context: RequestContext): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    await this.#driver.propose({ type: 'closeSession', session: this.#id }, context)
+  }
+
+  /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
+  async #submit(sequence: number, command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+    const driver = this.#driver
+    const { clock, tickMs, electionTimeoutMs } = driver.options
+    let isInDoubt = false
+    try {
+      for (let delayMs = tickMs; ; delayMs = Math.min(2 * delayMs, electionTimeoutMs)) {
+        const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
+        try {
+          return await driver.propose({ type: 'command', requestId, idempotencyKey: null, command }, context)
+        } catch (error) {
+          const refusal = error instanceof OutcomeUnknownError ? error.cause : error
+          if (!(refusal instanceof RefusedError) || refusal.reason !== 'overloaded') throw error
+          isInDoubt ||= refusal !== error
+        }
+        const retryAt = clock.now() + delayMs
+        await driver.until(
+          () => clock.now() >= retryAt,
+          context,
+          (cancellation) => refusalError('The cluster is overloaded', cancellation),
+        )
+      }
+    } catch (error) {
+      if (!isInDoubt || !(error instanceof RefusedError)) throw error
+      throw new OutcomeUnknownError(
+        `The command was submitted, and a retry failed: ${withoutFix(error)}`,
+        error,
+      )
+    }
+  }
+
+  #acknowledged(): number {
+    const [oldest = this.#nextSequence] = this.#pending
+    return oldest - 1
+  }
+
+  /** Returns `null` if the cluster could not cache another result without discarding one that may be needed. */
+  #takeSequence(): number | null {
+    if (this.#nextSequence - this.#acknowledged() > maxResultsPerSession) return null
+    this.#pending.add(this.#nextSequence)
+    return this.#nextSequence++
+  }
+
+  async #awaitSequence(context: RequestContext): Promise<number> {
+    let grant!: (sequence: number) => void
+    const granted = new Promise<number>((resolve) => (grant = resolve))
+    this.#waiting.add(grant)
+    try {
+      return await this.#driver.race(granted, context, (cancellation) =>
+        refusalError(`The session has ${maxResultsPerSession} commands in flight`, cancellation),
+      )
+    } catch (error) {
+      if (!this.#waiting.delete(grant)) this.#release(await granted)
+      throw error
+    }
+  }
+
+  #release(sequence: number): void {
+    this.#pending.delete(sequence)
+    for (const grant of this.#waiting) {
+      const next = this.#takeSequence()
+      if (next === null) return
+      this.#waiting.delete(grant)
+      grant(next)
+    }
+  }
+}

@@ -1,0 +1,257 @@
+/**
+ * This node's pending proposals.
+ *
+ * A proposal completes when this node applies its entry, whichever node appended it. Each submission is valid for one
+ * term only. Terms never decrease along the log (§5.3), so once an entry of a later term is applied, an earlier
+ * submission will never commit and the proposal can safely be submitted again.
+ */
+
+import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
+import type { Applied, Completion } from '../state/applier.ts'
+import { encodeEnvelope, type Operation } from '../state/envelope.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+  type Waiter,
+  type Waiters,
+} from '../runtime/waiters.ts'
+
+/** One attempt to append a batch of proposals at consecutive indexes. */
+export interface Submission {
+  readonly proposals: readonly Proposal[]
+  readonly leader: NodeId
+  readonly term: Term
+  /** The index of the first entry, once the leader has reported it. */
+  index: LogIndex | null
+  /** The index of a snapshot that was restored while `index` was unknown. It may include the entries. */
+  snapshotIndex: LogIndex
+}
+
+interface Proposal extends Waiter {
+  readonly id: number
+  data: Uint8Array
+  /** Whether applying it twice is harmless, so that it may be resubmitted while an earlier submission is unresolved. */
+  readonly isIdempotent: boolean
+  /** `null` while it is queued. */
+  submission: Submission | null
+  /** Whether an earlier submission may have been applied. */
+  isInDoubt: boolean
+  readonly resolve: (applied: Applied<unknown>) => void
+  readonly reject: (error: Error) => void
+}
+
+const maxBatchEntries = 1024
+
+export class Proposals {
+  readonly #options: ResolvedNodeOptions
+  readonly #incarnation: number
+  readonly #waiters: Waiters
+  readonly #nameOf: (id: NodeId) => string
+  readonly #pending = new Map<number, Proposal>()
+  /** The pending proposals that are waiting to be submitted. */
+  readonly #queue = new Set<Proposal>()
+  #pendingBytes = 0
+  #nextId = 1
+  #appliedTerm: Term = 0
+
+  constructor(
+    options: ResolvedNodeOptions,
+    incarnation: number,
+    waiters: Waiters,
+    nameOf: (id: NodeId) => string,
+  ) {
+    this.#nameOf = nameOf
+    this.#options = options
+    this.#incarnation = incarnation
+    this.#waiters = waiters
+  }
+
+  /** The number of proposals that are not settled. */
+  get size(): number {
+    return this.#pending.size
+  }
+
+  /** The number of proposals that are waiting to be submitted. */
+  get queued(): number {
+    return this.#queue.size
+  }
+
+  /**
+   * Queues an operation. Resolves when this node has applied it.
+   * @throws RefusedError if too many proposals are pending
+   */
+  add(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
+    const { maxPendingEntries, maxPendingBytes, resources } = this.#options
+    const id = this.#nextId++
+    const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
+    const { size } = this.#pending
+    if (size >= maxPendingEntries || (size > 0 && this.#pendingBytes + data.length > maxPendingBytes))
+      throw new RefusedError(
+        'overloaded',
+        `Cannot accept the proposal: ${size} proposals of ${this.#pendingBytes} bytes are pending`,
+      )
+    if (!resources.pendingBytes.reserve(this.#pendingBytes, data.length))
+      throw new RefusedError(
+        'overloaded',
+        `Cannot accept the proposal: the host has ${resources.pendingBytes.total} bytes of pending proposals, ${this.#pendingBytes} of them in this group`,
+      )
+    return new Promise((resolve, reject) => {
+      const proposal: Proposal = {
+        id,
+        data,
+        // Opening a session twice only leaves an unused one, which is eventually evicted. An idempotency key does not
+        // qualify: once evicted it counts as new, whereas an evicted session is an error.
+        isIdempotent: operation.type !== 'command' || operation.requestId !== null,
+        submission: null,
+        isInDoubt: false,
+        context,
+        resolve,
+        reject,
+        cancel: (cancellation) => this.#cancel(proposal, cancellation),
+      }
+      this.#pending.set(id, proposal)
+      this.#pendingBytes += data.length
+      this.#queue.add(proposal)
+      this.#waiters.add(proposal)
+    })
+  }
+
+  /** Removes a batch from the queue, for submission to `leader`. It has at least one proposal if any is queued. */
+  submit(leader: NodeId, term: Term, maxEntries: number, maxBytes: number): Submission {
+    const proposals: Proposal[] = []
+    const submission: Submission = { proposals, leader, term, index: null, snapshotIndex: 0 }
+    const limit = Math.min(maxEntries, maxBatchEntries)
+    let bytes = 0
+    for (const proposal of this.#queue) {
+      bytes += proposal.data.length
+      if (proposals.length > 0 && (proposals.length >= limit || bytes > maxBytes)) break
+      this.#queue.delete(proposal)
+      proposal.submission = submission
+      proposals.push(proposal)
+    }
+    return submission
+  }
+
+  /** Records that the leader appended the submission at `index`. */
+  appended(submission: Submission, index: LogIndex): void {
+    submission.index = index
+    const { snapshotIndex } = submission
+    submission.snapshotIndex = 0
+    if (snapshotIndex >= index) this.#coveredBySnapshot(submission, snapshotIndex - index + 1)
+  }
+
+  /** Queues the proposals again, after the leader refused them. */
+  retry(submission: Submission): void {
+    for (const proposal of currentProposals(submission)) this.#requeue(proposal)
+  }
+
+  /** Rejects the proposals, after the leader refused them. */
+  refuse(submission: Submission, error: RefusedError): void {
+    for (const proposal of currentProposals(submission)) this.#refuse(proposal, error)
+  }
+
+  /** Rejects all queued proposals. */
+  refuseQueued(error: RefusedError): void {
+    for (const proposal of this.#queue) this.#refuse(proposal, error)
+  }
+
+  /** Handles a submission that received no response. A proposal that is not idempotent waits for the log to decide. */
+  unanswered(submission: Submission): void {
+    for (const proposal of currentProposals(submission)) if (proposal.isIdempotent) this.#resubmit(proposal)
+  }
+
+  /** Queues the idempotent proposals that were submitted before `term` again, without waiting for their outcome. */
+  leaderElected(term: Term): void {
+    for (const proposal of this.#pending.values())
+      if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
+  }
+
+  /** Settles the proposals in a batch of applied entries, the last of which has `term`. */
+  applied(completions: readonly Completion[], term: Term): void {
+    for (const { proposal: id, outcome } of completions) {
+      const proposal = this.#pending.get(id)
+      if (proposal !== undefined) this.#settle(proposal, outcome)
+    }
+    if (term <= this.#appliedTerm) return
+    this.#appliedTerm = term
+    for (const proposal of this.#pending.values()) {
+      const { submission } = proposal
+      if (submission === null || submission.term >= term) continue
+      if (submission.snapshotIndex === 0) this.#requeue(proposal)
+      else this.#replacedBySnapshot(proposal)
+    }
+  }
+
+  /** Handles a restored snapshot, which may include entries that this node will therefore never apply. */
+  restored({ index, term }: EntryId): void {
+    for (const submission of new Set([...this.#pending.values()].map((proposal) => proposal.submission))) {
+      if (submission === null || submission.term > term) continue
+      if (submission.index === null) submission.snapshotIndex = index
+      else if (submission.index <= index) this.#coveredBySnapshot(submission, index - submission.index + 1)
+    }
+    this.applied([], term)
+  }
+
+  cancelAll(cancellation: Cancellation): void {
+    for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
+  }
+
+  /** Handles the first `count` proposals of a submission, whose indexes are within a restored snapshot. */
+  #coveredBySnapshot(submission: Submission, count: number): void {
+    for (const proposal of submission.proposals.slice(0, count))
+      if (proposal.submission === submission) this.#replacedBySnapshot(proposal)
+  }
+
+  #replacedBySnapshot(proposal: Proposal): void {
+    if (proposal.isIdempotent) return this.#resubmit(proposal)
+    const problem =
+      'The outcome is unknown, because this node received a snapshot that may include the command'
+    this.#settle(proposal, new OutcomeUnknownError(problem))
+  }
+
+  #resubmit(proposal: Proposal): void {
+    proposal.isInDoubt = true
+    this.#requeue(proposal)
+  }
+
+  #requeue(proposal: Proposal): void {
+    // The log and messages in flight may still refer to the bytes, and the next leader sets its own timestamp in them.
+    proposal.data = proposal.data.slice()
+    proposal.submission = null
+    this.#queue.add(proposal)
+  }
+
+  #refuse(proposal: Proposal, error: RefusedError): void {
+    if (!proposal.isInDoubt) return this.#settle(proposal, error)
+    const problem = `The command was submitted with an unknown outcome, and a retry was refused: ${withoutFix(error)}`
+    this.#settle(proposal, new OutcomeUnknownError(problem, error))
+  }
+
+  #cancel(proposal: Proposal, cancellation: Cancellation): void {
+    const { submission, isInDoubt } = proposal
+    if (submission === null && !isInDoubt)
+      return this.#settle(proposal, refusalError('No leader has accepted the request', cancellation))
+    const recipient = submission === null ? 'an earlier leader' : `node ${this.#nameOf(submission.leader)}`
+    this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
+  }
+
+  #settle(proposal: Proposal, outcome: Completion['outcome']): void {
+    proposal.submission = null
+    this.#pending.delete(proposal.id)
+    this.#options.resources.pendingBytes.release(this.#pendingBytes, proposal.data.length)
+    this.#pendingBytes -= proposal.data.length
+    this.#queue.delete(proposal)
+    this.#waiters.delete(proposal)
+    if (outcome instanceof Error) proposal.reject(outcome)
+    else proposal.resolve(outcome)
+  }
+}
+
+/** Returns the proposals of a submission that have not been settled or submitted again. */
+function currentProposals(submission: Submission): readonly Proposal[] {
+  return submission.proposals.filter((proposal) => proposal.submission === submission)
+}

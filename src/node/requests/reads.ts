@@ -1,0 +1,180 @@
+/** Pending reads. Each waits for the leader to confirm a read index, then for that index to be applied (thesis §6.4). */
+
+import { ByteWriter } from '../../codec/bytes.ts'
+import type { Random } from '../../core/random.ts'
+import type { LogIndex } from '../../core/types.ts'
+import { promiseTry } from '../util/async.ts'
+import { type Clock, randomId } from '../api/clock.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  type Waiter,
+  type Waiters,
+} from '../runtime/waiters.ts'
+
+/** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
+export type ReadTarget = LogIndex | 'linearizable' | 'lease'
+
+/** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
+export interface ReadIndexRequest {
+  readonly context: Uint8Array
+  readonly requireQuorum: boolean
+}
+
+interface Round extends ReadIndexRequest {
+  readonly reads: Set<Read>
+  retryAt: number
+}
+
+interface Read extends Waiter {
+  /** The set that currently holds the read. */
+  group: Set<Read>
+  index: LogIndex | null
+  readonly execute: () => void
+}
+
+const maxReadsPerSlice = 1024
+
+export class Reads {
+  readonly #random: Random
+  readonly #waiters: Waiters
+  readonly #clock: Clock
+  /** Reads for which no read index has been requested. */
+  readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
+  /** Requests in flight, by context. */
+  readonly #rounds = new Map<string, Round>()
+  /** Reads by the index that they wait for. */
+  readonly #confirmed = new Map<LogIndex, Set<Read>>()
+  #nextRound = 1
+
+  constructor(waiters: Waiters, clock: Clock, random: Random) {
+    this.#random = random
+    this.#waiters = waiters
+    this.#clock = clock
+  }
+
+  /** The number of reads that have not been executed. */
+  get size(): number {
+    const rounds = Array.from(this.#rounds.values(), ({ reads }) => reads)
+    const groups = [...Object.values(this.#queued), ...rounds, ...this.#confirmed.values()]
+    return groups.reduce((sum, { size }) => sum + size, 0)
+  }
+
+  /** Whether any read is waiting for the leader. */
+  get needsLeader(): boolean {
+    return this.#rounds.size + this.#queued.linearizable.size + this.#queued.lease.size > 0
+  }
+
+  /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
+  add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const isIndex = typeof target === 'number'
+      const read: Read = {
+        context,
+        group: isIndex ? this.#groupAt(target) : this.#queued[target],
+        index: isIndex ? target : null,
+        execute: () => {
+          this.#delete(read)
+          resolve(promiseTry(() => query(read.index as LogIndex)))
+        },
+        cancel: (cancellation) => {
+          this.#delete(read)
+          const { index } = read
+          const what =
+            index === null ? 'No leader has confirmed the read' : `Index ${index} is not applied yet`
+          reject(refusalError(what, cancellation))
+        },
+      }
+      read.group.add(read)
+      this.#waiters.add(read)
+    })
+  }
+
+  /**
+   * Returns the requests to pass to `RawNode.readIndex`: new ones, and those unanswered for `retryMs`. A retry keeps its
+   * context, because the first response is valid for reads that began before the first request.
+   */
+  takeRequests(retryMs: number): readonly ReadIndexRequest[] {
+    for (const kind of ['linearizable', 'lease'] as const) {
+      const reads = this.#queued[kind]
+      if (reads.size === 0) continue
+      this.#queued[kind] = new Set()
+      // A response for a repeated context, whether delayed across a restart or forged in advance, would be stale.
+      const context = new ByteWriter(16)
+        .uvarint(randomId(this.#random))
+        .uvarint(this.#nextRound++)
+        .view()
+      this.#rounds.set(context.join(), {
+        context,
+        requireQuorum: kind !== 'lease',
+        reads,
+        retryAt: -Infinity,
+      })
+    }
+    const requests: Round[] = []
+    const now = this.#clock.now()
+    for (const [key, round] of this.#rounds) {
+      if (round.reads.size === 0) this.#rounds.delete(key)
+      else if (round.retryAt <= now) {
+        round.retryAt = now + retryMs
+        requests.push(round)
+      }
+    }
+    return requests
+  }
+
+  confirm(context: Uint8Array, index: LogIndex): void {
+    const key = context.join()
+    const round = this.#rounds.get(key)
+    if (round === undefined) return
+    this.#rounds.delete(key)
+    for (const read of round.reads) {
+      read.index = index
+      move(read, this.#groupAt(index))
+    }
+  }
+
+  /** Queues all unconfirmed reads again, after the leader has changed. */
+  requeue(): void {
+    for (const { reads, requireQuorum } of this.#rounds.values())
+      for (const read of reads) move(read, this.#queued[requireQuorum ? 'linearizable' : 'lease'])
+    this.#rounds.clear()
+  }
+
+  /** Executes the reads whose index is applied, until the clock reaches `deadline`. Returns false if some remain. */
+  execute(applied: LogIndex, deadline: number): boolean {
+    let count = 0
+    for (const [index, reads] of this.#confirmed) {
+      if (index > applied) continue
+      for (const read of reads) {
+        if (count++ > 0 && (count > maxReadsPerSlice || this.#clock.now() >= deadline)) return false
+        read.execute()
+      }
+    }
+    return true
+  }
+
+  cancelAll(cancellation: Cancellation): void {
+    this.requeue()
+    for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values()])
+      for (const read of reads) read.cancel(cancellation)
+  }
+
+  #groupAt(index: LogIndex): Set<Read> {
+    let group = this.#confirmed.get(index)
+    if (group === undefined) this.#confirmed.set(index, (group = new Set()))
+    return group
+  }
+
+  #delete(read: Read): void {
+    this.#waiters.delete(read)
+    read.group.delete(read)
+    if (read.index !== null && read.group.size === 0) this.#confirmed.delete(read.index)
+  }
+}
+
+function move(read: Read, group: Set<Read>): void {
+  read.group = group
+  group.add(read)
+}

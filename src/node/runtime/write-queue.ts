@@ -1,0 +1,87 @@
+/** The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1). */
+
+import { payloadsSize } from '../../core/entry-size.ts'
+import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
+import type { Snapshot } from '../../core/types.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+
+/** A durable write that has not been acknowledged to the core. */
+interface DurableWrite {
+  /** A snapshot that must be restored first. */
+  snapshot: Snapshot | null
+  readonly responses: readonly Message[]
+}
+
+export class WriteQueue {
+  readonly #options: ResolvedNodeOptions
+  /** The start times of the writes in flight. */
+  readonly #startTimes: number[] = []
+  readonly #durable: DurableWrite[] = []
+  readonly #snapshots: Snapshot[] = []
+  #backlog = { entries: 0, bytes: 0 }
+
+  constructor(options: ResolvedNodeOptions) {
+    this.#options = options
+  }
+
+  get inFlight(): number {
+    return this.#startTimes.length
+  }
+
+  /** The age of the oldest write in flight in milliseconds, or `null` if there is none. */
+  get age(): number | null {
+    const [startTime] = this.#startTimes
+    return startTime === undefined ? null : this.#options.clock.now() - startTime
+  }
+
+  /** The snapshots from the leader that are being written or have yet to be restored. */
+  get snapshots(): readonly Snapshot[] {
+    return this.#snapshots
+  }
+
+  /** The entries that were written after those snapshots, and cannot be applied yet. */
+  get backlog(): { readonly entries: number; readonly bytes: number } {
+    return this.#backlog
+  }
+
+  /** The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called. */
+  get snapshotToRestore(): Snapshot | null {
+    return this.#durable[0]?.snapshot ?? null
+  }
+
+  /** Writes to the storage. Resolves with the votes and acknowledgments that may be sent now that it is durable (figure 2). */
+  async write(write: MsgStorageAppend): Promise<readonly PeerMessage[]> {
+    const { id, clock, storage, latencies } = this.#options
+    const { snapshot, entries, responses } = write
+    if (snapshot !== null) this.#snapshots.push(snapshot)
+    if (this.#snapshots.length > 0) {
+      this.#backlog.entries += entries.length
+      this.#backlog.bytes += payloadsSize(entries)
+    }
+    this.#startTimes.push(clock.now())
+    await storage.write(write)
+    const startTime = this.#startTimes.shift() as number
+    if (write.mustSync) latencies.fsync.record(clock.now() - startTime)
+    const local: Message[] = []
+    const remote: PeerMessage[] = []
+    for (const response of responses) {
+      if (response.type === 'MsgStorageAppendResp' || response.to === id) local.push(response)
+      else remote.push(response)
+    }
+    this.#durable.push({ snapshot, responses: local })
+    // Peers do not wait for a restore, or a large snapshot could block an election.
+    return remote
+  }
+
+  /** Returns the responses of the next durable write, or `null` if there is none or it waits for a restore. */
+  takeResponses(): readonly Message[] | null {
+    return this.snapshotToRestore === null ? (this.#durable.shift()?.responses ?? null) : null
+  }
+
+  restored(): void {
+    const [write] = this.#durable
+    if (write !== undefined) write.snapshot = null
+    this.#snapshots.shift()
+    this.#backlog = { entries: 0, bytes: 0 }
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * The encoding of a backup.
+ *
+ *     backup = "QRTB" version:u8 frame* end
+ *     frame  = length:u32 payload crc:u32
+ *
+ * The first payload is a {@link BackupInfo} in JSON, the others are the snapshot data, and `end` is a frame without a
+ * payload. Each CRC-32 covers all payloads so far. Integers are big-endian.
+ */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { crc32 } from '../../codec/crc32.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../util/chunks.ts'
+import { BackupError } from '../api/errors.ts'
+
+/** Describes the contents of a backup. */
+export interface BackupInfo {
+  /** The id of the cluster that the backup was taken from. */
+  readonly clusterId: string | null
+  /** The position of the last entry that the backup includes. */
+  readonly index: LogIndex
+  readonly term: Term
+  /** The time of the backup, in milliseconds since the epoch. */
+  readonly createdAt: number
+}
+
+const magic = 'QRTB'
+const version = 1
+const maxFrameBytes = 256 * 1024
+
+export async function* encodeBackup(info: BackupInfo, data: Chunks): AsyncGenerator<Uint8Array> {
+  let crc = 0
+  const frame = (payload: Uint8Array): Uint8Array => {
+    crc = crc32(payload, crc)
+    const bytes = new Uint8Array(payload.length + 8)
+    bytes.set(encodeUint32(payload.length))
+    bytes.set(payload, 4)
+    bytes.set(encodeUint32(crc), 4 + payload.length)
+    return bytes
+  }
+  yield Uint8Array.of(...encodeText(magic), version)
+  yield frame(encodeText(JSON.stringify(info)))
+  for await (const chunk of data)
+    for (let offset = 0; offset < chunk.length; offset += maxFrameBytes)
+      yield frame(chunk.subarray(offset, offset + maxFrameBytes))
+  yield frame(new Uint8Array())
+}
+
+/**
+ * Reads the start of a backup. `data` yields the snapshot data, each chunk after it has been verified.
+ * @throws BackupError, also from `data`, if the backup is truncated or corrupt
+ */
+export async function decodeBackup(
+  backup: Chunks,
+): Promise<{ readonly info: BackupInfo; readonly data: AsyncIterable<Uint8Array> }> {
+  const reader = new ChunkReader(backup)
+  const prefix = await reader.read(magic.length + 1)
+  if (prefix === null || String.fromCharCode(...prefix.subarray(0, -1)) !== magic)
+    throw new BackupError('it is empty, or is not a quorate backup')
+  if (prefix.at(-1) !== version)
+    throw new BackupError(`it has format version ${prefix.at(-1)}, and this release reads version ${version}`)
+  const data = readFrames(reader, prefix.length)
+  const first = await data.next()
+  if (first.done === true) throw new BackupError('it has no contents')
+  return { info: JSON.parse(decodeText(first.value)) as BackupInfo, data }
+}
+
+async function* readFrames(reader: ChunkReader, start: number): AsyncGenerator<Uint8Array> {
+  for (let offset = start, crc = 0; ;) {
+    const length = await reader.readUint32()
+    if (length !== null && length > maxFrameBytes)
+      throw new BackupError(`the frame at byte ${offset} is corrupt`)
+    const payload = length === null ? null : await reader.read(length)
+    const expected = payload === null ? null : await reader.readUint32()
+    if (payload === null || expected === null)
+      throw new BackupError(`it is truncated within the frame that starts at byte ${offset}`)
+    crc = crc32(payload, crc)
+    if (crc !== expected) throw new BackupError(`the frame at byte ${offset} is corrupt`)
+    offset += payload.length + 8
+    if (payload.length > 0) yield payload
+    else if ((await reader.read(1)) === null) return
+    else throw new BackupError(`other data follows its end at byte ${offset}`)
+  }
+}

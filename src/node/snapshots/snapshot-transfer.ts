@@ -1,0 +1,189 @@
+/** Streams snapshot data from the leader to a follower in chunks, over any transport (figure 13). */
+
+import type { MsgSnap } from '../../core/messages.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
+import { type Deferred, deferred } from '../util/async.ts'
+import { randomId } from '../api/clock.ts'
+import { RefusedError } from '../api/errors.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
+
+/** The outcome of {@link SnapshotSender.send}. */
+export type SendResult =
+  | { readonly type: 'sent' | 'cancelled' }
+  /** `unreadable` means that the fault is in this node's copy of the snapshot. */
+  | { readonly type: 'unreadable' | 'failed'; readonly error: unknown }
+
+/** How long the sender waits for a response, and the receiver for the next request. */
+function timeoutOf({ electionTimeoutMs }: ResolvedNodeOptions): number {
+  return Math.max(5000, 10 * electionTimeoutMs)
+}
+
+export class SnapshotSender {
+  readonly #options: ResolvedNodeOptions
+  readonly #store: SnapshotStore
+  readonly #rpc: RpcClient
+
+  constructor(options: ResolvedNodeOptions, store: SnapshotStore, rpc: RpcClient) {
+    this.#options = options
+    this.#store = store
+    this.#rpc = rpc
+  }
+
+  /**
+   * Sends a snapshot with one request in flight, so that a slow follower applies backpressure.
+   * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
+   */
+  async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
+    const { clock, random, isHosted, maxSnapshotRate, maxMessageBytes } = this.#options
+    // The transfers of a host share a window with the entries of all its groups.
+    const maxChunkBytes = (isHosted ? 256 : 1024) * 1024
+    const { to, term, session, snapshot } = message
+    const chunkBytes = Math.ceil(Math.min(maxChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
+    const transfer = randomId(random)
+    let offset = 0
+    let nextSendAt = clock.now()
+    try {
+      for await (const { payloads, size, isLast } of rechunk(this.#store.read(snapshot.data), chunkBytes)) {
+        if (!(await pause(nextSendAt - clock.now()))) return { type: 'cancelled' }
+        // Unused bandwidth does not accumulate beyond a tick, so there is no burst after a stall.
+        nextSendAt =
+          Math.max(nextSendAt, clock.now() - this.#options.tickMs) + (1000 * size) / maxSnapshotRate
+        const { index, confState } = snapshot
+        const last = isLast ? { session, index, term: snapshot.term, confState } : null
+        const request = { type: 'snapshot', transfer, term, offset, last } as const
+        try {
+          await this.#rpc.request(to, request, timeoutOf(this.#options), payloads)
+        } catch (error) {
+          return { type: 'failed', error }
+        }
+        offset += size
+      }
+    } catch (error) {
+      return { type: 'unreadable', error }
+    }
+    return { type: 'sent' }
+  }
+}
+
+/** Groups chunks into parts of `partSize` bytes. The last part follows the end of `chunks`, where the checksum is verified. */
+async function* rechunk(
+  chunks: AsyncIterable<Uint8Array>,
+  partSize: number,
+): AsyncGenerator<{ payloads: Uint8Array[]; size: number; isLast: boolean }> {
+  let part = { payloads: [] as Uint8Array[], size: 0, isLast: false }
+  for await (const chunk of chunks) {
+    for (let offset = 0; offset < chunk.length;) {
+      if (part.size === partSize) {
+        yield part
+        part = { payloads: [], size: 0, isLast: false }
+      }
+      const payload = chunk.subarray(offset, offset + partSize - part.size)
+      part.payloads.push(payload)
+      part.size += payload.length
+      offset += payload.length
+    }
+  }
+  yield { ...part, isLast: true }
+}
+
+interface Part {
+  readonly payloads: readonly Uint8Array[]
+  readonly isLast: boolean
+  readonly written: Deferred<null>
+}
+
+interface IncomingTransfer {
+  readonly peer: NodeId
+  readonly id: number
+  readonly term: Term
+  /** The offset of the next request, or `null` while a part is being written. */
+  offset: number | null
+  expiresAt: number
+  /** Resolves with the next part, or with `null` to abort. */
+  next: Deferred<Part | null>
+}
+
+/** Receives one snapshot at a time and streams it into the store. */
+export class SnapshotReceiver {
+  readonly #options: ResolvedNodeOptions
+  readonly #store: SnapshotStore
+  #transfer: IncomingTransfer | null = null
+  /** The outcome of the latest transfer. */
+  #saved: Promise<SnapshotRef | null> = Promise.resolve(null)
+
+  constructor(options: ResolvedNodeOptions, store: SnapshotStore) {
+    this.#options = options
+    this.#store = store
+  }
+
+  get isActive(): boolean {
+    return this.#transfer !== null
+  }
+
+  /**
+   * Writes one part. Resolves with the reference after the last part, and with `null` after the others.
+   * @throws RefusedError if the request does not continue the current transfer, or the host is receiving too many
+   */
+  async receive(
+    peer: NodeId,
+    { transfer: id, term, offset, last }: SnapshotRequest,
+    payloads: readonly Uint8Array[],
+  ): Promise<SnapshotRef | null> {
+    if (offset === 0 && term >= (this.#transfer?.term ?? 0)) this.#begin(peer, id, term)
+    const transfer = this.#transfer
+    if (transfer?.peer !== peer || transfer.id !== id || transfer.offset !== offset)
+      throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
+    const written = deferred<null>()
+    transfer.offset = null
+    transfer.next.resolve({ payloads, isLast: last !== null, written })
+    try {
+      const ref = await Promise.race([written.promise, this.#saved])
+      transfer.offset = payloads.reduce((sum, { length }) => sum + length, offset)
+      transfer.expiresAt = this.#options.clock.now() + timeoutOf(this.#options)
+      return ref
+    } finally {
+      if (this.#transfer === transfer && (transfer.offset === null || last !== null)) this.#transfer = null
+    }
+  }
+
+  /** Aborts a transfer whose sender has gone silent. */
+  expire(now: number): void {
+    if (this.#transfer !== null && this.#transfer.offset !== null && now >= this.#transfer.expiresAt)
+      this.#abort()
+  }
+
+  /** Aborts the current transfer. Resolves when its data has been discarded. */
+  async stop(): Promise<void> {
+    this.#abort()
+    await this.#saved.catch(() => {})
+  }
+
+  #begin(peer: NodeId, id: number, term: Term): void {
+    const slots = this.#options.resources.snapshots.receiving
+    if (!slots.isAvailable && !this.isActive)
+      throw new RefusedError('overloaded', `The host is receiving ${slots.used} other snapshots`)
+    const discarded = this.stop()
+    const transfer: IncomingTransfer = { peer, id, term, offset: 0, expiresAt: Infinity, next: deferred() }
+    this.#transfer = transfer
+    this.#saved = slots.run(() => discarded.then(() => this.#store.save(this.#chunks(transfer))))
+  }
+
+  #abort(): void {
+    this.#transfer?.next.resolve(null)
+    this.#transfer = null
+  }
+
+  async *#chunks(transfer: IncomingTransfer): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const part = await transfer.next.promise
+      if (part === null || this.#transfer !== transfer)
+        throw new RefusedError('aborted', 'The snapshot transfer was superseded or has timed out')
+      transfer.next = deferred()
+      yield* part.payloads
+      if (part.isLast) return
+      part.written.resolve(null)
+    }
+  }
+}

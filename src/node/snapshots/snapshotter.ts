@@ -1,0 +1,308 @@
+/**
+ * Decides when to take snapshots, stores them, compacts the log and deletes obsolete snapshot data (§7).
+ *
+ * An on-disk state machine is its own snapshot (thesis §5.2). Its snapshots in the log are markers without data, which
+ * record that it is durable up to their index. A peer or a backup gets a copy that is made on demand.
+ */
+
+import { describeCause, isRaftError } from '../../core/errors.ts'
+import type { ProgressStatus } from '../../core/status.ts'
+import type { LogIndex, NodeId, Snapshot } from '../../core/types.ts'
+import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
+import type { Applier } from '../state/applier.ts'
+import { concatChunks } from '../util/chunks.ts'
+import { RefusedError } from '../api/errors.ts'
+import type { Log } from '../api/logger.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+
+/** Used if the storage has no snapshot store. The reference is the data itself. */
+const inlineStore: SnapshotStore = {
+  save: concatChunks,
+  async *read(data) {
+    yield await Promise.resolve(data)
+  },
+  delete: () => Promise.resolve(),
+  prune: () => Promise.resolve(),
+}
+
+const markerData = new Uint8Array()
+
+/** Returns whether a snapshot only marks the durable index of an on-disk state machine. */
+export function isMarker({ data }: Snapshot): boolean {
+  return data.length === 0
+}
+
+/** The approximate size of a log entry besides its payload. */
+const entryOverhead = 32
+/** The size of the retained log is tracked in steps of this fraction of `maxRetainedBytes`. */
+const markResolution = 1 / 64
+const maxRetryDelayMs = 60_000
+
+/** The outcome of {@link Snapshotter.take}. After an `error` the log is unchanged, and the snapshot is retried later. */
+export type SnapshotResult = { readonly snapshot: Snapshot | null } | { readonly error: unknown }
+
+export class Snapshotter {
+  /** Holds the data of this node's snapshots. */
+  readonly store: SnapshotStore
+  readonly #options: ResolvedNodeOptions
+  readonly #storage: AsyncStorage
+  readonly #applier: Applier
+  readonly #log: Log
+  readonly #nameOf: (id: NodeId) => string
+  /** The snapshots that the log has referred to, and whose data has not been deleted. */
+  #stored: Snapshot[] = []
+  /** Sent to followers in place of a marker or an unreadable snapshot. The log does not refer to it. */
+  #copy: Snapshot | null = null
+  #unreadableIndex: LogIndex | null = null
+  #lastSize = 0
+  /** Entries and bytes applied since the last snapshot. */
+  #entries = 0
+  #bytes = 0
+  /** All bytes applied so far. */
+  #totalBytes = 0
+  /** Samples of `#totalBytes` at earlier indexes, for estimating the size of the retained log. */
+  #marks = [{ index: 0, totalBytes: 0 }]
+  #isRequested = false
+  #failures = 0
+  #retryAt = -Infinity
+  #isStopped = false
+
+  constructor(options: ResolvedNodeOptions, applier: Applier, log: Log, nameOf: (id: NodeId) => string) {
+    const { storage } = options
+    // Other implementations expect the data in MsgSnap.
+    this.store = options.mixedCluster ? inlineStore : (storage.snapshotStore ?? inlineStore)
+    this.#options = options
+    this.#storage = storage
+    this.#applier = applier
+    this.#log = log
+    this.#nameOf = nameOf
+  }
+
+  /** The snapshot in the log, if there is one. */
+  get latest(): Snapshot | null {
+    const snapshot = this.#storage.snapshot()
+    return snapshot === 'temporarily-unavailable' || snapshot.index === 0 ? null : snapshot
+  }
+
+  /** Whether a snapshot should be taken now. */
+  get isDue(): boolean {
+    const { everyEntries, everyBytes, minRatio } = this.#options.snapshots
+    const size = this.#bytes + this.#entries * entryOverhead
+    const isLarge =
+      (this.#entries >= everyEntries || this.#bytes >= everyBytes) &&
+      (this.#applier.database !== null || size >= minRatio * this.#lastSize)
+    return (
+      (isLarge || this.#isRequested) &&
+      this.#options.clock.now() >= this.#retryAt &&
+      this.#applier.index > (this.latest?.index ?? 0)
+    )
+  }
+
+  /** Makes a snapshot due as soon as an entry after the latest one is applied, whatever the policy. */
+  request(): void {
+    this.#isRequested = true
+  }
+
+  /** Records that the data of a snapshot cannot be read, and arranges to replace it. */
+  async markUnreadable(snapshot: Snapshot): Promise<void> {
+    if (snapshot === this.#copy) return this.setCopy(null)
+    this.#isRequested = true
+    this.#unreadableIndex = snapshot.index
+  }
+
+  /** Returns the snapshot to send in place of one from the log, or `null` if a copy must be made first. */
+  readable(snapshot: Snapshot): Snapshot | null {
+    if (this.#copy !== null && this.#copy.index >= snapshot.index) return this.#copy
+    return isMarker(snapshot) || snapshot.index === this.#unreadableIndex ? null : snapshot
+  }
+
+  /** Stores a snapshot of the current state outside the log. The caller discards it, or passes it to `setCopy`. */
+  async takeCopy(): Promise<Snapshot> {
+    const { index, term, membership } = this.#applier
+    return { index, term, confState: membership.confState, data: await this.#save() }
+  }
+
+  /** Replaces the copy for followers, and deletes the data of the previous one. */
+  async setCopy(copy: Snapshot | null): Promise<void> {
+    const previous = this.#copy
+    this.#copy = copy
+    if (previous !== null) await this.discard(previous.data)
+  }
+
+  recordApplied(entries: number, bytes: number): void {
+    this.#entries += entries
+    this.#bytes += bytes
+    this.#totalBytes += bytes + entries * entryOverhead
+    const sinceMark = this.#totalBytes - (this.#marks.at(-1)?.totalBytes ?? 0)
+    if (sinceMark >= markResolution * this.#options.snapshots.maxRetainedBytes)
+      this.#marks.push({ index: this.#applier.index, totalBytes: this.#totalBytes })
+  }
+
+  /** Stores the state of a new cluster. The caller writes the returned snapshot to the log. */
+  async saveInitial(): Promise<Snapshot> {
+    const { index, term, membership } = this.#applier
+    const snapshot = { index, term, confState: membership.confState, data: await this.#saveForLog() }
+    return snapshot
+  }
+
+  /**
+   * Takes a snapshot at the applied index. The result's `snapshot` is `null` if the log already has one at or after that index.
+   * @throws if the storage or an on-disk state machine fails, which is fatal
+   */
+  async take(): Promise<SnapshotResult> {
+    const { index, membership } = this.#applier
+    const [entries, bytes] = [this.#entries, this.#bytes]
+    let data: SnapshotRef
+    try {
+      data = await this.#saveForLog()
+    } catch (error) {
+      // After a failed fsync the state of the disk is unknown, and a retry could succeed without having written anything.
+      if (this.#applier.database !== null) throw error
+      return this.#failed(error)
+    }
+    let snapshot: Snapshot
+    try {
+      snapshot = await this.#storage.writeSnapshot(index, membership.confState, data)
+    } catch (error) {
+      const code = isRaftError(error) ? error.code : null
+      // Only these errors guarantee that nothing was written.
+      if (code !== 'ERR_SNAPSHOT_OUT_OF_DATE' && code !== 'ERR_WAL_FULL' && code !== 'ERR_INVALID_ARGUMENT')
+        throw error
+      await this.discard(data)
+      return code === 'ERR_SNAPSHOT_OUT_OF_DATE' ? { snapshot: null } : this.#failed(error)
+    }
+    this.#entries = Math.max(0, this.#entries - entries)
+    this.#bytes = Math.max(0, this.#bytes - bytes)
+    this.#isRequested = false
+    this.#failures = 0
+    this.#stored.push(snapshot)
+    return { snapshot }
+  }
+
+  /**
+   * Compacts the log after the snapshot at `index`. It keeps the entries that the given followers still need, because a
+   * follower that falls behind the log during each snapshot transfer would never catch up.
+   */
+  compact(index: LogIndex, followers: readonly ProgressStatus[]): void {
+    const { trailingEntries, everyBytes, maxRetainedBytes } = this.#options.snapshots
+    const firstIndex = this.#storage.firstIndex()
+    const averageSize = this.#bytesAfter(firstIndex - 1) / Math.max(1, index - firstIndex + 1)
+    const target = index - Math.min(trailingEntries, Math.floor(everyBytes / (4 * averageSize + 1)))
+    let compactTo = target
+    for (const { id, state, match, next, pendingSnapshot } of followers) {
+      const position = state === 'StateReplicate' ? match : (pendingSnapshot ?? next - 1)
+      if (position >= target || position < firstIndex - 1) continue
+      if (this.#bytesAfter(position) <= maxRetainedBytes) compactTo = Math.min(compactTo, position)
+      else
+        this.#log(
+          'warn',
+          `node ${this.#nameOf(id)} is more than snapshots.maxRetainedBytes (${maxRetainedBytes}) behind and will need another snapshot; ` +
+            'it cannot catch up while writes outpace the snapshot transfer',
+        )
+    }
+    if (compactTo < firstIndex) return
+    this.#storage.compact(compactTo)
+    this.#marks.splice(
+      0,
+      this.#marks.findLastIndex((mark) => mark.index <= compactTo),
+    )
+  }
+
+  /**
+   * Restores the applier from a snapshot in the log.
+   * @param prepare - awaited after the applier has paused, and before the state machine is changed
+   */
+  async restore(snapshot: Snapshot, prepare: () => Promise<void>): Promise<void> {
+    await this.#applier.restore(snapshot, this.#measured(this.store.read(snapshot.data), prepare))
+    this.adopt(snapshot)
+  }
+
+  /** Takes over a snapshot in the log that the applier's state already includes. */
+  adopt(snapshot: Snapshot): void {
+    this.#entries = 0
+    this.#bytes = 0
+    this.#marks = [{ index: snapshot.index, totalBytes: this.#totalBytes }]
+    this.#stored.push(snapshot)
+  }
+
+  /** Deletes the data of the snapshots that a later one has replaced in the log. */
+  async deleteObsolete(): Promise<void> {
+    const latest = this.latest?.index ?? 0
+    const obsolete = this.#stored.filter(({ index }) => index < latest)
+    this.#stored = this.#stored.filter(({ index }) => index >= latest)
+    for (const { data } of obsolete) await this.discard(data)
+    if (this.#copy !== null && this.#copy.index < latest) await this.setCopy(null)
+  }
+
+  /** Deletes the data that a crash left behind. No other snapshot may be in use. */
+  async prune(): Promise<void> {
+    const { latest } = this
+    const keep = latest === null || isMarker(latest) ? null : latest.data
+    await this.store.prune(keep).catch((error: unknown) => this.#deleteFailed(error))
+  }
+
+  /** Deletes snapshot data that the log does not refer to. */
+  async discard(data: SnapshotRef): Promise<void> {
+    if (data.length > 0) await this.store.delete(data).catch((error: unknown) => this.#deleteFailed(error))
+  }
+
+  /** Makes a save or restore in progress fail at its next chunk. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  async #saveForLog(): Promise<SnapshotRef> {
+    if (this.#applier.database === null) return this.#save()
+    await this.#applier.sync()
+    return markerData
+  }
+
+  async #save(): Promise<SnapshotRef> {
+    let saved: SnapshotRef | undefined
+    const save = async (chunks: AsyncIterable<Uint8Array>): Promise<SnapshotRef> =>
+      (saved = await this.store.save(this.#measured(chunks)))
+    try {
+      return await this.#applier.snapshot(save)
+    } catch (error) {
+      // Releasing a view can fail after its data has been stored.
+      if (saved !== undefined) await this.discard(saved)
+      throw error
+    }
+  }
+
+  async *#measured(
+    chunks: AsyncIterable<Uint8Array>,
+    prepare?: () => Promise<void>,
+  ): AsyncGenerator<Uint8Array> {
+    await prepare?.()
+    let size = 0
+    for await (const chunk of chunks) {
+      if (this.#isStopped)
+        throw new RefusedError('stopped', `Node ${this.#nameOf(this.#options.id)} has stopped`)
+      size += chunk.length
+      yield chunk
+    }
+    this.#lastSize = size
+  }
+
+  /** Returns an upper bound of the applied bytes after `index`. */
+  #bytesAfter(index: LogIndex): number {
+    const mark = this.#marks.findLast((candidate) => candidate.index <= index) ?? this.#marks[0]
+    return this.#totalBytes - (mark?.totalBytes ?? 0)
+  }
+
+  #failed(error: unknown): SnapshotResult {
+    const { clock, electionTimeoutMs } = this.#options
+    this.#retryAt = clock.now() + Math.min(electionTimeoutMs * 2 ** this.#failures++, maxRetryDelayMs)
+    if (!this.#isStopped)
+      this.#log('warn', `could not take a snapshot: ${describeCause(error)}`, { err: error })
+    return { error }
+  }
+
+  #deleteFailed(error: unknown): void {
+    // The next start deletes it.
+    if (!this.#isStopped)
+      this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, { err: error })
+  }
+}

@@ -1,0 +1,517 @@
+/** Applies committed entries. The applier is the only owner of replicated state: the state machine and the system state. */
+
+import { crc32 } from '../../codec/crc32.ts'
+import { payloadSize } from '../../core/entry-size.ts'
+import { ConfChangeError, describeValue, UsageError } from '../../core/errors.ts'
+import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
+import { isBytes, isObject } from '../../core/validate.ts'
+import { isThenable, runSteps, type Steps } from '../util/async.ts'
+import { ChunkReader, concatChunks } from '../util/chunks.ts'
+import { type Clock, timeSliceMs } from '../api/clock.ts'
+import { Database } from './database.ts'
+import {
+  type ChecksumReport,
+  type CommandOperation,
+  decodeEnvelope,
+  type Envelope,
+  timestampOf,
+} from './envelope.ts'
+import {
+  callStateMachine,
+  CommandRejectedError,
+  OutcomeUnknownError,
+  RefusedError,
+  StateMachineError,
+} from '../api/errors.ts'
+import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
+import type { Codecs, ResolvedNodeOptions } from '../api/options.ts'
+import {
+  decodeResult,
+  type EncodedResult,
+  encodeRejection,
+  encodeValue,
+  packResult,
+  unpackResult,
+} from './results.ts'
+import { encodeHeader, readHeader } from './snapshot-format.ts'
+import {
+  type AnyStateMachine,
+  isDurable,
+  type SnapshotBytes,
+  type SnapshotView,
+} from '../api/state-machine.ts'
+import { SystemState } from './system-state.ts'
+
+/** The result of a command and the position of its log entry. */
+export interface Applied<Result> {
+  readonly result: Result
+  readonly index: LogIndex
+  readonly term: Term
+}
+
+/** The outcome of an entry that this node proposed. */
+export interface Completion {
+  readonly proposal: number
+  readonly outcome: Applied<unknown> | Error
+}
+
+/** The entries applied in one time slice, and in one transaction of an on-disk state machine. */
+export interface AppliedBatch {
+  readonly entries: Entry[]
+  bytes: number
+  readonly startedAt: number
+  readonly completions: Completion[]
+  /** A configuration change ends a batch. Every node skips an invalid one. */
+  confChange: { readonly entry: ConfChangeEntry; readonly isSkipped: boolean } | null
+  /** Whether the last entry asks every node for its checksum. */
+  needsChecksum: boolean
+  readonly checksumReports: ChecksumReport[]
+}
+
+/** Limits a batch, and therefore the number of proposals whose promises resolve at once. */
+const maxBatchEntries = 1024
+/** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
+const maxAsyncBatchMs = 50
+
+export class Applier {
+  /** `null` if the state machine is in memory. */
+  readonly database: Database | null
+  readonly #machine: AnyStateMachine
+  readonly #codecs: Codecs<unknown, unknown>
+  readonly #clock: Clock
+  readonly #incarnation: number
+  #state = new SystemState()
+  /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
+  #published: Pick<SystemState, 'index' | 'term' | 'membership'> = new SystemState()
+  /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
+  readonly #queue: (readonly Entry[])[] = []
+  #offset = 0
+  #mode: 'idle' | 'applying' | 'capturing' | 'restoring' = 'idle'
+  /** An asynchronous batch that has completed, but has not been returned. */
+  #completed: AppliedBatch | null = null
+  #runningQueries = 0
+
+  constructor({ stateMachine, codecs, clock }: ResolvedNodeOptions, incarnation: number, stateId: number) {
+    this.database = isDurable(stateMachine) ? new Database(stateMachine, stateId) : null
+    this.#machine = stateMachine
+    this.#codecs = codecs
+    this.#clock = clock
+    this.#incarnation = incarnation
+  }
+
+  /** The index of the last applied entry. */
+  get index(): LogIndex {
+    return this.#published.index
+  }
+
+  /** The term of the last applied entry. */
+  get term(): Term {
+    return this.#published.term
+  }
+
+  get membership(): Membership {
+    return this.#published.membership
+  }
+
+  /** Whether committed entries are waiting to be applied. */
+  get hasBacklog(): boolean {
+    return this.#queue.length > 0 || this.#mode === 'applying'
+  }
+
+  /** Whether a batch is in progress or the state is being captured or restored, so that none of these may start. */
+  get isBusy(): boolean {
+    return this.#mode !== 'idle'
+  }
+
+  /** Whether the state may be changed now. */
+  get isWritable(): boolean {
+    return this.#mode === 'idle' && this.#runningQueries === 0
+  }
+
+  /** Whether the state is complete, so that a query may run. */
+  get isReadable(): boolean {
+    return this.#mode === 'idle' || this.#mode === 'capturing'
+  }
+
+  get hasRunningQueries(): boolean {
+    return this.#runningQueries > 0
+  }
+
+  enqueue(entries: readonly Entry[]): void {
+    this.#queue.push(entries)
+  }
+
+  /**
+   * Applies queued entries for one time slice, but at least one. Returns `null` if that is not possible now. If the state
+   * machine is asynchronous, returns a promise, after which the next call returns the batch.
+   * @throws StateMachineError if an entry cannot be applied
+   */
+  applyBatch(): AppliedBatch | Promise<void> | null {
+    let batch = this.#completed
+    if (batch === null) {
+      if (this.#queue.length === 0 || !this.isWritable) return null
+      this.#mode = 'applying'
+      const result = runSteps(
+        this.database?.transaction(this.#applyEntries(), this.#state) ?? this.#applyEntries(),
+      )
+      if (result instanceof Promise) return result.then((completed) => void (this.#completed = completed))
+      batch = result
+    }
+    this.#completed = null
+    this.#publish(this.#state)
+    return batch
+  }
+
+  /** Runs a query. Call it only while {@link Applier.isReadable}. */
+  query(query: unknown): unknown {
+    if (this.#machine.query === undefined)
+      throw new UsageError(
+        'ERR_INVALID_ARGUMENT',
+        'Cannot read: the state machine has no `query` method',
+        'Implement it, or call `barrier()` and read the state directly',
+      )
+    const result = this.#machine.query(query)
+    if (!isThenable(result)) return result
+    this.#runningQueries++
+    return Promise.resolve(result).finally(() => this.#runningQueries--)
+  }
+
+  /**
+   * Returns the state machine's checksum, or else one of its snapshot.
+   * @throws StateMachineError if the state machine fails
+   */
+  async checksum(): Promise<string> {
+    if (this.#machine.checksum === undefined)
+      return this.snapshot(async (chunks) => {
+        let crc = 0
+        for await (const chunk of chunks) crc = crc32(chunk, crc)
+        return crc.toString(16)
+      })
+    return this.#paused(() =>
+      callStateMachine('checksum', async () => {
+        const checksum: unknown = await this.#machine.checksum?.()
+        if (typeof checksum === 'string' && checksum.length <= 256) return checksum
+        throw new TypeError(`expected a string of at most 256 characters, got ${describeValue(checksum)}`)
+      }),
+    )
+  }
+
+  /** Makes the state of an on-disk state machine durable. */
+  sync(): Promise<void> {
+    return this.#paused(async () => this.database?.sync())
+  }
+
+  /**
+   * Passes a snapshot of the current state to `save`. The applier stays paused for as long as the chunks may depend on the
+   * live state, so the snapshot is point-in-time however the state machine produces them.
+   * @throws StateMachineError if the state machine fails
+   */
+  async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    const header = encodeHeader(this.#state)
+    let isCapturing = true
+    const resume = (): void => {
+      if (isCapturing) this.#mode = 'idle'
+      isCapturing = false
+    }
+    let view: SnapshotView | null = null
+    this.#mode = 'capturing'
+    try {
+      let source = await callStateMachine('snapshot', () => this.#machine.snapshot())
+      if (isBytes(source)) {
+        // The state machine may have returned a buffer that later commands modify.
+        const copy = new Uint8Array(source)
+        source = { serialize: () => copy }
+      }
+      if (isObject(source) && 'serialize' in source) {
+        const captured = source
+        view = captured
+        resume()
+        source = await callStateMachine('serialize', () => captured.serialize())
+      }
+      return await save(this.#timeSliced(serialize(header, source, resume)))
+    } finally {
+      resume()
+      await callStateMachine('release', () => view?.release?.())
+    }
+  }
+
+  /** Makes the state machine's current state that of a new cluster, at index 1. */
+  async initialize(membership: Membership): Promise<void> {
+    const state = new SystemState([], this.database !== null)
+    Object.assign(state, { index: 1, term: 1, membership })
+    await this.database?.replaceRecords(state)
+    this.#publish(state)
+  }
+
+  /** Continues from the system state that an on-disk state machine has stored. */
+  resume(state: SystemState): void {
+    this.#publish(state)
+  }
+
+  /**
+   * Replaces all replicated state with a snapshot. After a failure the applier stays paused until a later call succeeds.
+   * @throws StateMachineError if the state machine fails
+   * @throws the error of `chunks`, unchanged
+   */
+  async restore(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#mode = 'restoring'
+    const machine = this.#machine
+    const source = this.#timeSliced(chunks)
+    let readFailure: { readonly error: unknown } | undefined
+    const reader = new ChunkReader({
+      [Symbol.asyncIterator]: () => ({
+        next: () =>
+          source.next().catch((error: unknown) => {
+            readFailure = { error }
+            throw error
+          }),
+      }),
+    })
+    const load = async (): Promise<SystemState> => {
+      const state = await readHeader(snapshot, reader, this.database !== null)
+      await callStateMachine('restore', async () =>
+        machine.restoreFrom === undefined
+          ? machine.restore?.(await concatChunks(reader.rest()))
+          : machine.restoreFrom(reader.rest()),
+      )
+      return state
+    }
+    const [loaded] = await Promise.allSettled([load()])
+    // The checksum is verified after the last chunk, and corruption takes precedence over any error that it has caused.
+    if (readFailure !== undefined) throw readFailure.error
+    while ((await source.next()).done !== true);
+    if (loaded.status === 'rejected') throw loaded.reason
+    await this.database?.replaceRecords(loaded.value)
+    this.#publish(loaded.value)
+  }
+
+  #publish(state: SystemState): void {
+    const { index, term, membership } = state
+    this.#state = state
+    this.#published = { index, term, membership }
+    this.#mode = 'idle'
+  }
+
+  async #paused<T>(operation: () => Promise<T>): Promise<T> {
+    this.#mode = 'capturing'
+    try {
+      return await operation()
+    } finally {
+      this.#mode = 'idle'
+    }
+  }
+
+  *#applyEntries(): Steps<AppliedBatch> {
+    const state = this.#state
+    const batch: AppliedBatch = {
+      entries: [],
+      bytes: 0,
+      startedAt: this.#clock.now(),
+      completions: [],
+      confChange: null,
+      needsChecksum: false,
+      checksumReports: [],
+    }
+    let sliceEnd = batch.startedAt + timeSliceMs
+    let isAsync = false
+    for (;;) {
+      const entry = this.#dequeue()
+      state.index = entry.index
+      state.term = entry.term
+      batch.entries.push(entry)
+      batch.bytes += payloadSize(entry)
+      if (entry.type !== 'EntryNormal') batch.confChange = { entry, isSkipped: !this.#applyConfChange(entry) }
+      else if (entry.data !== null && entry.data.length > 0) {
+        const pending = this.#applyEnvelope(entry.data, batch)
+        if (pending !== undefined) {
+          isAsync = true
+          yield pending
+        }
+      }
+      const now = this.#clock.now()
+      const isLast = batch.confChange !== null || batch.needsChecksum || this.#queue.length === 0
+      if (isLast || batch.entries.length === maxBatchEntries) return batch
+      if (now < sliceEnd) continue
+      if (!isAsync || now - batch.startedAt >= maxAsyncBatchMs) return batch
+      // Promises alone never let timers and I/O run.
+      yield this.#nextTurn()
+      sliceEnd = this.#clock.now() + timeSliceMs
+    }
+  }
+
+  #dequeue(): Entry {
+    const entries = this.#queue[0] as readonly Entry[]
+    const entry = entries[this.#offset++] as Entry
+    if (this.#offset === entries.length) {
+      this.#queue.shift()
+      this.#offset = 0
+    }
+    return entry
+  }
+
+  #applyConfChange(entry: ConfChangeEntry): boolean {
+    try {
+      this.#state.membership = applyConfChange(this.#state.membership, entry)
+      return true
+    } catch (error) {
+      if (error instanceof ConfChangeError) return false
+      throw error
+    }
+  }
+
+  /** Applies the entry at the state's index. Returns a promise if the state machine does. */
+  #applyEnvelope(data: Uint8Array, batch: AppliedBatch): Promise<void> | undefined {
+    const state = this.#state
+    const { index, term } = state
+    let envelope: Envelope
+    try {
+      envelope = decodeEnvelope(data)
+    } catch (cause) {
+      throw new StateMachineError('apply', cause, { index, term })
+    }
+    // A new leader's clock may be behind that of the previous one.
+    state.timestamp = Math.max(state.timestamp, timestampOf(data))
+    const { incarnation, operation } = envelope
+    const proposal = incarnation === this.#incarnation ? envelope.proposal : null
+    switch (operation.type) {
+      case 'command':
+        return this.#applyCommand(operation, proposal, batch)
+      case 'openSession':
+        state.sessions.open(index)
+        break
+      case 'closeSession':
+        state.sessions.close(operation.session)
+        break
+      case 'admit':
+        state.membership = applyAdmission(state.membership, operation.node, operation.storageId)
+        break
+      case 'requestChecksums':
+        batch.needsChecksum = true
+        break
+      case 'reportChecksum':
+        batch.checksumReports.push(operation)
+        break
+    }
+    if (proposal !== null) batch.completions.push({ proposal, outcome: { result: undefined, index, term } })
+    return undefined
+  }
+
+  /** @param proposal - the id of the proposal if it is this node's, otherwise `null` */
+  #applyCommand(
+    operation: CommandOperation,
+    proposal: number | null,
+    batch: AppliedBatch,
+  ): Promise<void> | undefined {
+    const { index, term, timestamp, sessions, keys } = this.#state
+    const { requestId, idempotencyKey, command } = operation
+    let cached: ReturnType<typeof sessions.lookUp | typeof keys.lookUp> = 'new'
+    if (requestId !== null) cached = sessions.lookUp(requestId, index)
+    else if (idempotencyKey !== null) cached = keys.lookUp(idempotencyKey, command, timestamp)
+    if (cached !== 'new') {
+      if (proposal === null) return undefined
+      const outcome =
+        typeof cached === 'string' ? duplicateError(cached, operation) : this.#outcome(unpackResult(cached))
+      batch.completions.push({ proposal, outcome })
+      return undefined
+    }
+    let value: unknown
+    try {
+      value = this.#machine.apply(this.#codecs.command.decode(command), { index, term, timestamp })
+    } catch (error) {
+      return this.#commandThrew(error, operation, proposal, batch)
+    }
+    if (!isThenable(value)) return this.#commandReturned(value, operation, proposal, batch)
+    return Promise.resolve(value).then(
+      (resolved) => this.#commandReturned(resolved, operation, proposal, batch),
+      (error: unknown) => this.#commandThrew(error, operation, proposal, batch),
+    )
+  }
+
+  #commandReturned(
+    value: unknown,
+    operation: CommandOperation,
+    proposal: number | null,
+    batch: AppliedBatch,
+  ): undefined {
+    const isNeeded = proposal !== null || operation.requestId !== null || operation.idempotencyKey !== null
+    if (isNeeded) this.#complete(encodeValue(value, this.#codecs.result), operation, proposal, batch)
+  }
+
+  #commandThrew(
+    error: unknown,
+    operation: CommandOperation,
+    proposal: number | null,
+    batch: AppliedBatch,
+  ): undefined {
+    const { index, term } = this.#state
+    if (!(error instanceof CommandRejectedError)) throw new StateMachineError('apply', error, { index, term })
+    this.#complete(encodeRejection(error as CommandRejectedError), operation, proposal, batch)
+  }
+
+  #complete(
+    result: EncodedResult,
+    { requestId, idempotencyKey, command }: CommandOperation,
+    proposal: number | null,
+    batch: AppliedBatch,
+  ): void {
+    const { index, timestamp, sessions, keys } = this.#state
+    if (requestId !== null) sessions.store(requestId, packResult(result))
+    else if (idempotencyKey !== null)
+      keys.store(idempotencyKey, command, packResult(result), index, timestamp)
+    if (proposal !== null) batch.completions.push({ proposal, outcome: this.#outcome(result) })
+  }
+
+  #outcome(result: EncodedResult): Completion['outcome'] {
+    const { index, term } = this.#state
+    const decoded = decodeResult(result, this.#codecs.result)
+    return decoded instanceof Error ? decoded : { result: decoded.value, index, term }
+  }
+
+  #nextTurn(): Promise<void> {
+    return new Promise((resolve) => this.#clock.defer(resolve))
+  }
+
+  /** Passes chunks through, and yields to the event loop after each time slice even if the source never blocks. */
+  async *#timeSliced(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    let sliceEnd = this.#clock.now() + timeSliceMs
+    for await (const chunk of chunks) {
+      // Buffer's `slice` and `toString` differ from those of Uint8Array, and behavior must not depend on the store.
+      yield new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
+      if (this.#clock.now() < sliceEnd) continue
+      await this.#nextTurn()
+      sliceEnd = this.#clock.now() + timeSliceMs
+    }
+  }
+}
+
+function duplicateError(
+  cause: 'session-expired' | 'key-reused',
+  { requestId, idempotencyKey }: CommandOperation,
+): Error {
+  if (cause === 'key-reused') {
+    const problem = `The idempotency key ${JSON.stringify(idempotencyKey)} was used with a different command`
+    return new RefusedError('idempotency-key-reused', problem)
+  }
+  const problem = `Session ${requestId?.session} has expired or no longer caches the result of request ${requestId?.sequence}`
+  return new OutcomeUnknownError(problem, undefined, cause)
+}
+
+/** Yields the header and the state machine's chunks, and calls `onEnd` after the last one. */
+async function* serialize(
+  header: Uint8Array,
+  bytes: SnapshotBytes,
+  onEnd: () => void,
+): AsyncGenerator<Uint8Array> {
+  yield header
+  try {
+    const isIterable = isObject(bytes) && (Symbol.iterator in bytes || Symbol.asyncIterator in bytes)
+    for await (const chunk of isBytes(bytes) || !isIterable ? [bytes] : bytes) {
+      if (!isBytes(chunk))
+        throw new TypeError(`expected a Uint8Array or an iterable of them, got ${describeValue(chunk)}`)
+      yield chunk
+    }
+  } catch (cause) {
+    throw new StateMachineError('snapshot', cause)
+  }
+  onEnd()
+}

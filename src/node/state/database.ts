@@ -1,0 +1,104 @@
+/** Keeps the system state in an on-disk state machine, so that both survive a crash at the same index. */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import type { LogReader } from '../../core/log/log-reader.ts'
+import { isThenable, runSteps, type Steps } from '../util/async.ts'
+import { callStateMachine, StateMachineError, StateMismatchError } from '../api/errors.ts'
+import type { RecordChanges, StateRecord } from './records.ts'
+import type { AnyDurableStateMachine } from '../api/state-machine.ts'
+import { SystemState } from './system-state.ts'
+
+/** The key of the record that binds a database to one log. */
+const ownerKey = 'owner'
+
+export class Database {
+  readonly #machine: AnyDurableStateMachine
+  readonly #owner: string
+  /** Whether {@link Database.load} has found records of this node. */
+  isInitialized = false
+
+  /** @param stateId - the random id that the log's metadata holds for this purpose */
+  constructor(machine: AnyDurableStateMachine, stateId: number) {
+    this.#machine = machine
+    this.#owner = String(stateId)
+  }
+
+  /**
+   * Returns the stored state if the log continues it, or `null` if the database is new or behind the start of the log.
+   * @throws StateMismatchError if the database belongs to another log or is ahead of this one
+   */
+  async load(log: LogReader): Promise<SystemState | null> {
+    const records = await this.#records()
+    if (records.length === 0) return null
+    const owner = records.find(([key]) => key === ownerKey)?.[1]
+    if (owner === undefined || decodeText(owner) !== this.#owner)
+      throw new StateMismatchError(
+        'The database was written together with another Raft log',
+        'Start the node with the log that belongs to it. To rejoin a cluster or to restore a backup, delete the database. To create a new cluster from its data, start with an empty log and delete only the records that `load` returns',
+      )
+    this.isInitialized = true
+    const state = new SystemState(records, true)
+    const { index, term } = state
+    // A founder stores its initial state before it writes the log.
+    if (index < log.firstIndex() - 1 || (index === 1 && log.lastIndex() === 0)) return null
+    if (log.term(index) === term) return state
+    throw new StateMismatchError(
+      `The database has applied entry ${index} of term ${term}, which is not in the log; the log ends at index ${log.lastIndex()}`,
+      'The log was replaced by an older copy. Delete both and rejoin the cluster, or delete the log and the records that `load` returns to create a new cluster from the data',
+    )
+  }
+
+  /** Runs `steps` in a transaction, and commits the changes that they make to `state`. */
+  transaction<T>(steps: Steps<T>, state: SystemState): Steps<T> {
+    return this.#transaction(steps, state, () => state.takeChanges())
+  }
+
+  /** Durably replaces all records, including those that a snapshot has brought from another node. */
+  async replaceRecords(state: SystemState): Promise<void> {
+    const changes: RecordChanges = new Map((await this.#records()).map(([key]) => [key, null]))
+    for (const [key, value] of state.records()) changes.set(key, value)
+    changes.set(ownerKey, encodeText(this.#owner))
+    await runSteps(this.#transaction([][Symbol.iterator](), state, () => changes))
+    await this.sync()
+  }
+
+  sync(): Promise<void> {
+    return callStateMachine('sync', () => this.#machine.sync())
+  }
+
+  *#transaction<T>(
+    steps: Iterable<PromiseLike<unknown>, T>,
+    state: SystemState,
+    changes: () => RecordChanges,
+  ): Steps<T> {
+    const machine = this.#machine
+    yield* call('begin', () => machine.begin())
+    try {
+      const result = yield* steps
+      yield* call('commit', () => machine.commit(changes(), state.index))
+      return result
+    } catch (error) {
+      try {
+        yield* call('rollback', () => machine.rollback())
+      } catch {
+        // The database may have rolled back already, and the first error is the cause.
+      }
+      throw error
+    }
+  }
+
+  #records(): Promise<readonly StateRecord[]> {
+    return callStateMachine('load', async () =>
+      Array.from(await this.#machine.load(), ([key, value]) => [key, new Uint8Array(value)] as const),
+    )
+  }
+}
+
+function* call(method: string, invoke: () => unknown): Steps<void> {
+  try {
+    const result = invoke()
+    if (isThenable(result)) yield result
+  } catch (cause) {
+    throw new StateMachineError(method, cause)
+  }
+}

@@ -1,0 +1,169 @@
+/** The encoding of normal log entries (docs/reference/interop.md). */
+
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import { createAllocator } from '../util/slab.ts'
+import type { Codec } from '../api/state-machine.ts'
+
+/** Identifies a client session. It is the log index of the entry that opened the session. */
+export type SessionId = number
+
+/** Identifies a command within a client session, so that retries are deduplicated (thesis §6.3). */
+export interface RequestId {
+  readonly session: SessionId
+  /** Sequence number within the session, starting at 1. A retry uses the same number. */
+  readonly sequence: number
+  /** The client has received all results up to this sequence number, so the cluster may discard them. */
+  readonly acknowledged: number
+}
+
+/** A command for the state machine. At most one of `requestId` and `idempotencyKey` is set. */
+export interface CommandOperation {
+  readonly type: 'command'
+  readonly requestId: RequestId | null
+  readonly idempotencyKey: string | null
+  readonly command: Uint8Array
+}
+
+/** The checksum of a node's state at the `requestChecksums` entry at `index`. */
+export interface ChecksumReport {
+  readonly type: 'reportChecksum'
+  readonly node: NodeId
+  readonly index: LogIndex
+  readonly checksum: string
+}
+
+/** A change to the replicated state. */
+export type Operation =
+  | CommandOperation
+  | { readonly type: 'openSession' }
+  | { readonly type: 'closeSession'; readonly session: SessionId }
+  /** Binds a member to its storage, so that a wiped disk can be detected (thesis §3.8). */
+  | { readonly type: 'admit'; readonly node: NodeId; readonly storageId: number }
+  | { readonly type: 'requestChecksums' }
+  | ChecksumReport
+
+/** An operation with a tag by which the proposer recognizes the entry when it applies it. */
+export interface Envelope {
+  /** Random for each start of a node. */
+  readonly incarnation: number
+  /** Counts the proposals of that incarnation. */
+  readonly proposal: number
+  readonly operation: Operation
+}
+
+const kinds = {
+  command: 0,
+  sessionCommand: 1,
+  openSession: 2,
+  closeSession: 3,
+  admit: 4,
+  keyedCommand: 5,
+  requestChecksums: 6,
+  reportChecksum: 7,
+} as const
+
+/** An entry starts with a big-endian timestamp of fixed size, so that the leader can fill it in without a copy. */
+const noTimestamp = new Uint8Array(6)
+
+/** Sets the timestamp of an encoded envelope, in milliseconds since the epoch. */
+export function setTimestamp(data: Uint8Array, timestamp: number): void {
+  let rest = Math.max(0, Math.floor(timestamp))
+  for (let i = noTimestamp.length - 1; i >= 0; i--) {
+    data[i] = rest % 256
+    rest = Math.floor(rest / 256)
+  }
+}
+
+export function timestampOf(data: Uint8Array): number {
+  let timestamp = 0
+  for (let i = 0; i < noTimestamp.length; i++) timestamp = timestamp * 256 + (data[i] as number)
+  return timestamp
+}
+
+const allocate = /* @__PURE__ */ createAllocator()
+
+/** Reused for every header, which is copied out before `encodeEnvelope` returns. */
+const header = /* @__PURE__ */ new ByteWriter()
+
+export function encodeEnvelope({ incarnation, proposal, operation }: Envelope): Uint8Array {
+  header.clear()
+  header.raw(noTimestamp).uvarint(incarnation).uvarint(proposal)
+  switch (operation.type) {
+    case 'openSession':
+      return header.byte(kinds.openSession).view().slice()
+    case 'closeSession':
+      return header.byte(kinds.closeSession).uvarint(operation.session).view().slice()
+    case 'admit':
+      return header.byte(kinds.admit).uvarint(operation.node).uvarint(operation.storageId).view().slice()
+    case 'requestChecksums':
+      return header.byte(kinds.requestChecksums).view().slice()
+    case 'reportChecksum': {
+      const { node, index, checksum } = operation
+      return header.byte(kinds.reportChecksum).uvarint(node).uvarint(index).text(checksum).view().slice()
+    }
+    case 'command': {
+      const { requestId: id, idempotencyKey, command } = operation
+      if (idempotencyKey !== null) header.byte(kinds.keyedCommand).text(idempotencyKey)
+      else if (id === null) header.byte(kinds.command)
+      else header.byte(kinds.sessionCommand).uvarint(id.session).uvarint(id.sequence).uvarint(id.acknowledged)
+      const data = allocate(header.length + command.length)
+      data.set(header.view())
+      data.set(command, header.length)
+      return data
+    }
+  }
+}
+
+/** @throws RangeError if `data` is malformed or from a later version */
+export function decodeEnvelope(data: Uint8Array): Envelope {
+  const reader = new ByteReader(data, RangeError)
+  for (let i = 0; i < noTimestamp.length; i++) reader.byte()
+  return { incarnation: reader.uvarint(), proposal: reader.uvarint(), operation: readOperation(reader) }
+}
+
+function readOperation(reader: ByteReader): Operation {
+  const kind = reader.byte()
+  switch (kind) {
+    case kinds.command:
+      return { type: 'command', requestId: null, idempotencyKey: null, command: reader.rest() }
+    case kinds.keyedCommand:
+      return { type: 'command', requestId: null, idempotencyKey: reader.text(), command: reader.rest() }
+    case kinds.sessionCommand: {
+      const requestId = {
+        session: reader.uvarint(),
+        sequence: reader.uvarint(),
+        acknowledged: reader.uvarint(),
+      }
+      return { type: 'command', requestId, idempotencyKey: null, command: reader.rest() }
+    }
+    case kinds.openSession:
+      return { type: 'openSession' }
+    case kinds.closeSession:
+      return { type: 'closeSession', session: reader.uvarint() }
+    case kinds.admit:
+      return { type: 'admit', node: reader.uvarint(), storageId: reader.uvarint() }
+    case kinds.requestChecksums:
+      return { type: 'requestChecksums' }
+    case kinds.reportChecksum:
+      return {
+        type: 'reportChecksum',
+        node: reader.uvarint(),
+        index: reader.uvarint(),
+        checksum: reader.text(),
+      }
+    default:
+      throw new RangeError(`unknown entry kind ${kind}`)
+  }
+}
+
+/** Returns whether a peer's entry data can be decoded. Once in the log, a malformed entry would stop every node. */
+export function isValidEnvelope(data: Uint8Array, commandCodec: Codec<unknown>): boolean {
+  try {
+    const { operation } = decodeEnvelope(data)
+    if (operation.type === 'command') commandCodec.decode(operation.command)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,80 @@
+/** The replicated results of the commands that were proposed with an idempotency key. */
+
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { crc32 } from '../../codec/crc32.ts'
+import type { LogIndex } from '../../core/types.ts'
+import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
+
+// These limits determine the replicated state, so they must be the same on every node.
+const retentionMs = 24 * 60 * 60 * 1000
+const maxKeys = 100_000
+const maxBytes = 32 * 1024 * 1024
+
+interface StoredKey {
+  readonly key: string
+  readonly index: LogIndex
+  readonly timestamp: number
+  /** The timestamp, the key, the checksum of the command, and the result. */
+  readonly record: Uint8Array
+  /** The next newer key. Finding the oldest entry of a Map takes linear time after many deletions. */
+  next: StoredKey | null
+}
+
+export class IdempotencyKeys {
+  readonly #keys = new Map<string, StoredKey>()
+  readonly #changes: RecordChanges | null
+  #oldest: StoredKey | null = null
+  #newest: StoredKey | null = null
+  #bytes = 0
+
+  /** @param changes - receives every change, unless it is `null` */
+  constructor(records: readonly StateRecord[], changes: RecordChanges | null) {
+    this.#changes = changes
+    for (const [[index = 0], record] of recordsOfType(records, 'key'))
+      this.#add(index, new Uint8Array(record))
+  }
+
+  *records(): Iterable<StateRecord> {
+    for (const { index, record } of this.#keys.values()) yield [`key/${index}`, record]
+  }
+
+  /** Returns the cached result, `'new'` if the command must be executed, or `'key-reused'` if the key had another command. */
+  lookUp(key: string, command: Uint8Array, timestamp: number): Uint8Array | 'new' | 'key-reused' {
+    this.#evict(timestamp)
+    const stored = this.#keys.get(key)
+    if (stored === undefined) return 'new'
+    const reader = new ByteReader(stored.record, RangeError)
+    reader.uvarint()
+    reader.bytes()
+    return reader.uvarint() === crc32(command) ? reader.rest() : 'key-reused'
+  }
+
+  store(key: string, command: Uint8Array, result: Uint8Array, index: LogIndex, timestamp: number): void {
+    const writer = new ByteWriter().uvarint(timestamp).text(key).uvarint(crc32(command)).raw(result)
+    const record = writer.view().slice()
+    this.#add(index, record)
+    this.#changes?.set(`key/${index}`, record)
+    this.#evict(timestamp)
+  }
+
+  #add(index: LogIndex, record: Uint8Array): void {
+    const reader = new ByteReader(record, RangeError)
+    const stored = { timestamp: reader.uvarint(), key: reader.text(), index, record, next: null }
+    this.#keys.set(stored.key, stored)
+    this.#bytes += record.length
+    if (this.#oldest === null) this.#oldest = stored
+    else (this.#newest as StoredKey).next = stored
+    this.#newest = stored
+  }
+
+  #evict(now: number): void {
+    while (this.#oldest !== null) {
+      const { key, index, timestamp, record, next } = this.#oldest
+      if (now - timestamp <= retentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxBytes) return
+      this.#keys.delete(key)
+      this.#bytes -= record.length
+      this.#changes?.set(`key/${index}`, null)
+      this.#oldest = next
+    }
+  }
+}

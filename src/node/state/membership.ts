@@ -1,0 +1,374 @@
+/** The replicated membership, and the planning of changes to it (§6, thesis §4.2, thesis §4.3). */
+
+import { decodeText, encodeText } from '../../codec/bytes.ts'
+import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
+import { changeConfig } from '../../core/confchange/changer.ts'
+import type {
+  ConfChangeEntry,
+  ConfChangeSingle,
+  ConfChangeV2,
+  ConfState,
+  LogIndex,
+  NodeId,
+} from '../../core/types.ts'
+import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
+import { RefusedError } from '../api/errors.ts'
+
+/** A member of the cluster. */
+export interface Member {
+  readonly id: NodeId
+  /** The `name` option of the member, or its id as a string if it has none. */
+  readonly name: string
+  /** The address that the cluster has recorded, if any. */
+  readonly address: string | null
+  readonly role: 'voter' | 'learner'
+}
+
+/** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
+export type MembershipChange<Reference = NodeId | string> =
+  /**
+   * Adds a node that was started with an `id`, by default as a voter. A voter joins as a learner and is promoted once it has
+   * caught up (thesis §4.2.1). A node that was started with a `name` adds itself.
+   */
+  | {
+      readonly add: NodeId
+      readonly as?: 'voter' | 'learner' | undefined
+      /** The member's transport address. */
+      readonly address?: string | undefined
+    }
+  /** Promotes a learner to a voter once it has caught up. */
+  | { readonly promote: Reference }
+  /** Changes the address of a member, and nothing else. */
+  | { readonly update: Reference; readonly address: string }
+  /** Removes a member. Its id can never be added again. */
+  | { readonly remove: Reference }
+  /** Replaces the configuration through joint consensus (thesis §4.3). */
+  | {
+      readonly replace: {
+        readonly voters: readonly NodeId[]
+        readonly learners?: readonly NodeId[] | undefined
+      }
+      readonly addresses?: Readonly<Record<number, string>> | undefined
+    }
+
+/** A change that the leader can plan: members are given by id, and a joining node has a name. */
+export type ResolvedChange = MembershipChange<NodeId> | (Addition & { readonly name: string })
+
+type Addition = Extract<MembershipChange, { add: NodeId }>
+type Addresses = Readonly<Record<number, string>>
+
+/** The context of a configuration change, in JSON. */
+interface ChangeContext {
+  readonly addresses?: Addresses
+  readonly names?: Addresses
+}
+
+/** The membership as of an applied index. It is immutable. */
+export interface Membership {
+  readonly confState: ConfState
+  /** The index of the last requested change. Leaving a joint configuration automatically does not count. */
+  readonly confIndex: LogIndex
+  readonly addresses: ReadonlyMap<NodeId, string>
+  readonly names: ReadonlyMap<NodeId, string>
+  /** The storage ids of the members that were admitted after the cluster was founded. */
+  readonly storageIds: ReadonlyMap<NodeId, number>
+  /** All former members. Absence from `confState` is not enough, since a node may have been added after this index. */
+  readonly removed: ReadonlySet<NodeId>
+}
+
+export const emptyMembership: Membership = {
+  confState: emptyConfState,
+  confIndex: 0,
+  addresses: new Map(),
+  names: new Map(),
+  storageIds: new Map(),
+  removed: new Set(),
+}
+
+/** A founder, as configured by the `members` or `bootstrap` option. */
+export interface InitialVoter {
+  readonly id: NodeId
+  readonly name?: string | undefined
+  readonly address: string | null
+}
+
+/** Returns the membership at index 1. */
+export function initialMembership(voters: readonly InitialVoter[]): Membership {
+  return {
+    ...emptyMembership,
+    confState: { ...emptyConfState, voters: voters.map(({ id }) => id) },
+    confIndex: 1,
+    addresses: new Map(voters.flatMap(({ id, address }) => (address === null ? [] : [[id, address]]))),
+    names: new Map(voters.flatMap(({ id, name }) => (name === undefined ? [] : [[id, name]]))),
+  }
+}
+
+/** Returns the members in order of id. */
+export function membersOf(membership: Membership): readonly Member[] {
+  const { confState, addresses, names } = membership
+  return memberIds(confState).map((id) => ({
+    id,
+    name: names.get(id) ?? String(id),
+    address: addresses.get(id) ?? null,
+    role: confState.learners.includes(id) ? 'learner' : 'voter',
+  }))
+}
+
+export function findMember(membership: Membership, name: string): Member | undefined {
+  return membersOf(membership).find((member) => member.name === name)
+}
+
+export function isMemberName(value: unknown): value is string {
+  return typeof value === 'string' && /^[\w.-]{1,128}$/.test(value)
+}
+
+/** Validates members from the network. */
+export function isMemberList(value: unknown): boolean {
+  const isValid = (member: unknown): boolean => {
+    const { id, name, address } = (member ?? {}) as Record<keyof Member, unknown>
+    return isNodeId(id) && isMemberName(name) && (address === null || typeof address === 'string')
+  }
+  return Array.isArray(value) && value.every(isValid)
+}
+
+export function encodeMembership(membership: Membership): string {
+  return JSON.stringify(membership, (_, value: unknown) =>
+    value instanceof Map || value instanceof Set ? [...value] : value,
+  )
+}
+
+export function decodeMembership(json: string): Membership {
+  const parsed = JSON.parse(json) as Membership
+  const { addresses, names, storageIds, removed } = parsed
+  return {
+    ...parsed,
+    addresses: new Map(addresses),
+    names: new Map(names),
+    storageIds: new Map(storageIds),
+    removed: new Set(removed),
+  }
+}
+
+/**
+ * Returns the membership after a committed configuration change.
+ * @throws ConfChangeError if the change is invalid in the current configuration
+ */
+export function applyConfChange(before: Membership, { index, change }: ConfChangeEntry): Membership {
+  const confState = changeConfig(before.confState, change).config
+  const ofMember = ([id]: readonly [NodeId, unknown]): boolean => isMember(confState, id)
+  const { addresses = {}, names = {} } = decodeContext(change?.context ?? null)
+  const former = [...before.removed, ...memberIds(before.confState)]
+  return {
+    confState,
+    confIndex: change === null ? before.confIndex : index,
+    addresses: new Map([...before.addresses, ...addressEntries(addresses)].filter(ofMember)),
+    names: new Map([...before.names, ...addressEntries(names)].filter(ofMember)),
+    storageIds: new Map([...before.storageIds].filter(ofMember)),
+    removed: new Set(former.filter((id) => !isMember(confState, id))),
+  }
+}
+
+/** Returns the membership after a committed admission. Only the first admission of a member counts. */
+export function applyAdmission(before: Membership, node: NodeId, storageId: number): Membership {
+  if (!isMember(before.confState, node) || before.storageIds.has(node)) return before
+  return { ...before, storageIds: new Map(before.storageIds).set(node, storageId) }
+}
+
+/** Another implementation may use the context for something else. */
+function decodeContext(context: Uint8Array | null): ChangeContext {
+  if (context === null) return {}
+  try {
+    const { addresses = {}, names = {} } = JSON.parse(decodeText(context)) as ChangeContext
+    return isAddresses(addresses) && isAddresses(names) ? { addresses, names } : {}
+  } catch {
+    return {}
+  }
+}
+
+/** Returns whether `value` is a plain object that maps node ids to strings. */
+export function isAddresses(value: unknown): value is Addresses {
+  return (
+    isObject(value) &&
+    !(Symbol.iterator in value) &&
+    Object.entries(value).every(([id, address]) => isNodeId(Number(id)) && typeof address === 'string')
+  )
+}
+
+const changeProperties = {
+  add: ['add', 'as', 'address'],
+  promote: ['promote'],
+  update: ['update', 'address'],
+  remove: ['remove'],
+  replace: ['replace', 'addresses'],
+}
+
+/** Returns the problem with a {@link MembershipChange}, or `null` if it is valid. */
+export function validateChange(value: unknown): string | null {
+  if (!isObject(value)) return 'it is not an object'
+  const [kind, allowed] = Object.entries(changeProperties).find(([name]) => name in value) ?? []
+  if (kind === undefined) return 'it has none of add, promote, update, remove and replace'
+  const unknown = Object.keys(value).find((name) => allowed?.includes(name) !== true)
+  if (unknown !== undefined) return `\`${unknown}\` is not allowed with \`${kind}\``
+  const {
+    as = 'voter',
+    address = kind === 'update' ? undefined : '',
+    addresses = {},
+    [kind]: target,
+  } = value as Record<string, unknown>
+  if (as !== 'voter' && as !== 'learner') return '`as` is neither "voter" nor "learner"'
+  if (typeof address !== 'string') return '`address` is not a string'
+  if (!isAddresses(addresses)) return '`addresses` does not map node ids to strings'
+  if (kind === 'add')
+    return isNodeId(target)
+      ? null
+      : '`add` is not a node id (a named node adds itself when it starts with `join`)'
+  if (kind !== 'replace')
+    return isNodeId(target) || isMemberName(target) ? null : `\`${kind}\` is neither a name nor a node id`
+  if (!isObject(target)) return '`replace` is not an object'
+  const { voters, learners = [], ...others } = target as Record<string, unknown>
+  const [other] = Object.keys(others)
+  if (other !== undefined) return `\`replace.${other}\` is unknown`
+  return validateConfState({ ...emptyConfState, voters, learners })
+}
+
+/** Returns the id of a member that is given by name or id. Throws RefusedError if no member has the name. */
+export function resolveMember(
+  membership: Membership,
+  reference: NodeId | string,
+  reason: 'invalid-conf-change' | 'invalid-transferee',
+): NodeId {
+  const id = typeof reference === 'string' ? findMember(membership, reference)?.id : reference
+  if (id === undefined) throw new RefusedError(reason, `No member is named ${JSON.stringify(reference)}`)
+  return id
+}
+
+/** Returns whether a change gives a member by name. */
+export function hasName(change: MembershipChange): boolean {
+  const { promote, update, remove } = change as Readonly<Record<string, unknown>>
+  return typeof (promote ?? update ?? remove) === 'string'
+}
+
+/** Replaces the names in a change with ids. */
+export function resolveChange(change: MembershipChange, membership: Membership): MembershipChange<NodeId> {
+  const resolve = (reference: NodeId | string): NodeId =>
+    resolveMember(membership, reference, 'invalid-conf-change')
+  if ('promote' in change) return { promote: resolve(change.promote) }
+  if ('update' in change) return { ...change, update: resolve(change.update) }
+  return 'remove' in change ? { remove: resolve(change.remove) } : change
+}
+
+/** Returns the addresses that a change sets. */
+export function addressesOf(change: ResolvedChange): readonly (readonly [NodeId, string])[] {
+  if ('replace' in change) return addressEntries(change.addresses ?? {})
+  if ('update' in change) return [[change.update, change.address]]
+  return 'add' in change && change.address !== undefined ? [[change.add, change.address]] : []
+}
+
+function addressEntries(addresses: Addresses): readonly (readonly [NodeId, string])[] {
+  return Object.entries(addresses).map(([id, address]) => [Number(id), address])
+}
+
+/** One configuration change of a plan. */
+export interface Step {
+  readonly change: ConfChangeV2
+  /** The learners that it promotes, which must catch up first. */
+  readonly promoted: readonly NodeId[]
+}
+
+/**
+ * Returns the steps that carry out a change, or none if it is already in effect.
+ * @throws RefusedError if the change is not valid for the membership
+ */
+export function planChange(change: ResolvedChange, membership: Membership): readonly Step[] {
+  const steps = stepsFor(change, membership)
+  for (const { type, nodeId } of steps.flatMap((planned) => planned.change.changes))
+    // The old node may still be running with its old log and votes.
+    if (type !== 'RemoveNode' && membership.removed.has(nodeId))
+      throw new RefusedError('invalid-conf-change', `Node ${nodeId} was removed, and its id cannot be reused`)
+  return steps
+}
+
+function stepsFor(change: ResolvedChange, membership: Membership): readonly Step[] {
+  const { confState } = membership
+  if ('add' in change) return stepsToAdd(change, membership)
+  if ('promote' in change) return confState.voters.includes(change.promote) ? [] : [promotion(change.promote)]
+  if ('update' in change) return stepsToUpdate(change.update, change.address, membership)
+  if ('replace' in change) return stepsToReplace(change, membership)
+  return isMember(confState, change.remove) ? [step(changesOf('RemoveNode', [change.remove]))] : []
+}
+
+function stepsToAdd(change: Addition & { readonly name?: string }, membership: Membership): readonly Step[] {
+  const { add: id, as = 'voter', address, name } = change
+  const { confState } = membership
+  const refusal = (problem: string): RefusedError => new RefusedError('invalid-conf-change', problem)
+  const namesake = findMember(membership, name ?? String(id))
+  if (namesake !== undefined && namesake.id !== id)
+    throw new RefusedError('membership-changed', `Node ${namesake.id} already has the name ${namesake.name}`)
+  if (!isMember(confState, id)) {
+    const context = {
+      ...(address !== undefined && { addresses: { [id]: address } }),
+      ...(name !== undefined && { names: { [id]: name } }),
+    }
+    return [step(changesOf('AddLearnerNode', [id]), context), ...(as === 'voter' ? [promotion(id)] : [])]
+  }
+  if (name !== undefined && namesake === undefined) throw refusal(`Another member has the id ${id}`)
+  if (address !== undefined && address !== membership.addresses.get(id))
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a member with another address; use { update, address } to change it`,
+    )
+  if (!confState.voters.includes(id)) return as === 'voter' ? [promotion(id)] : []
+  // A late retry of the request that added this node must not demote it.
+  if (as === 'learner')
+    throw refusal(
+      `Node ${membership.names.get(id) ?? id} is already a voter and cannot be added as a learner`,
+    )
+  return []
+}
+
+function stepsToUpdate(id: NodeId, address: string, { confState, addresses }: Membership): readonly Step[] {
+  if (!isMember(confState, id)) throw new RefusedError('invalid-conf-change', `Node ${id} is not a member`)
+  return addresses.get(id) === address
+    ? []
+    : [step(changesOf('UpdateNode', [id]), { addresses: { [id]: address } })]
+}
+
+function stepsToReplace(
+  { replace: { voters, learners = [] }, addresses = {} }: Extract<MembershipChange, { replace: object }>,
+  { confState, addresses: known }: Membership,
+): readonly Step[] {
+  const members = memberIds(confState)
+  const joining = without(voters, members)
+  const promoted = without(voters, confState.voters)
+  const leaving = without(members, [...voters, ...learners])
+  const moved = without(members, leaving).filter((id) => (addresses[id] ?? known.get(id)) !== known.get(id))
+  const changes = [
+    ...changesOf('AddNode', promoted),
+    ...changesOf('AddLearnerNode', without(learners, confState.learners)),
+    ...changesOf('RemoveNode', leaving),
+    ...changesOf('UpdateNode', moved),
+  ]
+  const context = Object.keys(addresses).length === 0 ? {} : { addresses }
+  const steps = joining.length === 0 ? [] : [step(changesOf('AddLearnerNode', joining), context)]
+  return changes.length === 0 ? steps : [...steps, step(changes, context, promoted)]
+}
+
+function promotion(id: NodeId): Step {
+  return step(changesOf('AddNode', [id]), {}, [id])
+}
+
+function step(
+  changes: readonly ConfChangeSingle[],
+  fields: ChangeContext = {},
+  promoted: readonly NodeId[] = [],
+): Step {
+  const context = Object.keys(fields).length === 0 ? null : encodeText(JSON.stringify(fields))
+  return { change: { version: 2, transition: 'auto', changes, context }, promoted }
+}
+
+function changesOf(type: ConfChangeSingle['type'], ids: readonly NodeId[]): readonly ConfChangeSingle[] {
+  return ids.map((nodeId) => ({ type, nodeId }))
+}
+
+function without(ids: readonly NodeId[], excluded: readonly NodeId[]): readonly NodeId[] {
+  return ids.filter((id) => !excluded.includes(id))
+}

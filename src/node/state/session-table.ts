@@ -1,0 +1,107 @@
+/** The replicated state of client sessions, which deduplicate retried commands (thesis §6.3). */
+
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import type { LogIndex } from '../../core/types.ts'
+import type { RequestId, SessionId } from './envelope.ts'
+import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
+
+// These limits determine the replicated state, so they must be the same on every node.
+const maxSessions = 10_000
+export const maxResultsPerSession = 1000
+
+interface SessionState {
+  readonly id: SessionId
+  lastUsed: LogIndex
+  acknowledged: number
+  /** Unacknowledged results by sequence number. */
+  readonly results: Map<number, Uint8Array>
+}
+
+export class SessionTable {
+  /** Ordered from least to most recently used. */
+  readonly #sessions = new Map<SessionId, SessionState>()
+  readonly #changes: RecordChanges | null
+
+  /** @param changes - receives every change, unless it is `null` */
+  constructor(records: readonly StateRecord[], changes: RecordChanges | null) {
+    this.#changes = changes
+    const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
+      const reader = new ByteReader(value, RangeError)
+      return { id, lastUsed: reader.uvarint(), acknowledged: reader.uvarint(), results: new Map() }
+    })
+    for (const session of sessions.sort((a, b) => a.lastUsed - b.lastUsed))
+      this.#sessions.set(session.id, session)
+    for (const [[id = 0, sequence = 0], value] of recordsOfType(records, 'result'))
+      this.#sessions.get(id)?.results.set(sequence, new Uint8Array(value))
+  }
+
+  *records(): Iterable<StateRecord> {
+    for (const session of this.#sessions.values()) {
+      yield [`session/${session.id}`, encodeSession(session)]
+      for (const [sequence, result] of session.results) yield [`result/${session.id}/${sequence}`, result]
+    }
+  }
+
+  /** Opens a session, and evicts the least recently used one if there are too many. */
+  open(id: SessionId): void {
+    this.#touch({ id, lastUsed: id, acknowledged: 0, results: new Map() })
+    if (this.#sessions.size <= maxSessions) return
+    const [oldest = 0] = this.#sessions.keys()
+    this.close(oldest)
+  }
+
+  close(id: SessionId): void {
+    const session = this.#sessions.get(id)
+    if (session === undefined) return
+    this.#acknowledge(session, Infinity)
+    this.#sessions.delete(id)
+    this.#changes?.set(`session/${id}`, null)
+  }
+
+  /**
+   * Processes the request id of the entry at `index`. Returns the cached result, `'new'` if the command must be executed,
+   * or `'session-expired'` if the session is not open or has discarded the result.
+   */
+  lookUp(
+    { session: id, sequence, acknowledged }: RequestId,
+    index: LogIndex,
+  ): Uint8Array | 'new' | 'session-expired' {
+    const session = this.#sessions.get(id)
+    if (session === undefined) return 'session-expired'
+    session.lastUsed = index
+    this.#acknowledge(session, acknowledged)
+    this.#touch(session)
+    return sequence <= session.acknowledged ? 'session-expired' : (session.results.get(sequence) ?? 'new')
+  }
+
+  /** Caches the result of a request for which {@link SessionTable.lookUp} has just returned `'new'`. */
+  store({ session: id, sequence }: RequestId, result: Uint8Array): void {
+    const session = this.#sessions.get(id) as SessionState
+    session.results.set(sequence, result)
+    this.#changes?.set(`result/${id}/${sequence}`, result)
+    if (session.results.size <= maxResultsPerSession) return
+    this.#acknowledge(session, Math.min(...session.results.keys()))
+    this.#touch(session)
+  }
+
+  #touch(session: SessionState): void {
+    this.#sessions.delete(session.id)
+    this.#sessions.set(session.id, session)
+    this.#changes?.set(`session/${session.id}`, encodeSession(session))
+  }
+
+  /** Discards the results up to `sequence`. Those requests can no longer be executed. */
+  #acknowledge(session: SessionState, sequence: number): void {
+    if (sequence <= session.acknowledged) return
+    session.acknowledged = sequence
+    for (const cached of session.results.keys()) {
+      if (cached > sequence) continue
+      session.results.delete(cached)
+      this.#changes?.set(`result/${session.id}/${cached}`, null)
+    }
+  }
+}
+
+function encodeSession({ lastUsed, acknowledged }: SessionState): Uint8Array {
+  return new ByteWriter(16).uvarint(lastUsed).uvarint(acknowledged).view()
+}

@@ -1,0 +1,62 @@
+/** The replicated state besides the state machine. */
+
+import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
+import type { LogIndex, Term } from '../../core/types.ts'
+import { IdempotencyKeys } from './idempotency-keys.ts'
+import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
+import type { RecordChanges, StateRecord } from './records.ts'
+import { SessionTable } from './session-table.ts'
+
+export class SystemState {
+  /** The position of the last applied entry. */
+  index: LogIndex = 0
+  term: Term = 0
+  /** The highest timestamp of any applied entry. */
+  timestamp = 0
+  membership: Membership = emptyMembership
+  readonly sessions: SessionTable
+  readonly keys: IdempotencyKeys
+  readonly #changes: RecordChanges | null
+  #storedMembership: Membership
+
+  /**
+   * @param records - the output of {@link SystemState.records}, or none for the empty state
+   * @param tracksChanges - enables {@link SystemState.takeChanges}
+   * @throws if a record is malformed
+   */
+  constructor(records: readonly StateRecord[] = [], tracksChanges = false) {
+    this.#changes = tracksChanges ? new Map() : null
+    this.sessions = new SessionTable(records, this.#changes)
+    this.keys = new IdempotencyKeys(records, this.#changes)
+    for (const [key, value] of records) {
+      if (key === 'membership') this.membership = decodeMembership(decodeText(value))
+      if (key !== 'applied') continue
+      const reader = new ByteReader(value, RangeError)
+      this.index = reader.uvarint()
+      this.term = reader.uvarint()
+      this.timestamp = reader.uvarint()
+    }
+    this.#storedMembership = this.membership
+  }
+
+  *records(): Iterable<StateRecord> {
+    yield ['applied', this.#encodeApplied()]
+    yield ['membership', encodeText(encodeMembership(this.membership))]
+    yield* this.sessions.records()
+    yield* this.keys.records()
+  }
+
+  /** Returns the records that changed since the last call. */
+  takeChanges(): RecordChanges {
+    const changes = new Map(this.#changes).set('applied', this.#encodeApplied())
+    this.#changes?.clear()
+    if (this.membership !== this.#storedMembership)
+      changes.set('membership', encodeText(encodeMembership(this.membership)))
+    this.#storedMembership = this.membership
+    return changes
+  }
+
+  #encodeApplied(): Uint8Array {
+    return new ByteWriter(24).uvarint(this.index).uvarint(this.term).uvarint(this.timestamp).view()
+  }
+}
