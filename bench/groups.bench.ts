@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path'
 import { UnavailableError } from '../test/support/compile.ts'
-import { bundleBaseline } from './groups/baseline.ts'
+import { bundledScript } from './build.ts'
 import {
   type FailoverResult,
   failoverRows,
@@ -13,7 +13,8 @@ import {
 import { type IdleResult, idleRows, idleTargets, measureIdle } from './groups/idle.ts'
 import { measureSize, type ScaleResult, scaleRows, scaleTargets, type Size } from './groups/scale.ts'
 import { type ThroughputResult, throughputRows, throughputTargets } from './groups/throughput.ts'
-import { buildGoWorker, bundledScript, bundlePath, type Library } from './node/libraries.ts'
+import { bundleBaseline } from './node/baseline.ts'
+import { buildGoWorker, type Library } from './node/libraries.ts'
 import { runTurns } from './node/throughput.ts'
 import { type Benchmark, logProgress, type Row, type Target } from './report.ts'
 
@@ -72,7 +73,7 @@ async function* measure(options: GroupsOptions): AsyncGenerator<PartResult> {
   if (process.platform !== 'linux' && (parts.includes('idle') || parts.includes('scale')))
     throw new UnavailableError(`The parts idle and scale read /proc, which ${process.platform} does not have`)
   const dragonboat = await buildDragonboat(options)
-  if (baseline !== undefined) bundleBaseline(baseline, bundlePath('baseline-process'))
+  if (baseline !== undefined) bundleBaseline(baseline)
 
   /** The name of the current measurement, which is also the subdirectory of its profiles. */
   let step = ''

@@ -2,39 +2,18 @@
 
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { UnavailableError } from '../test/support/compile.ts'
-import { codecBenchmark } from './codec.bench.ts'
-import { coreBenchmark } from './core.bench.ts'
+import { coreBenchmark, type CoreOptions } from './core.bench.ts'
+import { updateDocs } from './core/docs.ts'
+import { coreLibraryNames } from './core/libraries.ts'
 import { groupsBenchmark, type GroupsOptions, groupsPartNames } from './groups.bench.ts'
-import { growthBenchmark } from './growth.bench.ts'
-import { kvBenchmark } from './kv.bench.ts'
 import { nodeBenchmark, type NodeOptions, partNames } from './node.bench.ts'
 import { libraryNames } from './node/libraries.ts'
 import { workloadNames } from './node/throughput.ts'
 import { type Benchmark, describeMachine, formatJson, formatTables, reportTargets } from './report.ts'
-import { retainedBenchmark } from './retained.bench.ts'
-import { sizeBenchmark } from './size.bench.ts'
-import { stepBenchmark } from './step.bench.ts'
-import { runTcpReceiver, tcpBenchmark } from './tcp.bench.ts'
-import { walBenchmark } from './wal.bench.ts'
 
 const program = new Command('npm run bench --')
   .option('--json', 'print one JSON object per result')
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
-
-function register<Result extends object>(
-  name: string,
-  description: string,
-  benchmark: Benchmark<Result>,
-): void {
-  program
-    .command(name)
-    .description(description)
-    .action(async () => {
-      if ((name === 'core' || name === 'retained') && globalThis.gc === undefined)
-        program.error(`error: ${name} requires --expose-gc; run it with "npm run bench"`)
-      await run(benchmark)
-    })
-}
 
 async function run<Result extends object>(benchmark: Benchmark<Result>): Promise<void> {
   const { json } = program.opts<{ json?: true }>()
@@ -48,7 +27,7 @@ async function run<Result extends object>(benchmark: Benchmark<Result>): Promise
   } finally {
     // A late failure must not discard the earlier results.
     if (!json && results.length > 0) console.log(formatTables(results.flatMap(benchmark.rows)))
-    const targets = results.flatMap((result) => benchmark.targets?.(result) ?? [])
+    const targets = results.flatMap(benchmark.targets)
     const missed = reportTargets(targets, json ? console.error : console.log) !== 0
     if (missed && !benchmark.targetsAreAdvisory) process.exitCode = 1
   }
@@ -65,21 +44,13 @@ function positiveInteger(text: string): number {
 
 const advisoryHelp = '\nExits with 1 on failure and 2 if it cannot run. A missed target is only reported.'
 
-register('core', 'throughput and allocation of RawNode', coreBenchmark)
-register('growth', 'cost per entry by cluster size and log index', growthBenchmark)
-register('retained', 'heap retained per log entry', retainedBenchmark)
-register('step', 'time per heartbeat and tick', stepBenchmark)
-register('codec', 'the codec compared with protobuf libraries', codecBenchmark)
-register('wal', 'WalStorage compared with other stores', walBenchmark)
-register('tcp', 'TcpTransport throughput on loopback', tcpBenchmark)
-register('kv', 'the KV example compared with etcd', kvBenchmark)
-register('size', 'browser bundle sizes', sizeBenchmark)
 program
   .command('node')
   .description('durable nodes compared with dragonboat and hashicorp/raft; restart time and memory at scale')
   .addOption(listOption('--parts <names...>', 'measurements to run', partNames))
   .addOption(listOption('--workloads <names...>', 'throughput workloads', workloadNames))
   .addOption(listOption('--libraries <names...>', 'libraries in the throughput comparison', libraryNames))
+  .option('--baseline <git ref>', 'in throughput, also compare quorate with its build at this commit')
   .option('--quick', 'use short turns and a twentieth of the data')
   .addHelpText('after', advisoryHelp)
   .action((options: NodeOptions) => run(nodeBenchmark(options)))
@@ -105,8 +76,15 @@ program
   .addHelpText('after', advisoryHelp)
   .action((options: GroupsOptions) => run(groupsBenchmark(options)))
 program
-  .command('tcp-receiver <port>', { hidden: true })
-  .action((port: string) => runTcpReceiver(Number(port)))
+  .command('core')
+  .description('CPU time and allocation of RawNode compared with etcd-io/raft and raft-rs')
+  .addOption(listOption('--libraries <names...>', 'libraries to run; quorate always runs', coreLibraryNames))
+  .option('--quick', 'use fewer and shorter turns')
+  .option('--update-docs', 'only regenerate the table and the chart from docs/images/core.jsonl')
+  .addHelpText('after', '\nExits with 1 on failure or a missed target, and with 2 if it cannot run.')
+  .action((options: CoreOptions & { updateDocs?: true }) =>
+    options.updateDocs ? updateDocs() : run(coreBenchmark(options)),
+  )
 
 try {
   await program.parseAsync()

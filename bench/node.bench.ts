@@ -1,5 +1,7 @@
 /** Measures durable nodes that run as separate processes. See docs/performance.md. */
 
+import { bundledScript } from './build.ts'
+import { bundleBaseline } from './node/baseline.ts'
 import { buildLibraries } from './node/libraries.ts'
 import {
   measureLog,
@@ -24,6 +26,8 @@ export interface NodeOptions {
   readonly parts: readonly (typeof partNames)[number][]
   readonly workloads: readonly string[]
   readonly libraries: readonly string[]
+  /** A Git ref whose build runs as the library `baseline`. */
+  readonly baseline?: string
   readonly quick?: true
 }
 
@@ -48,6 +52,10 @@ async function run(options: NodeOptions, report: (result: NodeResult) => void): 
     else if (part === 'snapshot') for (const result of await measureSnapshot(plan.databaseMb)) report(result)
     else {
       const libraries = await buildLibraries(options.libraries)
+      if (options.baseline !== undefined) {
+        bundleBaseline(options.baseline)
+        libraries.push({ name: 'baseline', command: bundledScript('baseline-process') })
+      }
       for (const workload of workloads.filter(({ name }) => options.workloads.includes(name))) {
         logProgress(`${part}: ${workload.name}`)
         report(summarize(workload, await runTurns(libraries, workload, plan)))

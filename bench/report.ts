@@ -7,9 +7,9 @@ import Table from 'cli-table3'
 export type Row = Readonly<Record<string, string | number>>
 
 export interface Benchmark<Result> {
-  readonly run: (report: (result: Result) => void) => void | Promise<void>
+  readonly run: (report: (result: Result) => void) => Promise<void>
   readonly rows: (result: Result) => readonly Row[]
-  readonly targets?: (result: Result) => readonly Target[]
+  readonly targets: (result: Result) => readonly Target[]
   /** If set, a missed target does not change the exit code. */
   readonly targetsAreAdvisory?: true
 }

@@ -16,12 +16,6 @@ export function spread(values: readonly number[]): number {
   return (Math.max(...values) - Math.min(...values)) / 2 / median(values)
 }
 
-/** Returns half the interquartile range as a fraction of the median. */
-export function interquartileSpread(values: readonly number[]): number {
-  const quarter = Math.floor(values.length / 4)
-  return spread(values.toSorted((a, b) => a - b).slice(quarter, values.length - quarter))
-}
-
 /** Returns the median of the per-turn ratios. Pairing the turns cancels drift in the machine's speed. */
 export function medianRatio(numerators: readonly number[], denominators: readonly number[]): number {
   return median(numerators.map((value, turn) => value / (denominators[turn] ?? Number.NaN)))

@@ -125,6 +125,19 @@ export function field(name: string): (line: string) => number {
   return (line) => positiveNumber(parseObject(line), name, line)
 }
 
+/** The first response of a worker. */
+export interface Hello {
+  readonly version: string
+  readonly runtime: string
+}
+
+export function parseHello(line: string): Hello {
+  const { version, runtime } = parseObject(line)
+  for (const text of [version, runtime])
+    if (typeof text !== 'string' || text === '') throw new WorkerError(`missing version or runtime: ${line}`)
+  return { version, runtime } as Hello
+}
+
 /** The worker side: writes one response. */
 export function respond(response: object): void {
   process.stdout.write(`${JSON.stringify(response)}\n`)

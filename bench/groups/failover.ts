@@ -1,14 +1,13 @@
 /** Measures the time from SIGKILL of one host until every group has accepted a write. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseHello } from '../compare/protocol.ts'
 import { Cluster, startCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { parseTurn } from '../node/protocol.ts'
 import { withWorkspace } from '../node/workspace.ts'
 import { atMost, type Row, type Target } from '../report.ts'
 import { roundTo, sum } from '../statistics.ts'
-import { type Fields, parseObject, type Worker, WorkerError } from '../worker.ts'
+import { type Fields, parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
 
 /**
  * - `idle`: the groups are quiesced, and the writes start at the kill.

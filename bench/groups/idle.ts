@@ -1,7 +1,7 @@
 /** Measures what idle groups cost. Each group has applied one command. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Hello } from '../compare/protocol.ts'
+import type { Hello } from '../worker.ts'
 import { startCluster, type StartedCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { withWorkspace } from '../node/workspace.ts'

@@ -1,13 +1,12 @@
 /** Measures how the resources, creation time and restart time of a host depend on its number of groups. 1 KB is 1,000 bytes. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseHello } from '../compare/protocol.ts'
 import { startCluster } from '../node/cluster.ts'
 import type { Library } from '../node/libraries.ts'
 import { withWorkspace } from '../node/workspace.ts'
 import { atMost, type Row, type Target } from '../report.ts'
 import { roundTo, sum } from '../statistics.ts'
-import { parseObject, type Worker } from '../worker.ts'
+import { parseHello, parseObject, type Worker } from '../worker.ts'
 import { type IdleSchedule, usageColumns } from './idle.ts'
 import { measureUsage, type Usage } from './usage.ts'
 

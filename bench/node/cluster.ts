@@ -1,9 +1,8 @@
 /** Drives the processes of one cluster, and validates that they apply what the leaders acknowledge. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Hello, parseHello } from '../compare/protocol.ts'
 import { sum } from '../statistics.ts'
-import { parseObject, type Worker, WorkerError } from '../worker.ts'
+import { type Hello, parseHello, parseObject, type Worker, WorkerError } from '../worker.ts'
 import type { Library } from './libraries.ts'
 import { parseStatus, parseTurn, type Status, type Turn } from './protocol.ts'
 import { freeAddresses, type StartNode } from './workspace.ts'

@@ -1,8 +1,6 @@
 /** The libraries under comparison and the commands that start one of their nodes. */
 
-import { fileURLToPath } from 'node:url'
-import { buildGoProgram } from '../install.ts'
-import { logProgress } from '../report.ts'
+import { buildGoProgram, bundledScript } from '../build.ts'
 import type { Command } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 
@@ -35,14 +33,5 @@ export async function buildLibraries(names: readonly string[]): Promise<Library[
  * @throws UnavailableError if Go is missing or the download fails
  */
 export function buildGoWorker(): Promise<string> {
-  return buildGoProgram('raft-node', 'bench/node/go', logProgress)
-}
-
-/** Returns the command for a script that is bundled next to this one (see tools/bench.mjs). */
-export function bundledScript(name: string, nodeFlags: readonly string[] = []): Command {
-  return { program: process.execPath, args: [...nodeFlags, bundlePath(name)] }
-}
-
-export function bundlePath(name: string): string {
-  return fileURLToPath(new URL(`${name}.mjs`, import.meta.url))
+  return buildGoProgram('raft-node', 'bench/node/go')
 }

@@ -3,7 +3,7 @@
  * the process is its `NodeSettings` as JSON. The process exits when its stdin closes.
  *
  *     Request                                  Response
- *     (once the process has started)           Hello (../compare/protocol.ts)
+ *     (once the process has started)           Hello (../worker.ts)
  *     status                                   Status
  *     propose MILLISECONDS IN_FLIGHT BYTES     Turn
  *     read MILLISECONDS IN_FLIGHT              Turn (nodes only)

@@ -2,11 +2,18 @@
 
 import { spawnSync } from 'node:child_process'
 import { UnavailableError } from '../../test/support/compile.ts'
-import { parseHello } from '../compare/protocol.ts'
 import { median, medianRatio, roundTo } from '../statistics.ts'
-import { type Command, field, parseObject, turnOrder, type Worker, WorkerError } from '../worker.ts'
+import {
+  type Command,
+  field,
+  parseHello,
+  parseObject,
+  turnOrder,
+  type Worker,
+  WorkerError,
+} from '../worker.ts'
 import { Cluster } from './cluster.ts'
-import { bundledScript } from './libraries.ts'
+import { bundledScript } from '../build.ts'
 import { parseStatus } from './protocol.ts'
 import { freeAddresses, withWorkspace } from './workspace.ts'
 

@@ -2,8 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import type { Hello } from '../compare/protocol.ts'
-import { respond } from '../worker.ts'
+import { type Hello, respond } from '../worker.ts'
 import type { NodeSettings } from './protocol.ts'
 
 type Handler = (...args: number[]) => object | Promise<object>

@@ -1,9 +1,8 @@
 /** Compares the throughput of three-process clusters in alternating turns. */
 
-import type { Hello } from '../compare/protocol.ts'
 import { atLeast, type Row, type Target } from '../report.ts'
 import { median, medianRatio, roundTo, spread } from '../statistics.ts'
-import { turnOrder } from '../worker.ts'
+import { type Hello, turnOrder } from '../worker.ts'
 import { type Cluster, type Load, startCluster } from './cluster.ts'
 import type { Library } from './libraries.ts'
 import type { Turn } from './protocol.ts'
@@ -23,6 +22,9 @@ export const workloads: readonly Workload[] = [
   { name: '1xread', inFlight: 1, payloadBytes: null },
   { name: '64xread', inFlight: 64, payloadBytes: null },
 ]
+
+/** The minimum ratio of quorate's rate to that of the commit given as `--baseline`. */
+const minBaselineRatio = 0.9
 
 export const workloadNames: readonly string[] = workloads.map(({ name }) => name)
 
@@ -125,23 +127,31 @@ export function throughputRows({ workload, libraries }: ThroughputResult): Row[]
     'ops/s': operationsPerSecond,
     '± %': spreadPercent,
     'quorate speedup': library === 'quorate' ? '' : (ratio ?? ''),
-    target: library === 'quorate' ? '' : (workload.target ?? ''),
+    target: library === 'quorate' ? '' : (minRatio(workload, library) ?? ''),
     'loop p99 ms': eventLoopDelay?.p99 ?? '',
     'loop max ms': eventLoopDelay?.max ?? '',
   }))
 }
 
-/** Evaluates the workload's target against the fastest other library that ran. */
-export function throughputTargets({ workload: { name, target }, libraries }: ThroughputResult): Target[] {
-  if (target === undefined) return []
-  return libraries
-    .flatMap(({ library, ratio }) =>
-      library === 'quorate' || ratio === null
-        ? []
-        : atLeast(`${name}: quorate vs. ${library}`, ratio, target),
-    )
-    .toSorted((a, b) => a.value - b.value)
-    .slice(0, 1)
+/** Evaluates the ratios to the fastest other library that ran, and to the baseline. */
+export function throughputTargets({ workload, libraries }: ThroughputResult): Target[] {
+  const evaluate = ({ library, ratio }: LibraryResult): Target[] => {
+    const min = minRatio(workload, library)
+    if (ratio === null || min === undefined) return []
+    return [atLeast(`${workload.name}: quorate vs. ${library}`, ratio, min)]
+  }
+  const others = libraries.filter(({ library }) => library !== 'quorate' && library !== 'baseline')
+  return [
+    ...others
+      .flatMap(evaluate)
+      .toSorted((a, b) => a.value - b.value)
+      .slice(0, 1),
+    ...libraries.filter(({ library }) => library === 'baseline').flatMap(evaluate),
+  ]
+}
+
+function minRatio(workload: Workload, library: string): number | undefined {
+  return library === 'baseline' ? minBaselineRatio : workload.target
 }
 
 /** Returns the operations per second of each turn. */

@@ -24,8 +24,8 @@ addWatchCommand(program)
 // These are separate programs in the repository. A bundled build does not include them.
 if (process.argv[1]?.endsWith('.ts'))
   program
-    .command('bench', 'measure throughput, failover time or long-term stability', {
-      executableFile: '../../bench/kv/main.ts',
+    .command('soak', 'check long-term stability or failover time under load', {
+      executableFile: '../../tools/chaos/soak/main.ts',
     })
     .command('chaos', 'inject faults under load and check linearizability', {
       executableFile: '../../tools/chaos/main.ts',

@@ -61,7 +61,7 @@ export const tokenFileOption = new Option(
 
 /**
  * Accepts `--endpoints` and `--token-file` before or after the command. The values are passed on in the environment,
- * so that they also reach the processes that `up` and `bench` start.
+ * so that they also reach the processes that `up` and `soak` start.
  */
 export function addGlobalOptions(program: Command): void {
   program
@@ -100,7 +100,7 @@ export interface TimingOptions {
 }
 
 /** The timing of local clusters. `start` uses the library's defaults instead. */
-export const defaultTiming: TimingOptions = { heartbeatMs: 50, electionMs: 150 }
+const defaultTiming: TimingOptions = { heartbeatMs: 50, electionMs: 150 }
 
 export const heartbeatOption = new Option('--heartbeat-ms <ms>', 'heartbeat interval')
   .argParser(integerArg(1, 60_000))

@@ -1,4 +1,4 @@
-/** A disposable cluster of processes for the chaos tool and the benchmarks. The service does not import it. */
+/** A disposable cluster of processes for the chaos and soak tests. The service does not import it. */
 
 import type { ChildProcess, ChildProcessWithoutNullStreams } from 'node:child_process'
 import { once } from 'node:events'

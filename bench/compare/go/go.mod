@@ -1,8 +1,0 @@
-// The etcd-io/raft worker for `npm run bench:peers`.
-module quorate/bench/compare/go
-
-go 1.26
-
-require go.etcd.io/raft/v3 v3.7.0
-
-require google.golang.org/protobuf v1.36.11 // indirect

@@ -1,0 +1,8 @@
+// The etcd-io/raft worker for `npm run bench:peers`.
+module quorate/bench/core/go
+
+go 1.26
+
+require go.etcd.io/raft/v3 v3.7.0
+
+require google.golang.org/protobuf v1.36.11 // indirect

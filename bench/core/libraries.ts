@@ -1,0 +1,64 @@
+/** The Raft cores under comparison and how to build their workers. */
+
+import { join } from 'node:path'
+import { compile, exe, rustToolchain } from '../../test/support/compile.ts'
+import { buildCache, buildGoProgram, bundledScript } from '../build.ts'
+import { logProgress } from '../report.ts'
+import type { Variant } from './runner.ts'
+
+export const coreLibraryNames: readonly string[] = ['quorate', 'etcd', 'raft-rs']
+
+/** The flags that allocation.ts requires. Throughput is measured with the default flags. */
+const allocationFlags = ['--expose-gc', '--max-semi-space-size=256', '--min-semi-space-size=256']
+
+/**
+ * Builds the workers of quorate, which every ratio refers to, and of the other selected libraries.
+ * @throws UnavailableError if a toolchain is missing or a download fails
+ */
+export async function buildVariants(names: readonly string[]): Promise<Variant[]> {
+  return [
+    quorate('quorate'),
+    quorate('quorate, not coalesced', '--no-coalescing'),
+    ...(names.includes('etcd') ? await buildEtcd() : []),
+    ...(names.includes('raft-rs') ? await buildRaftRs() : []),
+  ]
+}
+
+function quorate(name: string, ...args: readonly string[]): Variant {
+  return {
+    name,
+    throughput: bundledScript('raw-node-process', [], args),
+    allocation: bundledScript('raw-node-process', allocationFlags, args),
+  }
+}
+
+async function buildEtcd(): Promise<Variant[]> {
+  const program = await buildGoProgram('etcd-raft', 'bench/core/go')
+  // GOMAXPROCS=1 keeps the garbage collector on the same core as the cluster.
+  const variant = (name: string, ...args: readonly string[]): Variant => {
+    const command = { program, args, env: { GOMAXPROCS: '1' } }
+    return { name, throughput: command, allocation: command }
+  }
+  return [variant('etcd-io/raft'), variant('etcd-io/raft, batched proposals', '--batched')]
+}
+
+async function buildRaftRs(): Promise<Variant[]> {
+  const folder = join(buildCache, 'rust')
+  const recipe = {
+    source: 'bench/core/rust',
+    folder,
+    ...rustToolchain,
+    command: ['cargo', 'build', '--release', '--locked', '--color=never', '--target-dir', folder],
+  } as const
+  await compile(recipe, logProgress)
+  const variant = (name: string, ...args: readonly string[]): Variant => ({
+    name,
+    throughput: { program: join(folder, 'release', `bench-peer${exe}`), args },
+    allocation: { program: join(folder, 'release', `allocation${exe}`), args },
+  })
+  return [
+    variant('raft-rs'),
+    variant('raft-rs, batch_append', '--batch-append'),
+    variant('raft-rs, batch + skip_bcast_commit', '--batch-append', '--skip-bcast-commit'),
+  ]
+}
