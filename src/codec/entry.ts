@@ -12,7 +12,7 @@ import type {
 } from '../core/types.ts'
 import { ByteReader, encodeWith, putBytes, putVarint } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
-import { changeTypes, type Dialect, entryTypes, enumNumber, transitions } from './dialect.ts'
+import { changeTypes, entryTypes, enumNumber, transitions } from './enums.ts'
 
 /**
  * The limit on entries per message, and on the configuration changes in them. It bounds memory use:
@@ -20,35 +20,29 @@ import { changeTypes, type Dialect, entryTypes, enumNumber, transitions } from '
  */
 export const maxEntries: number = 2 ** 20
 
-// eraftpb's entry fields 5 (`sync_log`) and 6 (`context`) are skipped as unknown.
 const entryFields: ReadonlySet<number> = new Set([1, 2, 3, 4])
 const changeFields: ReadonlySet<number> = new Set([2, 3, 4])
 const changeV2Fields: ReadonlySet<number> = new Set([1, 2, 3])
 const singleFields: ReadonlySet<number> = new Set([1, 2])
 
 /** Encodes an entry in `entrySize` bytes. */
-export function putEntry(bytes: Uint8Array, start: number, entry: Entry, dialect: Dialect): number {
+export function putEntry(bytes: Uint8Array, start: number, entry: Entry): number {
   let offset = entry.type === 'EntryNormal' ? start : putType(bytes, start, entry.type)
   bytes[offset++] = 0x10
   offset = putVarint(bytes, offset, entry.term)
   bytes[offset++] = 0x18
   offset = putVarint(bytes, offset, entry.index)
-  return putData(bytes, offset, entry, dialect)
+  return putData(bytes, offset, entry)
 }
 
 /** Encodes a proposed entry, which has no term or index, in `contentSize` bytes. */
-export function putProposal(
-  bytes: Uint8Array,
-  start: number,
-  entry: ProposedEntry,
-  dialect: Dialect,
-): number {
+export function putProposal(bytes: Uint8Array, start: number, entry: ProposedEntry): number {
   const offset = entry.type === 'EntryNormal' ? start : putType(bytes, start, entry.type)
-  return putData(bytes, offset, entry, dialect)
+  return putData(bytes, offset, entry)
 }
 
 /** Reads a raftpb.Entry. A proposed entry decodes with index and term 0. */
-export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
+export function readEntry(reader: ByteReader): Entry {
   let type: Entry['type'] = 'EntryNormal'
   let term = 0
   let index = 0
@@ -68,11 +62,15 @@ export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
   if (type === 'EntryNormal') return { type, term, index, data }
   // Missing data means an empty change. An empty ConfChangeV2 leaves a joint configuration.
   if (type === 'EntryConfChange') {
-    const read = (nested: ByteReader) => readConfChange(nested, dialect)
     const empty = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
-    return { type, term, index, change: dataOffset < 0 ? empty : reader.readNestedAt(dataOffset, read) }
+    return {
+      type,
+      term,
+      index,
+      change: dataOffset < 0 ? empty : reader.readNestedAt(dataOffset, readConfChange),
+    }
   }
-  const read = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested, dialect))
+  const read = (nested: ByteReader) => (nested.isAtEnd ? null : readConfChangeV2(nested))
   return { type, term, index, change: dataOffset < 0 ? null : reader.readNestedAt(dataOffset, read) }
 }
 
@@ -81,7 +79,7 @@ export function readEntry(reader: ByteReader, dialect: Dialect): Entry {
  * @throws CodecError if the entry is invalid
  */
 export function encodeEntry(entry: Entry): Uint8Array {
-  return encodeWith(entrySize(entry), entry, putEtcdEntry)
+  return encodeWith(entrySize(entry), entry, putEntry)
 }
 
 /**
@@ -89,11 +87,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
  * @throws CodecError if the input is malformed
  */
 export function decodeEntry(bytes: Uint8Array): Entry {
-  return readEntry(new ByteReader(bytes), 'etcd')
-}
-
-function putEtcdEntry(bytes: Uint8Array, start: number, entry: Entry): number {
-  return putEntry(bytes, start, entry, 'etcd')
+  return readEntry(new ByteReader(bytes))
 }
 
 function putType(bytes: Uint8Array, start: number, type: Entry['type']): number {
@@ -102,7 +96,7 @@ function putType(bytes: Uint8Array, start: number, type: Entry['type']): number 
   return start + 2
 }
 
-function putData(bytes: Uint8Array, start: number, entry: ProposedEntry, dialect: Dialect): number {
+function putData(bytes: Uint8Array, start: number, entry: ProposedEntry): number {
   if (entry.type === 'EntryNormal') {
     if (entry.data === null) return start
     bytes[start] = 0x22
@@ -110,20 +104,15 @@ function putData(bytes: Uint8Array, start: number, entry: ProposedEntry, dialect
   }
   if (entry.change === null) return start
   bytes[start] = 0x22
-  return putConfChange(
-    bytes,
-    putVarint(bytes, start + 1, confChangeSize(entry.change)),
-    entry.change,
-    dialect,
-  )
+  return putConfChange(bytes, putVarint(bytes, start + 1, confChangeSize(entry.change)), entry.change)
 }
 
 /** Encodes a change in `confChangeSize` bytes. Like etcd, it writes numeric fields even when they are 0. */
-function putConfChange(bytes: Uint8Array, start: number, change: ConfChange, dialect: Dialect): number {
+function putConfChange(bytes: Uint8Array, start: number, change: ConfChange): number {
   let offset = start
   if (change.version === 1) {
     bytes[offset++] = 0x10
-    bytes[offset++] = changeTypeNumber(change.type, dialect)
+    bytes[offset++] = changeTypeNumber(change.type)
     bytes[offset++] = 0x18
     offset = putVarint(bytes, offset, change.nodeId)
     if (change.context === null) return offset
@@ -136,7 +125,7 @@ function putConfChange(bytes: Uint8Array, start: number, change: ConfChange, dia
     bytes[offset++] = 0x12
     bytes[offset++] = 3 + varintSize(nodeId)
     bytes[offset++] = 0x08
-    bytes[offset++] = changeTypeNumber(type, dialect)
+    bytes[offset++] = changeTypeNumber(type)
     bytes[offset++] = 0x10
     offset = putVarint(bytes, offset, nodeId)
   }
@@ -145,13 +134,13 @@ function putConfChange(bytes: Uint8Array, start: number, change: ConfChange, dia
   return putBytes(bytes, offset, change.context)
 }
 
-function readConfChange(reader: ByteReader, dialect: Dialect): ConfChangeV1 {
+function readConfChange(reader: ByteReader): ConfChangeV1 {
   let type: ConfChangeType = 'AddNode'
   let nodeId = 0
   let context: Uint8Array | null = null
   while (!reader.isAtEnd) {
     const tag = reader.tag()
-    if (tag === 0x10) type = readChangeType(reader, dialect)
+    if (tag === 0x10) type = readChangeType(reader)
     else if (tag === 0x18) nodeId = reader.uvarint()
     else if (tag === 0x22) context = reader.bytes()
     // Field 1 is a request id that only the etcd server uses.
@@ -160,14 +149,14 @@ function readConfChange(reader: ByteReader, dialect: Dialect): ConfChangeV1 {
   return { version: 1, type, nodeId, context }
 }
 
-function readConfChangeV2(reader: ByteReader, dialect: Dialect): ConfChangeV2 {
+function readConfChangeV2(reader: ByteReader): ConfChangeV2 {
   let transition = transitions[0] as ConfChangeV2['transition']
   const changes: ConfChangeSingle[] = []
   let context: Uint8Array | null = null
   while (!reader.isAtEnd) {
     const tag = reader.tag()
     if (tag === 0x08) transition = reader.enum(transitions, 'a known conf change transition')
-    else if (tag === 0x12) changes.push(readConfChangeSingle(reader, dialect))
+    else if (tag === 0x12) changes.push(readConfChangeSingle(reader))
     else if (tag === 0x1a) context = reader.bytes()
     else reader.skip(tag, changeV2Fields)
   }
@@ -179,9 +168,7 @@ function readConfChangeV2(reader: ByteReader, dialect: Dialect): ConfChangeV2 {
  * @throws CodecError if the change is invalid
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
-  return encodeWith(confChangeSize(change), change, (bytes, start) =>
-    putConfChange(bytes, start, change, 'etcd'),
-  )
+  return encodeWith(confChangeSize(change), change, putConfChange)
 }
 
 /**
@@ -189,7 +176,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
  * @throws CodecError if the input is malformed
  */
 export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
-  return readConfChange(new ByteReader(bytes), 'etcd')
+  return readConfChange(new ByteReader(bytes))
 }
 
 /**
@@ -197,10 +184,10 @@ export function decodeConfChange(bytes: Uint8Array): ConfChangeV1 {
  * @throws CodecError if the input is malformed
  */
 export function decodeConfChangeV2(bytes: Uint8Array): ConfChangeV2 {
-  return readConfChangeV2(new ByteReader(bytes), 'etcd')
+  return readConfChangeV2(new ByteReader(bytes))
 }
 
-function readConfChangeSingle(reader: ByteReader, dialect: Dialect): ConfChangeSingle {
+function readConfChangeSingle(reader: ByteReader): ConfChangeSingle {
   let type: ConfChangeType = 'AddNode'
   let nodeId = 0
   if (++reader.confChangeCount > maxEntries)
@@ -208,7 +195,7 @@ function readConfChangeSingle(reader: ByteReader, dialect: Dialect): ConfChangeS
   const outerEnd = reader.enter()
   while (!reader.isAtEnd) {
     const tag = reader.tag()
-    if (tag === 0x08) type = readChangeType(reader, dialect)
+    if (tag === 0x08) type = readChangeType(reader)
     else if (tag === 0x10) nodeId = reader.uvarint()
     else reader.skip(tag, singleFields)
   }
@@ -216,10 +203,10 @@ function readConfChangeSingle(reader: ByteReader, dialect: Dialect): ConfChangeS
   return { type, nodeId }
 }
 
-function readChangeType(reader: ByteReader, dialect: Dialect): ConfChangeType {
-  return reader.enum(changeTypes[dialect], 'a known conf change type')
+function readChangeType(reader: ByteReader): ConfChangeType {
+  return reader.enum(changeTypes, 'a known conf change type')
 }
 
-function changeTypeNumber(type: ConfChangeType, dialect: Dialect): number {
-  return enumNumber(changeTypes[dialect], type, `the ${dialect} conf change type`)
+function changeTypeNumber(type: ConfChangeType): number {
+  return enumNumber(changeTypes, type, 'the conf change type')
 }

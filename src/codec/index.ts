@@ -1,5 +1,5 @@
 /**
- * Encodes messages, entries and state as etcd's raftpb protobuf, so that peers can run etcd/raft or raft-rs.
+ * Encodes messages, entries and state as etcd's raftpb protobuf, for custom transports and storages.
  * See docs/reference/wire-format.md.
  *
  * @example
@@ -14,7 +14,6 @@
  */
 
 export { CodecError } from './codec-error.ts'
-export type { Dialect } from './dialect.ts'
 export { decodeConfChange, decodeConfChangeV2, decodeEntry, encodeConfChange, encodeEntry } from './entry.ts'
 export { decodeMessage, encodeMessage, MessageCodec, type MessageCodecOptions } from './message-codec.ts'
 export {

@@ -10,20 +10,17 @@ import type {
 } from '../core/messages.ts'
 import type { Entry, EntryId } from '../core/types.ts'
 import { isUint } from '../core/validate.ts'
-import { ByteWriter } from './bytes.ts'
+import { ByteWriter, encodeText } from './bytes.ts'
 import { decodeError, encodeError } from './codec-error.ts'
-import { changeTypes, type Dialect } from './dialect.ts'
 import { maxEntries } from './entry.ts'
 import { newSnapshot } from './snapshot.ts'
-import { putWire, readWire, type WireOptions, WireMessage, wireSize } from './wire-message.ts'
+import { putWire, readWire, WireMessage, wireSize } from './wire-message.ts'
 
 /** Options of {@link MessageCodec}. */
 export interface MessageCodecOptions {
-  /** Must be the same on all nodes. Defaults to `etcd`; use `raft-rs` if any node runs raft-rs. */
-  readonly dialect?: Dialect
   /**
    * A non-empty cluster name to write into each message. `decode` rejects a message that names another cluster, and accepts
-   * one without a name, because other implementations send none. Omit it if the transport's handshake checks the cluster.
+   * one without a name, because etcd/raft sends none. Omit it if the transport's handshake checks the cluster.
    */
   readonly cluster?: string
 }
@@ -39,22 +36,22 @@ const maxPooledSize = 8 * 1024
  * ```ts
  * import { MessageCodec } from 'quorate/codec'
  *
- * const codec = new MessageCodec({ dialect: 'raft-rs' })
+ * const codec = new MessageCodec({ cluster: 'orders' })
  * const decoded = codec.decode(codec.encode({ type: 'MsgTimeoutNow', from: 1, to: 2, term: 3 }))
  * ```
  */
 export class MessageCodec {
-  readonly #options: WireOptions
+  /** The cluster name in UTF-8, or `null` to neither send nor check it. */
+  readonly #cluster: Uint8Array | null
   /** Small messages share this buffer, because allocating one costs more than encoding them. It is replaced when full. */
   readonly #slab: ByteWriter = new ByteWriter(0)
 
   /** @throws OptionsError if an option is invalid */
   constructor(options: MessageCodecOptions = {}) {
-    const { dialect = 'etcd', cluster } = options
-    if (!Object.hasOwn(changeTypes, dialect)) throw new OptionsError('dialect', 'etcd or raft-rs', dialect)
+    const { cluster } = options
     if (cluster !== undefined && (typeof cluster !== 'string' || cluster === ''))
       throw new OptionsError('cluster', 'a non-empty string', cluster)
-    this.#options = { dialect, cluster: cluster === undefined ? null : new TextEncoder().encode(cluster) }
+    this.#cluster = cluster === undefined ? null : encodeText(cluster)
   }
 
   /**
@@ -64,8 +61,8 @@ export class MessageCodec {
    */
   encode(message: TransportMessage): Uint8Array {
     return this.#wrapErrors(message, () => {
-      const wire = toWire(message, this.#options.dialect)
-      const size = wireSize(wire, this.#options)
+      const wire = toWire(message)
+      const size = wireSize(wire, this.#cluster)
       const writer = size > maxPooledSize ? new ByteWriter(size) : this.#slabFor(size)
       const start = writer.length
       writer.append(size, wire, this.#put)
@@ -81,8 +78,8 @@ export class MessageCodec {
    * @throws CodecError if the input is malformed or names another cluster
    */
   decode(bytes: Uint8Array): TransportMessage {
-    const wire = readWire(bytes, this.#options)
-    const message: PeerMessage & { fingerprint?: number } = fromWire(wire, this.#options.dialect)
+    const wire = readWire(bytes, this.#cluster)
+    const message: PeerMessage & { fingerprint?: number } = fromWire(wire)
     if (wire.fingerprint !== null) message.fingerprint = wire.fingerprint
     return message
   }
@@ -93,7 +90,7 @@ export class MessageCodec {
   }
 
   readonly #put = (bytes: Uint8Array, offset: number, m: WireMessage): number =>
-    putWire(bytes, offset, m, this.#options)
+    putWire(bytes, offset, m, this.#cluster)
 
   /** Converts errors caused by an ill-typed message to `CodecError`. */
   #wrapErrors<T>(message: TransportMessage, work: () => T): T {
@@ -161,7 +158,7 @@ const localTypeNames: ReadonlyMap<number, string> = new Map([
 const campaignTransfer = Uint8Array.from('CampaignTransfer', (char) => char.charCodeAt(0))
 
 /** Maps a message to raftpb fields. Zero values are present or absent exactly as in etcd. */
-function toWire(m: TransportMessage, dialect: Dialect): WireMessage {
+function toWire(m: TransportMessage): WireMessage {
   const number: unknown = typeNumbers[m.type]
   if (typeof number !== 'number') throw encodeError('a peer message type', m.type)
   const wire = new WireMessage(number, m.from, m.to)
@@ -194,12 +191,12 @@ function toWire(m: TransportMessage, dialect: Dialect): WireMessage {
       wire.logTerm = m.lastLogTerm
       wire.priority = m.priority
       if (m.transfer) wire.context = campaignTransfer
-      setCommitted(wire, m.committed, dialect)
+      setCommitted(wire, m.committed)
       break
     case 'MsgVoteResp':
     case 'MsgPreVoteResp':
       wire.reject = m.reject
-      setCommitted(wire, m.committed, dialect)
+      setCommitted(wire, m.committed)
       break
     case 'MsgHeartbeat':
       wire.commit = m.commit
@@ -233,15 +230,10 @@ function checkEntryCount<List extends readonly ProposedEntry[]>(entries: List): 
   return entries
 }
 
-function setCommitted(wire: WireMessage, committed: EntryId | null, dialect: Dialect): void {
+function setCommitted(wire: WireMessage, committed: EntryId | null): void {
   if (committed === null) return
-  if (dialect === 'raft-rs') {
-    wire.commit = committed.index
-    wire.commitTerm = committed.term
-  } else {
-    wire.committedIndex = committed.index
-    wire.committedTerm = committed.term
-  }
+  wire.committedIndex = committed.index
+  wire.committedTerm = committed.term
 }
 
 /** Wraps a read context in an entry, which is how raftpb carries it. */
@@ -250,7 +242,7 @@ function contextEntry(context: Uint8Array): readonly ProposedEntry[] {
 }
 
 /** Maps raftpb fields to a message. Throws for a local or unknown message type. */
-function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
+function fromWire(wire: WireMessage): PeerMessage {
   const type = typeNames.get(wire.type) as PeerMessage['type'] | undefined
   if (type === undefined) throw messageTypeError(wire.type)
   const { from, to, session } = wire
@@ -267,10 +259,10 @@ function fromWire(wire: WireMessage, dialect: Dialect): PeerMessage {
       return decodeAppendResponse(wire)
     case 'MsgVote':
     case 'MsgPreVote':
-      return decodeVoteRequest(type, wire, dialect)
+      return decodeVoteRequest(type, wire)
     case 'MsgVoteResp':
     case 'MsgPreVoteResp':
-      return { type, from, to, term, reject: wire.reject, committed: decodeCommitted(wire, dialect) }
+      return { type, from, to, term, reject: wire.reject, committed: decodeCommitted(wire) }
     case 'MsgHeartbeat':
       return { type, from, to, term, commit: wire.commit ?? 0, context: decodeHeartbeatContext(wire.context) }
     case 'MsgHeartbeatResp':
@@ -309,7 +301,7 @@ function decodeAppendResponse(wire: WireMessage): MsgAppResp {
   return { type, from, to, term, session, reject: true, rejected: index, hint }
 }
 
-function decodeVoteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, dialect: Dialect): PeerMessage {
+function decodeVoteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage): PeerMessage {
   const { from, to, context, priority } = wire
   return {
     type,
@@ -322,13 +314,11 @@ function decodeVoteRequest(type: 'MsgVote' | 'MsgPreVote', wire: WireMessage, di
       context?.length === campaignTransfer.length &&
       context.every((byte, offset) => byte === campaignTransfer[offset]),
     priority,
-    committed: decodeCommitted(wire, dialect),
+    committed: decodeCommitted(wire),
   }
 }
 
-function decodeCommitted(wire: WireMessage, dialect: Dialect): EntryId | null {
-  const [index, term] =
-    dialect === 'raft-rs' ? [wire.commit, wire.commitTerm] : [wire.committedIndex, wire.committedTerm]
+function decodeCommitted({ committedIndex: index, committedTerm: term }: WireMessage): EntryId | null {
   if (index === null && term === null) return null
   return { term: term ?? 0, index: index ?? 0 }
 }
@@ -361,7 +351,7 @@ function encodeHeartbeatContext(context: HeartbeatContext): Uint8Array | null {
 
 /**
  * Decodes a heartbeat context as a round number if possible, and otherwise keeps the bytes. Both forms encode to the
- * original bytes, so a leader of another implementation gets its context back unchanged.
+ * original bytes, so an etcd/raft leader gets its context back unchanged.
  */
 function decodeHeartbeatContext(bytes: Uint8Array | null): HeartbeatContext {
   if (bytes === null || bytes.length === 0) return null

@@ -8,7 +8,6 @@ import type { ProposedEntry, ReplicationSessionId } from '../core/messages.ts'
 import type { ByteCount, Entry, LogIndex, NodeId, Snapshot, Term } from '../core/types.ts'
 import { ByteReader, intSize, putBytes, putFixed64, putInt, putVarint } from './bytes.ts'
 import { decodeError } from './codec-error.ts'
-import type { Dialect } from './dialect.ts'
 import { maxEntries, putEntry, putProposal, readEntry } from './entry.ts'
 import { newSnapshot, putSnapshot, readSnapshot, type MutableSnapshot, snapshotSize } from './snapshot.ts'
 
@@ -40,9 +39,7 @@ export class WireMessage {
   rejectHint: LogIndex | null = null
   /** Field 12. */
   context: Uint8Array | null = null
-  /** Field 15, in eraftpb only. */
-  commitTerm: Term | null = null
-  /** Field 16 in eraftpb, otherwise 1002. */
+  /** Field 1002. */
   priority = 0
   /** Field 1001. */
   session: ReplicationSessionId = null
@@ -64,8 +61,6 @@ export class WireMessage {
 
 /** Tags of the fields that etcd does not have: `fieldNumber * 8 + wireType`. */
 const tags = {
-  commitTerm: 15 * 8,
-  eraftPriority: 16 * 8,
   session: 1001 * 8,
   priority: 1002 * 8,
   committedIndex: 1003 * 8,
@@ -75,15 +70,8 @@ const tags = {
   fingerprint: 1007 * 8 + 1,
 } as const
 
-/** Settings that apply to every message of a codec. */
-export interface WireOptions {
-  readonly dialect: Dialect
-  /** The cluster name in UTF-8, or `null` to neither send nor check it. */
-  readonly cluster: Uint8Array | null
-}
-
 /** Returns the encoded size of a message. */
-export function wireSize(m: WireMessage, { cluster }: WireOptions): ByteCount {
+export function wireSize(m: WireMessage, cluster: Uint8Array | null): ByteCount {
   let size = 3 + varintSize(m.type) + varintSize(m.to) + varintSize(m.from)
   if (m.term !== null) size += 1 + varintSize(m.term)
   if (m.logTerm !== null) size += 1 + varintSize(m.logTerm)
@@ -95,7 +83,6 @@ export function wireSize(m: WireMessage, { cluster }: WireOptions): ByteCount {
   if (m.reject) size += 2
   if (m.rejectHint !== null) size += 1 + varintSize(m.rejectHint)
   if (m.context !== null) size += bytesSize(m.context.length)
-  if (m.commitTerm !== null) size += 1 + varintSize(m.commitTerm)
   if (m.priority !== 0) size += 2 + intSize(m.priority)
   if (m.session !== null) size += 2 + varintSize(m.session)
   if (m.requireQuorum) size += 3
@@ -110,7 +97,7 @@ export function putWire(
   bytes: Uint8Array,
   start: number,
   m: WireMessage,
-  { dialect, cluster }: WireOptions,
+  cluster: Uint8Array | null,
 ): number {
   let offset = putField(bytes, start, 0x08, m.type)
   offset = putField(bytes, offset, 0x10, m.to)
@@ -119,10 +106,10 @@ export function putWire(
   if (m.logTerm !== null) offset = putField(bytes, offset, 0x28, m.logTerm)
   if (m.index !== null) offset = putField(bytes, offset, 0x30, m.index)
   for (const entry of m.entries) {
-    offset = putEntry(bytes, putField(bytes, offset, 0x3a, entrySize(entry)), entry, dialect)
+    offset = putEntry(bytes, putField(bytes, offset, 0x3a, entrySize(entry)), entry)
   }
   for (const entry of m.proposals) {
-    offset = putProposal(bytes, putField(bytes, offset, 0x3a, contentSize(entry)), entry, dialect)
+    offset = putProposal(bytes, putField(bytes, offset, 0x3a, contentSize(entry)), entry)
   }
   if (m.commit !== null) offset = putField(bytes, offset, 0x40, m.commit)
   if (m.snapshot !== null)
@@ -133,12 +120,8 @@ export function putWire(
     bytes[offset] = 0x62
     offset = putBytes(bytes, offset + 1, m.context)
   }
-  if (m.commitTerm !== null) offset = putField(bytes, offset, tags.commitTerm, m.commitTerm)
-  if (dialect === 'raft-rs' && m.priority !== 0)
-    offset = putInt(bytes, putVarint(bytes, offset, tags.eraftPriority), m.priority)
   if (m.session !== null) offset = putField(bytes, offset, tags.session, m.session)
-  if (dialect === 'etcd' && m.priority !== 0)
-    offset = putInt(bytes, putVarint(bytes, offset, tags.priority), m.priority)
+  if (m.priority !== 0) offset = putInt(bytes, putVarint(bytes, offset, tags.priority), m.priority)
   if (m.committedIndex !== null) offset = putField(bytes, offset, tags.committedIndex, m.committedIndex)
   if (m.committedTerm !== null) offset = putField(bytes, offset, tags.committedTerm, m.committedTerm)
   if (cluster !== null) offset = putBytes(bytes, putVarint(bytes, offset, tags.cluster), cluster)
@@ -155,7 +138,7 @@ function putField(bytes: Uint8Array, start: number, tag: number, value: number):
  * Decodes a message. Fields may come in any order; the last occurrence of a scalar field wins.
  * @throws CodecError if the input is malformed or names another cluster
  */
-export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): WireMessage {
+export function readWire(bytes: Uint8Array, cluster: Uint8Array | null): WireMessage {
   const reader = new ByteReader(bytes)
   const m = new WireMessage(0, 0, 0)
   const entries: Entry[] = []
@@ -182,8 +165,7 @@ export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): 
         m.index = reader.uvarint()
         break
       case 0x3a:
-        if (!decodeEntriesFast(reader, entries))
-          entries.push(readNestedEntry(reader, entries.length, dialect))
+        if (!decodeEntriesFast(reader, entries)) entries.push(readNestedEntry(reader, entries.length))
         break
       case 0x40:
         m.commit = reader.uvarint()
@@ -216,9 +198,17 @@ export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): 
       case tags.fingerprint:
         m.fingerprint = reader.fixed64()
         break
+      case tags.priority:
+        m.priority = reader.int()
+        break
+      case tags.committedIndex:
+        m.committedIndex = reader.uvarint()
+        break
+      case tags.committedTerm:
+        m.committedTerm = reader.uvarint()
+        break
       default:
-        if (dialect === 'etcd') readEtcdExtension(reader, tag, m)
-        else readRaftRsExtension(reader, tag, m)
+        reader.skip(tag, messageFields)
     }
   }
   m.entries = entries
@@ -226,28 +216,15 @@ export function readWire(bytes: Uint8Array, { dialect, cluster }: WireOptions): 
   return m
 }
 
-function readNestedEntry(reader: ByteReader, entryCount: number, dialect: Dialect): Entry {
+function readNestedEntry(reader: ByteReader, entryCount: number): Entry {
   if (entryCount >= maxEntries) throw decodeError(`at most ${maxEntries} entries`, reader.offset)
   const outerEnd = reader.enter()
-  const entry = readEntry(reader, dialect)
+  const entry = readEntry(reader)
   reader.leave(outerEnd)
   return entry
 }
 
-function readEtcdExtension(reader: ByteReader, tag: number, m: WireMessage): void {
-  if (tag === tags.priority) m.priority = reader.int()
-  else if (tag === tags.committedIndex) m.committedIndex = reader.uvarint()
-  else if (tag === tags.committedTerm) m.committedTerm = reader.uvarint()
-  else reader.skip(tag, etcdFields)
-}
-
-function readRaftRsExtension(reader: ByteReader, tag: number, m: WireMessage): void {
-  if (tag === tags.commitTerm) m.commitTerm = reader.uvarint()
-  else if (tag === tags.eraftPriority) m.priority = reader.int()
-  else reader.skip(tag, raftRsFields)
-}
-
-/** Validates the cluster name. The field is optional, because other implementations do not send it. */
+/** Validates the cluster name. The field is optional, because etcd/raft does not send it. */
 function checkCluster(reader: ByteReader, cluster: Uint8Array | null): void {
   const start = reader.offset
   const name = reader.bytes()
@@ -256,12 +233,9 @@ function checkCluster(reader: ByteReader, cluster: Uint8Array | null): void {
   if (!isSame) throw decodeError('a message from the same cluster', start, new TextDecoder().decode(name))
 }
 
-// Fields 13 and 14 differ between the implementations and are skipped whatever their wire type.
-const etcdFields: ReadonlySet<number> = new Set([
+// Fields 13 and 14 belong to etcd/raft's local storage messages, and are skipped as unknown.
+const messageFields: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1001, 1002, 1003, 1004, 1005, 1006, 1007,
-])
-const raftRsFields: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 16, 1001, 1005, 1006, 1007,
 ])
 
 /**

@@ -37,11 +37,11 @@ const anySingle: fc.Arbitrary<ConfChangeSingle> = fc.record({
   nodeId: anyUint,
 })
 
-const anyV1: fc.Arbitrary<ConfChangeV1> = fc
+export const anyV1: fc.Arbitrary<ConfChangeV1> = fc
   .tuple(anySingle, orNull(anyBytes))
   .map(([{ type, nodeId }, context]) => ({ version: 1, type, nodeId, context }))
 
-const anyV2: fc.Arbitrary<ConfChangeV2> = fc.record({
+export const anyV2: fc.Arbitrary<ConfChangeV2> = fc.record({
   version: fc.constant(2 as const),
   transition: fc.constantFrom('auto' as const, 'implicit', 'explicit'),
   changes: fc.array(anySingle, { maxLength: 5 }),

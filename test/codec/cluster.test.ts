@@ -21,7 +21,7 @@ class CodecCluster extends Cluster {
   }
 }
 
-test.each([{}, { cluster: 'orders' }, { dialect: 'raft-rs' }] as const)(
+test.each([{}, { cluster: 'orders' }] as const)(
   'runs a cluster that sends all 14 message types through the codec (%o)',
   (options) => {
     const cluster = new CodecCluster(options)

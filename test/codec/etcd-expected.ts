@@ -1,4 +1,4 @@
-/** The expected decoding of the cases in golden/etcd.json, by name. */
+/** The expected decoding of the cases in golden/etcd.jsonl, by name. */
 
 import type { ConfChangeV2, Entry, MsgAppResp, PeerMessage, Snapshot } from 'quorate'
 import { bytes } from '../support/entries.ts'

@@ -15,10 +15,10 @@ import {
   encodeMessage,
   encodeSnapshot,
 } from 'quorate/codec'
-import { everyMessage } from '../../src/testing/transport-suite/messages.ts'
 import { bytes } from '../support/entries.ts'
 import { canonical, jointChange, snapshot, nonCanonical } from './etcd-expected.ts'
-import { goldenFile, goldenLines, hex, unhex } from './helpers.ts'
+import { goldenLines, hex, unhex } from './helpers.ts'
+import { checkResponse, fixedSamples, type RaftpbResponse } from './raftpb.ts'
 
 interface Golden {
   readonly name: string
@@ -26,7 +26,7 @@ interface Golden {
   readonly hex: string
 }
 
-const golden = JSON.parse(goldenFile('etcd.json')) as Golden[]
+const golden = goldenLines<Golden>('etcd.jsonl')
 const ofKind = (kind: string): Golden[] => golden.filter((item) => item.kind === kind)
 
 function goldenBytes(name: string): Uint8Array {
@@ -125,38 +125,17 @@ describe('entries and state encoded by etcd/raft', () => {
   })
 })
 
-/** The Go program's result for one message. */
-interface DecodeReport {
-  readonly name: string
-  readonly fields: Readonly<Record<string, unknown>>
-  /** Size of the unknown fields in bytes. */
-  readonly unknown: number
-  /** Whether re-encoding gave the same bytes. */
-  readonly same: boolean
-}
+describe('values that raftpb has decoded and encoded', () => {
+  const recorded = goldenLines<RaftpbResponse>('raftpb.jsonl')
 
-describe('messages encoded by quorate', () => {
-  const messages = everyMessage(2, 3, 4)
-
-  test('matches the golden file that etcd/raft decoded', async () => {
-    const lines = messages.map((m, i) =>
-      JSON.stringify({ name: `${i} ${m.type}`, hex: hex(encodeMessage(m)) }),
-    )
-    await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot('golden/quorate.jsonl')
+  test('has a record of every sample', () => {
+    expect(recorded).toHaveLength(fixedSamples.length)
   })
 
-  test('etcd/raft decodes and re-encodes every message without loss', () => {
-    const reports = goldenLines<DecodeReport>('read-by-etcd.jsonl')
-    expect(reports.map(({ name }) => name)).toEqual(messages.map((m, i) => `${i} ${m.type}`))
-    for (const [i, m] of messages.entries()) {
-      const { fields, unknown, same } = reports[i] as DecodeReport
-      expect(same, `${i} ${m.type}`).toBe(true)
-      expect(fields).toMatchObject({ type: m.type, from: String(m.from), to: String(m.to) })
-      const hasExtensions =
-        ('session' in m && m.session !== null) ||
-        ('committed' in m && m.committed !== null) ||
-        ('priority' in m && m.priority !== 0)
-      expect(unknown > 0, `${i} ${m.type}`).toBe(hasExtensions)
-    }
-  })
+  test.each(fixedSamples.map((sample, i) => ({ sample, i })))(
+    'agrees on $sample.kind $i',
+    ({ sample, i }) => {
+      expect(() => checkResponse(sample, recorded[i]!)).not.toThrow()
+    },
+  )
 })

@@ -1,13 +1,8 @@
 import { readFileSync } from 'node:fs'
 
-/** Reads a fixture. See golden/README.md. */
-export function goldenFile(name: string): string {
-  return readFileSync(new URL(`golden/${name}`, import.meta.url), 'utf8')
-}
-
-/** Reads a JSON Lines fixture. */
+/** Reads a JSON Lines fixture. See golden/README.md. */
 export function goldenLines<T>(name: string): T[] {
-  return goldenFile(name)
+  return readFileSync(new URL(`golden/${name}`, import.meta.url), 'utf8')
     .trimEnd()
     .split('\n')
     .map((line) => JSON.parse(line) as T)

@@ -20,10 +20,10 @@ import { message as messageOf } from '../support/messages.ts'
 import { anyEntry, anyMessage } from './arbitrary.ts'
 import { padVarint, unhex, varint } from './helpers.ts'
 
-const raftRs = new MessageCodec({ dialect: 'raft-rs', cluster: 'c' })
+const namedCodec = new MessageCodec({ cluster: 'c' })
 const decoders: readonly (readonly [string, (bytes: Uint8Array) => unknown])[] = [
   ['decodeMessage', decodeMessage],
-  ['MessageCodec.decode', (bytes) => raftRs.decode(bytes)],
+  ['MessageCodec.decode', (bytes) => namedCodec.decode(bytes)],
   ['decodeEntry', decodeEntry],
   ['decodeSnapshot', decodeSnapshot],
   ['decodeHardState', decodeHardState],
@@ -261,9 +261,7 @@ describe('entry limit', () => {
     ['MsgApp', messageOf('MsgApp', { entries: tooManyEntries })],
     ['MsgProp', messageOf('MsgProp', { entries: tooManyEntries })],
   ])('refuses to encode a %s with too many entries', (_, message) => {
-    const codec = new MessageCodec({ dialect: 'raft-rs' })
-    for (const write of [encodeMessage, (m: typeof message) => codec.encode(m)])
-      expect(() => write(message)).toThrow(/a message of at most 1048576 entries, got 1048577/)
+    expect(() => encodeMessage(message)).toThrow(/a message of at most 1048576 entries, got 1048577/)
   })
 
   test.each([

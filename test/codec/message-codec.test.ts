@@ -30,8 +30,8 @@ describe('cluster option', () => {
   })
 })
 
-describe.each(['etcd', 'raft-rs'] as const)('fingerprint, %s dialect', (dialect) => {
-  const codec = new MessageCodec({ dialect })
+describe('fingerprint', () => {
+  const codec = new MessageCodec()
 
   test.each([0, 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 52 - 1])('round-trips %i', (fingerprint) => {
     const stamped = { ...message, fingerprint }
@@ -86,8 +86,6 @@ describe('buffer pooling', () => {
 })
 
 test.each([
-  [{ dialect: 'tikv' }, 'dialect'],
-  [{ dialect: 'toString' }, 'dialect'],
   [{ cluster: '' }, 'cluster'],
   [{ cluster: 7 }, 'cluster'],
 ])('rejects the options %o', (options, option) => {

@@ -2,9 +2,9 @@
 
 import { deserialize, serialize } from 'node:v8'
 import type { PeerMessage } from 'quorate'
-import type { MessageCodec } from 'quorate/tcp'
+import type { TcpCodec } from 'quorate/tcp'
 
-export const testCodec: MessageCodec = {
+export const testCodec: TcpCodec = {
   encode: (message) => serialize(message),
   decode: (bytes) => toPlainBytes(deserialize(bytes)) as PeerMessage,
 }

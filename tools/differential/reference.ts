@@ -55,13 +55,26 @@ function parseLine(text: string): HarnessResponse | null {
   return text.startsWith('{') ? (JSON.parse(text) as HarnessResponse) : null
 }
 
-/** Builds the harness and returns a client for it. Throws the errors of {@link compile}. */
-export async function buildReference(): Promise<Reference> {
+/**
+ * Builds a Go program in reference/ and returns its path. Throws the errors of {@link compile}.
+ * @param goCommand - the arguments of `go` that precede the flags
+ */
+export async function buildProgram(
+  name: string,
+  goCommand: readonly string[],
+  goPackage: string,
+): Promise<string> {
   const source = fileURLToPath(new URL('reference', import.meta.url))
   const folder = fileURLToPath(new URL('../../.differential', import.meta.url))
-  const program = join(folder, `reference${exe}`)
-  const command = ['go', 'test', '-c', '-mod=readonly', '-o', program, '.'] as const
+  const program = join(folder, `${name}${exe}`)
+  const command = ['go', ...goCommand, '-mod=readonly', '-o', program, goPackage] as const
   await compile({ ...goToolchain, source, folder, command }, () => {})
+  return program
+}
+
+/** Builds the harness and returns a client for it. Throws the errors of {@link compile}. */
+export async function buildReference(): Promise<Reference> {
+  const program = await buildProgram('reference', ['test', '-c'], '.')
   return new Reference([program, '-test.run=^TestServe$', '-test.timeout=0'])
 }
 

@@ -21,7 +21,6 @@ export const contents: Readonly<Record<string, readonly string[]>> = {
     'docs/reference/transport.md',
     'docs/reference/storage-format.md',
     'docs/reference/wire-format.md',
-    'docs/reference/interop.md',
     'docs/reference/compatibility.md',
     'docs/performance.md',
     'docs/glossary.md',

@@ -14,7 +14,7 @@
  */
 
 export { TcpTransport } from './tcp-transport.ts'
-export type { MessageCodec, TcpOptions } from './options.ts'
+export type { TcpCodec, TcpOptions } from './options.ts'
 export type { PeerAddress, Peers } from './address.ts'
 export type { TcpPeerStatus } from './status.ts'
 export { TransportError, type TransportErrorCode } from './errors.ts'

@@ -1,4 +1,4 @@
-import { MessageCodec as RaftpbCodec } from '../../codec/message-codec.ts'
+import { MessageCodec } from '../../codec/message-codec.ts'
 import { OptionsError, unknownOptionError, redacted } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import type { TransportMessage } from '../transport.ts'
@@ -7,7 +7,7 @@ import type { TransportError } from './errors.ts'
 import { checkTls, type Credentials, deriveKey, type TcpTlsOptions } from './tls.ts'
 
 /** Serializes messages for the TCP transport. */
-export interface MessageCodec {
+export interface TcpCodec {
   /** Encodes a message. The transport takes ownership of the returned bytes. */
   encode(message: TransportMessage): Uint8Array
   /** Decodes a message, or throws if it is malformed. The result may keep views of `bytes`. */
@@ -42,7 +42,7 @@ export interface TcpOptions {
    * The message encoding. Must be the same on all nodes.
    * @defaultValue etcd's raftpb protobuf format, from `quorate/codec`
    */
-  readonly codec?: MessageCodec | undefined
+  readonly codec?: TcpCodec | undefined
   /** Enables mutual TLS 1.3. Non-loopback addresses require this option, `secret` or `insecure`. */
   readonly tls?: TcpTlsOptions | undefined
   /**
@@ -125,7 +125,7 @@ export interface ResolvedTcpOptions {
   readonly name: string | null
   readonly listen: { readonly host: string; readonly port: number }
   readonly peers: Peers
-  readonly codec: MessageCodec
+  readonly codec: TcpCodec
   readonly credentials: Credentials | null
   readonly insecure: boolean
   readonly advertise: PeerAddress | null
@@ -153,7 +153,7 @@ export function resolveTcpOptions(options: TcpOptions): ResolvedTcpOptions {
     name: options.name ?? null,
     listen: { host: options.listen.host ?? '127.0.0.1', port: options.listen.port },
     peers: options.peers ?? new Map(),
-    codec: options.codec ?? new RaftpbCodec(),
+    codec: options.codec ?? new MessageCodec(),
     credentials: resolveCredentials(options),
     insecure: options.insecure ?? false,
     advertise: options.advertise ?? null,
@@ -196,7 +196,7 @@ function checkObjects(options: ResolvedTcpOptions): void {
   if (peers instanceof Map) for (const [id, address] of peers) checkAddress(`peers(${id})`, address)
   else if (typeof peers !== 'function')
     throw new OptionsError('peers', 'a Map or a function from node id to address', peers)
-  const { encode, decode } = (options as { readonly codec?: Partial<MessageCodec> }).codec ?? {}
+  const { encode, decode } = (options as { readonly codec?: Partial<TcpCodec> }).codec ?? {}
   if (typeof encode !== 'function' || typeof decode !== 'function')
     throw new OptionsError('codec', 'an object with the functions encode and decode', options.codec)
   if (typeof options.onError !== 'function') throw new OptionsError('onError', 'a function', options.onError)

@@ -3,23 +3,19 @@
 import type { ConfChangeTransition, ConfChangeType, Entry } from '../core/types.ts'
 import { encodeError } from './codec-error.ts'
 
-/**
- * The protobuf schema to use: etcd's raftpb or raft-rs's eraftpb. They differ in some vote fields and in
- * `ConfChangeType` 2, which is `UpdateNode` in etcd and `AddLearnerNode` in raft-rs. See docs/reference/wire-format.md.
- */
-export type Dialect = 'etcd' | 'raft-rs'
-
 /** raftpb.EntryType. */
 export const entryTypes: readonly Entry['type'][] = ['EntryNormal', 'EntryConfChange', 'EntryConfChangeV2']
 
 /** raftpb.ConfChangeTransition. */
 export const transitions: readonly ConfChangeTransition[] = ['auto', 'implicit', 'explicit']
 
-/** raftpb.ConfChangeType and eraftpb.ConfChangeType. */
-export const changeTypes: Readonly<Record<Dialect, readonly ConfChangeType[]>> = {
-  etcd: ['AddNode', 'RemoveNode', 'UpdateNode', 'AddLearnerNode'],
-  'raft-rs': ['AddNode', 'RemoveNode', 'AddLearnerNode'],
-}
+/** raftpb.ConfChangeType. */
+export const changeTypes: readonly ConfChangeType[] = [
+  'AddNode',
+  'RemoveNode',
+  'UpdateNode',
+  'AddLearnerNode',
+]
 
 /** Returns the number of an enum value. `label` names the enum in the error for an unknown value. */
 export function enumNumber<T extends string>(values: readonly T[], value: T, label: string): number {

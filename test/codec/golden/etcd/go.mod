@@ -1,9 +1,0 @@
-// Generates the codec's golden files. Not part of the published package.
-module quorate/test/codec/golden/etcd
-
-go 1.26
-
-require (
-	go.etcd.io/raft/v3 v3.7.0
-	google.golang.org/protobuf v1.36.11
-)
