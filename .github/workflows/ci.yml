@@ -29,6 +29,4 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      # `npm run check:package` installs the runtimes that it checks from conda-forge.
-      - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run

@@ -12,9 +12,24 @@ jobs:
   check:
     uses: ./.github/workflows/ci.yml
 
+  runtimes:
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: '24'
+      # The check installs each supported version of Node.js from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+      - run: npm ci
+      - run: npm run check:package -- --all
+
   # A separate job, so that the tests and their dependencies run without the permission to publish.
   publish:
-    needs: check
+    needs: [check, runtimes]
     runs-on: ubuntu-latest
     timeout-minutes: 10
     environment: npm

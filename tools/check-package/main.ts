@@ -1,11 +1,12 @@
 /**
  * Checks the tarball as users receive it, and prints one line per step:
  *
- *   npm run check:package                  all steps
+ *   npm run check:package                  the steps that need no other runtime than this Node.js and Chromium
+ *   npm run check:package -- --all         also the other versions of Node.js, Bun and Deno
  *   npm run check:package -- jest bun      these steps
  *   npm run check:package -- api --update  rewrites the API reports
  *
- * Exits with 1 if a step fails, and with 2 if a step cannot run. The `node` steps need micromamba, and `browser` needs Chromium.
+ * Exits with 1 if a step fails, and with 2 if a step cannot run. The `node-*` steps need micromamba.
  */
 
 import assert from 'node:assert/strict'
@@ -18,7 +19,7 @@ import { checkApiReports } from './api-report.ts'
 import { CannotRunError, install, installRuntime, type Project, repository, run } from './project.ts'
 
 const args = process.argv.slice(2)
-const selected = args.filter((argument) => argument !== '--update')
+const selected = args.filter((argument) => argument !== '--update' && argument !== '--all')
 
 let project: Project
 /** The output of test/package/project/main.ts, from the sources instead of the tarball. */
@@ -28,18 +29,13 @@ const node = (...nodeArgs: string[]): Promise<string> => run(process.execPath, n
 const tool = (name: string, ...toolArgs: string[]): Promise<string> =>
   run(join(repository, 'node_modules/.bin', name), toolArgs, project.folder)
 
-async function checkRuntime(
-  name: 'node' | 'bun' | 'deno',
-  version: string,
-  ...commands: string[][]
-): Promise<void> {
-  const path = await installRuntime(name, version)
+/** Runs the project's program with each command line, and compares its output. */
+async function checkProgram(runtime: string, ...commands: string[][]): Promise<void> {
   for (const command of commands)
-    assert.deepEqual(JSON.parse(await run(path, command, project.folder)), expected)
+    assert.deepEqual(JSON.parse(await run(runtime, command, project.folder)), expected)
 }
 
-const checkNode = (version: string) => (): Promise<void> =>
-  checkRuntime('node', version, ['esm/main.js'], ['commonjs/main.js'])
+const checkNode = (path: string): Promise<void> => checkProgram(path, ['esm/main.js'], ['commonjs/main.js'])
 
 function bundleForBrowser(contents: string): string {
   const stdin = { contents, resolveDir: project.folder }
@@ -47,7 +43,7 @@ function bundleForBrowser(contents: string): string {
   return outputFiles[0]?.text ?? ''
 }
 
-const steps: Record<string, () => unknown> = {
+const defaultSteps: Record<string, () => unknown> = {
   async contents() {
     const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|d\.c?ts)$/.test(path))
     assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
@@ -74,12 +70,7 @@ const steps: Record<string, () => unknown> = {
   },
   jest: () => node('node_modules/jest/bin/jest.js'),
   'both-formats': () => node('both-formats.mjs'),
-  'node-20': checkNode('20.19'),
-  'node-22': checkNode('22'),
-  'node-24': checkNode('24'),
-  'node-26': checkNode('26'),
-  bun: () => checkRuntime('bun', '1.5.0', ['esm/main.js']),
-  deno: () => checkRuntime('deno', '2.9.6', ['run', '--allow-all', 'esm/main.js']),
+  node: () => checkNode(process.execPath),
   async browser() {
     const path = chromiumPath()
     if (path === null) throw new CannotRunError('Cannot find Chromium. Install it, or set CHROMIUM_PATH')
@@ -98,6 +89,19 @@ const steps: Record<string, () => unknown> = {
       assert.ok(full.includes(marker) && !core.includes(marker), `a bundle of RawNode contains ${marker}`)
   },
 }
+
+/** The steps that download a runtime. */
+const runtimeSteps: Record<string, () => unknown> = {
+  'node-20': async () => checkNode(await installRuntime('node', '20.19')),
+  'node-22': async () => checkNode(await installRuntime('node', '22')),
+  'node-24': async () => checkNode(await installRuntime('node', '24')),
+  'node-26': async () => checkNode(await installRuntime('node', '26')),
+  bun: async () => checkProgram(await installRuntime('bun', '1.5.0'), ['esm/main.js']),
+  deno: async () =>
+    checkProgram(await installRuntime('deno', '2.9.6'), ['run', '--allow-all', 'esm/main.js']),
+}
+
+const steps = { ...defaultSteps, ...runtimeSteps }
 
 /** Installs the tarball, and compiles the project's program for both module formats. */
 async function prepare(root: string): Promise<void> {
@@ -147,11 +151,13 @@ if (unknown.length > 0) {
   console.error(`Unknown step: ${unknown.join(', ')}. Available steps: ${Object.keys(steps).join(', ')}`)
   process.exit(2)
 }
+if (args.includes('--all')) selected.push(...Object.keys(steps))
+else if (selected.length === 0) selected.push(...Object.keys(defaultSteps))
 const root = mkdtempSync(join(tmpdir(), 'quorate-package-'))
 const codes = [await runStep('install', () => prepare(root))]
 if (codes[0] === 0)
   for (const [name, step] of Object.entries(steps))
-    if (selected.length === 0 || selected.includes(name)) codes.push(await runStep(name, step))
+    if (selected.includes(name)) codes.push(await runStep(name, step))
 process.exitCode = codes.includes(1) ? 1 : Math.max(...codes)
 if (process.exitCode === 1) console.log(`The project is in ${root}`)
 else rmSync(root, { recursive: true })
