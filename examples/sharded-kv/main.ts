@@ -83,9 +83,9 @@ await app.listen({ port: Number(PORT), host: '127.0.0.1' })
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => void host.stop())
 
 // Every host can do this at every start, because `ifNotExists` leaves an existing shard where it is.
-const founders = Object.keys(members).sort()
+const initialMembers = Object.keys(members).sort()
 const createShard = (shard: string, i: number) => {
-  const hosts = new Set([0, 1, 2].flatMap((n) => founders[(i + n) % founders.length] ?? []))
+  const hosts = new Set([0, 1, 2].flatMap((n) => initialMembers[(i + n) % initialMembers.length] ?? []))
   return host.createGroup(shard, { hosts: [...hosts], ifNotExists: true })
 }
 while (host.groups().length < shards.length && host.health() !== 'stopped')

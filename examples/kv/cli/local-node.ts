@@ -6,7 +6,7 @@ import { type Address, formatAddress } from '../address.ts'
 import type { TimingOptions, TransportName } from './options.ts'
 
 export interface LocalClusterOptions extends TimingOptions {
-  /** Number of founders. Nodes are numbered from 1, and node N is named `nN`. */
+  /** Number of initial members. Nodes are numbered from 1, and node N is named `nN`. */
   readonly nodes: number
   /** HTTP port of the first node. The other ports are derived from it. */
   readonly port: number
@@ -36,7 +36,7 @@ export function raftAddress(basePort: number, id: number): Address {
 }
 
 /**
- * Runs `kv start` in a child process. A node that is not a founder joins through the founders.
+ * Runs `kv start` in a child process. A node that is not an initial member joins through the initial members.
  * @param program - arguments that make `node` run the KV program
  */
 export function spawnNode(

@@ -54,7 +54,7 @@ export function addStartCommand(program: Command): Command {
     .addOption(
       new Option(
         '--members <name=host:port,...>',
-        'Raft addresses of the founders, the same on all; other nodes join them',
+        'Raft addresses of the initial members, the same on all; other nodes join them',
       )
         .env('QUORATE_KV_MEMBERS')
         .argParser(membersArg),
@@ -175,7 +175,7 @@ function advertisedHttpAddress({
   return address
 }
 
-/** For `--join-only`, turns the founders into peers to join. */
+/** For `--join-only`, turns the initial members into peers to join. */
 function peerOptions({
   name,
   members,

@@ -86,7 +86,7 @@ export async function findJoiners(directory: string, nodes: number): Promise<num
   const { inspectLog } = await import('quorate/node')
   for (const id of nodeIds(nodes).filter((node) => !empty.includes(node))) {
     const options = { name: nodeName(id), cluster: defaultCluster, directory: dataDirectory(directory, id) }
-    // A founder that was still waiting for the others has files but no entries. A node reports an unreadable log itself.
+    // An initial member that was still waiting for the others has files but no entries. A node reports an unreadable log itself.
     const log = await inspectLog(options).catch(() => null)
     if (log !== null && log.lastIndex > 0) return empty
   }

@@ -101,7 +101,7 @@ spec:
               valueFrom: { secretKeyRef: { name: kv, key: token } }
             # Set only during the first start. Without it, a pod with an empty volume can join but never create a cluster.
             - name: QUORATE_KV_MEMBERS
-              valueFrom: { configMapKeyRef: { name: kv-founders, key: members, optional: true } }
+              valueFrom: { configMapKeyRef: { name: kv-bootstrap, key: members, optional: true } }
           args:
             - start
             - --name=$(POD)

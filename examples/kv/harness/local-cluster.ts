@@ -59,7 +59,7 @@ export class LocalCluster extends ProcessCluster {
     return this.waitForLeader()
   }
 
-  /** Waits until all founders are ready, agree on a leader and have caught up. Returns the leader's number. */
+  /** Waits until all initial members are ready, agree on a leader and have caught up. Returns the leader's number. */
   waitForLeader(): Promise<number> {
     return this.waitFor('all nodes to follow one leader', async () => {
       const statuses = await Promise.all(this.ids.map((id) => this.status(id)))

@@ -14,7 +14,7 @@ const waitTimeoutMs = 60_000
 
 export abstract class ProcessCluster {
   readonly options: LocalClusterOptions
-  /** Numbers and HTTP addresses of the founders. A node keeps its number when it rejoins under a new Raft ID. */
+  /** Numbers and HTTP addresses of the initial members. A node keeps its number when it rejoins under a new Raft ID. */
   readonly ids: readonly number[]
   readonly addresses: readonly Address[]
   /** One message for each node that exited without being killed. */

@@ -86,7 +86,7 @@ test('responds with 503 after the node is removed from the cluster', async () =>
   expect((await cluster.request(remainingId, 'PUT', '/kv/a', 'x')).status).toBe(201)
 })
 
-test('logs a conflict between founders whose --members differ, and starts once they agree', async () => {
+test('logs a conflict between initial members whose --members differ, and starts once they agree', async () => {
   const cluster = await TestCluster.create(2, 1)
   cluster.startNode(1)
   const errorCode = async (id: number) => (await cluster.request(id, 'PUT', '/kv/a', 'x')).json['code']

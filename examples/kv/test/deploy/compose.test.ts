@@ -83,7 +83,7 @@ test('with QUORATE_KV_JOIN_ONLY, a majority of empty nodes does not create a clu
   const empty = [2, 3, 4]
   for (const id of empty) startService(cluster, id, { QUORATE_KV_JOIN_ONLY: '1' })
   const outputs = () => empty.map((id) => cluster.process(id).output)
-  // Founders that have reached each other would start a cluster at once.
+  // Initial members that have reached each other would start a cluster at once.
   const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/
   await eventually(
     () => outputs().every((output) => seesBothPeers.test(output)),

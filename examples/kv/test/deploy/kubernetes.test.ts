@@ -38,13 +38,17 @@ const statefulSet = specOf('StatefulSet') as {
 }
 const { replicas, serviceName, template } = statefulSet
 const [container] = template.spec.containers
-const founders = parse(readDeployFile('kubernetes-founders.yaml')) as Manifest & {
+const bootstrapConfig = parse(readDeployFile('kubernetes-bootstrap.yaml')) as Manifest & {
   data: Record<string, string>
 }
 const maxReplicas = replicas + 1
 
 /** Resolves the environment and substitutes it in the arguments, as the kubelet does at every container start. */
-function startPod(cluster: TestCluster, id: number, configMaps: (typeof founders)[] = []): TestProcess {
+function startPod(
+  cluster: TestCluster,
+  id: number,
+  configMaps: (typeof bootstrapConfig)[] = [],
+): TestProcess {
   const fields: Record<string, string> = { 'metadata.name': containerName(id), 'metadata.namespace': 'demo' }
   const env: Record<string, string> = {}
   for (const { name, valueFrom } of container.env) {
@@ -103,10 +107,10 @@ test('the services, the network policy and the disruption budget match the pods'
   })
 })
 
-test('after the first start, the founders do not found a second cluster even if all their volumes are empty', async () => {
+test('after the first start, the initial members do not found a second cluster even if all their volumes are empty', async () => {
   const cluster = await createCluster(maxReplicas)
   const pods = nodeIds(3).map((id) => startPod(cluster, id))
-  // Founders that have reached each other would start a cluster at once.
+  // Initial members that have reached each other would start a cluster at once.
   const seesBothPeers = /cannot join the cluster yet(.*?is not a member of a running cluster){2}/
   await eventually(
     () => pods.every(({ output }) => seesBothPeers.test(output)),
@@ -120,7 +124,7 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   const status = async (id: number) => (await cluster.request(id, 'GET', '/status')).json
   const deleteVolume = (id: number): void => rmSync(cluster.dataDirectory(id), { recursive: true })
 
-  for (const id of initial) startPod(cluster, id, [founders])
+  for (const id of initial) startPod(cluster, id, [bootstrapConfig])
   for (const id of initial) await cluster.ready(id)
   const host = 'kv.demo.svc.cluster.local:8000'
   expect((await cluster.request(1, 'PUT', '/kv/first', 'first', { host })).status).toBe(201)

@@ -102,7 +102,7 @@ test('limits the number of subscribers', async () => {
   await expect(connect()).rejects.toThrow('503')
 })
 
-test('publishes a cluster mismatch, the state after founding, and the removal of the node', async () => {
+test('publishes a cluster mismatch, the state after bootstrapping, and the removal of the node', async () => {
   const cluster = await TestCluster.create(2, 1)
   cluster.startNode(1)
   await eventually(async () => (await cluster.request(1, 'GET', '/health')).status === 200)

@@ -3,6 +3,6 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: kv-founders
+  name: kv-bootstrap
 data:
   members: kv-0=kv-0.kv-nodes:9000,kv-1=kv-1.kv-nodes:9000,kv-2=kv-2.kv-nodes:9000
