@@ -137,8 +137,9 @@ export class ReadyCycle {
     const barrier = this.#async ? log.barrier : null
     const needsCommitAck = barrier !== null && barrier !== this.#barrier
     this.#barrier = barrier
-    // A lost commit index is normally relearned from the leader, but it must be durable before a configuration change
-    // is applied (ADR 0004).
+    // A lost commit index is normally relearned from the leader. But if a crash undid an applied configuration change,
+    // this node could need the vote of a removed node that is already shut down, and no leader would be elected. The
+    // commit index is therefore synced before a change is applied (ADR 0004).
     const mustSyncCommit =
       options.deviations.durableConfChange && (this.#async ? needsCommitAck : hasConfChange)
     const mustSync =

@@ -1,4 +1,4 @@
-/** Protocol events reported to the `trace` option. Logging, event feeds and the simulator are built on them. */
+/** Protocol events reported to the `trace` option. Node events and the simulators are built on them. */
 
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from './types.ts'
 

@@ -259,8 +259,11 @@ export class RaftLog {
   }
 
   /**
-   * Cuts `entries` before the first configuration change that the persisted commit index does not cover. A restart must
-   * not undo an applied change, because an operator may already have shut down the removed node.
+   * Cuts `entries` before the first configuration change that the persisted commit index does not cover (ADR 0004).
+   *
+   * Suppose that this node applies a removal, an operator shuts the removed node down, and a power loss discards the
+   * unsynced commit index. This node would restart in the old configuration, and could wait forever for the vote of the
+   * removed node.
    */
   #upToBarrier(entries: readonly Entry[]): readonly Entry[] {
     const position = entries.findIndex(

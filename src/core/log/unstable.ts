@@ -129,8 +129,8 @@ export class Unstable {
   }
 
   /**
-   * Marks the entries up to `id` as stable. Ignores the call if that entry has since been overwritten (the append ABA
-   * race described in etcd-io/raft).
+   * Marks the entries up to `id` as stable. Ignores the call if that entry was replaced while its write was in flight,
+   * because the replacement is not durable yet. `storageAppended` handles an entry that was replaced and then restored.
    */
   stableTo(id: EntryId): void {
     if (this.#entries.at(id.index)?.term !== id.term) return

@@ -18,14 +18,19 @@ export function handleAppend(raft: Raft, m: MsgApp): void {
   if (!log.matches(m.prevLogIndex, m.prevLogTerm)) return reject(raft, m)
   appendMissing(raft, m.entries)
   const lastNew = m.prevLogIndex + m.entries.length
-  // Local entries after `lastNew` may still conflict with the leader's log, so they cannot be committed (figure 2).
+  // The consistency check covers the log only up to `lastNew`. Suppose that this node has entry 5 from a deposed
+  // leader, and the current leader has committed a different entry 5 but sends only entry 4 in this message. Adopting
+  // its commit index would apply the wrong entry 5, so the commit index stops at `lastNew` (figure 2).
   commitTo(raft, Math.min(m.commit, lastNew))
   acknowledge(raft, m, lastNew)
 }
 
 /**
- * Appends the entries that the log lacks. Truncates only on a conflict, so that a delayed message cannot remove
- * entries that this node has already acknowledged (§5.3).
+ * Appends the entries that the log lacks, and truncates only on a conflict (§5.3).
+ *
+ * Suppose that this node acknowledges entries 4 and 5, the leader commits them, and then a delayed MsgApp with only
+ * entry 4 arrives. Cutting the log at the end of that message would remove entry 5, which could leave a committed entry
+ * on a minority.
  */
 function appendMissing(raft: Raft, entries: readonly Entry[]): void {
   const { log } = raft
@@ -39,7 +44,12 @@ function appendMissing(raft: Raft, entries: readonly Entry[]): void {
   trace(raft, { type: 'entriesAppended', entries: missing, truncatedFrom: conflict < next ? conflict : null })
 }
 
-/** Acknowledges the entries up to `match` once they are durable. */
+/**
+ * Acknowledges the entries up to `match` once they are durable.
+ *
+ * The leader commits an entry as soon as a quorum has acknowledged it. If this node acknowledged first and then crashed
+ * before the write, it would restart without the entry, and could help to elect a leader that lacks it too.
+ */
 export function acknowledge(raft: Raft, { from: to, session }: Request, match: LogIndex): void {
   raft.outbox.sendAfterPersist({
     type: 'MsgAppResp',

@@ -15,8 +15,10 @@ export function commitTo(raft: Raft, index: LogIndex): boolean {
 /**
  * Commits the entries that a quorum has persisted. Returns whether the commit index changed.
  *
- * Only entries of the current term are committed by counting replicas. An entry of an earlier term can be overwritten
- * even after a quorum has stored it, so it commits only together with a later entry (§5.4.2, figure 8).
+ * Only entries of the current term are committed by counting replicas (§5.4.2, figure 8). Suppose that the leader of
+ * term 4 copies an entry of term 2 to a quorum and crashes. A node that has an entry of term 3 at that index can still
+ * be elected, because its last term is higher, and it overwrites the entry. Once the quorum also has an entry of term
+ * 4, that node cannot win, and both entries are committed together.
  */
 export function maybeCommit(raft: Raft, leader: Leader): boolean {
   const quorumIndex = leader.progress.majorityMatch()

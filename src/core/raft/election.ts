@@ -27,8 +27,9 @@ export function hup(raft: Raft, reason: ElectionReason): ElectionRefusal | 'alre
 function campaignRefusal(raft: Raft, reason: ElectionReason): ElectionRefusal | null {
   if (raft.ticks < raft.leaseExpiresAt && reason !== 'transfer') return 'in-lease'
   if (!isPromotable(raft)) return 'not-promotable'
-  // Configuration changes take effect when applied. With one unapplied, this node could win in the old configuration
-  // while another node leads the new one (etcd#11284, etcd-io/raft#456).
+  // A configuration change takes effect when it is applied, so this node's configuration is out of date. Suppose that
+  // it still uses {1,2,3} while the others have added 4 and then 5. It could win with the votes of {1,2} while {3,4,5}
+  // elect another leader in the same term (etcd#11284, etcd-io/raft#456).
   if (raft.log.hasUnappliedConfChange()) return 'unapplied-conf-change'
   if (raft.term >= Number.MAX_SAFE_INTEGER - 1) return 'term-overflow'
   return hasIndexesFor(raft.log, 1) ? null : 'index-overflow'
@@ -51,8 +52,10 @@ export function campaign(raft: Raft, reason: ElectionReason, preVote: boolean): 
   const { lastIndex: lastLogIndex, lastTerm: lastLogTerm } = log
   const committed = committedEntry(raft)
   const term = preVote ? raft.term + 1 : raft.term
-  // A request advertises this node's term and log. If a crash loses them after the request was sent, delayed grants
-  // could elect a node that no longer has that log (ADR 0008). With synchronous writes, Ready delays the requests.
+  // Suppose that a request advertises entries that are not durable yet, and this node crashes and loses them along with
+  // the new term. It restarts with a shorter log and campaigns in the same term again. The delayed grants for the first
+  // request then elect a node that may lack committed entries (ADR 0008). With synchronous writes, the Ready already
+  // holds the requests back until the write is durable.
   const sendBeforePersist = preVote || options.requestVotesBeforePersist || !options.asyncStorageWrites
   const responseType = preVote ? 'MsgPreVoteResp' : 'MsgVoteResp'
   // Like any other vote, the candidate's own counts only once it is durable.
@@ -96,8 +99,11 @@ export function handleVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): void {
 }
 
 /**
- * Rejects a request with the current term, so that a stale candidate catches up (figure 2). Ignoring a stale pre-vote
- * instead could deadlock elections (etcd#8501).
+ * Rejects a request with the current term, so that a stale candidate catches up (figure 2).
+ *
+ * A stale pre-vote needs this response too. Suppose that one node has the longer log and another has the higher term.
+ * The second cannot win, and the first never raises its term by pre-voting, so ignoring its requests would leave the
+ * cluster without a leader (etcd#8501).
  */
 export function rejectVote(raft: Raft, m: MsgVote | MsgPreVote, reason: VoteRejectReason): void {
   respond(raft, m, raft.term, true)
@@ -125,12 +131,15 @@ export function decideVote(m: MsgVote | MsgPreVote, voter: VoterState): VoteReje
     if (voter.leader !== null) return 'leader-known'
   }
   const last = { term: m.lastLogTerm, index: m.lastLogIndex }
-  // Election restriction: a candidate with a stale log may lack committed entries (§5.4.1).
+  // Election restriction (§5.4.1). A leader overwrites whatever conflicts with its log, so electing a candidate that
+  // lacks a committed entry would lose that entry. Every quorum includes a node that has the entry, and that node
+  // rejects the candidate here.
   if (!isUpToDate(last, voter.ownLast)) return 'stale-log'
   // Unlike in raft-rs, a leadership transfer overrides priorities (thesis §3.10).
   if (m.transfer) return null
-  // Priority only breaks ties between equal logs. raft-rs compares log lengths here, so a node with the later log and a
-  // node with the longer log can reject each other forever.
+  // Priority only breaks ties between equal logs. raft-rs applies it unless the candidate's log is longer. There, a
+  // node with a longer log and a higher priority rejects a candidate with a higher last term, which in turn rejects
+  // that node for its stale log. If each needs the other's vote, neither is ever elected.
   return isUpToDate(voter.ownLast, last) && voter.ownPriority > m.priority ? 'lower-priority' : null
 }
 

@@ -34,12 +34,14 @@ export function handleHeartbeat(raft: Raft, m: MsgHeartbeat): void {
   }
   if (context === null || raft.options.readOnly === 'safe' || !raft.options.deviations.followerLease)
     return raft.outbox.send(response)
-  // The response extends the leader's lease, so this node must not vote for an election timeout (thesis §6.4.1). The
-  // deadline is stored separately from the known leader, which any message with a higher term clears.
+  // The response extends the leader's lease, so this node must not vote for an election timeout (thesis §6.4.1).
+  // Otherwise a new leader could commit writes while the old one still serves reads from its lease. The deadline cannot
+  // depend on the known leader: any message with a higher term, such as a delayed pre-vote rejection, clears that.
   raft.leaseExpiresAt = raft.ticks + raft.options.electionTick
-  // A restarted node honors the lease only if it finds a HardState, so the term must be durable before responding.
-  // A durable entry of this term proves that it is, and the response need not wait for pending writes. Term 1 is
-  // excluded because a bootstrap snapshot has that term without a HardState.
+  // A restarted node honors a lease only if it finds a HardState. If this node responded and then crashed before its
+  // first write, it would restart without one and vote during the lease. The response therefore waits for pending
+  // writes, unless a durable entry of this term proves that the term is durable. Term 1 is excluded because a bootstrap
+  // snapshot has that term without a HardState.
   const { snapshot, stableTerm } = raft.log.unstable
   if (raft.term > 1 && snapshot === null && stableTerm === raft.term) raft.outbox.send(response)
   else raft.outbox.sendAfterPersist(response)
@@ -66,7 +68,9 @@ export function recordLeaderContact(raft: Raft, self: Follower, m: PeerMessage):
 }
 
 function sendHeartbeat(raft: Raft, progress: Progress, context: number | null): void {
-  // The follower accepts this commit index without a consistency check, so cap it at its match index (etcd#10166).
+  // A heartbeat has no consistency check. Past its match index, the follower may have entries from a deposed leader, or
+  // none at all. With the leader's full commit index it would apply those entries, or conclude that it has lost its log
+  // (etcd#10166).
   const commit = Math.min(progress.match, raft.log.committed)
   raft.outbox.send({ type: 'MsgHeartbeat', from: raft.id, to: progress.id, term: raft.term, commit, context })
   progress.sentCommit(commit)

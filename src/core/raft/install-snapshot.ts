@@ -22,7 +22,9 @@ function restore(raft: Raft, { snapshot, session }: MsgSnap): boolean {
   // log. Without a session, nothing shows that this node belongs to the sender's cluster.
   if (session === null && !isMember(confState, raft.id)) return ignoreSnapshot(raft, snapshot, 'not-a-member')
   if (raft.log.matches(index, term)) {
-    // The log already contains the snapshot's last entry: "retain log entries following it" (§7).
+    // The log already contains the snapshot's last entry, so keep it (§7). This node may have acknowledged later
+    // entries while the snapshot was in transit, and the leader may have committed them. Replacing the log would
+    // discard them.
     commitTo(raft, index)
     return ignoreSnapshot(raft, snapshot, 'matches')
   }

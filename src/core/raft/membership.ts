@@ -17,7 +17,9 @@ import { becomeFollower } from './transitions.ts'
 
 /** Applies a committed configuration change. Throws ConfChangeError, with no effect, if the change is invalid. */
 export function applyConfChange(raft: Raft, entry: ConfChangeEntry): ConfState {
-  // An installed snapshot already includes this change. Applying it again would undo later changes (etcd#11510).
+  // Suppose that a Ready commits this change, and a newer snapshot is installed before the application applies it. The
+  // snapshot includes this change and later ones. Applying the change now could, for example, add back a node that a
+  // later change removed (etcd#11510).
   if (entry.index <= raft.appliedConfigIndex) return raft.appliedConfig
   const { config, fresh } = changeConfig(raft.appliedConfig, entry.change)
   raft.appliedConfig = config
@@ -65,8 +67,10 @@ export function appliedTo(raft: Raft, index: LogIndex, size: ByteCount, payload:
 }
 
 /**
- * Proposes to leave an applied joint configuration that has `autoLeave` set (thesis §4.3). If the proposal is dropped,
- * for example during a leadership transfer, the next apply or election timeout retries it (etcd#12136).
+ * Proposes to leave an applied joint configuration that has `autoLeave` set (thesis §4.3).
+ *
+ * The proposal can be dropped, for example during a leadership transfer. Every later apply retries it (etcd#12136). An
+ * idle cluster applies nothing more and would stay joint, so the leader also retries once per election timeout.
  */
 export function maybeLeaveJoint(raft: Raft, leader: Leader): void {
   if (raft.config.autoLeave && raft.log.applied >= leader.pendingConfIndex)
@@ -104,9 +108,10 @@ function reconfigureLeader(raft: Raft, leader: Leader, fresh: ReadonlySet<number
 /**
  * Starts stepping down after the leader has applied its own removal or demotion (thesis §4.2.2).
  *
- * The remaining voters may not know that the change is committed, in which case they still need this node's vote. The
- * leader therefore commits one more entry first. Followers persist that entry atomically with the commit index, so
- * once it commits, a quorum of the new configuration durably knows of the change.
+ * Suppose that the leader of {1,2} removes itself, steps down at once and is shut down. Node 2 may not know that the
+ * change is committed, so it still needs the vote of node 1 and can never be elected. The leader therefore commits one
+ * more entry first. Followers persist that entry atomically with the commit index, so once it commits, a quorum of the
+ * new configuration durably knows of the change.
  */
 export function startStepDownOnRemoval(raft: Raft, leader: Leader): void {
   if (!raft.options.deviations.deferredStepDown) return stepDownOnRemoval(raft)

@@ -117,7 +117,9 @@ function confChangeRefusal(
   pendingConfIndex: LogIndex,
   change: ConfChange | null,
 ): ConfChangeRefusal | null {
-  // One change at a time (thesis §4.1), including any change inherited from a previous leader.
+  // One change at a time (thesis §4.1). Quorums are guaranteed to overlap only between consecutive configurations. With
+  // additions of 4 and 5 to {1,2,3} both pending, nodes that have applied neither could form the quorum {1,2}, while
+  // nodes that have applied both form {3,4,5}. `pendingConfIndex` also covers changes from a previous leader.
   if (pendingConfIndex > raft.log.applied) return 'conf-change-in-progress'
   const leavesJoint = change === null || (change.version === 2 && change.changes.length === 0)
   if (isJoint(raft.config) && !leavesJoint) return 'still-joint'

@@ -1,4 +1,10 @@
-/** ReadIndex: the leader confirms its leadership, then returns the index that a read must wait for (thesis §6.4). */
+/**
+ * ReadIndex: the leader confirms its leadership, then returns the index that a read must wait for (thesis §6.4).
+ *
+ * A partitioned leader may not know that it has been replaced, and its state lacks the new leader's writes. It
+ * therefore waits until a quorum answers a heartbeat that was sent after the read arrived. That proves that no later
+ * leader had been elected when the read began.
+ */
 
 import type { MsgHeartbeatResp, MsgReadIndexResp } from '../messages.ts'
 import type { LogIndex } from '../types.ts'
@@ -10,7 +16,9 @@ import type { Raft } from './state.ts'
 
 /** Handles a local or forwarded read request on the leader. */
 export function handleReadIndex(raft: Raft, leader: Leader, request: ReadRequest): void {
-  // A new leader's commit index may be stale until it commits an entry of its own term (§8).
+  // Suppose that the previous leader committed a write, answered the client, and crashed before it sent the commit
+  // index. This leader has the entry but does not know that it is committed, so a read at its commit index would miss
+  // the write. Once an entry of its own term commits, the commit index covers all earlier entries (§8).
   if (!hasCommittedInTerm(raft)) leader.reads.awaitingCommit.push(request)
   else confirmLeadership(raft, leader, request)
 }
@@ -64,11 +72,17 @@ function isSoleVoter(raft: Raft): boolean {
 }
 
 /**
- * Returns whether a quorum acknowledged a heartbeat so recently that it cannot have elected another leader (thesis
- * §6.4.1). Followers wait `electionTick` ticks, but their first tick may fire immediately, so the lease is one shorter.
+ * Returns whether a quorum acknowledged a heartbeat so recently that it cannot have elected another leader
+ * (thesis §6.4.1).
+ *
+ * The lease starts when the heartbeat was sent. If it started when the responses arrived, a delayed response would
+ * extend it past the time at which the followers vote again. Followers wait `electionTick` ticks, but their first tick
+ * may fire immediately, so the lease is one tick shorter.
  */
 function hasLease(raft: Raft, leader: Leader): boolean {
-  // The target of a leadership transfer campaigns without waiting for the lease to expire (thesis §3.10).
+  // The target of a transfer is elected without waiting for the lease to expire (thesis §3.10), and can commit writes
+  // before this node hears of it. Aborting the transfer does not restore the lease, because MsgTimeoutNow may still be
+  // in transit.
   if (raft.options.readOnly !== 'lease-based' || leader.timeoutNowSent) return false
   const start = leader.reads.leaseStart(confirmedRound(raft, leader))
   return start !== null && raft.ticks - start < raft.options.electionTick - 1

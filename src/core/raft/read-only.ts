@@ -1,6 +1,10 @@
 /**
- * The queue of reads that wait for a heartbeat round to confirm leadership (thesis §6.4). The leader numbers the rounds
- * itself. A client-supplied context could be reused, and a delayed response would then confirm a newer read.
+ * The queue of reads that wait for a heartbeat round to confirm leadership (thesis §6.4), and the send times of the
+ * rounds, from which a lease is derived.
+ *
+ * The leader numbers the rounds itself. Suppose that they were identified by the read's context, and a client retried a
+ * read with the same context after another leader had taken over. Delayed responses to the first attempt would confirm
+ * the retry, which would return stale data (ADR 0006).
  */
 
 import type { LogIndex, NodeId } from '../types.ts'

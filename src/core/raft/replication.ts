@@ -51,7 +51,8 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
   const prevLogIndex = progress.next - 1
   const prevLogTerm = log.term(prevLogIndex)
   if (typeof prevLogTerm === 'string') return maybeSendSnapshot(raft, progress)
-  // When the in-flight window is full, an empty MsgApp lets replication recover if all messages in flight were lost.
+  // If every message of a full in-flight window is lost, no acknowledgment arrives to free it. An empty MsgApp is still
+  // allowed: the follower rejects it, and the leader probes and resends the entries.
   const entries = progress.full ? emptyArray : log.entriesFrom(progress.next, raft.options.maxSizePerMsg)
   if (entries.length === 0 && !sendIfEmpty) return false
   // Storage may have been compacted since the term lookup.
@@ -74,8 +75,11 @@ export function maybeSendAppend(raft: Raft, progress: Progress, sendIfEmpty = tr
 }
 
 /**
- * Queues the leader's acknowledgment of its own entries. Like a follower, the leader counts toward the quorum only
- * after they are durable (thesis §10.2.1, etcd#14370).
+ * Queues the leader's acknowledgment of its own entries, which counts only after they are durable (thesis §10.2.1).
+ *
+ * The leader writes in parallel with its followers. If it counted itself at once, a single follower of three voters
+ * would complete the quorum. A crash before the leader's write would leave the committed entry on that follower alone,
+ * and the other two could elect a leader without it (etcd#14370).
  */
 export function acknowledgeSelf(raft: Raft, leader: Leader): void {
   leader.selfAckDue = false
@@ -84,7 +88,9 @@ export function acknowledgeSelf(raft: Raft, leader: Leader): void {
 
 /** Handles a MsgAppResp from a follower or the leader itself. Returns whether replication made progress. */
 export function handleAppendResponse(raft: Raft, leader: Leader, progress: Progress, m: MsgAppResp): boolean {
-  // A stale session: the follower has since been removed and added again, possibly with an empty log (ADR 0005).
+  // Suppose that a follower is removed and added again with an empty log, all in one term. A delayed acknowledgment
+  // from before the removal passes the term check, and counting it could commit an entry that no quorum has. Each
+  // Progress has its own session, which exposes such a response (ADR 0005).
   if (m.session !== null && m.session !== progress.session) return false
   progress.recentActive = true
   // Detect peers without session support. An acceptance without a session is inconclusive, because it may be the
@@ -114,7 +120,8 @@ function handleReject(raft: Raft, progress: Progress, m: MsgAppRespReject): void
 }
 
 function handleAccept(raft: Raft, leader: Leader, progress: Progress, m: MsgAppRespAccept): boolean {
-  // A probe also succeeds if it only confirms the known match index (etcd-io/raft#52).
+  // A follower that is up to date can be in StateProbe, for example after `reportUnreachable`. Its response does not
+  // raise the match index, but must still end the probe, or it stays there until the next proposal (etcd-io/raft#52).
   const confirmsMatch = progress.match === m.match && progress.state.name === 'StateProbe'
   if (!progress.maybeUpdate(m.match) && !confirmsMatch) return false
   if (progress.state.name === 'StateProbe') progress.becomeReplicate()

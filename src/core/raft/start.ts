@@ -43,7 +43,8 @@ export function startRaft(options: ResolvedRaftOptions): Raft {
     readStates: [],
     droppedReads: [],
     ticks: 0,
-    // The node may have extended a leader's lease just before it restarted (thesis §6.4.1).
+    // The node may have extended a leader's lease just before it crashed, and that is not stored. If it voted right
+    // after the restart, a new leader could commit writes while the old one still serves lease reads (thesis §6.4.1).
     leaseExpiresAt: options.readOnly === 'lease-based' && hardState !== null ? options.electionTick : 0,
     electionElapsed: 0,
     heartbeatElapsed: 0,

@@ -1,4 +1,7 @@
-/** The entry point for messages: compares terms (§5.1), handles vote requests, and dispatches the rest by role. */
+/**
+ * The entry point for messages: compares terms (§5.1), handles vote requests, and dispatches the rest by role. Also
+ * records completed writes and applied entries.
+ */
 
 import { LogLostError } from '../errors.ts'
 import { payloadsSize, entriesSize } from '../entry-size.ts'
@@ -79,7 +82,10 @@ export function storageAppended(
   lastEntry: EntryId | null,
   snapshot: Snapshot | null,
 ): void {
-  // After a term change, the entry may have been overwritten and appended again, with those writes still in flight.
+  // The append ABA problem. Suppose that this node starts to write entry A, a new leader replaces it with B, and a
+  // third leader restores A. The first write then completes, and its index and term match the log again. But the write
+  // of B is still in flight and will overwrite A in storage, so A is not stable. Each replacement involves a new term,
+  // so only a write that was issued in the current term counts.
   if (lastEntry !== null && term === raft.term) raft.log.unstable.stableTo(lastEntry)
   // A snapshot contains only committed state, so it is valid in every term.
   if (snapshot === null) return
@@ -122,8 +128,11 @@ function yieldToLeader(raft: Raft, m: TermMessage): void {
 }
 
 /**
- * Returns whether to ignore a vote request because a leader was recently active (thesis §4.2.3). A leadership transfer
- * overrides this (thesis §3.10).
+ * Returns whether to ignore a vote request because a leader was recently active (thesis §4.2.3).
+ *
+ * A removed node receives no heartbeats, so it campaigns with ever higher terms. If its peers adopted those terms, each
+ * campaign would depose a working leader. A leadership transfer is exempt, because the leader has asked for that
+ * election (thesis §3.10).
  */
 function shouldIgnoreVoteRequest(raft: Raft, m: MsgVote | MsgPreVote): boolean {
   if (m.transfer) return false

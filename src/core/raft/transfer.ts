@@ -1,4 +1,10 @@
-/** Leadership transfer: the leader brings the target up to date, then sends it MsgTimeoutNow (thesis §3.10). */
+/**
+ * Leadership transfer: the leader brings the target up to date, then sends it MsgTimeoutNow (thesis §3.10).
+ *
+ * The leader drops proposals in the meantime. Otherwise the other voters could receive an entry that the target lacks
+ * and reject it, after its higher term has already deposed the leader. A transfer is aborted after an election timeout,
+ * so that a failed target cannot block proposals forever.
+ */
 
 import type { Progress } from '../tracker/progress.ts'
 import type { NodeId } from '../types.ts'

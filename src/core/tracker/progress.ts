@@ -166,7 +166,8 @@ export class Progress {
       this.#next = this.#match + 1
     } else {
       if (this.#next - 1 !== rejected) return false
-      // Keep next above match (etcd-io/raft#149).
+      // Rejections can be delayed, so the hint may predate entries that the follower has since acknowledged. Probing
+      // below `match` would resend those entries, or send a snapshot if they are compacted (etcd-io/raft#149).
       this.#next = Math.max(Math.min(rejected, hint + 1), this.#match + 1)
       this.#flowPaused = false
     }
