@@ -199,5 +199,4 @@ export type {
   ProposedEntry,
   ReplicationSessionId,
   StorageResponse,
-  StorageThread,
 } from './core/messages.ts'

@@ -15,8 +15,8 @@ import { decodeError } from './codec-error.ts'
 import { changeTypes, entryTypes, enumNumber, transitions } from './enums.ts'
 
 /**
- * The limit on entries per message, and on the configuration changes in them. It bounds memory use:
- * an empty entry takes 2 bytes on the wire and about 50 when decoded.
+ * The limit on entries per message, and on the configuration changes in them. An empty entry takes 2 bytes on the wire
+ * and about 50 when decoded. Without a limit, one 64 MiB message of empty entries would take 1.6 GiB of memory.
  */
 export const maxEntries: number = 2 ** 20
 
@@ -60,7 +60,8 @@ export function readEntry(reader: ByteReader): Entry {
     else reader.skip(tag, entryFields)
   }
   if (type === 'EntryNormal') return { type, term, index, data }
-  // Missing data means an empty change. An empty ConfChangeV2 leaves a joint configuration.
+  // Protobuf decodes missing data as a change with default fields. etcd/raft sends a ConfChangeV2 without data to
+  // leave a joint configuration, which is `change: null` here.
   if (type === 'EntryConfChange') {
     const empty = { version: 1, type: 'AddNode', nodeId: 0, context: null } as const
     return {

@@ -223,7 +223,10 @@ function toWire(m: TransportMessage): WireMessage {
   return wire
 }
 
-/** Fails on the sender if the receiver would reject this many entries. */
+/**
+ * Fails on the sender if the receiver would reject this many entries. Otherwise the receiver would drop the message,
+ * the leader would send the same one again, and replication would stall without an error on the leader.
+ */
 function checkEntryCount<List extends readonly ProposedEntry[]>(entries: List): List {
   if (entries.length > maxEntries)
     throw encodeError(`a message of at most ${maxEntries} entries`, entries.length)

@@ -8,7 +8,10 @@ import { decodeError } from './codec-error.ts'
 /** ConfState fields 1 to 4. */
 const idLists = ['voters', 'learners', 'votersOutgoing', 'learnersNext'] as const
 
-/** Per list. A one-byte id takes eight bytes when decoded, and V8 aborts the process if an array grows too large. */
+/**
+ * The limit on node ids in one list. Without it, a peer could send a long packed list of one-byte ids, each of which
+ * takes eight bytes when decoded. V8 aborts the process, instead of throwing, when an array grows too large.
+ */
 const maxIds = 2 ** 16
 
 const hardStateFields: ReadonlySet<number> = new Set([1, 2, 3])

@@ -278,7 +278,8 @@ function decodeEntriesFast(reader: ByteReader, entries: Entry[]): boolean {
       length = (length & 0x7f) | (highByte << 7)
     }
 
-    // This single bounds check covers all reads above.
+    // The reads above may have run past this entry or the message. Offsets only increase, so in that case the payload
+    // does not end where the entry does, or the entry ends beyond the limit. The general decoder then reports the error.
     if (offset + length !== end || end > limit) break
     const data = new Uint8Array(buffer, byteOffset + offset, length)
     entries.push({ type: 'EntryNormal', term, index, data })

@@ -30,6 +30,6 @@ export {
   MemTransport,
   type MemTransportOptions,
 } from '../transport/mem-transport.ts'
-export type { MaybePromise, TestFunction } from './runner.ts'
+export type { TestFunction } from './runner.ts'
 export { ConformanceError } from './assert.ts'
 export { invariants } from '../core/invariants.ts'

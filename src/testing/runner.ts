@@ -9,9 +9,6 @@ export interface TestFunction {
   readonly skip?: ((name: string, body: () => Promise<void>) => unknown) | undefined
 }
 
-/** A value or a promise of it. */
-export type MaybePromise<Value> = Value | PromiseLike<Value>
-
 export interface TestCase<Fixture> {
   /** Part of the public API, because users skip tests by name. */
   readonly name: string

@@ -15,9 +15,9 @@ import type {
   Ready,
   RoleName,
   Snapshot,
-  StorageThread,
   Term,
 } from 'quorate'
+import type { StorageThread } from '../../src/core/messages.ts'
 import { goQuote } from './go-quote.ts'
 
 /** Any message that appears in script output, including requests to the storage threads. */

@@ -22,7 +22,7 @@ export interface SimRaftOptions {
 }
 
 /** The scenarios to run after the cluster has recovered from the fault phase. */
-export interface RecoveryConfig {
+interface RecoveryConfig {
   /** Require progress from a bare quorum while the other voters are isolated or flapping. */
   readonly bareQuorum: boolean
   /** How many times to disrupt a membership change that only some nodes have applied. */

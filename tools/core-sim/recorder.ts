@@ -9,7 +9,7 @@ import type { SimStateMachine } from './env/state-machine.ts'
 import { Violation, type Observer } from './world.ts'
 
 /** A trace event. The other fields depend on `type`. */
-export type TraceLine = Readonly<Record<string, unknown>> & {
+type TraceLine = Readonly<Record<string, unknown>> & {
   /** Simulated microseconds since the start. */
   readonly at: number
   readonly node: NodeId

@@ -11,7 +11,7 @@ import { Simulation, type SimulationOptions } from './simulation.ts'
 import { type Invariant, Violation } from './world.ts'
 
 /** The reason that a run failed. */
-export interface Failure {
+interface Failure {
   /** The violated invariant. For an exception, its Raft error code or `UnexpectedError`. */
   readonly invariant: Invariant | RaftErrorCode | 'UnexpectedError'
   readonly message: string

@@ -1,4 +1,4 @@
-/** Interfaces shared by the simulated environment and the checkers. */
+/** The invariants of a run, and the interfaces between the simulated environment and the checkers. */
 
 import type { RaftErrorCode } from '../../src/core/errors.ts'
 import type { Message, PeerMessage } from '../../src/core/messages.ts'

@@ -39,7 +39,7 @@ export interface OperationBase {
 }
 
 /** Reads a register. The initial value is `null`. */
-export interface ReadOperation extends OperationBase {
+interface ReadOperation extends OperationBase {
   readonly kind: 'read'
   /** The value read. Omitted if the operation is pending or failed. */
   readonly output?: Value

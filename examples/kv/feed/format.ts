@@ -6,13 +6,13 @@ import type { Entry, NodeEvent, NodeId, NodeStatus } from 'quorate'
 export const feedVersion = 1
 
 /** A byte array: its full length, and its first `maxBytes` bytes in base64. */
-export interface BytesJson {
+interface BytesJson {
   readonly length: number
   readonly base64: string
 }
 
 /** An error: its name, the first 1,000 characters of its message, and its `code` if it has one. */
-export interface ErrorJson {
+interface ErrorJson {
   readonly name: string
   readonly message: string
   readonly code?: string

@@ -223,7 +223,7 @@ export class EventQueue {
   }
 }
 
-export const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
+const eventTypes: Readonly<Record<keyof NodeEvents, true>> = {
   termChanged: true,
   roleChanged: true,
   electionStarted: true,

@@ -1,6 +1,9 @@
 import type { EntryId, HardState, LogIndex, NodeId, Term } from '../../core/types.ts'
 
-/** A property of Raft that both simulators check. docs/internals/simulator.md defines each one. */
+/**
+ * A property of Raft that both simulators check. docs/internals/simulator.md defines each one.
+ * @inline
+ */
 export type RaftInvariant =
   | 'ElectionSafety'
   | 'LeaderAppendOnly'

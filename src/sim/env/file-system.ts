@@ -415,7 +415,8 @@ export class SimulatedFileSystem implements FileSystem {
     const bytes = this.#fitting(call)
     file.cached.write(position, bytes)
     file.durable.write(position, bytes)
-    // Older unsynced data must not overwrite this write later.
+    // An earlier unsynced write may overlap this one. A simulated power loss can replay it onto the durable contents,
+    // which would undo this write. Copying the current bytes into the earlier write prevents that.
     for (const change of this.#unsynced) {
       if (change.kind !== 'write' || change.file !== file) continue
       change.bytes.set(file.cached.view(change.position, change.position + change.bytes.length))

@@ -1,28 +1,27 @@
 import type { Storage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError } from '../assert.ts'
-import type { MaybePromise, TestCase } from '../runner.ts'
+import type { Awaitable } from '../../node/api/state-machine.ts'
+import type { TestCase } from '../runner.ts'
 
 /** The hooks through which {@link storageSuite} manages the storage under test. */
 export interface StorageHooks<S extends Storage> {
   /** Creates an empty storage that shares no state with any other. */
-  readonly create: () => MaybePromise<S>
+  readonly create: () => Awaitable<S>
   /** Simulates a restart: closes the storage and returns a new instance on the same data. */
-  readonly reopen?: ((storage: S) => MaybePromise<S>) | undefined
+  readonly reopen?: ((storage: S) => Awaitable<S>) | undefined
   /**
    * Simulates a power loss and returns a new instance on the surviving data. The more unsynced data it
    * discards, the stronger the test.
    */
-  readonly crash?: ((storage: S) => MaybePromise<S>) | undefined
+  readonly crash?: ((storage: S) => Awaitable<S>) | undefined
   /**
    * Appends `batch`, simulates a power loss after `steps` I/O operations, and returns the reopened storage.
    * Returns `null`, with the batch written, if the append completed first. The suite calls it with 0, 1, 2
    * and so on, each time on a new storage, until it returns `null`.
    */
-  readonly crashDuring?:
-    | ((storage: S, batch: WriteBatch, steps: number) => MaybePromise<S | null>)
-    | undefined
+  readonly crashDuring?: ((storage: S, batch: WriteBatch, steps: number) => Awaitable<S | null>) | undefined
   /** Closes the storage and deletes its data. */
-  readonly destroy?: ((storage: S) => MaybePromise<void>) | undefined
+  readonly destroy?: ((storage: S) => Awaitable<void>) | undefined
 }
 
 /** Calls the user's hooks and tracks the open storages of one test. */

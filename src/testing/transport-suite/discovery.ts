@@ -1,4 +1,4 @@
-/** Tests of the members that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
+/** Tests of the parts of `Transport` that named nodes require: `discover`, `advertisedAddress` and `setPeer`. */
 
 import type { Transport } from '../../transport/transport.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'

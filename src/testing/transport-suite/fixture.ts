@@ -1,7 +1,8 @@
 import type { NodeId } from '../../core/types.ts'
 import type { Transport, TransportHandler, TransportMessage } from '../../transport/transport.ts'
 import { ConformanceError, difference, show } from '../assert.ts'
-import type { MaybePromise, TestCase } from '../runner.ts'
+import type { Awaitable } from '../../node/api/state-machine.ts'
+import type { TestCase } from '../runner.ts'
 
 /** Creates the transports for one test of {@link transportSuite}. */
 export interface TransportNetwork {
@@ -9,15 +10,15 @@ export interface TransportNetwork {
    * Returns an unstarted transport for node `id` that can reach the other nodes. It is called again to
    * restart a stopped node, and must then reuse the node's address.
    */
-  readonly open: (id: NodeId) => MaybePromise<Transport>
+  readonly open: (id: NodeId) => Awaitable<Transport>
   /** Releases the network's resources after all its transports have stopped. */
-  readonly destroy?: (() => MaybePromise<void>) | undefined
+  readonly destroy?: (() => Awaitable<void>) | undefined
 }
 
 /** The hooks through which {@link transportSuite} creates networks and waits. */
 export interface TransportHooks {
   /** Creates a network for the given node ids. */
-  readonly create: (ids: readonly NodeId[]) => MaybePromise<TransportNetwork>
+  readonly create: (ids: readonly NodeId[]) => Awaitable<TransportNetwork>
   /**
    * Waits for the given time. Pass `setTimeout` from `node:timers/promises`, or a function that advances a
    * simulated clock.

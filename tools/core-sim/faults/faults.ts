@@ -1,4 +1,4 @@
-/** The fault kinds of the RawNode simulator. */
+/** The fault kinds of the RawNode simulator, their rates and their injector. */
 
 import {
   FaultInjector,

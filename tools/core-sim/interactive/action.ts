@@ -6,7 +6,7 @@ import type { Micros } from '../../../src/sim/env/scheduler.ts'
 export type Target = NodeId | 'leader'
 
 /** A fault that a `disk` action injects. */
-export type DiskFault =
+type DiskFault =
   /** No sync completes for the action's `duration`. */
   | 'stall'
   /** The next sync fails, which crashes and restarts the process. */

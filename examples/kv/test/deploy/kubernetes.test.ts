@@ -107,7 +107,7 @@ test('the services, the network policy and the disruption budget match the pods'
   })
 })
 
-test('after the first start, the initial members do not found a second cluster even if all their volumes are empty', async () => {
+test('after the first start, the initial members do not bootstrap a second cluster even if all their volumes are empty', async () => {
   const cluster = await createCluster(maxReplicas)
   const pods = nodeIds(3).map((id) => startPod(cluster, id))
   // Initial members that have reached each other would start a cluster at once.

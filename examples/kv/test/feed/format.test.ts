@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs'
-import { parseFeedLine } from '../../feed/format.ts'
 import { expect, test } from 'vitest'
-import { feedTypes } from '../../feed/format.ts'
+import { feedTypes, parseFeedLine } from '../../feed/format.ts'
 
 test('classifies lines as known, unknown, newer or invalid', () => {
   expect(parseFeedLine('{"v":1,"type":"applied","node":1,"sequence":1,"at":1,"index":3}')).toMatchObject({
