@@ -36,7 +36,7 @@ export default defineConfig([
     entry: {
       ...entryPoints,
       // Not a public entry point. A separate chunk lets bundlers drop eventemitter3 when only RawNode is used.
-      'raft-node': 'src/node/raft-node.ts',
+      'raw-node': 'src/core/raw-node.ts',
       'quorate-wal': 'src/storage/wal/cli.ts',
     },
     // Both formats share the CommonJS declarations, so that their classes are the same types.

@@ -24,4 +24,5 @@ export type { SequentialModel, SimulatedClient, WorkloadRandom } from './full-st
 export { type FaultKind, faultKinds, type MachineKind } from './full-stack/config.ts'
 export type { SimulatedDisk } from './full-stack/database.ts'
 export type { CallCounts, Invariant } from './full-stack/world.ts'
+export type { RaftInvariant } from './checkers/context.ts'
 export { SimulatedFileSystem, type SimulatedFileSystemOptions } from './env/file-system.ts'

@@ -1,4 +1,4 @@
-/** The encoding of normal log entries (docs/reference/interop.md). */
+/** The encoding of normal log entries (docs/reference/wire-format.md). */
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'

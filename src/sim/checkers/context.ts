@@ -1,9 +1,6 @@
 import type { EntryId, HardState, LogIndex, NodeId, Term } from '../../core/types.ts'
 
-/**
- * A property of Raft that both simulators check. docs/internals/simulator.md defines each one.
- * @inline
- */
+/** A property of Raft that both simulators check. docs/internals/simulator.md defines each one. */
 export type RaftInvariant =
   | 'ElectionSafety'
   | 'LeaderAppendOnly'
