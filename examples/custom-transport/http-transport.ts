@@ -54,7 +54,9 @@ export class HttpTransport implements Transport {
   async start(self: NodeId, handler: TransportHandler): Promise<void> {
     if (this.#server !== null) {
       const { hostname, port } = new URL(`http://${this.advertisedAddress}`)
-      await once(this.#server.listen(Number(port || 80), hostname.replaceAll(/[[\]]/g, '')), 'listening')
+      const host = hostname.replaceAll(/[[\]]/g, '')
+      // `exclusive` keeps the workers of node:cluster from sharing the port.
+      await once(this.#server.listen({ host, port: Number(port || 80), exclusive: true }), 'listening')
     }
     this.#self = self
     this.#handler = handler

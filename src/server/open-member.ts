@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
+import { isRaftError, OptionsError, unknownOptionError, redacted } from '../core/errors.ts'
 import { memberIds } from '../core/conf-state.ts'
 import { isObject } from '../core/validate.ts'
 import { systemClock } from '../node/api/clock.ts'
@@ -81,6 +81,7 @@ export async function openMember<
   if (storage.torn !== null)
     log('info', 'discarded an incomplete write at the end of the log', { ...storage.torn })
   const membershipLog = kind.membershipLog(storage)
+  const wasEmpty = isEmpty(membershipLog) && membershipLog.metadata() === null
   const closing = new AbortController()
   network.watchTls?.(closing.signal)
   const close = async (): Promise<void> => {
@@ -106,10 +107,14 @@ export async function openMember<
     }
     return await kind.start({ ...startOptions, onStopped: closeAndNotify }, storage)
   } catch (error) {
-    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. A founder
-    // keeps its metadata, which its peers may have seen.
-    const isFounder = members !== undefined && Object.hasOwn(members, name)
-    const isUnused = isEmpty(membershipLog) && (!isFounder || membershipLog.metadata() === null)
+    // A log records its name and cluster, so keeping an unused one would reject a retry with corrected options. An initial
+    // member keeps its metadata, which its peers may have seen.
+    const isInitialMember = members !== undefined && Object.hasOwn(members, name)
+    const hasNoState = isEmpty(membershipLog) && (!isInitialMember || membershipLog.metadata() === null)
+    // A new node bootstraps its log before it listens. If the port is in use, no peer has seen that log. Keeping it would
+    // leave a cluster of one in the directory, which a retry with `members` or `join` could not turn into a member.
+    const hasNeverListened = isRaftError(error) && error.code === 'ERR_TRANSPORT_LISTEN'
+    const isUnused = hasNoState || (wasEmpty && hasNeverListened)
     try {
       await close()
       if (isNew && isUnused) await rm(walOptions.directory, { recursive: true })

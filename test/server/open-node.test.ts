@@ -129,7 +129,7 @@ test('rejects a second open without disturbing the first', async () => {
   const [first, second] = await Promise.allSettled([a.open(), a.open()])
   const [opened, rejected] = first.status === 'fulfilled' ? [first, second] : [second, first]
   expect(rejected).toMatchObject({ reason: { code: 'ERR_WAL_LOCKED' } })
-  await expect(a.open()).rejects.toThrow('locked by this process')
+  await expect(a.open()).rejects.toThrow(/locked by .*this process/)
   if (opened.status === 'rejected') throw opened.reason
   await opened.value.propose(5)
   await opened.value.stop()

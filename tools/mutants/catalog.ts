@@ -1058,7 +1058,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
   {
     id: 'W65',
     description: 'a lock is never taken over from another host name',
-    file: 'src/storage/fs/lock.ts',
+    file: 'src/storage/fs/lock-holder.ts',
     find: '(env.bootId !== null || holder.host === env.host)',
     replace: 'holder.host === env.host',
     suites: ['test/storage/fs'],

@@ -1,5 +1,6 @@
 /** The inbound side of the transport: accepts connections and delivers their messages and requests. */
 
+import nodeCluster from 'node:cluster'
 import { createServer as createTcp, type Server, type Socket } from 'node:net'
 import { createServer as createTls, type Server as TlsServer, type TLSSocket } from 'node:tls'
 import { describeCause } from '../../core/errors.ts'
@@ -82,15 +83,13 @@ export class Listener {
   listen({ host, port }: PeerAddress): Promise<PeerAddress> {
     return new Promise((resolve, reject) => {
       const fail = (cause: NodeJS.ErrnoException): void => {
-        const fix =
-          cause.code === 'EADDRINUSE'
-            ? 'Stop the process that uses this port, or choose another port'
-            : 'Use an address of this machine and a port that this process may bind'
         const problem = `Cannot listen on ${host} port ${port}: ${describeCause(cause)}`
-        reject(new TransportError('ERR_TRANSPORT_LISTEN', problem, fix, { cause }))
+        reject(new TransportError('ERR_TRANSPORT_LISTEN', problem, listenFix(cause), { cause }))
       }
       this.#server.once('error', fail)
-      this.#server.listen(port, host, () => {
+      // Without `exclusive`, the workers of node:cluster share one socket for each port, even port 0. Every node would
+      // start, and the connections meant for one of them would be distributed among all.
+      this.#server.listen({ port, host, exclusive: true }, () => {
         this.#server.off('error', fail)
         // Accept errors such as EMFILE are not fatal: the dialer retries.
         this.#server.on('error', (cause: Error) =>
@@ -281,6 +280,12 @@ export class Listener {
     socket.destroySoon()
     if (error.code !== 'ERR_TRANSPORT_CONNECTION') this.#context.report(error, null)
   }
+}
+
+function listenFix({ code }: NodeJS.ErrnoException): string {
+  if (code !== 'EADDRINUSE') return 'Use an address of this machine and a port that this process may bind'
+  if (!nodeCluster.isWorker) return 'Stop the process that uses this port, or choose another port'
+  return 'Workers of node:cluster or of the cluster mode of pm2 cannot share this port. Give each worker its own name, directory and port, or run the node in only one process'
 }
 
 function hostOf({ remoteAddress }: Socket): string {

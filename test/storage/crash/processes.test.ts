@@ -3,36 +3,16 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { buildSync } from 'esbuild'
 import { type WalError, WalStorage } from 'quorate/wal'
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { readEnvironment } from '../../../src/storage/fs/lock.ts'
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
+import { bundleProgram } from '../../support/bundle.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { batchOf, entriesFrom } from '../../support/wal.ts'
 
-const root = fileURLToPath(new URL('../../..', import.meta.url))
-const tempDir = mkdtempSync(join(tmpdir(), 'quorate-writer-'))
-const program = join(tempDir, 'writer.mjs')
-
-beforeAll(() => {
-  buildSync({
-    absWorkingDir: root,
-    entryPoints: ['test/storage/crash/writer-process.ts'],
-    outfile: program,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    target: 'node20',
-    alias: { 'quorate/wal': join(root, 'src/storage/wal/index.ts') },
-  })
-})
-afterAll(() => {
-  rmSync(tempDir, { recursive: true })
-})
+const program = bundleProgram(new URL('writer-process.ts', import.meta.url))
 
 interface WriterOutput {
   readonly lines: readonly string[]
@@ -170,7 +150,7 @@ test('rejects opening a locked directory from the same process or another', asyn
   const directory = temporaryDirectory()
   const storage = openPlain(directory)
   expect(() => openPlain(directory)).toThrow(expect.objectContaining({ code: 'ERR_WAL_LOCKED' }) as Error)
-  expect(() => openPlain(`${directory}/.`)).toThrow(/locked by this process/)
+  expect(() => openPlain(`${directory}/.`)).toThrow(/locked by .*this process/)
   // A new segment is created only while the lock is held.
   storage.append(batchOf({ entries: entriesFrom(1, 1, 1, 2 ** 21) }))
   const other = spawnSync(process.execPath, [program, directory, 'sync', 'plain', '4'], {

@@ -2,7 +2,8 @@ import fs, { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { WalStorage } from 'quorate/wal'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { type Environment, lockDirectory } from '../../../src/storage/fs/lock.ts'
+import { lockDirectory } from '../../../src/storage/fs/lock.ts'
+import type { Environment } from '../../../src/storage/fs/lock-holder.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { systemError, walErrorOf } from '../../support/wal.ts'
 
@@ -26,6 +27,12 @@ function tryLock(directory: string, env: Partial<Environment> = {}): 'acquired' 
   }
 }
 
+const thisProcess = {
+  pid: process.pid,
+  startTime:
+    process.platform === 'linux' && fs.readFileSync('/proc/self/stat', 'utf8').split(') ')[1]!.split(' ')[19],
+}
+const reusedThread = { threadId: process.pid, startTime: '0' }
 const container = { host: 'b', pid: 1, pidNamespace: 'pid:[2]' }
 const otherBoot = { bootId: 'boot-2' }
 const shared = { isLocalDisk: false }
@@ -36,8 +43,9 @@ describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () =>
   // `common` applies to both processes, and `holder` only to the one that wrote the lock file.
   test.each<[title: string, common: object, holder: object, outcome: ReturnType<typeof tryLock>]>([
     ['a process that exited', {}, {}, 'acquired'],
-    ['a running process', {}, { pid: process.pid }, 'held'],
+    ['a running process', {}, thisProcess, 'held'],
     ['a process whose PID was reused', {}, { pid: process.pid, startTime: '0' }, 'acquired'],
+    ['a worker whose thread id was reused', {}, { ...thisProcess, worker: reusedThread }, 'acquired'],
     ['a dead container with another host name', {}, container, 'acquired'],
     ['a dead container, on a shared volume', shared, container, 'acquired'],
     ['a container without a probe socket', {}, { ...container, pid: unusedPid, hasProbe: false }, 'unknown'],
@@ -77,6 +85,18 @@ describe.skipIf(process.platform !== 'linux')('takeover (requires /proc)', () =>
     expect(tryLock(directory)).toBe('held')
     lock.release()
   })
+})
+
+test('gives up if a holder that has come and gone deleted its lock file', () => {
+  const directory = temporaryDirectory()
+  const { linkSync } = fs
+  const spy = vi.spyOn(fs, 'linkSync').mockImplementation((from, to) => {
+    linkSync(from, to)
+    fs.rmSync(to)
+  })
+  onTestFinished(() => spy.mockRestore())
+  expect(() => lockDirectory(directory)).toThrow(/is acquiring the directory lock/)
+  expect(readdirSync(directory)).toEqual([])
 })
 
 test('respects a malformed lock file, and says how to remove it', () => {

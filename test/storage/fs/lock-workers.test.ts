@@ -1,0 +1,117 @@
+/** The directory lock with real worker threads. The bundled program has its own copy of the module. */
+
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { closeSync, openSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { Worker, type WorkerOptions } from 'node:worker_threads'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { lockDirectory } from '../../../src/storage/fs/lock.ts'
+import { readEnvironment } from '../../../src/storage/fs/lock-holder.ts'
+import { bundleProgram } from '../../support/bundle.ts'
+import { until } from '../../support/recorder.ts'
+import { temporaryDirectory } from '../../support/temporary.ts'
+import type { LockTask } from './lock-process.ts'
+
+const program = bundleProgram(new URL('lock-process.ts', import.meta.url))
+const isLinux = process.platform === 'linux'
+const deaths = ['terminate', 'an uncaught exception', 'process.exit', 'an empty event loop']
+
+async function startWorker(task: LockTask, options: WorkerOptions = {}) {
+  const worker = new Worker(program, { ...options, workerData: task })
+  onTestFinished(async () => void (await worker.terminate()))
+  const exited = new Promise((resolve) => worker.on('error', () => {}).on('exit', resolve))
+  const next = async (): Promise<string> => ((await once(worker, 'message')) as [string])[0]
+  const end = async (how: string): Promise<void> => {
+    if (how === 'terminate') void worker.terminate()
+    else worker.postMessage(how, [])
+    await exited
+  }
+  return { outcome: await next(), next, end }
+}
+
+function lockHere({ directory, hasProc }: LockTask): void {
+  const noProc = { machineId: null, bootId: null, pidNamespace: null }
+  lockDirectory(directory, { ...readEnvironment(directory), ...(hasProc ? {} : noProc) }).release()
+}
+
+function lockInProcess(task: LockTask): string {
+  return execFileSync(process.execPath, [program, JSON.stringify(task)], { encoding: 'utf8' })
+}
+
+describe.each(isLinux ? [true, false] : [false])('with /proc: %s', (hasProc) => {
+  test.each(deaths)('this process takes over from a worker that ended by %s', async (how) => {
+    const task = { directory: temporaryDirectory(), hasProc }
+    const first = await startWorker(task)
+    expect(first.outcome).toBe('acquired')
+    expect(() => lockHere(task)).toThrow(/locked by a worker thread of this process/)
+    await first.end(how)
+    const second = await startWorker(task)
+    expect(second.outcome).toBe('acquired')
+    expect((await startWorker(task)).outcome).toMatch(/locked by a worker thread of this process/)
+    await second.end(how)
+    lockHere(task)
+    expect(readdirSync(task.directory)).toEqual([])
+  })
+
+  test('at most one of several workers takes over from a dead one', async () => {
+    const directory = temporaryDirectory()
+    await (await startWorker({ directory, hasProc })).end('terminate')
+    let takeovers = 0
+    for (let round = 0; round < 5; round++) {
+      const barrier = new Int32Array(new SharedArrayBuffer(4))
+      const racers = await Promise.all([1, 2, 3].map(() => startWorker({ directory, hasProc, barrier })))
+      const outcomes = Promise.all(racers.map(({ next }) => next()))
+      Atomics.store(barrier, 0, 1)
+      Atomics.notify(barrier, 0)
+      const losers = (await outcomes).filter((outcome) => outcome !== 'acquired')
+      expect(losers.length).toBeGreaterThanOrEqual(2)
+      for (const message of losers) expect(message).toMatch(/is locked by|is acquiring/)
+      takeovers += racers.length - losers.length
+      await Promise.all(racers.map(({ end }) => end('terminate')))
+    }
+    expect(takeovers).toBeGreaterThan(0)
+  })
+
+  test('a terminated worker keeps the lock while a file system call is in flight', async ({ skip }) => {
+    skip(!isLinux, 'requires mkfifo and the probe socket')
+    const task = { directory: temporaryDirectory(), hasProc }
+    const fifo = join(temporaryDirectory(), 'fifo')
+    execFileSync('mkfifo', [fifo])
+    const ended = (await startWorker({ ...task, fifo })).end('terminate')
+    try {
+      const hasSocket = (): boolean => readdirSync(task.directory).some((name) => name.endsWith('.sock'))
+      await until(() => !hasSocket(), 'the worker to close its socket', 30_000)
+      expect((await startWorker(task)).outcome).toMatch(/locked by a worker thread/)
+    } finally {
+      closeSync(openSync(fifo, 'w'))
+    }
+    await ended
+    lockHere(task)
+  })
+})
+
+describe.skipIf(!isLinux)('another process (requires /proc)', () => {
+  test.each(deaths)('takes over from a worker that ended by %s', async (how) => {
+    const task = { directory: temporaryDirectory(), hasProc: true }
+    const worker = await startWorker(task, { trackUnmanagedFds: false })
+    expect(lockInProcess(task)).toContain(`locked by a worker thread of process ${process.pid}`)
+    await worker.end(how)
+    expect(lockInProcess(task)).toBe('acquired')
+  })
+})
+
+test('without /proc, another process cannot check a worker, and says how to remove the lock', async () => {
+  const task = { directory: temporaryDirectory(), hasProc: false }
+  await startWorker(task)
+  expect(lockInProcess(task)).toMatch(/cannot be checked from here.*delete the lock file/)
+})
+
+test('a second copy of the module in the same thread is refused', () => {
+  const directory = temporaryDirectory()
+  const copies = `for (const copy of [1, 2]) await import(${JSON.stringify(pathToFileURL(program))} + '?' + copy)`
+  const args = ['--input-type=module', '-e', copies, '_', JSON.stringify({ directory, hasProc: isLinux })]
+  const output = execFileSync(process.execPath, args, { encoding: 'utf8' })
+  expect(output).toMatch(/^acquiredThe directory is locked by this process/)
+})
