@@ -47,6 +47,10 @@ const defaultSteps: Record<string, () => unknown> = {
   async contents() {
     const others = project.files.filter((path) => !/^dist\/[\w-]+\.(c?js|d\.c?ts)$/.test(path))
     assert.deepEqual(others.sort(), ['CHANGELOG.md', 'LICENSE', 'README.md', 'package.json'])
+    assert.ok(
+      project.unpackedSize < 3e6,
+      `the package is ${project.unpackedSize} bytes unpacked; the limit is 3 MB`,
+    )
     const tree = await run('npm', ['ls', '--omit=dev', '--all', '--parseable'], project.folder)
     assert.deepEqual(tree.match(/(?<=node_modules\/).*/g), ['quorate', 'eventemitter3'])
     await tool('publint', '--strict', project.tarball)

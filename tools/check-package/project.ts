@@ -18,6 +18,8 @@ export interface Project {
   readonly staged: string
   /** The paths in the tarball. */
   readonly files: readonly string[]
+  /** The total size of those files in bytes. */
+  readonly unpackedSize: number
 }
 
 /** Runs a program and returns its stdout. Rejects with its output if it fails. */
@@ -39,7 +41,7 @@ export async function install(root: string): Promise<Project> {
     if (existsSync(join(repository, file))) cpSync(join(repository, file), join(staged, file))
   symlinkSync(join(repository, 'node_modules'), join(staged, 'node_modules'))
   const [packed] = JSON.parse(await run('npm', ['pack', '--json', '--pack-destination', root], staged)) as [
-    { filename: string; files: { path: string }[] },
+    { filename: string; unpackedSize: number; files: { path: string }[] },
   ]
   const tarball = join(root, packed.filename)
   cpSync(join(repository, 'test/package/project'), folder, { recursive: true })
@@ -56,7 +58,13 @@ export async function install(root: string): Promise<Project> {
   }
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ private: true, devDependencies }))
   await run('npm', ['install', '--ignore-scripts', '--no-audit', '--no-fund', tarball], folder)
-  return { folder, tarball, staged, files: packed.files.map(({ path }) => path) }
+  return {
+    folder,
+    tarball,
+    staged,
+    unpackedSize: packed.unpackedSize,
+    files: packed.files.map(({ path }) => path),
+  }
 }
 
 /**

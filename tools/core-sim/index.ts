@@ -7,7 +7,7 @@
 export { faultFreeConfig, randomConfig, type SimConfig } from './config.ts'
 export type { PendingIo } from './env/ready-loop.ts'
 export { type Command, readCommand } from './env/state-machine.ts'
-export { type FaultKind, faultKinds } from './faults/faults.ts'
+export type { FaultKind } from './faults/faults.ts'
 export type { Action, ScheduledAction, Target } from './interactive/action.ts'
 export type { ClientResponse, NodeCondition, SimEvent } from './interactive/events.ts'
 export { InteractiveSim, type Recording } from './interactive/interactive-sim.ts'

@@ -1,16 +1,22 @@
 /**
- * Compiles src/ once with esbuild and lets Node load the result. Vite's module runner routes every cross-file call
- * through a getter, which makes CPU-bound tests about a third slower.
+ * Compiles src/ and the CPU-bound tools once with esbuild and lets Node load the result. Vite's module runner routes
+ * every cross-file call through a getter, which makes CPU-bound tests about a third slower.
  */
 
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, relative, sep } from 'node:path'
+import { join, normalize, relative, sep } from 'node:path'
 import { buildSync } from 'esbuild'
 import type { Plugin } from 'vitest/config'
 
 const root = join(import.meta.dirname, '../../..')
-const sources = join(root, 'src')
+const sources = new Set(
+  ['src', 'tools/core-sim', 'tools/linearizability'].flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+      .filter((file) => file.endsWith('.ts') && !file.startsWith(`test${sep}`))
+      .map((file) => join(root, folder, file)),
+  ),
+)
 
 /** Compiles each source file to a module in a temporary folder, and returns the folder. */
 function compile(): string {
@@ -20,10 +26,8 @@ function compile(): string {
   })
   buildSync({
     absWorkingDir: root,
-    entryPoints: readdirSync(sources, { recursive: true, encoding: 'utf8' })
-      .filter((file) => file.endsWith('.ts'))
-      .map((file) => join(sources, file)),
-    outbase: sources,
+    entryPoints: [...sources],
+    outbase: root,
     outdir: folder,
     outExtension: { '.js': '.mjs' },
     bundle: true,
@@ -36,7 +40,7 @@ function compile(): string {
   return folder
 }
 
-/** Returns a plugin that redirects imports of `src/` to the compiled modules. */
+/** Returns a plugin that redirects imports of the sources to the compiled modules. */
 export function compiledSources(): Plugin {
   let folder: string | null = null
   return {
@@ -51,8 +55,8 @@ export function compiledSources(): Plugin {
     async resolveId(source, importer, options) {
       if (folder === null || importer === undefined) return null
       const found = await this.resolve(source, importer, { ...options, skipSelf: true })
-      if (found === null || !found.id.startsWith(`${sources.replaceAll(sep, '/')}/`)) return null
-      return join(folder, relative(sources, found.id).replace(/\.ts$/, '.mjs'))
+      if (found === null || !sources.has(normalize(found.id))) return null
+      return join(folder, relative(root, found.id).replace(/\.ts$/, '.mjs'))
     },
   }
 }
