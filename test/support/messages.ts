@@ -95,5 +95,3 @@ export const msgPreVoteResp = ([from, to, term]: Header, { reject = false } = {}
 
 export const msgSnap = ([from, to, term]: Header, snapshot: Snapshot, session: number | null = null) =>
   message('MsgSnap', { from, to, term, session, snapshot })
-
-export const msgTimeoutNow = ([from, to, term]: Header) => message('MsgTimeoutNow', { from, to, term })

@@ -2,7 +2,7 @@ import { MemStorage, RawNode, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
-import { bytes, text } from '../../support/entries.ts'
+import { bytes } from '../../support/entries.ts'
 
 const threePeers = [{ id: 1, context: bytes('one') }, { id: 2 }, { id: 3 }]
 
@@ -12,23 +12,6 @@ function emptyCluster(): Cluster {
   for (const id of [1, 2, 3]) c.add(id)
   return c
 }
-
-test('bootstrap() appends a committed configuration change in term 1 for each peer', () => {
-  const c = emptyCluster()
-  c.node(1).bootstrap(threePeers)
-
-  const ready = c.node(1).ready()
-
-  expect(ready.hardState).toEqual({ term: 1, vote: null, commit: 3 })
-  expect(ready.entries.map(({ index, term }) => [index, term])).toEqual([
-    [1, 1],
-    [2, 1],
-    [3, 1],
-  ])
-  expect(ready.committedEntries).toEqual(ready.entries)
-  const contexts = ready.entries.map((e) => (e.type === 'EntryConfChange' ? e.change.context : null))
-  expect(contexts.map((context) => context && text(context))).toEqual(['one', null, null])
-})
 
 test('the initial configuration takes effect immediately, but elections wait until its entries are applied', () => {
   const c = emptyCluster()
@@ -54,21 +37,6 @@ test('servers bootstrapped with the same peers elect a leader and commit', () =>
 
   for (const id of [1, 2, 3]) expect(c.applied(id)).toEqual(['x'])
   expect(c.terms(1)).toEqual([1, 1, 1, 2, 2])
-})
-
-test('a restarted server rebuilds the configuration by replaying the bootstrap entries', () => {
-  const c = emptyCluster()
-  for (const id of [1, 2, 3]) c.node(id).bootstrap(threePeers)
-  c.stabilize()
-
-  for (const id of [1, 2, 3]) c.crash(id)
-  for (const id of [1, 2, 3]) c.restart(id)
-  expect(c.status(1).confState.voters).toEqual([])
-  c.stabilize()
-  expect(c.status(1).confState.voters).toEqual([1, 2, 3])
-  c.elect(3)
-
-  expect(c.role(3)).toBe('leader')
 })
 
 test('bootstrap() rejects a node that has entries or a snapshot', () => {

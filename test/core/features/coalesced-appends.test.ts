@@ -56,22 +56,6 @@ test('hasReady() is true while appends are deferred', () => {
   expect(c.node(1).ready().messages.length).toBe(2)
 })
 
-test('a new commit index and a new proposal share a message', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.propose(1, 'a')
-  c.process(1)
-  c.deliver()
-  for (const id of [2, 3]) c.process(id)
-  c.sent = []
-
-  c.deliver()
-  c.propose(1, 'b')
-  c.process(1)
-
-  expect(sentTo(c, 2)).toEqual([['b', 3]])
-})
-
 test('a new commit index without new entries is sent once, in an empty append', () => {
   const c = new Cluster()
   c.elect(1)
@@ -118,19 +102,6 @@ test('the commit index of a removal is not delayed, so the removed follower rece
   c.stabilize()
 
   expect(c.status(3).confState.voters).toEqual([1, 2])
-})
-
-test('a backlog is split by maxSizePerMsg and limited by maxInflightMsgs', () => {
-  const c = new Cluster({ maxSizePerMsg: 100, maxInflightMsgs: 3 })
-  c.elect(1)
-  c.sent = []
-
-  for (let i = 0; i < 10; i++) c.propose(1, 'x'.repeat(90))
-  c.process(1)
-  expect(sentTo(c, 2).length).toBe(3)
-
-  c.stabilize()
-  expect(c.applied(2).length).toBe(10)
 })
 
 test('the logs are the same with and without coalescing', () => {

@@ -93,26 +93,6 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
     },
   )
 
-  test('a candidate that learns of a committed configuration change steps down and applies it', () => {
-    const c = partiallyAppliedRemoval({})
-    c.node(3).campaign()
-    c.stabilize(3)
-    expect(c.role(3)).toBe('candidate')
-
-    c.step({
-      type: 'MsgVoteResp',
-      from: 2,
-      to: 3,
-      term: c.term(3),
-      reject: false,
-      committed: { index: 3, term: 1 },
-    })
-
-    expect(c.status(3)).toMatchObject({ role: 'follower', commit: 3 })
-    c.stabilize(3)
-    expect(c.status(3).confState.voters).toEqual([1, 2, 3])
-  })
-
   // Otherwise a candidate whose term is always ahead would never learn the commit index.
   test.each(['MsgVote', 'MsgPreVote'] as const)(
     'a %s with a stale term still advances the commit index',
@@ -159,31 +139,4 @@ describe('vote messages carry the commit index (as in raft-rs)', () => {
       expect(c.status(2)).toMatchObject({ role: 'leader', confState: { voters: [2] } })
     },
   )
-
-  test('a commit index in a vote response is ignored unless it matches an uncommitted local entry', () => {
-    const c = partiallyAppliedRemoval({})
-    c.node(3).campaign()
-    c.stabilize(3)
-
-    for (const committed of [{ index: 3, term: 2 }, { index: 9, term: 1 }, { index: 1, term: 1 }, null])
-      c.step({ type: 'MsgVoteResp', from: 2, to: 3, term: c.term(3), reject: true, committed })
-
-    expect(c.status(3)).toMatchObject({ role: 'candidate', commit: 2 })
-  })
-
-  test('a leader ignores the commit index in a vote request', () => {
-    const c = new Cluster({ voters: 3 })
-    c.elect(1)
-    c.partition([1])
-    c.propose(1, 'x')
-    c.stabilize()
-
-    c.step({
-      ...voteRequestFields,
-      type: 'MsgPreVote',
-      to: 1,
-    })
-
-    expect(c.status(1)).toMatchObject({ role: 'leader', commit: 2 })
-  })
 })

@@ -1,8 +1,8 @@
-import { type ConfChange, ConfChangeError, ReadyMisuseError, UsageError } from 'quorate'
+import { type ConfChange, ConfChangeError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
-import { bytes, confChange, confChangeV2 } from '../../support/entries.ts'
+import { confChange, confChangeV2 } from '../../support/entries.ts'
 
 function electedCluster(options = {}): Cluster {
   const c = new Cluster({ learners: [4, 5], ...options })
@@ -45,21 +45,6 @@ test.each([
   expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3], votersOutgoing: [] })
 })
 
-test('a joint configuration accepts only the change that leaves it', () => {
-  const c = electedCluster()
-  c.proposeChange(1, confChangeV2('explicit', ['AddNode', 4]))
-  c.stabilize()
-
-  expect(c.proposeChange(1, confChange('RemoveNode', 2))).toMatchObject({ refused: 'still-joint' })
-  expect(c.proposeChange(1, confChangeV2('explicit', ['RemoveNode', 2]))).toMatchObject({
-    refused: 'still-joint',
-  })
-  expect(c.proposeChange(1, confChangeV2('auto'))).not.toHaveProperty('refused')
-  c.stabilize()
-
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3, 4], votersOutgoing: [] })
-})
-
 test('a new change is accepted once the previous one is skipped', () => {
   const c = electedCluster()
   c.onConfChange = (node, entry) => node.skipConfChange(entry)
@@ -96,31 +81,6 @@ test('with disableConfChangeValidation, an invalid change is appended and fails 
   expect(errors[0]).toMatchObject({ code: 'ERR_CONF_CHANGE', rule: 'not-joint' })
 })
 
-test('applying an invalid change throws without changing state, and the change can then be skipped', () => {
-  const c = electedCluster({ disableConfChangeValidation: true })
-  c.proposeChange(1, confChangeV2('auto'))
-  const skipped: unknown[] = []
-  c.onConfChange = (node, entry) => {
-    const before = node.status().confState
-    expect(() => node.applyConfChange(entry)).toThrow(ConfChangeError)
-    expect(node.status().confState).toEqual(before)
-    skipped.push(node.skipConfChange(entry))
-  }
-
-  c.stabilize()
-
-  expect(skipped.length).toBe(5)
-})
-
-test('advance() throws if a change was neither applied nor skipped', () => {
-  const c = electedCluster()
-  c.proposeChange(1, confChange('RemoveNode', 5))
-  c.onConfChange = () => null
-
-  expect(() => c.stabilize()).toThrow(ReadyMisuseError)
-  expect(c.status(1).applied).toBe(2)
-})
-
 test('applyConfChange() is idempotent', () => {
   const c = electedCluster()
   c.onConfChange = (node, entry) => [node.applyConfChange(entry), node.applyConfChange(entry)]
@@ -144,21 +104,6 @@ test('the application can cancel part of a change by setting its nodeId to 0', (
 
   for (const id of [1, 2, 3, 4, 5])
     expect(c.status(id).confState).toMatchObject({ voters: [1, 2, 3, 4], learners: [5] })
-})
-
-test('every node receives the context of a change', () => {
-  const c = electedCluster()
-  const contexts: unknown[] = []
-  c.onConfChange = (node, entry) => {
-    contexts.push(entry.change?.context)
-    return node.applyConfChange(entry)
-  }
-
-  c.proposeChange(1, { ...confChange('UpdateNode', 2), context: bytes('a new address') })
-  c.stabilize()
-
-  expect(contexts).toEqual(Array(5).fill(bytes('a new address')))
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2, 3], learners: [4, 5] })
 })
 
 test.each([

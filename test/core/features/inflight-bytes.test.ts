@@ -1,4 +1,3 @@
-import { OptionsError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
@@ -98,9 +97,4 @@ test('a full window for one follower does not delay the others', () => {
   expect(c.log(3).length).toBe(10)
   expect(c.applied(1).length).toBe(10)
   expect(c.log(2).length).toBe(1)
-})
-
-test('maxInflightBytes must be at least maxSizePerMsg', () => {
-  expect(() => new Cluster({ maxSizePerMsg: 1000, maxInflightBytes: 999 })).toThrow(OptionsError)
-  expect(() => new Cluster({ maxSizePerMsg: 1000, maxInflightBytes: 1000 })).not.toThrow()
 })

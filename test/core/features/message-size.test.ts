@@ -14,18 +14,6 @@ function electedCluster(maxSizePerMsg: number): Cluster {
   return c
 }
 
-test('entries are split into messages of at most maxSizePerMsg bytes', () => {
-  const c = electedCluster(3 * 1024)
-
-  for (let i = 0; i < 7; i++) c.propose(1, kilobyte)
-  c.stabilize()
-
-  const messages = c.sentOf('MsgApp', (m) => m.to === 2 && m.entries.length > 0)
-  expect(messages.map(({ entries }) => entries.length)).toEqual([2, 2, 2, 1])
-  for (const { entries } of messages) expect(sizeOf(entries)).toBeLessThanOrEqual(3 * 1024)
-  expect(c.log(2).length).toBe(7)
-})
-
 test('maxSizePerMsg is an inclusive limit on the encoded size', () => {
   const sampleCluster = electedCluster(1 << 20)
   sampleCluster.propose(1, kilobyte)

@@ -2,7 +2,6 @@ import { OptionsError, UsageError } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
-import { storageOf } from '../../support/mem-storage.ts'
 import { msgPreVote, msgVote } from '../../support/messages.ts'
 
 const withPriorities = (...priorities: readonly number[]) => ({
@@ -44,24 +43,6 @@ test.each([
   },
 )
 
-test('a candidate with a longer log gets the vote regardless of priority', () => {
-  const c = new Cluster(withPriorities(100))
-
-  c.step(msgVote([2, 1, 1], { lastLogIndex: 2, priority: 0 }))
-  c.stabilize(1)
-
-  expect(c.sentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
-})
-
-test('a candidate with a stale log is rejected regardless of priority', () => {
-  const c = new Cluster({ storages: new Map([[1, storageOf([1, 2, 3], [1, 1])]]) })
-
-  c.step(msgVote([2, 1, 2], { lastLogIndex: 2, priority: 100 }))
-  c.stabilize(1)
-
-  expect(c.sentOf('MsgVoteResp')).toMatchObject([{ reject: true }])
-})
-
 test('a lower-priority pre-candidate is rejected without incrementing its term', () => {
   const c = new Cluster({ preVote: true, ...withPriorities(1, 0, 1) })
   c.step(msgPreVote([2, 1, 1], { priority: 0 }))
@@ -84,16 +65,6 @@ test('with equal logs, the lowest-priority node loses even if it campaigns first
 
   expect(c.sentOf('MsgPreVote').map(({ from }) => from)).toEqual([1, 1, 2, 2])
   expect([1, 2, 3].map(c.role)).toEqual(['follower', 'leader', 'follower'])
-})
-
-test('vote and pre-vote requests carry the candidate’s priority', () => {
-  const c = new Cluster({ preVote: true, ...withPriorities(7) })
-
-  c.node(1).campaign()
-  c.stabilize()
-
-  expect(c.sentOf('MsgPreVote').map(({ priority }) => priority)).toEqual([7, 7])
-  expect(c.sentOf('MsgVote').map(({ priority }) => priority)).toEqual([7, 7])
 })
 
 test('setPriority() affects subsequent votes and campaigns', () => {

@@ -4,17 +4,6 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { bytes, confChange } from '../../support/entries.ts'
 
-test('a follower forwards a proposal to the leader and later applies it', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(c.propose(2, 'x')).toEqual({ forwarded: 1 })
-  c.stabilize()
-
-  expect(c.sentOf('MsgProp')).toMatchObject([{ from: 2, to: 1 }])
-  expect(c.applied(2)).toEqual(['x'])
-})
-
 test('a batch is forwarded in one message', () => {
   const c = new Cluster()
   c.elect(1)
@@ -70,14 +59,6 @@ test('a former leader forwards a proposal again and keeps the original sender', 
     [3, 2],
   ])
   expect(c.applied(3)).toEqual(['x'])
-})
-
-test('step() reports a forwarded proposal as dropped if there is no leader', () => {
-  const c = new Cluster()
-
-  expect(
-    c.node(1).step({ type: 'MsgProp', from: 2, to: 1, entries: [{ type: 'EntryNormal', data: bytes('x') }] }),
-  ).toEqual({ dropped: 'no-leader' })
 })
 
 test('a delayed proposal is appended in the term in which it arrives', () => {

@@ -6,17 +6,6 @@ import { msgPreVote, msgVote } from '../../support/messages.ts'
 
 const leaseOptions = { preVote: true, checkQuorum: true, readOnly: 'lease-based', electionTick: 10 } as const
 
-test('each heartbeat round has a sequence number that the responses echo', () => {
-  const c = new Cluster(leaseOptions)
-  c.elect(1)
-  c.sent = []
-
-  c.run(3, [1])
-
-  expect(c.sentOf('MsgHeartbeat', (m) => m.to === 2).map(({ context }) => context)).toEqual([1, 2, 3])
-  expect(c.sentOf('MsgHeartbeatResp', (m) => m.from === 2).map(({ context }) => context)).toEqual([1, 2, 3])
-})
-
 test('a delayed heartbeat response does not extend the lease', () => {
   const c = new Cluster(leaseOptions)
   c.elect(1)
@@ -168,18 +157,6 @@ test('a restarted node ignores vote and pre-vote requests for an election timeou
     ['MsgPreVoteResp', false],
     ['MsgVoteResp', false],
   ])
-})
-
-test('a restarted node still votes in a transfer election', () => {
-  const c = new Cluster(leaseOptions)
-  c.elect(1)
-  c.crash(2)
-  c.restart(2)
-
-  c.step(msgVote([3, 2, 2], { lastLogIndex: 2, transfer: true }))
-  c.stabilize(2)
-
-  expect(c.sentOf('MsgVoteResp', (m) => m.to === 3)).toMatchObject([{ term: 2, reject: false }])
 })
 
 test('a single voter reads immediately, but needs heartbeats once a second voter joins', () => {

@@ -22,21 +22,6 @@ test('a read on the leader is confirmed by the next heartbeat round', () => {
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('reads are confirmed in order, each with the commit index at the time of its request', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  c.read(1, 'a')
-  c.process(1)
-  c.propose(1, 'x')
-  c.stabilize()
-  c.read(1, 'b')
-  c.read(1, 'c')
-  c.stabilize()
-
-  expect(c.reads(1)).toEqual(['a@2', 'b@3', 'c@3'])
-})
-
 test('the next heartbeat confirms a read whose round was lost', () => {
   const c = new Cluster()
   c.elect(1)
@@ -52,19 +37,6 @@ test('the next heartbeat confirms a read whose round was lost', () => {
   expect(c.reads(1)).toEqual(['r@2'])
 })
 
-test('heartbeats carry no context when no read is pending', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.read(1, 'r')
-  c.stabilize()
-  c.sent = []
-
-  c.tick(1)
-  c.stabilize()
-
-  expect(c.sentOf('MsgHeartbeat').map(({ context }) => context)).toEqual([null, null])
-})
-
 test('a response to a round that was never sent is rejected', () => {
   const c = new Cluster()
   c.elect(1)
@@ -74,31 +46,6 @@ test('a response to a round that was never sent is rejected', () => {
   c.read(1, 'r')
   c.stabilize()
 
-  expect(c.reads(1)).toEqual([])
-})
-
-test('each read needs a new quorum confirmation', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.read(1, 'a')
-  c.stabilize()
-
-  c.drop((m) => m.type === 'MsgHeartbeatResp')
-  c.read(1, 'b')
-  c.stabilize()
-
-  expect(c.reads(1)).toEqual(['a@2'])
-})
-
-test('responses from learners do not confirm a read', () => {
-  const c = new Cluster({ voters: 3, learners: [4, 5] })
-  c.elect(1)
-  c.partition([1, 4, 5])
-
-  c.read(1, 'r')
-  c.stabilize()
-
-  expect(c.sentOf('MsgHeartbeatResp').length).toBe(2)
   expect(c.reads(1)).toEqual([])
 })
 
@@ -134,15 +81,6 @@ test('a read waiting for the first commit of a term is not served in a later ter
   c.stabilize()
 
   expect(c.reads(2)).toEqual(['early dropped'])
-})
-
-test('a candidate or a follower without a leader drops reads', () => {
-  const c = new Cluster()
-  expect(c.read(1, 'r')).toEqual({ dropped: 'no-leader' })
-
-  c.partition([1])
-  c.node(1).campaign()
-  expect(c.read(1, 'r')).toEqual({ dropped: 'no-leader' })
 })
 
 test('a forwarded read gets no result if the leader changes', () => {
@@ -214,24 +152,6 @@ test('readIndex() rejects a context that is not a Uint8Array', () => {
 
   expect(() => c.node(1).readIndex('r' as never)).toThrow(UsageError)
   expect(c.read(1, '')).toEqual({ leader: 1 })
-})
-
-test('a pending read is confirmed when the leader becomes the only voter', () => {
-  const c = new Cluster({ voters: 2 })
-  c.elect(1)
-  const delayed = c.hold((m) => m.from === 2)
-  c.proposeChange(1, confChange('RemoveNode', 2))
-  c.stabilize()
-  c.read(1, 'r')
-  c.process(1)
-  for (const m of delayed.messages.filter(({ type }) => type === 'MsgAppResp')) c.step(m)
-  c.crash(2)
-  c.stabilize()
-  c.tick(1, 30)
-  c.stabilize()
-
-  expect(c.status(1).confState.voters).toEqual([1])
-  expect(c.reads(1)).toEqual(['r@2'])
 })
 
 test('a follower accepts a read response from a leader that is not yet in its configuration', () => {

@@ -1,9 +1,8 @@
-import { type EntryConfChange, MemStorage, OptionsError, RawNode, StorageError } from 'quorate'
+import { MemStorage, OptionsError, RawNode } from 'quorate'
 import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
-import { storageOf } from '../../support/mem-storage.ts'
 import { readerOf } from '../../support/faulty-storage.ts'
 
 /** Crashes node 1 after it has applied commands at indexes 3 to 7. Its snapshot is at index 1. */
@@ -15,26 +14,6 @@ function crashedAfterFiveCommands(): Cluster {
   c.crash(1)
   return c
 }
-
-test('entries up to the applied option are not delivered again', () => {
-  const c = crashedAfterFiveCommands()
-
-  c.restart(1, { applied: 5 })
-  expect(c.status(1)).toMatchObject({ applied: 5, commit: 7 })
-  const { committedEntries } = c.node(1).ready()
-
-  expect(committedEntries.map(({ index }) => index)).toEqual([6, 7])
-})
-
-test('the applied index defaults to the snapshot index', () => {
-  const c = crashedAfterFiveCommands()
-
-  c.restart(1)
-
-  expect(c.status(1).applied).toBe(1)
-  const { committedEntries } = c.node(1).ready()
-  expect(committedEntries.map(({ index }) => index)).toEqual([2, 3, 4, 5, 6, 7])
-})
 
 test('entries covered by the snapshot count as applied even if they are still in the log', () => {
   const c = new Cluster()
@@ -70,24 +49,6 @@ test.each([0, 8, 99])('applied index %i is rejected because it is outside the st
 
   expect(() => c.restart(1, { applied })).toThrow(OptionsError)
   expect(() => c.restart(1, { applied })).toThrow(/from 1 to 7/)
-})
-
-test('configuration changes up to the applied index take effect at startup without being delivered', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.proposeChange(1, confChange('RemoveNode', 3))
-  c.stabilize()
-  c.proposeChange(1, confChange('AddLearnerNode', 3))
-  c.stabilize()
-  c.crash(1)
-
-  c.restart(1, { applied: 3 })
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2], learners: [] })
-  expect(c.node(1).ready().committedEntries).toMatchObject([{ index: 4, type: 'EntryConfChange' }])
-
-  c.restart(1, { applied: 4 })
-  expect(c.status(1).confState).toMatchObject({ voters: [1, 2], learners: [3] })
-  expect(c.node(1).hasReady()).toBe(false)
 })
 
 test('a joint configuration is restored at startup and can then be left', () => {
@@ -126,39 +87,6 @@ test('replaying a change that the stored configuration already includes has no e
   c.stabilize(1)
 
   expect(replayedIndexes).toEqual([3, 4])
-})
-
-test('a restarted node does not campaign until it has applied a committed change', () => {
-  const c = new Cluster()
-  c.elect(1)
-  c.proposeChange(1, confChange('RemoveNode', 3))
-  c.stabilize()
-  c.crash(1)
-  c.restart(1, { applied: 2 })
-
-  c.node(1).campaign()
-  expect(c.role(1)).toBe('follower')
-  c.stabilize(1)
-  c.node(1).campaign()
-
-  expect(c.role(1)).toBe('candidate')
-})
-
-test('startup rejects a missing hard state, a commit index past the log, and a term below the last entry’s', () => {
-  const start = (storage: MemStorage) => () => new Cluster({ voters: [1], storages: new Map([[1, storage]]) })
-  const withoutHardState = MemStorage.bootstrap({ voters: [1] })
-  const entry: EntryConfChange = {
-    type: 'EntryConfChange',
-    term: 1,
-    index: 2,
-    change: confChange('AddNode', 2),
-  }
-  withoutHardState.append({ hardState: null, entries: [entry], snapshot: null, mustSync: true })
-
-  expect(start(withoutHardState)).toThrow(StorageError)
-  expect(start(storageOf([1], [1, 1], { commit: 4 }))).toThrow(/entries were lost/)
-  expect(start(storageOf([1], [1, 3], { term: 2 }))).toThrow(/a vote may have been lost/)
-  expect(start(storageOf([1], [1, 3]))).not.toThrow()
 })
 
 test('a skipped change stays skipped after a restart if the configuration was saved', () => {

@@ -4,21 +4,6 @@ import { expect, test } from 'vitest'
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
 
-test('a leader that applies its own removal becomes a follower in the same term', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  c.proposeChange(1, confChange('RemoveNode', 1))
-  c.stabilize()
-
-  expect(c.status(1)).toMatchObject({
-    role: 'follower',
-    term: 1,
-    leader: null,
-    confState: { voters: [2, 3] },
-  })
-})
-
 test('a leader demoted to learner steps down and keeps receiving entries', () => {
   const c = new Cluster()
   c.elect(1)

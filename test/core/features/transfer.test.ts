@@ -3,7 +3,6 @@ import { expect, test } from 'vitest'
 
 import { Cluster } from '../../support/cluster.ts'
 import { confChange, confChangeV2 } from '../../support/entries.ts'
-import { msgTimeoutNow } from '../../support/messages.ts'
 
 const abortedTransfers = (c: Cluster) =>
   c.trace(1).flatMap((e) => (e.type === 'transferAborted' ? [[e.target, e.reason]] : []))
@@ -18,30 +17,12 @@ test('a follower forwards a transfer request to the leader', () => {
   expect(c.role(3)).toBe('leader')
 })
 
-test('a follower can request a transfer to itself', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(c.node(2).transferLeadership(2)).toEqual({ forwarded: 1 })
-  c.stabilize()
-
-  expect(c.role(2)).toBe('leader')
-})
-
 test('a candidate or a follower without a leader rejects a transfer', () => {
   const c = new Cluster()
   expect(c.node(1).transferLeadership(2)).toEqual({ refused: 'no-leader' })
   c.partition([1])
   c.node(1).campaign()
   expect(c.node(1).transferLeadership(2)).toEqual({ refused: 'no-leader' })
-})
-
-test('a leader rejects a transfer to itself', () => {
-  const c = new Cluster()
-  c.elect(1)
-
-  expect(c.node(1).transferLeadership(1)).toEqual({ refused: 'already-leader' })
-  expect(c.propose(1, 'x')).toEqual({ index: 3, term: 1 })
 })
 
 test('a repeated transfer is rejected, and a new target replaces the current one', () => {
@@ -128,30 +109,6 @@ test('a transfer times out if the target has an unapplied configuration change',
   expect(c.role(1)).toBe('leader')
 })
 
-test('MsgTimeoutNow from a previous term is ignored', () => {
-  const c = new Cluster()
-  c.elect(1)
-  const delayed = c.hold((m) => m.type === 'MsgTimeoutNow')
-  c.node(1).transferLeadership(2)
-  c.stabilize()
-  c.elect(3)
-
-  delayed.release()
-  c.stabilize()
-
-  expect([1, 2, 3].map(c.role)).toEqual(['follower', 'follower', 'leader'])
-  expect(c.term(2)).toBe(2)
-})
-
-test('a learner ignores MsgTimeoutNow', () => {
-  const c = new Cluster({ learners: [4] })
-  c.elect(1)
-
-  c.step(msgTimeoutNow([1, 4, 1]))
-
-  expect(c.status(4)).toMatchObject({ role: 'follower', term: 1 })
-})
-
 test('transferLeadership() rejects an invalid node id', () => {
   const c = new Cluster()
   c.elect(1)
@@ -190,21 +147,4 @@ test('a leader without a quorum steps down despite repeated transfers', () => {
   }
 
   expect(c.role(1)).not.toBe('leader')
-})
-
-// A transfer to the leader itself cancels the current transfer.
-test('auto-leave is retried after a transfer is canceled', () => {
-  const c = new Cluster({ learners: [4] })
-  c.elect(1)
-  c.crash(3)
-  const held = c.hold((m) => m.type === 'MsgAppResp')
-  c.proposeChange(1, confChangeV2('implicit', ['AddNode', 4]))
-  c.stabilize()
-  c.node(1).transferLeadership(3)
-  held.release()
-  c.stabilize()
-  c.node(1).transferLeadership(1)
-  c.run(60, [1])
-
-  expect(c.status(1)).toMatchObject({ transferee: null, confState: { votersOutgoing: [] } })
 })

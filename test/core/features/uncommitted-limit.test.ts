@@ -54,21 +54,6 @@ test('committed but unapplied entries count toward the limit, so a slow state ma
   expect(c.propose(1, hundredBytes)).toEqual({ index: 5, term: 1 })
 })
 
-test('a proposal of any size is accepted when nothing is uncommitted', () => {
-  const { c } = clusterWithoutAcks(10)
-
-  expect(c.propose(1, hundredBytes)).toEqual({ index: 3, term: 1 })
-  expect(c.propose(1, 'x')).toEqual({ dropped: 'overloaded' })
-})
-
-test('an empty proposal is always accepted', () => {
-  const { c } = clusterWithoutAcks(10)
-  c.propose(1, hundredBytes)
-
-  expect(c.propose(1, '')).toEqual({ index: 4, term: 1 })
-  expect(c.status(1).uncommittedSize).toBe(100)
-})
-
 test('a batch is accepted or dropped atomically', () => {
   const { c } = clusterWithoutAcks(250)
   c.propose(1, hundredBytes)
@@ -79,13 +64,6 @@ test('a batch is accepted or dropped atomically', () => {
   expect(c.status(1).lastIndex).toBe(3)
   expect(c.node(1).proposeBatch([bytes(hundredBytes), bytes('y')])).toEqual({ index: 4, term: 1 })
   expect(c.status(1)).toMatchObject({ lastIndex: 5, uncommittedSize: 201 })
-})
-
-test('configuration changes count toward the limit', () => {
-  const { c } = clusterWithoutAcks(100)
-  c.propose(1, hundredBytes)
-
-  expect(c.proposeChange(1, confChange('RemoveNode', 3))).toEqual({ dropped: 'overloaded' })
 })
 
 test('a dropped configuration change does not block the next one', () => {

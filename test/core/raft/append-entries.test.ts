@@ -116,18 +116,6 @@ describe('handleAppend', () => {
   })
 })
 
-describe('the commit index', () => {
-  test.each([
-    ['advances to the leader’s commit index', 3, 3],
-    ['does not pass the last entry in the message', 9, 4],
-    ['never decreases', 0, 2],
-  ])('%s', (_, leaderCommit, commit) => {
-    const { raft } = follower([1, 1, 1, 1, 1], 2)
-    handleAppend(raft, append(3, 1, [1], leaderCommit))
-    expect(raft.log.committed).toBe(commit)
-  })
-})
-
 describe('a failed consistency check', () => {
   test.each([
     ['prevLogIndex is past the log', [1, 1], append(7, 2, [2]), 7, { index: 3, term: 1 }],

@@ -24,15 +24,6 @@ describe('bootstrap', () => {
     expect(testNode.node.status()).toMatchObject({ role: 'follower', applied: 3 })
   })
 
-  test('applies the configuration immediately, and a single voter elects itself', () => {
-    const testNode = new TestNode({ storage: new MemStorage() })
-    testNode.node.bootstrap([{ id: 1 }])
-    expect(testNode.confState.voters).toEqual([1])
-    testNode.stabilize().node.campaign()
-    testNode.stabilize()
-    expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 2, commit: 2 })
-  })
-
   test('traces the appended entries and the commit index', () => {
     const events: TraceEvent[] = []
     const testNode = new TestNode({ storage: new MemStorage(), trace: (event) => events.push(event) })

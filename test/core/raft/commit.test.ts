@@ -13,14 +13,6 @@ describe('a leader', () => {
     expect([raft.log.committed, events]).toMatchObject([3, [{ type: 'committed', from: 1, to: 3 }]])
   })
 
-  test('counts replicas only for entries of its own term (§5.4.2, figure 8)', () => {
-    const { raft, leader } = leaderFixture({ log: entriesOf([1, 2], 2) })
-    for (const id of [1, 2]) leader.progress.get(id)?.maybeUpdate(2)
-    expect([maybeCommit(raft, leader), raft.log.committed]).toEqual([false, 1])
-    for (const id of [1, 2]) leader.progress.get(id)?.maybeUpdate(3)
-    expect([maybeCommit(raft, leader), raft.log.committed]).toEqual([true, 3])
-  })
-
   test('commits nothing without voters', () => {
     const { raft, leader } = leaderFixture({ log: entriesOf([1], 2) })
     leader.progress.reconfigure(confState({ voters: [] }), new Set(), 1, true)

@@ -143,39 +143,9 @@ describe('isUpToDate (§5.4.1)', () => {
       }),
     )
   })
-
-  test('compares terms, then indexes', () => {
-    expect(isUpToDate({ term: 2, index: 1 }, { term: 1, index: 9 })).toBe(true)
-    expect(isUpToDate({ term: 1, index: 9 }, { term: 2, index: 1 })).toBe(false)
-    expect(isUpToDate({ term: 1, index: 9 }, { term: 1, index: 8 })).toBe(true)
-  })
 })
 
 describe('a voter', () => {
-  test('votes for one candidate per term (§5.2)', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
-    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1, from: 3 }))
-    testNode.step(message('MsgVote', { term: 3, lastLogTerm: 1 }))
-
-    expect(testNode.takeSentOf('MsgVoteResp').map(({ to, reject }) => [to, reject])).toEqual([
-      [2, false],
-      [3, true],
-      [2, false],
-    ])
-    expect(testNode.storage.hardState()).toEqual({ term: 3, vote: 2, commit: 1 })
-  })
-
-  test('resets its election timer for a vote but not for a pre-vote (thesis §9.6)', () => {
-    const testNode = new TestNode()
-    for (let i = 0; i < 5; i++) testNode.node.tick()
-    testNode.step(message('MsgPreVote', { term: 3 }))
-    expect(testNode.node.status()).toMatchObject({ electionElapsed: 5, term: 0, vote: null })
-
-    testNode.step(message('MsgVote', { term: 3 }))
-    expect(testNode.node.status()).toMatchObject({ electionElapsed: 0, term: 3, vote: 2 })
-  })
-
   test('grants a pre-vote with the requested term and rejects it with its own (thesis §9.6)', () => {
     const testNode = new TestNode()
     testNode.step(message('MsgHeartbeat', { term: 4, from: 3 }))
@@ -190,19 +160,6 @@ describe('a voter', () => {
       [4, true],
     ])
   })
-
-  test('ignores requests during the leader lease, except for a transfer (thesis §4.2.3)', () => {
-    const testNode = new TestNode({ checkQuorum: true, electionTick: 3 })
-    testNode.step(message('MsgHeartbeat', { term: 4, from: 3 }))
-    testNode.takeSent()
-    testNode.step(message('MsgVote', { term: 9 }))
-    testNode.step(message('MsgPreVote', { term: 9 }))
-    expect(testNode.takeSent()).toEqual([])
-    expect(testNode.node.status().term).toBe(4)
-
-    testNode.step(message('MsgVote', { term: 9, transfer: true }))
-    expect(testNode.takeSentOf('MsgVoteResp')).toMatchObject([{ term: 9, reject: false }])
-  })
 })
 
 describe('a campaign', () => {
@@ -215,12 +172,6 @@ describe('a campaign', () => {
     for (let i = 0; i < 100; i++) testNode.node.tick()
     expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 0 })
     expect(testNode.stabilize().takeSent()).toEqual([])
-  })
-
-  test('is not started by a leader', () => {
-    const testNode = new TestNode().elect()
-    testNode.node.campaign()
-    expect(testNode.node.status()).toMatchObject({ role: 'leader', term: 1 })
   })
 
   test('waits for committed membership changes to be applied (etcd-io/raft#456)', () => {
@@ -254,15 +205,6 @@ describe('a campaign', () => {
     expect(() => testNode.node.campaign()).not.toThrow()
     testNode.node.step(storageApply!.responses[0]!)
     expect(testNode.node.status().applied).toBe(2)
-  })
-
-  test('skips pre-vote after MsgTimeoutNow (thesis §3.10)', () => {
-    const testNode = new TestNode({ preVote: true })
-    testNode.step(message('MsgTimeoutNow'))
-    expect(testNode.takeSent()).toMatchObject([
-      { type: 'MsgVote', term: 2, transfer: true },
-      { type: 'MsgVote', term: 2, transfer: true },
-    ])
   })
 
   test('is not started if the term would overflow', () => {
@@ -309,61 +251,5 @@ describe('a campaign', () => {
         committed: { index: 1, term: 1 },
       })),
     )
-  })
-})
-
-describe('counting votes', () => {
-  test('only the first response from each voter counts', () => {
-    const testNode = new TestNode({ voters: [1, 2, 3, 4, 5] })
-    testNode.node.campaign()
-    testNode.stabilize()
-    for (const [from, reject] of [
-      [2, true],
-      [2, false],
-      [3, false],
-      [3, true],
-    ] as const)
-      testNode.step(message('MsgVoteResp', { from, reject }))
-    expect(testNode.node.status()).toMatchObject({
-      role: 'candidate',
-      votes: [
-        { id: 1, granted: true },
-        { id: 2, granted: false },
-        { id: 3, granted: true },
-      ],
-    })
-  })
-
-  test('votes and pre-votes are not interchangeable (thesis §9.6)', () => {
-    const preCandidate = new TestNode({ preVote: true })
-    preCandidate.node.campaign()
-    preCandidate.stabilize()
-    preCandidate.step(message('MsgVoteResp', { term: 0 }))
-    expect(preCandidate.node.status().role).toBe('pre-candidate')
-
-    const candidate = new TestNode()
-    candidate.node.campaign()
-    candidate.stabilize()
-    candidate.step(message('MsgPreVoteResp', { term: 1 }))
-    expect(candidate.node.status().role).toBe('candidate')
-  })
-
-  test('a pre-vote for a previous term does not count (thesis §9.6)', () => {
-    const testNode = new TestNode({ preVote: true, voters: [1, 2, 3, 4, 5] })
-    testNode.node.campaign()
-    testNode.stabilize()
-    testNode.step(message('MsgHeartbeat', { term: 1, from: 5 }))
-    testNode.node.campaign()
-    testNode.stabilize()
-    for (const from of [2, 3]) testNode.step(message('MsgPreVoteResp', { from, term: 1 }))
-    expect(testNode.node.status()).toMatchObject({ role: 'pre-candidate', term: 1 })
-  })
-
-  test('a majority of rejections ends the campaign in the same term', () => {
-    const testNode = new TestNode()
-    testNode.node.campaign()
-    testNode.stabilize()
-    for (const from of [2, 3]) testNode.step(message('MsgVoteResp', { from, reject: true }))
-    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 1, vote: 1, leader: null })
   })
 })

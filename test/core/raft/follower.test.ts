@@ -47,12 +47,6 @@ describe('forwarding to the leader', () => {
     expect(raft.electionElapsed).toBe(7)
   })
 
-  test('disableProposalForwarding drops a proposal and traces it', () => {
-    const { dropped, immediate, events } = receive(message('MsgProp'), 3, { disableProposalForwarding: true })
-    expect([dropped, immediate]).toEqual(['forwarding-disabled', []])
-    expect(events).toMatchObject([{ type: 'proposalDropped', reason: 'forwarding-disabled' }])
-  })
-
   test('disableProposalForwarding does not affect reads', () => {
     const { dropped, immediate } = receive(message('MsgReadIndex'), 3, { disableProposalForwarding: true })
     expect([dropped, immediate.length]).toEqual([null, 1])

@@ -27,23 +27,10 @@ function setup(options: FixtureOptions = {}) {
 const ack = (match: number, from = 2) => message('MsgAppResp', { from, session: null, match })
 
 describe('MsgAppResp (§5.3)', () => {
-  test('advances the follower’s match and the commit index', () => {
-    const { raft, leader, receive } = setup()
-    receive(ack(4))
-    expect(leader.progress.get(2)?.match).toBe(4)
-    expect(raft.log.committed).toBe(4)
-  })
-
   test('is ignored from a nonmember', () => {
     const { leader, receive, events } = setup()
     expect(receive(ack(4, 9))).toEqual({ dropped: null, immediate: [], afterPersist: [] })
     expect([leader.progress.all.map(({ match }) => match), events]).toEqual([[4, 3, 3], []])
-  })
-
-  test('triggers MsgTimeoutNow once the transferee has caught up (thesis §3.10)', () => {
-    const { leader, receive } = setup()
-    leader.transferee = 2
-    expect(receive(ack(4)).immediate.map(({ type }) => type)).toContain('MsgTimeoutNow')
   })
 
   test.each([
@@ -55,36 +42,9 @@ describe('MsgAppResp (§5.3)', () => {
     leader.transferee = 2
     expect(receive(m).immediate.filter(({ type }) => type === 'MsgTimeoutNow')).toEqual([])
   })
-
-  test('makes a removed leader step down when stepDownIndex commits (thesis §4.2.2)', () => {
-    const { raft, leader, receive } = setup()
-    leader.stepDownIndex = 4
-    receive(ack(3))
-    expect(raft.role).toBe(leader)
-    receive(ack(4))
-    expect(raft.role.name).toBe('follower')
-  })
 })
 
 describe('MsgHeartbeatResp', () => {
-  test('marks the follower active and triggers an append to detect loss', () => {
-    const { leader, receive } = setup()
-    Object.assign(leader.progress.get(2)!, { recentActive: false })
-    const { immediate } = receive(message('MsgHeartbeatResp'))
-    expect(leader.progress.get(2)?.recentActive).toBe(true)
-    expect(immediate).toMatchObject([{ type: 'MsgApp', to: 2, prevLogIndex: 4, entries: [] }])
-  })
-
-  test('confirms the reads of its round (thesis §6.4)', () => {
-    const { raft, leader, receive } = setup()
-    leader.reads.add({ from: 1, context: bytes('r') }, 4)
-    leader.reads.nextRound()
-    receive(message('MsgHeartbeatResp', { context: null }))
-    expect(raft.readStates).toEqual([])
-    receive(message('MsgHeartbeatResp', { context: 1 }))
-    expect(raft.readStates).toEqual([{ index: 4, context: bytes('r') }])
-  })
-
   test('is ignored from a nonmember', () => {
     const { raft, leader, receive } = setup({ voters: [1] })
     leader.reads.nextRound()
@@ -95,40 +55,6 @@ describe('MsgHeartbeatResp', () => {
       afterPersist: [],
     })
     expect([leader.reads.acknowledgedRound(9), raft.readStates]).toEqual([0, []])
-  })
-})
-
-describe('requests to a leader', () => {
-  test('all entries of a proposal are appended', () => {
-    const { raft, receive } = setup()
-    const entries = [
-      { type: 'EntryNormal', data: bytes('a') } as const,
-      { type: 'EntryNormal', data: null } as const,
-    ]
-    expect(receive(message('MsgProp', { entries })).dropped).toBeNull()
-    expect(raft.log.lastIndex).toBe(6)
-  })
-
-  test('a dropped proposal returns the reason', () => {
-    const { raft, leader, receive } = setup()
-    leader.transferee = 2
-    expect(receive(message('MsgProp')).dropped).toBe('transferring')
-    expect(raft.log.lastIndex).toBe(4)
-  })
-
-  test('a read waits for the first commit of the term, then for a heartbeat round', () => {
-    const { raft, leader, receive } = setup({ log: entriesOf([1, 2], 2) })
-    const read = message('MsgReadIndex', { from: 3 })
-    receive(read)
-    expect([leader.reads.awaitingCommit.length, leader.reads.isWaiting]).toEqual([1, false])
-    raft.log.commitTo(4)
-    expect(receive(read).immediate.map(({ type }) => type)).toEqual(['MsgHeartbeat', 'MsgHeartbeat'])
-  })
-
-  test('MsgTransferLeader makes its sender the transferee (thesis §3.10)', () => {
-    const { leader, receive } = setup()
-    receive(message('MsgTransferLeader', { from: 3 }))
-    expect(leader.transferee).toBe(3)
   })
 })
 

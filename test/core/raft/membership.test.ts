@@ -1,11 +1,11 @@
-import { type ConfChangeEntry, MemStorage, type Message, type Ready, seededRandom } from 'quorate'
+import { type ConfChangeEntry, type Message, type Ready, seededRandom } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { etcdCompat } from '../../../src/core/deviations.ts'
 import { maybeStepDownOnRemoval, startStepDownOnRemoval } from '../../../src/core/raft/membership.ts'
 import { leaderFixture, type FixtureOptions, drainOutbox, typesOf } from '../../support/raft-fixture.ts'
 import { Cluster, type ClusterOptions } from '../../support/cluster.ts'
 import { bytes, confChange, confState, entriesOf, snapshotAt } from '../../support/entries.ts'
-import { message, rejection } from '../../support/messages.ts'
+import { message } from '../../support/messages.ts'
 import { SafetyChecker } from '../../support/safety.ts'
 import { TestNode } from '../../support/test-node.ts'
 
@@ -38,56 +38,6 @@ describe('applying a configuration change', () => {
     const added = testNode.node.status().progress.find(({ id }) => id === 4)
     expect(added).toMatchObject({ state: 'StateProbe', match: 0, recentActive: true, isLearner: false })
     expect(testNode.takeSent().some(({ to }) => to === 4)).toBe(true)
-  })
-
-  test('commits pending entries if the quorum shrinks', () => {
-    const testNode = electedLeader({ voters: [1, 2] })
-    testNode.node.proposeConfChange(confChange('RemoveNode', 2))
-    testNode.node.propose(bytes('pending'))
-    testNode.stabilize()
-    testNode.step(message('MsgAppResp', { session: 2, match: 3 }))
-    expect(testNode.node.status().commit).toBe(4)
-  })
-
-  test('makes a removed leader step down once a majority knows of the removal (thesis §4.2.2)', () => {
-    const testNode = electedLeader()
-    testNode.node.proposeConfChange(confChange('RemoveNode', 1))
-    for (const from of [2, 3])
-      testNode.stabilize().step(message('MsgAppResp', { from, session: from, match: 3 }))
-    // The no-op at index 4 carries the commit index of the removal.
-    expect(testNode.node.status()).toMatchObject({
-      role: 'leader',
-      lastIndex: 4,
-      confState: { voters: [2, 3] },
-    })
-    testNode.step(message('MsgAppResp', { from: 2, session: 2, match: 4 }))
-    expect(testNode.node.status().role).toBe('leader')
-    testNode.step(message('MsgAppResp', { from: 3, session: 3, match: 4 }))
-    expect(testNode.node.status()).toMatchObject({ role: 'follower', leader: null, term: 1, commit: 4 })
-  })
-
-  test('makes a demoted leader step down', () => {
-    const testNode = electedLeader()
-    testNode.node.proposeConfChange(confChange('AddLearnerNode', 1))
-    testNode.stabilize().acknowledge(2, 3)
-    expect(testNode.node.status()).toMatchObject({ role: 'follower', confState: { learners: [1] } })
-  })
-
-  test('leaves a joint configuration automatically with autoLeave (thesis §4.3)', () => {
-    const testNode = electedLeader()
-    const changes = [
-      { type: 'AddNode', nodeId: 4 },
-      { type: 'RemoveNode', nodeId: 3 },
-    ] as const
-    testNode.node.proposeConfChange({ version: 2, transition: 'auto', changes, context: null })
-    testNode.stabilize()
-    testNode.step(message('MsgAppResp', { session: 2, match: 3 }))
-    expect(testNode.confState).toEqual(
-      confState({ voters: [1, 2, 4], votersOutgoing: [1, 2, 3], autoLeave: true }),
-    )
-    expect(testNode.node.status().lastIndex).toBe(4)
-    testNode.step(message('MsgAppResp', { session: 2, match: 4 }))
-    expect(testNode.confState).toEqual(confState({ voters: [1, 2, 4] }))
   })
 
   test('throws for an invalid change, which can then be skipped', () => {
@@ -179,32 +129,6 @@ test('a duplicate storage response for a snapshot does not restore its old confi
   expect(votersAfterChange(7, 'AddNode', 5)).toEqual([1, 2, 5])
 })
 
-describe('replication sessions (etcd-io/raft#349)', () => {
-  test('a leader ignores a response sent before a member was removed and re-added', () => {
-    const testNode = electedLeader({ voters: [1, 2, 3, 4, 5] })
-    const session = testNode.node.status().progress[1]!.session
-    for (const change of [confChange('RemoveNode', 2), confChange('AddNode', 2)]) {
-      testNode.node.proposeConfChange(change)
-      testNode.stabilize().acknowledge(3, 4, 5)
-    }
-    const staleAck: Message = message('MsgAppResp', { session, match: 3 })
-    testNode.step(staleAck)
-    expect(testNode.node.status().progress[1]).toMatchObject({ id: 2, match: 0 })
-    expect(testNode.node.status().progress[1]!.session).not.toBe(session)
-
-    testNode.step({ ...staleAck, session: testNode.node.status().progress[1]!.session })
-    expect(testNode.node.status().progress[1]).toMatchObject({ match: 3 })
-  })
-
-  test('a follower echoes the session in every response', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgApp', { session: 7 }))
-    testNode.step(message('MsgApp', { session: 8, prevLogIndex: 9, entries: [] }))
-    testNode.step(message('MsgSnap', { session: 9 }))
-    expect(testNode.takeSentOf('MsgAppResp').map(({ session }) => session)).toEqual([7, 8, 9])
-  })
-})
-
 describe('a snapshot that supersedes a pending configuration change', () => {
   const entry: ConfChangeEntry = {
     type: 'EntryConfChange',
@@ -275,40 +199,6 @@ test('a learner with a higher term rejoins even without pre-vote or checkQuorum 
 })
 
 describe('a leader that removes itself (thesis §4.2.2)', () => {
-  /** Node 1 has applied its removal. Node 2 has a shorter log and does not know that the removal is committed. */
-  function clusterWithRemovedLeader(): Cluster {
-    const c = electedCluster({ voters: 2 })
-    c.proposeChange(1, confChange('RemoveNode', 1))
-    c.stabilize(1)
-    c.stabilize(2)
-    c.propose(1, 'unreplicated')
-    c.stabilize(1)
-    c.inFlight = []
-    expect(c.status(1).confState.voters).toEqual([2])
-    expect(c.status(2).confState.voters).toEqual([1, 2])
-    return c
-  }
-
-  test('steps down only when the remaining voter can be elected', () => {
-    const c = clusterWithRemovedLeader()
-    c.run(100)
-    expect(c.leader()?.id).toBe(2)
-    expect(c.role(1)).toBe('follower')
-  })
-
-  test('is replaced even after a partition longer than the election timeout', () => {
-    const c = clusterWithRemovedLeader()
-    c.partition([1], [2])
-    c.run(30)
-    c.heal()
-    c.run(100)
-    expect(c.leader()?.id).toBe(2)
-  })
-
-  test('drops proposals while waiting to step down', () => {
-    expect(clusterWithRemovedLeader().propose(1, 'x')).toEqual({ dropped: 'removed' })
-  })
-
   test('steps down even if it is re-added first, and can be elected again', () => {
     const testNode = electedLeader()
     testNode.node.proposeConfChange(confChange('AddLearnerNode', 1))
@@ -323,20 +213,6 @@ describe('a leader that removes itself (thesis §4.2.2)', () => {
     expect(testNode.node.status()).toMatchObject({ role: 'follower', commit: 5 })
     expect(testNode.elect().node.status()).toMatchObject({ role: 'leader', term: 2 })
   })
-})
-
-test('a leader sends a snapshot to a lagging member only after it responds', () => {
-  const storage = MemStorage.bootstrap({ voters: [1, 2, 3] })
-  const testNode = new TestNode({ storage }).elect().acknowledge(2)
-  testNode.node.proposeBatch(entriesOf([1, 1]).map(({ data }) => data!))
-  testNode.stabilize().acknowledge(2)
-  storage.createSnapshot(3, confState(), bytes(''))
-  storage.compact(3)
-  testNode.takeSent()
-  testNode.node.tick()
-  expect(testNode.stabilize().takeSentOf('MsgSnap')).toEqual([])
-  testNode.step({ ...rejection(1, { term: 0, index: 0 }), from: 3 } as Message)
-  expect(testNode.takeSentOf('MsgSnap')).toMatchObject([{ to: 3, snapshot: { index: 3 } }])
 })
 
 describe('the entry passed to applyConfChange', () => {

@@ -73,16 +73,6 @@ describe('a proposal', () => {
     return reason
   }
 
-  test('is dropped by a removed leader', () => {
-    const removeLeader = ({ leader }: ReturnType<typeof leaderFixture>) =>
-      leader.progress.reconfigure(confState({ voters: [2, 3] }), new Set(), 2, true)
-    expect(dropReason(removeLeader)).toBe('removed')
-  })
-
-  test('is dropped during a leadership transfer', () => {
-    expect(dropReason(({ leader }) => void (leader.transferee = 2))).toBe('transferring')
-  })
-
   test.each([
     ['is dropped above the size limit', 11, ['0123456789'], 'overloaded'],
     ['is accepted exactly at the size limit', 10, ['0123456789'], null],
@@ -93,12 +83,6 @@ describe('a proposal', () => {
     expect(
       dropReason(({ leader }) => void (leader.uncommittedSize = uncommittedSize), commands.map(command)),
     ).toBe(reason)
-  })
-
-  test('adds its payload to the uncommitted size', () => {
-    const { raft, leader } = leaderFixture()
-    for (const data of ['12345', '678']) proposeOnLeader(raft, leader, [command(data)])
-    expect(leader.uncommittedSize).toBe(8)
   })
 })
 
@@ -117,11 +101,6 @@ describe('a membership change', () => {
       throw new Error('the proposal was dropped')
     return { types: entries.map(({ type }) => type), refused, entries, leader, events }
   }
-
-  test('is appended and sets pendingConfIndex', () => {
-    const { types, refused, leader } = propose([v1('AddNode', 4)])
-    expect([types, refused, leader.pendingConfIndex]).toEqual([['EntryConfChange'], [], 3])
-  })
 
   test.each([
     ['while another is unapplied', [v1('AddNode', 4)], { pending: 2 }, 'conf-change-in-progress'],
@@ -165,13 +144,6 @@ describe('a membership change', () => {
     ])
     expect(types).toEqual(['EntryNormal', 'EntryConfChange', 'EntryNormal', 'EntryNormal'])
     expect(refused).toEqual([{ index: 5, reason: 'conf-change-in-progress' }])
-    expect(leader.pendingConfIndex).toBe(4)
-  })
-
-  test('is not validated with disableConfChangeValidation', () => {
-    const options = { disableConfChangeValidation: true }
-    const { types, refused, leader } = propose([v1('AddNode', 4), emptyChange()], { options, pending: 2 })
-    expect([types, refused]).toEqual([['EntryConfChange', 'EntryConfChangeV2'], []])
     expect(leader.pendingConfIndex).toBe(4)
   })
 

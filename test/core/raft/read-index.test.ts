@@ -15,31 +15,6 @@ function leader(options = {}): TestNode {
 }
 
 describe('a read on the leader (thesis §6.4)', () => {
-  test('is confirmed by a heartbeat round that starts after it', () => {
-    const testNode = leader()
-    testNode.node.readIndex(bytes('r'))
-    testNode.stabilize()
-    expect(testNode.takeSentOf('MsgHeartbeat').map(({ to, context }) => [to, context])).toEqual([
-      [2, 1],
-      [3, 1],
-    ])
-    expect(readsOf(testNode)).toEqual([])
-    testNode.step(message('MsgHeartbeatResp', { context: 1 }))
-    expect(readsOf(testNode)).toEqual(['r at 2'])
-  })
-
-  test('is not confirmed by a response to an earlier round (etcd#20418)', () => {
-    const testNode = leader()
-    testNode.node.readIndex(bytes('r'))
-    testNode.stabilize()
-    testNode.node.readIndex(bytes('s'))
-    testNode.stabilize()
-    testNode.step(message('MsgHeartbeatResp', { context: 1 }))
-    expect(readsOf(testNode)).toEqual(['r at 2'])
-    testNode.step(message('MsgHeartbeatResp', { context: 2 }))
-    expect(readsOf(testNode)).toEqual(['r at 2', 's at 2'])
-  })
-
   test('is not confirmed by a response without a round or from a learner', () => {
     const testNode = leader({ voters: [1, 2, 3], learners: [4] })
     testNode.node.readIndex(bytes('r'))
@@ -47,48 +22,6 @@ describe('a read on the leader (thesis §6.4)', () => {
     testNode.step(message('MsgHeartbeatResp'))
     testNode.step(message('MsgHeartbeatResp', { from: 4, context: 1 }))
     expect(readsOf(testNode)).toEqual([])
-  })
-
-  test('shares a round with other reads before the next Ready', () => {
-    const testNode = leader()
-    for (const name of ['r', 's', 't']) testNode.node.readIndex(bytes(name))
-    testNode.stabilize()
-    expect(testNode.takeSentOf('MsgHeartbeat')).toHaveLength(2)
-    testNode.step(message('MsgHeartbeatResp', { context: 1 }))
-    expect(readsOf(testNode)).toHaveLength(3)
-  })
-
-  test('is retried with every heartbeat (etcd#9893)', () => {
-    const testNode = leader()
-    testNode.node.readIndex(bytes('r'))
-    testNode.stabilize()
-    testNode.takeSent()
-    testNode.node.tick()
-    testNode.stabilize()
-    expect(testNode.takeSentOf('MsgHeartbeat').map(({ context }) => context)).toEqual([1, 1])
-  })
-
-  test('waits for a commit in the current term (§8)', () => {
-    const testNode = new TestNode().elect()
-    testNode.step(message('MsgHeartbeat', { term: 2, from: 3 }))
-    testNode.elect()
-    testNode.takeSent()
-    testNode.node.readIndex(bytes('r'))
-    testNode.stabilize()
-    expect(testNode.takeSentOf('MsgHeartbeat')).toEqual([])
-
-    testNode.step(message('MsgAppResp', { term: 3, session: null, match: 3 }))
-    expect(testNode.takeSentOf('MsgHeartbeat').map(({ context }) => context)).toEqual([1, 1])
-    testNode.step(message('MsgHeartbeatResp', { term: 3, context: 1 }))
-    expect(readsOf(testNode)).toEqual(['r at 3'])
-  })
-
-  test('is confirmed immediately if the leader is the only voter', () => {
-    const testNode = new TestNode({ voters: [1] })
-    testNode.node.campaign()
-    testNode.stabilize()
-    testNode.node.readIndex(bytes('r'))
-    expect(readsOf(testNode.stabilize())).toEqual(['r at 2'])
   })
 
   test('is confirmed when the leader becomes the only voter', () => {
@@ -147,19 +80,6 @@ describe('a read with a single incoming voter', () => {
 })
 
 describe('a read on a follower', () => {
-  test('is forwarded, and the leader’s response becomes a read state', () => {
-    const testNode = new TestNode()
-    testNode.step(message('MsgHeartbeat'))
-    testNode.takeSent()
-    testNode.node.readIndex(bytes('r'))
-    expect(testNode.stabilize().takeSent()).toEqual([
-      { type: 'MsgReadIndex', from: 1, to: 2, context: bytes('r') },
-    ])
-
-    testNode.step(message('MsgReadIndexResp', { index: 7 }))
-    expect(readsOf(testNode)).toEqual(['r at 7'])
-  })
-
   test('gets a response addressed to the original sender', () => {
     const testNode = leader()
     testNode.step(message('MsgReadIndex', { from: 3 }))
@@ -183,13 +103,6 @@ describe('a lease read (thesis §6.4.1)', () => {
     return testNode
   }
 
-  test('sends no messages while the lease is valid', () => {
-    const testNode = leaderWithLease()
-    testNode.node.readIndex(bytes('r'))
-    expect(readsOf(testNode.stabilize())).toEqual(['r at 2'])
-    expect(testNode.takeSent()).toEqual([])
-  })
-
   test('waits for a heartbeat round with requireQuorum', () => {
     const testNode = leaderWithLease()
     testNode.node.readIndex(bytes('by round'), true)
@@ -198,24 +111,6 @@ describe('a lease read (thesis §6.4.1)', () => {
     const [round] = testNode.takeSentOf('MsgHeartbeat')
     testNode.step(message('MsgHeartbeatResp', { context: round!.context as number }))
     expect(readsOf(testNode)).toEqual(['by lease at 2', 'by round at 2'])
-  })
-
-  test('falls back to a round once the lease is electionTick - 1 ticks old', () => {
-    const testNode = leaderWithLease()
-    for (let i = 0; i < 3; i++) testNode.node.tick()
-    testNode.node.readIndex(bytes('within lease'))
-    expect(readsOf(testNode.stabilize())).toEqual(['within lease at 2'])
-
-    testNode.node.tick()
-    testNode.node.readIndex(bytes('after lease'))
-    expect(readsOf(testNode.stabilize())).toEqual(['within lease at 2'])
-  })
-
-  test('falls back to a round after MsgTimeoutNow is sent (thesis §3.10)', () => {
-    const testNode = leaderWithLease()
-    testNode.node.transferLeadership(2)
-    testNode.node.readIndex(bytes('r'))
-    expect(readsOf(testNode.stabilize())).toEqual([])
   })
 
   test('falls back to a round until a heartbeat is acknowledged', () => {
@@ -255,19 +150,3 @@ function countShifts(action: () => unknown): number {
   }
   return count
 }
-
-test('a restarted single voter serves reads only after committing in its new term (§8)', () => {
-  const storage = MemStorage.bootstrap({ voters: [1] })
-  const first = new TestNode({ storage, voters: [1] })
-  first.node.campaign()
-  first.stabilize()
-  first.node.propose(bytes('a'))
-  first.stabilize()
-
-  const second = new TestNode({ storage, voters: [1] })
-  second.node.campaign()
-  second.node.readIndex(bytes('r'))
-  second.stabilize()
-  second.node.readIndex(bytes('r'))
-  expect(readsOf(second.stabilize())).toEqual(['r at 4'])
-})

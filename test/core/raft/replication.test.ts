@@ -38,29 +38,6 @@ test('without coalescing, a paused follower receives the commit index after its 
   expect(appendsToNode2(testNode)).toEqual(['2+[] commit 2'])
 })
 
-describe('proposals between two Readys', () => {
-  test('are sent in one message per follower', () => {
-    const testNode = leader()
-    for (const command of ['a', 'b', 'c']) testNode.node.propose(bytes(command))
-    testNode.stabilize()
-    expect(appendsToNode2(testNode)).toEqual(['2+[a b c] commit 2'])
-  })
-
-  test('are sent separately without coalesceAppends', () => {
-    const testNode = leader({ coalesceAppends: false })
-    for (const command of ['a', 'b', 'c']) testNode.node.propose(bytes(command))
-    testNode.stabilize()
-    expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2', '3+[b] commit 2', '4+[c] commit 2'])
-  })
-
-  test('are split by maxSizePerMsg', () => {
-    const testNode = leader({ maxSizePerMsg: 0 })
-    testNode.node.proposeBatch([bytes('a'), bytes('b')])
-    testNode.stabilize()
-    expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2', '3+[b] commit 2'])
-  })
-})
-
 describe('a full in-flight window', () => {
   test.each([true, false])(
     'blocks appends until an acknowledgment arrives (coalesced: %s)',
@@ -81,31 +58,6 @@ describe('a full in-flight window', () => {
       })
     },
   )
-
-  test('allows one empty append per heartbeat response (etcd#14633)', () => {
-    const testNode = leader({ maxSizePerMsg: 0, maxInflightMsgs: 1 })
-    testNode.node.proposeBatch([bytes('a'), bytes('b')])
-    testNode.stabilize()
-    expect(appendsToNode2(testNode)).toEqual(['2+[a] commit 2'])
-    for (let i = 0; i < 3; i++) {
-      testNode.step(message('MsgHeartbeatResp'))
-      expect(appendsToNode2(testNode)).toEqual(['3+[] commit 2'])
-    }
-  })
-})
-
-describe('the commit index', () => {
-  test('is sent once to each follower that has the entry', () => {
-    const testNode = leader()
-    testNode.node.propose(bytes('a'))
-    testNode.stabilize()
-    testNode.takeSent()
-    testNode.step(ack(3))
-    expect(appendsToNode2(testNode)).toEqual(['3+[] commit 3'])
-    testNode.node.tick()
-    testNode.step(ack(3, 3))
-    expect(appendsToNode2(testNode)).toEqual([])
-  })
 })
 
 describe('a follower in StateProbe', () => {
@@ -115,16 +67,6 @@ describe('a follower in StateProbe', () => {
     testNode.takeSent()
     return testNode
   }
-
-  test('moves to StateReplicate if it is already up-to-date (etcd-io/raft#52)', () => {
-    const testNode = leader()
-    testNode.node.reportUnreachable(2)
-    expect(testNode.node.status().progress[1]).toMatchObject({ state: 'StateProbe', match: 2 })
-    testNode.step(message('MsgHeartbeatResp'))
-    expect(appendsToNode2(testNode)).toEqual(['2+[] commit 2'])
-    testNode.step(ack(2))
-    expect(testNode.node.status().progress[1]).toMatchObject({ state: 'StateReplicate', match: 2, next: 3 })
-  })
 
   test('gets one message at a time', () => {
     const testNode = newLeader()

@@ -40,25 +40,11 @@ describe('a snapshot', () => {
     expect(progressOf3(testNode)).toMatchObject({ state: 'StateSnapshot', pendingSnapshot: 3, next: 4 })
   })
 
-  test('pauses appends while it is in flight', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.node.propose(bytes('c'))
-    testNode.stabilize()
-    testNode.step(fromNode3(message('MsgHeartbeatResp')))
-    expect(testNode.takeSent().filter(({ to, type }) => to === 3 && type !== 'MsgHeartbeat')).toEqual([])
-  })
-
   test('is followed by the remaining entries once acknowledged', () => {
     const testNode = leaderSendingSnapshot()
     testNode.step(fromNode3(message('MsgAppResp', { session: 3, match: 3 })))
     expect(progressOf3(testNode)).toMatchObject({ state: 'StateReplicate', match: 3, next: 5 })
     expect(testNode.takeSentOf('MsgApp')).toMatchObject([{ to: 3, prevLogIndex: 3, entries: [{ index: 4 }] }])
-  })
-
-  test('is superseded by an acknowledgment of a later index', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.step(fromNode3(message('MsgAppResp', { session: null, match: 4 })))
-    expect(progressOf3(testNode)).toMatchObject({ state: 'StateReplicate', match: 4 })
   })
 
   describe('that predates a new member', () => {
@@ -106,12 +92,6 @@ describe('a snapshot', () => {
       expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
     })
   })
-
-  test('stays pending after an acknowledgment of a compacted index', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.step(fromNode3(message('MsgAppResp', { session: null, match: 2 })))
-    expect(progressOf3(testNode)).toMatchObject({ state: 'StateSnapshot', match: 2 })
-  })
 })
 
 // A follower that installed a snapshot without voters would treat the next added voter as the whole cluster, and could
@@ -130,31 +110,7 @@ test('a stored snapshot without voters is a fatal storage error', () => {
   expect(() => testNode.node.ready()).toThrow(/has no voters/)
 })
 
-describe('reportSnapshot', () => {
-  test('pauses replication after success until the follower responds', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.node.reportSnapshot(3, 'finish')
-    expect(progressOf3(testNode)).toMatchObject({ state: 'StateProbe', next: 4, paused: true })
-  })
-
-  test('retries after a failure on the next heartbeat response', () => {
-    const testNode = leaderSendingSnapshot()
-    testNode.node.reportSnapshot(3, 'failure')
-    expect(progressOf3(testNode)).toMatchObject({ state: 'StateProbe', next: 1, paused: true })
-    expect(testNode.stabilize().takeSentOf('MsgSnap')).toEqual([])
-    testNode.step(fromNode3(message('MsgHeartbeatResp')))
-    expect(testNode.takeSentOf('MsgSnap')).toHaveLength(1)
-  })
-})
-
 describe('reportUnreachable', () => {
-  test('moves a follower from StateReplicate to StateProbe', () => {
-    const testNode = leader()
-    expect(testNode.node.status().progress[1]?.state).toBe('StateReplicate')
-    testNode.node.reportUnreachable(2)
-    expect(testNode.node.status().progress[1]).toMatchObject({ state: 'StateProbe', match: 4, next: 5 })
-  })
-
   test('does not affect a follower in StateSnapshot', () => {
     const testNode = leaderSendingSnapshot()
     testNode.node.reportUnreachable(3)

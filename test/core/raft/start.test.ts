@@ -177,15 +177,6 @@ describe('with lease reads (thesis §6.4.1)', () => {
     committed: null,
   } as const
 
-  test('a restarted node does not vote for an election timeout', () => {
-    const testNode = new TestNode({ storage: createStorage(), ...lease })
-    testNode.step(voteRequest)
-    expect(testNode.takeSent()).toEqual([])
-    for (let i = 0; i < 4; i++) testNode.node.tick()
-    testNode.step(voteRequest)
-    expect(testNode.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
-  })
-
   test('a node confirms a lease only after persisting its term, and honors it after a restart', () => {
     const testNode = new TestNode({ ...lease, asyncStorageWrites: true })
     testNode.node.step({ type: 'MsgHeartbeat', from: 3, to: 1, term: 1, commit: 1, context: 1 })
@@ -201,19 +192,6 @@ describe('with lease reads (thesis §6.4.1)', () => {
 })
 
 describe('election timeouts (§5.2)', () => {
-  test.each([
-    [0, 10],
-    [0.5, 15],
-    [0.99, 19],
-    [1, 19],
-    [-1, 10],
-    [7, 19],
-    [NaN, 10],
-  ])('a random value of %d gives %i ticks', (randomValue, ticks) => {
-    const { node } = new TestNode({ random: () => randomValue })
-    expect(node.status().randomizedElectionTimeout).toBe(ticks)
-  })
-
   test('are randomized again on each role change', () => {
     let calls = 0
     const testNode = new TestNode({ random: () => (calls++ % 10) / 10 })

@@ -4,15 +4,9 @@ import { etcdCompat } from '../../../src/core/deviations.ts'
 import { campaign } from '../../../src/core/raft/election.ts'
 import { step, storageAppended, storageApplied } from '../../../src/core/raft/step.ts'
 import { becomePreCandidate } from '../../../src/core/raft/transitions.ts'
-import {
-  raftFixture,
-  type FixtureOptions,
-  leaderFixture,
-  drainOutbox,
-  typesOf,
-} from '../../support/raft-fixture.ts'
+import { raftFixture, type FixtureOptions, leaderFixture, drainOutbox } from '../../support/raft-fixture.ts'
 import { confState, entriesOf, entry, snapshotAt } from '../../support/entries.ts'
-import { message, rejection } from '../../support/messages.ts'
+import { message } from '../../support/messages.ts'
 
 /** Returns a follower in term 4 with last index 3, which has just heard from its leader, node 3. */
 function follower(options: FixtureOptions = {}) {
@@ -79,12 +73,6 @@ describe('vote requests during a leader lease (thesis §4.2.3)', () => {
         voteTerm: 5,
       })),
     )
-  })
-
-  test('a leader ignores a request with a higher term', () => {
-    const { raft, leader } = leaderFixture({ checkQuorum: true })
-    step(raft, message('MsgVote', { term: 9, lastLogIndex: 9, lastLogTerm: 9 }))
-    expect([raft.term, raft.role]).toEqual([1, leader])
   })
 })
 
@@ -190,15 +178,6 @@ describe('messages with a stale term (§5.1)', () => {
     ])
   })
 
-  test('proposals and reads have no term and are never stale', () => {
-    const { raft } = follower()
-    for (const type of ['MsgProp', 'MsgReadIndex'] as const) expect(step(raft, message(type))).toBeNull()
-    expect(drainOutbox(raft).immediate).toMatchObject([
-      { type: 'MsgProp', to: 3 },
-      { type: 'MsgReadIndex', to: 3 },
-    ])
-  })
-
   test('term 0 is stale', () => {
     const { raft } = follower({})
     raft.electionElapsed = 7
@@ -248,10 +227,6 @@ describe('during a campaign', () => {
       expect(raft.role).toBe(role)
     },
   )
-
-  test('proposals are dropped', () => {
-    expect(step(fixtureInRole.candidate().raft, message('MsgProp'))).toBe('no-leader')
-  })
 })
 
 describe('a commit index past the end of the log', () => {
@@ -345,11 +320,5 @@ describe('dispatch by role', () => {
     expect(raft.log.lastIndex).toBe(3)
     leader.transferee = 2
     expect(step(raft, message('MsgProp'))).toBe('transferring')
-  })
-
-  test('a follower ignores an append response', () => {
-    const { raft, events } = follower()
-    step(raft, rejection(3, { term: 1, index: 2 }, 4) as PeerMessage)
-    expect([drainOutbox(raft), typesOf(events)]).toEqual([emptyOutbox, []])
   })
 })

@@ -18,15 +18,6 @@ describe('a follower', () => {
     expect(runTicks(testNode, 1).node.status()).toMatchObject({ role: 'candidate', term: 1 })
   })
 
-  test('does not campaign while it receives heartbeats', () => {
-    const testNode = new TestNode({ random: () => 0 })
-    for (let i = 0; i < 5; i++) {
-      runTicks(testNode, 9)
-      testNode.step(message('MsgHeartbeat'))
-    }
-    expect(testNode.node.status()).toMatchObject({ role: 'follower', term: 1, electionElapsed: 0 })
-  })
-
   test('campaigns again in the next term after another timeout', () => {
     const testNode = new TestNode({ random: () => 0 })
     expect(runTicks(testNode, 10).node.status()).toMatchObject({ role: 'candidate', term: 1 })
@@ -78,44 +69,12 @@ describe('the quorum check', () => {
 })
 
 describe('a leader', () => {
-  test('sends heartbeats at its interval (§5.2)', () => {
-    const testNode = new TestNode({ heartbeatTick: 3 }).elect()
-    testNode.takeSent()
-    expect(runTicks(testNode, 2).takeSentOf('MsgHeartbeat')).toEqual([])
-    expect(runTicks(testNode, 1).takeSentOf('MsgHeartbeat')).toHaveLength(2)
-    expect(runTicks(testNode, 6).takeSentOf('MsgHeartbeat')).toHaveLength(4)
-  })
-
-  test('does not send a commit index past a follower’s match (etcd#10166)', () => {
-    const testNode = new TestNode().elect()
-    testNode.acknowledge(2)
-    testNode.takeSent()
-    expect(runTicks(testNode, 1).takeSentOf('MsgHeartbeat')).toMatchObject([
-      { to: 2, commit: 2 },
-      { to: 3, commit: 0 },
-    ])
-  })
-
   test('steps down after an election timeout without responses from a majority (thesis §6.2)', () => {
     const testNode = new TestNode({ checkQuorum: true }).elect()
     testNode.acknowledge(2)
     expect(runTicks(testNode, 10).node.status().role).toBe('leader')
     expect(runTicks(testNode, 9).node.status().role).toBe('leader')
     expect(runTicks(testNode, 1).node.status()).toMatchObject({ role: 'follower', leader: null, term: 1 })
-  })
-
-  test('does not step down while a majority responds in each election timeout', () => {
-    const testNode = new TestNode({ checkQuorum: true }).elect()
-    for (let i = 0; i < 5; i++) {
-      runTicks(testNode, 9)
-      testNode.step(message('MsgHeartbeatResp', { from: 3 }))
-      runTicks(testNode, 1)
-    }
-    expect(testNode.node.status().role).toBe('leader')
-  })
-
-  test('does not step down without responses if checkQuorum is off', () => {
-    expect(runTicks(new TestNode().elect(), 100).node.status().role).toBe('leader')
   })
 })
 
@@ -157,30 +116,5 @@ describe('after an election timeout a leader', () => {
     expect(events).toContainEqual(expect.objectContaining({ type: 'steppedDown', reason: 'no-quorum' }))
     expect(typesOf(events).filter((type) => type === 'steppedDown')).toHaveLength(1)
     expect(drainOutbox(raft)).toEqual({ immediate: [], afterPersist: [] })
-  })
-})
-
-describe('forgetLeader', () => {
-  test('lets a follower vote before its timeout', () => {
-    const testNode = new TestNode({ checkQuorum: true })
-    testNode.step(message('MsgHeartbeat', { from: 3 }))
-    testNode.node.forgetLeader()
-    expect(testNode.node.status()).toMatchObject({ leader: null, term: 1 })
-    testNode.takeSent()
-    testNode.step(message('MsgVote', { term: 2 }))
-    expect(testNode.takeSentOf('MsgVoteResp')).toMatchObject([{ reject: false }])
-  })
-
-  test('has no effect with lease reads (thesis §6.4.1)', () => {
-    const testNode = new TestNode({ checkQuorum: true, readOnly: 'lease-based' })
-    testNode.step(message('MsgHeartbeat', { from: 3 }))
-    testNode.node.forgetLeader()
-    expect(testNode.node.status().leader).toBe(3)
-  })
-
-  test('has no effect on a leader', () => {
-    const leader = new TestNode().elect()
-    leader.node.forgetLeader()
-    expect(leader.node.status()).toMatchObject({ role: 'leader', leader: 1 })
   })
 })

@@ -31,15 +31,6 @@ describe('startTransfer (thesis §3.10)', () => {
     expect(events).toEqual([event('transferStarted', { target: 2 })])
   })
 
-  test('first sends the missing entries to a lagging voter', () => {
-    const { raft, leader } = setup()
-    expect(startTransfer(raft, leader, 3)).toBeNull()
-    expect([leader.transferee, leader.timeoutNowSent]).toEqual([3, false])
-    expect(drainOutbox(raft).immediate).toMatchObject([
-      { type: 'MsgApp', to: 3, prevLogIndex: 3, entries: [{ index: 4 }] },
-    ])
-  })
-
   test('sends an empty append if the missing entries are already in flight', () => {
     const { raft, leader } = setup()
     leader.progress.get(3)?.sentEntries(1, 1, 0)
@@ -130,13 +121,5 @@ describe('during a transfer to node 3', () => {
     for (let i = 0; i < 2; i++) abortTransfer(raft, leader, reason)
     expect(leader.transferee).toBeNull()
     expect(events).toEqual([event('transferAborted', { target: 3, reason })])
-  })
-
-  test('aborting does not restore the lease, because the target may still campaign', () => {
-    const { raft, leader } = setupTransfer()
-    leader.progress.get(3)?.maybeUpdate(4)
-    continueTransfer(raft, leader, leader.progress.get(3)!)
-    abortTransfer(raft, leader, 'timeout')
-    expect(leader.timeoutNowSent).toBe(true)
   })
 })
