@@ -35,7 +35,9 @@ export default defineConfig([
     format: 'esm',
     entry: {
       ...entryPoints,
-      // Not a public entry point. A separate chunk lets bundlers drop eventemitter3 when only RawNode is used.
+      // Not public entry points. Modules share a chunk if the same entries reach them, so these two keep RawNode and
+      // MemStorage out of the chunk that imports eventemitter3. A bundler can then drop it when RaftNode is not used.
+      'raft-node': 'src/node/raft-node.ts',
       'raw-node': 'src/core/raw-node.ts',
       'quorate-wal': 'src/storage/wal/cli.ts',
     },
