@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { readLink } from '../../examples/visualizer/session/link.ts'
 import { bundle } from '../mutants/inject.ts'
@@ -10,9 +11,26 @@ import { mutants } from '../mutants/catalog.ts'
 import { emptyTotals, runSeed, minSeedsForCoverage, missingCoverage, type Totals } from './batch.ts'
 import { parseSimOptions } from './options.ts'
 
-const program = ['--import', 'tsx', 'tools/sim/main.ts']
+const main = 'tools/sim/main.ts'
+
+// tsx takes two seconds to load both simulators, so most tests run a bundle. It must find esbuild, and be two
+// folders below the root of the repository like its sources.
+const program = `node_modules/.cache/quorate-sim-${process.pid}.mjs`
+beforeAll(async () => {
+  await build({
+    entryPoints: [main],
+    outfile: program,
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+  })
+})
+afterAll(() => rmSync(program))
+
 const run = async (...args: string[]): Promise<string> =>
-  (await promisify(execFile)(process.execPath, [...program, ...args])).stdout
+  (await promisify(execFile)(process.execPath, [program, ...args])).stdout
 
 test.each([
   { args: ['--seed', '1.5'], message: "Expected --seed to be an integer from 0 to 4294967295, got '1.5'" },
@@ -42,7 +60,7 @@ test.each([
 })
 
 test('exits with code 2 and runs nothing for an invalid seed', () => {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [...program, '--seed', '1.5'], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['--import', 'tsx', main, '--seed', '1.5'], {
     encoding: 'utf8',
   })
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' })

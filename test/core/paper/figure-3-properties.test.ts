@@ -9,6 +9,12 @@ import { commands } from '../../support/entries.ts'
 const ids = [1, 2, 3, 4, 5]
 const entryKeys = (entries: readonly Entry[]) => entries.map((e) => `${e.term}:${commands([e]).join()}`)
 
+interface Server {
+  readonly id: number
+  readonly log: readonly string[]
+  readonly applied: readonly string[]
+}
+
 /** Counts the violations of each property during one run. */
 class PropertyChecker {
   readonly leaders = new Map<number, number>()
@@ -17,13 +23,13 @@ class PropertyChecker {
   readonly #leaderLogs = new Map<number, readonly string[]>()
 
   check(c: Cluster, up: readonly number[]): void {
-    for (const id of up) this.#checkServer(c, id)
-    for (const a of ids) for (const b of ids) if (a < b) this.#compare(c, a, b)
+    const servers = ids.map((id) => ({ id, log: entryKeys(c.entries(id)), applied: c.applied(id) }))
+    for (const id of up) this.#checkServer(c, servers[ids.indexOf(id)]!)
+    for (const a of servers) for (const b of servers) if (a.id < b.id) this.#compare(a, b)
   }
 
-  #checkServer(c: Cluster, id: number): void {
+  #checkServer(c: Cluster, { id, log }: Server): void {
     const { role, term, commit } = c.status(id)
-    const log = entryKeys(c.entries(id))
     if (role === 'leader') {
       if ((this.leaders.get(term) ?? id) !== id) this.violations.election++
       this.leaders.set(term, id)
@@ -39,11 +45,11 @@ class PropertyChecker {
     if (isLatestLeader && this.committed.some((key, i) => log[i] !== key)) this.violations.completeness++
   }
 
-  #compare(c: Cluster, a: number, b: number): void {
-    const [logA, logB] = [entryKeys(c.entries(a)), entryKeys(c.entries(b))]
+  #compare(a: Server, b: Server): void {
+    const [logA, logB] = [a.log, b.log]
     const lastMatch = logA.findLastIndex((key, i) => key.split(':')[0] === logB[i]?.split(':')[0])
     if (logA.slice(0, lastMatch + 1).some((key, i) => key !== logB[i])) this.violations.matching++
-    const [applied, longer] = [c.applied(a), c.applied(b)].sort((x, y) => x.length - y.length)
+    const [applied, longer] = [a.applied, b.applied].sort((x, y) => x.length - y.length)
     if (applied?.some((command, i) => longer?.[i] !== command)) this.violations.stateMachine++
   }
 }
