@@ -36,15 +36,15 @@ export function assert(condition: boolean, expected: string, actual: string): vo
   if (!condition) throw new ConformanceError(`Expected ${expected}, got ${actual}`)
 }
 
-/** Accepts any exception, because the contracts do not specify error classes. */
-export function assertThrows(label: string, action: () => unknown): void {
-  if (!didThrow(action))
+/** Accepts any exception or rejection, because the contracts do not specify error classes. */
+export async function assertThrows(label: string, action: () => unknown): Promise<void> {
+  if (!(await didThrow(action)))
     throw new ConformanceError(`Expected ${label} to be rejected, but no error was thrown`)
 }
 
-export function didThrow(action: () => unknown): boolean {
+export async function didThrow(action: () => unknown): Promise<boolean> {
   try {
-    action()
+    await action()
     return false
   } catch {
     return true
@@ -52,9 +52,12 @@ export function didThrow(action: () => unknown): boolean {
 }
 
 /** Runs `action` and prefixes any error with `context`. */
-export function withContext<Result>(context: string, action: () => Result): Result {
+export async function withContext<Result>(
+  context: string,
+  action: () => Result | Promise<Result>,
+): Promise<Result> {
   try {
-    return action()
+    return await action()
   } catch (error) {
     throw addContext(context, error)
   }

@@ -187,7 +187,7 @@ describe('WalStorage.snapshotStore', () => {
     ['ENOSPC', 'ERR_WAL_FULL'],
   ])('leaves nothing behind and does not affect the log after %s in any call', async (code, expected) => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const [paths, openFiles] = [disk.paths(), disk.openFiles]
     const calls = recordCalls(disk)
     const ref = await storage.snapshotStore.save([body])
@@ -207,7 +207,7 @@ describe('WalStorage.snapshotStore', () => {
 
   test('is closed with the log, without waiting for a stalled source or reader', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const store = storage.snapshotStore
     const ref = await store.save([new Uint8Array(300_000)])
     const paths = disk.paths()
@@ -231,10 +231,10 @@ describe('WalStorage.snapshotStore', () => {
 
   test('cannot delete the files of its successor after the lock is lost', async () => {
     const disk = new SimulatedFileSystem()
-    const { snapshotStore } = openOn(disk)
+    const { snapshotStore } = await openOn(disk)
     const ref = await snapshotStore.save([body])
     disk.crash()
-    const successor = openOn(disk)
+    const successor = await openOn(disk)
     expect(await errorCodeOf(snapshotStore.delete(ref))).toBe('ERR_WAL_FAILED')
     deepStrictEqual(await collect(successor.snapshotStore.read(ref)), body)
   })

@@ -190,7 +190,7 @@ test('WalStorage keeps acknowledged data under reordered calls, random errors, c
     }
     let acked = 0
     for (let start = 0; start < 15; start++) {
-      const checked = openOn(disk.durableCopy(() => random() < 0.5))
+      const checked = await openOn(disk.durableCopy(() => random() < 0.5))
       expect(
         Math.min(checked.lastIndex(), checked.hardState()?.term ?? 0),
         `seed ${seed}`,

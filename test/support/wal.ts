@@ -6,8 +6,8 @@ import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 
 const directory = '/wal'
 
-export function openOn(disk: SimulatedFileSystem, options: Partial<WalOptions> = {}): WalStorage {
-  return WalStorage.openSync({
+export function openOn(disk: SimulatedFileSystem, options: Partial<WalOptions> = {}): Promise<WalStorage> {
+  return WalStorage.open({
     directory,
     cluster: 'test',
     node: 1,
@@ -127,10 +127,10 @@ export async function errorCodeOf(promise: Promise<unknown>): Promise<unknown> {
   return 'resolved'
 }
 
-/** Returns the `WalError` that `call` must throw. */
-export function walErrorOf(call: () => unknown): WalError {
+/** Returns the `WalError` that `call` must throw or reject with. */
+export async function walErrorOf(call: () => unknown): Promise<WalError> {
   try {
-    call()
+    await call()
   } catch (error) {
     if (error instanceof WalError) return error
     throw error

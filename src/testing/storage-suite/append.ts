@@ -1,7 +1,7 @@
-/** Tests of `Storage.append`: entries, hard state and invalid batches. */
+/** Tests of writing a batch: entries, hard state and invalid batches. */
 
 import type { HardState } from '../../core/types.ts'
-import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
 import { deepCopy, didThrow, assertThrows, assertEqual } from '../assert.ts'
 import { storageCase, type StorageCase } from './fixture.ts'
 import {
@@ -20,7 +20,7 @@ import {
 } from './helpers.ts'
 
 /** Asserts that the log starts at index 4 and has exactly these terms. */
-function assertTerms(storage: Storage, terms: readonly number[]): void {
+function assertTerms(storage: AsyncStorage, terms: readonly number[]): void {
   const last = 3 + terms.length
   assertEqual('lastIndex()', storage.lastIndex(), last)
   assertEqual('firstIndex()', storage.firstIndex(), 4)
@@ -30,44 +30,44 @@ function assertTerms(storage: Storage, terms: readonly number[]): void {
 }
 
 const entryCases: readonly StorageCase[] = [
-  storageCase('appends entries to the end of the log', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([4, 5], 10) })
+  storageCase('appends entries to the end of the log', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([4, 5], 10) })
     assertTerms(storage, [1, 1, 2, 2, 4, 4, 4, 5])
   }),
-  storageCase('starts a new log at index 1', (storage) => {
-    write(storage, { entries: entriesOf([1, 1]) })
-    write(storage, { entries: entriesOf([2], 3) })
+  storageCase('starts a new log at index 1', async (storage) => {
+    await write(storage, { entries: entriesOf([1, 1]) })
+    await write(storage, { entries: entriesOf([2], 3) })
     assertEqual('firstIndex()', storage.firstIndex(), 1)
     assertEqual('entries(1, 4, Infinity)', storage.entries(1, 4, Infinity), entriesOf([1, 1, 2]))
   }),
-  storageCase('truncates the log after overwritten entries', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5], 6) })
+  storageCase('truncates the log after overwritten entries', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5], 6) })
     assertTerms(storage, [1, 1, 5])
     assertEqual('entries(6, 8, Infinity)', storage.entries(6, 8, Infinity), 'unavailable')
   }),
-  storageCase('overwrites and extends the log in one batch', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5, 5, 5, 6], 8) })
+  storageCase('overwrites and extends the log in one batch', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5, 5, 5, 6], 8) })
     assertTerms(storage, [1, 1, 2, 2, 5, 5, 5, 6])
   }),
-  storageCase('overwrites only the last entry', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5], 9) })
+  storageCase('overwrites only the last entry', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5], 9) })
     assertTerms(storage, [1, 1, 2, 2, 4, 5])
   }),
-  storageCase('overwrites the log from its first entry', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([2, 3], 4) })
+  storageCase('overwrites the log from its first entry', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([2, 3], 4) })
     assertTerms(storage, [2, 3])
     assertEqual('term(3)', storage.term(3), 1)
   }),
-  storageCase('overwrites the tail repeatedly', (storage) => {
-    fill(storage)
+  storageCase('overwrites the tail repeatedly', async (storage) => {
+    await fill(storage)
     for (let term = 5; term < 30; term++) {
       const count = 1 + (term % 4)
-      write(storage, {
+      await write(storage, {
         entries: entriesOf(
           Array.from({ length: count }, () => term),
           7,
@@ -76,20 +76,20 @@ const entryCases: readonly StorageCase[] = [
       assertTerms(storage, [1, 1, 2, ...Array.from({ length: count }, () => term)])
     }
   }),
-  storageCase('truncates the log even if the new entries equal the old ones', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([2, 2], 6) })
+  storageCase('truncates the log even if the new entries equal the old ones', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([2, 2], 6) })
     assertTerms(storage, [1, 1, 2, 2])
   }),
-  storageCase('appends after a truncation', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5], 6) })
-    write(storage, { entries: entriesOf([5, 6], 7) })
+  storageCase('appends after a truncation', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5], 6) })
+    await write(storage, { entries: entriesOf([5, 6], 7) })
     assertTerms(storage, [1, 1, 5, 5, 6])
   }),
-  storageCase('keeps the snapshot, configuration and hard state when appending entries', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5], 6) })
+  storageCase('keeps the snapshot, configuration and hard state when appending entries', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5], 6) })
     assertEqual('snapshot()', storage.snapshot(), snapshotAt(3, 1))
     assertEqual('confState()', storage.confState(), { confState: snapshotAt(3, 1).confState, index: 3 })
     assertEqual('hardState()', storage.hardState(), filledState)
@@ -105,70 +105,70 @@ const states: readonly HardState[] = [
 ]
 
 const hardStateCases: readonly StorageCase[] = [
-  storageCase('replaces every field of the hard state and changes nothing else', (storage) => {
-    fill(storage)
+  storageCase('replaces every field of the hard state and changes nothing else', async (storage) => {
+    await fill(storage)
     const before = contentsOf(storage)
     for (const hardState of states) {
-      write(storage, { hardState })
+      await write(storage, { hardState })
       assertEqual('the storage after a hard state', contentsOf(storage), { ...before, hardState })
     }
   }),
-  storageCase('stores a hard state without a vote', (storage) => {
-    write(storage, { hardState: { term: 1, vote: null, commit: 0 } })
+  storageCase('stores a hard state without a vote', async (storage) => {
+    await write(storage, { hardState: { term: 1, vote: null, commit: 0 } })
     assertEqual('hardState()', storage.hardState(), { term: 1, vote: null, commit: 0 })
     assertEqual('lastIndex()', storage.lastIndex(), 0)
   }),
-  storageCase('keeps the hard state if a batch has none', (storage) => {
-    fill(storage)
-    write(storage, { entries: [entry(10, 4)] })
+  storageCase('keeps the hard state if a batch has none', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: [entry(10, 4)] })
     assertEqual('hardState() after entries', storage.hardState(), filledState)
-    write(storage, { snapshot: snapshotAt(12, 4) })
+    await write(storage, { snapshot: snapshotAt(12, 4) })
     assertEqual('hardState() after a snapshot', storage.hardState(), filledState)
   }),
-  storageCase('stores a hard state and entries from one batch', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([6], 8), hardState: { term: 6, vote: 3, commit: 8 } })
+  storageCase('stores a hard state and entries from one batch', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([6], 8), hardState: { term: 6, vote: 3, commit: 8 } })
     assertTerms(storage, [1, 1, 2, 2, 6])
     assertEqual('hardState()', storage.hardState(), { term: 6, vote: 3, commit: 8 })
   }),
 ]
 
 const batchCases: readonly StorageCase[] = [
-  storageCase('changes nothing for an empty batch', (storage) => {
-    fill(storage)
+  storageCase('changes nothing for an empty batch', async (storage) => {
+    await fill(storage)
     const before = deepCopy(contentsOf(storage))
-    write(storage, {})
-    write(storage, { mustSync: false })
+    await write(storage, {})
+    await write(storage, { mustSync: false })
     assertEqual('the storage after an empty batch', contentsOf(storage), before)
   }),
-  storageCase('makes unsynced writes readable immediately', (storage) => {
-    fill(storage)
+  storageCase('makes unsynced writes readable immediately', async (storage) => {
+    await fill(storage)
     const hardState = { term: 4, vote: 2, commit: 9 }
-    write(storage, { entries: entriesOf([4, 4], 10), hardState, mustSync: false })
+    await write(storage, { entries: entriesOf([4, 4], 10), hardState, mustSync: false })
     assertTerms(storage, [1, 1, 2, 2, 4, 4, 4, 4])
     assertEqual('hardState()', storage.hardState(), hardState)
   }),
-  storageCase('does not mutate a batch', (storage) => {
+  storageCase('does not mutate a batch', async (storage) => {
     const batch = batchOf({
       snapshot: snapshotAt(5, 2, joint),
       entries: entryVariants(6, 3),
       hardState: { term: 3, vote: 1, commit: 5 },
     })
     const before = deepCopy(batch)
-    storage.append(batch)
-    write(storage, { entries: entriesOf([3], 17) })
-    write(storage, { entries: entriesOf([4, 4], 9) })
+    await storage.write(batch)
+    await write(storage, { entries: entriesOf([3], 17) })
+    await write(storage, { entries: entriesOf([4, 4], 9) })
     assertEqual('the batch that was written', batch, before)
     assertEqual('entries(6, 9, Infinity)', storage.entries(6, 9, Infinity), before.entries.slice(0, 3))
     assertEqual('lastIndex()', storage.lastIndex(), 10)
   }),
-  storageCase('stores 10,000 entries written in 1,000 batches', (storage) => {
+  storageCase('stores 10,000 entries written in 1,000 batches', async (storage) => {
     for (let first = 1; first < 10_000; first += 10) {
       const entries = entriesOf(
         Array.from({ length: 10 }, () => Math.ceil(first / 1000)),
         first,
       )
-      write(storage, { entries, mustSync: first % 1000 === 991 })
+      await write(storage, { entries, mustSync: first % 1000 === 991 })
     }
     assertEqual('lastIndex()', storage.lastIndex(), 10_000)
     for (const index of [1, 999, 1000, 1001, 5000, 9999, 10_000]) {
@@ -184,14 +184,18 @@ const batchCases: readonly StorageCase[] = [
 const hardState: HardState = { term: 99, vote: 9, commit: 7 }
 
 /** Asserts that the batch is rejected without side effects and that the storage remains usable. */
-function assertRejected(storage: Storage, description: string, parts: Partial<WriteBatch>): void {
-  fill(storage)
+async function assertRejected(
+  storage: AsyncStorage,
+  description: string,
+  parts: Partial<WriteBatch>,
+): Promise<void> {
+  await fill(storage)
   const before = deepCopy(contentsOf(storage))
-  assertThrows(`a batch with ${description}`, () => {
-    storage.append(batchOf({ hardState, ...parts }))
+  await assertThrows(`a batch with ${description}`, async () => {
+    await storage.write(batchOf({ hardState, ...parts }))
   })
   assertEqual(`the storage after rejecting a batch with ${description}`, contentsOf(storage), before)
-  write(storage, { entries: entriesOf([5, 5], 10) })
+  await write(storage, { entries: entriesOf([5, 5], 10) })
   assertEqual(
     `the terms after a valid batch that follows one with ${description}`,
     contentsOf(storage).terms,
@@ -214,34 +218,34 @@ const invalidBatches: readonly (readonly [what: string, parts: Partial<WriteBatc
 ]
 
 const rejectionCases: readonly StorageCase[] = invalidBatches.map(([description, parts]) =>
-  storageCase(`atomically rejects a batch with ${description}`, (storage) => {
-    assertRejected(storage, description, parts)
+  storageCase(`atomically rejects a batch with ${description}`, async (storage) => {
+    await assertRejected(storage, description, parts)
   }),
 )
 
 const otherRejectionCases: readonly StorageCase[] = [
-  storageCase('rejects a first entry whose index is not 1', (storage) => {
+  storageCase('rejects a first entry whose index is not 1', async (storage) => {
     const before = deepCopy(contentsOf(storage))
-    assertThrows('a batch that begins at 2', () => {
-      write(storage, { entries: entriesOf([1], 2), hardState })
+    await assertThrows('a batch that begins at 2', async () => {
+      await write(storage, { entries: entriesOf([1], 2), hardState })
     })
     assertEqual('the storage after rejecting the batch', contentsOf(storage), before)
   }),
-  storageCase('does not install a snapshot older than the current one', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(20, 5) })
+  storageCase('does not install a snapshot older than the current one', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(20, 5) })
     const before = deepCopy(contentsOf(storage))
     // The storage may either throw or ignore it.
-    didThrow(() => {
-      write(storage, { snapshot: snapshotAt(8, 5, members([9])) })
+    await didThrow(async () => {
+      await write(storage, { snapshot: snapshotAt(8, 5, members([9])) })
     })
     assertEqual('the storage after an older snapshot', contentsOf(storage), before)
   }),
-  storageCase('does not install a snapshot at index 0', (storage) => {
-    write(storage, { entries: entriesOf([1, 1], 1), hardState: { term: 1, vote: null, commit: 1 } })
+  storageCase('does not install a snapshot at index 0', async (storage) => {
+    await write(storage, { entries: entriesOf([1, 1], 1), hardState: { term: 1, vote: null, commit: 1 } })
     const before = deepCopy(contentsOf(storage))
-    didThrow(() => {
-      write(storage, { snapshot: snapshotAt(0, 0) })
+    await didThrow(async () => {
+      await write(storage, { snapshot: snapshotAt(0, 0) })
     })
     assertEqual('the storage after a snapshot of index 0', contentsOf(storage), before)
   }),
@@ -250,10 +254,10 @@ const otherRejectionCases: readonly StorageCase[] = [
     needs: 'reopen',
     async run(fixture) {
       const storage = await fixture.open()
-      fill(storage)
+      await fill(storage)
       const before = deepCopy(contentsOf(storage))
-      assertThrows('a batch with a gap', () => {
-        write(storage, { hardState, entries: [entry(10, 5), entry(12, 5)] })
+      await assertThrows('a batch with a gap', async () => {
+        await write(storage, { hardState, entries: [entry(10, 5), entry(12, 5)] })
       })
       assertEqual('the storage after a restart', contentsOf(await fixture.reopen(storage)), before)
     },

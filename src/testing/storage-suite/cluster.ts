@@ -4,7 +4,7 @@ import { invariants } from '../../core/invariants.ts'
 import type { PeerMessage } from '../../core/messages.ts'
 import { RawNode } from '../../core/raw-node.ts'
 import type { ConfChangeProposal, ConfState, Entry, NodeId, Snapshot } from '../../core/types.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 import { ConformanceError, withContext, assert, assertEqual } from '../assert.ts'
 import type { StorageFixture, StorageCase } from './fixture.ts'
 import { bytes, entriesIn, members, write } from './helpers.ts'
@@ -12,13 +12,13 @@ import { bytes, entriesIn, members, write } from './helpers.ts'
 /** A node whose state machine is the list of applied commands. */
 class Member {
   readonly id: NodeId
-  storage: Storage
+  storage: AsyncStorage
   raw: RawNode
   applied: readonly string[] = []
   appliedIndex: number
   #confState: ConfState
 
-  constructor(id: NodeId, storage: Storage) {
+  constructor(id: NodeId, storage: AsyncStorage) {
     this.id = id
     this.storage = storage
     this.raw = this.#start(storage)
@@ -28,7 +28,7 @@ class Member {
   }
 
   /** Restarts from storage, losing the in-memory state machine. */
-  restart(storage: Storage): void {
+  restart(storage: AsyncStorage): void {
     this.storage = storage
     this.raw = this.#start(storage)
     this.appliedIndex = snapshotIndex(storage)
@@ -38,13 +38,13 @@ class Member {
   }
 
   /** Processes all pending Readys and returns the messages to send. */
-  processReady(): readonly PeerMessage[] {
+  async processReady(): Promise<readonly PeerMessage[]> {
     const sent: PeerMessage[] = []
     while (this.raw.hasReady()) {
       const ready = this.raw.ready()
       sent.push(...ready.messages)
       // Applications pass the Ready itself as the batch, extra fields included.
-      this.storage.append(ready)
+      await this.storage.write(ready)
       sent.push(...ready.persistedMessages)
       if (ready.snapshot !== null) this.#restore(ready.snapshot)
       for (const entry of ready.committedEntries) this.#apply(entry)
@@ -54,12 +54,12 @@ class Member {
   }
 
   /** Takes a snapshot and compacts all but the last `trailing` applied entries. */
-  compact(trailing: number): void {
-    this.storage.createSnapshot(this.appliedIndex, this.#confState, bytes(this.applied.join('\n')))
+  async compact(trailing: number): Promise<void> {
+    await this.storage.writeSnapshot(this.appliedIndex, this.#confState, bytes(this.applied.join('\n')))
     this.storage.compact(this.appliedIndex - trailing)
   }
 
-  #start(storage: Storage): RawNode {
+  #start(storage: AsyncStorage): RawNode {
     return new RawNode({ id: this.id, storage, invariants, maxSizePerMsg: 200 })
   }
 
@@ -81,7 +81,7 @@ class Member {
   }
 }
 
-function snapshotIndex(storage: Storage): number {
+function snapshotIndex(storage: AsyncStorage): number {
   const snapshot = storage.snapshot()
   return typeof snapshot === 'string' ? 0 : snapshot.index
 }
@@ -94,11 +94,11 @@ class Cluster {
   readonly members: Member[]
   readonly isolated: Set<NodeId> = new Set()
 
-  constructor(storages: readonly Storage[]) {
+  constructor(storages: readonly AsyncStorage[]) {
     this.members = storages.map((storage, i) => new Member(i + 1, storage))
   }
 
-  add(storage: Storage): Member {
+  add(storage: AsyncStorage): Member {
     const member = new Member(this.members.length + 1, storage)
     this.members.push(member)
     return member
@@ -114,58 +114,63 @@ class Cluster {
   }
 
   /** Ticks and delivers messages until the condition holds. */
-  runUntil(description: string, condition: () => boolean): void {
-    withContext(`waiting until ${description}`, () => {
+  async runUntil(description: string, condition: () => boolean): Promise<void> {
+    await withContext(`waiting until ${description}`, async () => {
       for (let tick = 0; !condition(); tick++) {
         if (tick > 300) throw new ConformanceError(`Timed out after 300 ticks; ${this.#describe()}`)
-        this.deliver()
+        await this.deliver()
         for (const { raw } of this.members) raw.tick()
       }
-      this.deliver()
+      await this.deliver()
     })
   }
 
   /** Proposes `count` commands and waits until all connected nodes have applied them. */
-  propose(name: string, count: number): void {
+  async propose(name: string, count: number): Promise<void> {
     for (let i = 1; i <= count; i++) {
       this.leader?.raw.propose(bytes(`${name} ${i}`))
-      if (i % 3 === 0) this.deliver()
+      if (i % 3 === 0) await this.deliver()
     }
     const last = `${name} ${count}`
-    this.runUntil(`all connected nodes have applied "${last}"`, () =>
+    await this.runUntil(`all connected nodes have applied "${last}"`, () =>
       this.#connected.every(({ applied }) => applied.at(-1) === last),
     )
   }
 
-  change(change: ConfChangeProposal): void {
+  async change(change: ConfChangeProposal): Promise<void> {
     this.leader?.raw.proposeConfChange(change)
     const changeIndex = this.leader?.raw.status().lastIndex ?? 0
-    this.runUntil('all connected nodes have applied the configuration change', () =>
+    await this.runUntil('all connected nodes have applied the configuration change', () =>
       this.#connected.every(({ appliedIndex }) => appliedIndex >= changeIndex),
     )
   }
 
   /** Delivers messages until there are none. */
-  deliver(): void {
-    let messages = this.members.flatMap((member) => this.#drain(member))
+  async deliver(): Promise<void> {
+    let messages = await this.#drain()
     for (let round = 1; messages.length > 0; round++) {
       if (round > 300)
         throw new ConformanceError(`Nodes are still sending ${messages[0]?.type ?? ''} after 300 rounds`)
-      for (const message of messages) this.#deliverOne(message)
-      messages = this.members.flatMap((member) => this.#drain(member))
+      for (const message of messages) await this.#deliverOne(message)
+      messages = await this.#drain()
     }
   }
 
-  #drain(member: Member): readonly PeerMessage[] {
-    return withContext(`node ${member.id}`, () => member.processReady())
+  async #drain(): Promise<readonly PeerMessage[]> {
+    const sent: PeerMessage[] = []
+    for (const member of this.members)
+      sent.push(...(await withContext(`node ${member.id}`, () => member.processReady())))
+    return sent
   }
 
-  #deliverOne(message: PeerMessage): void {
+  async #deliverOne(message: PeerMessage): Promise<void> {
     const { from, to } = message
     const target = this.members[to - 1]
     const isLost = target === undefined || this.isolated.has(from) || this.isolated.has(to)
     if (!isLost)
-      withContext(`node ${to} handling a ${message.type} from node ${from}`, () => target.raw.step(message))
+      await withContext(`node ${to} handling a ${message.type} from node ${from}`, () =>
+        target.raw.step(message),
+      )
     if (message.type === 'MsgSnap')
       this.members[from - 1]?.raw.reportSnapshot(to, isLost ? 'failure' : 'finish')
   }
@@ -179,14 +184,16 @@ class Cluster {
 
 /** Bootstraps three voters and waits for a leader. */
 async function startCluster(fixture: StorageFixture): Promise<Cluster> {
-  const storages: Storage[] = []
+  const storages: AsyncStorage[] = []
   for (let id = 1; id <= 3; id++) {
     const storage = await fixture.open()
-    write(storage, { snapshot: { index: 1, term: 1, confState: members([1, 2, 3]), data: new Uint8Array() } })
+    await write(storage, {
+      snapshot: { index: 1, term: 1, confState: members([1, 2, 3]), data: new Uint8Array() },
+    })
     storages.push(storage)
   }
   const cluster = new Cluster(storages)
-  cluster.runUntil('there is a leader', () => cluster.leader !== undefined)
+  await cluster.runUntil('there is a leader', () => cluster.leader !== undefined)
   return cluster
 }
 
@@ -218,7 +225,7 @@ export const clusterCases: readonly StorageCase[] = [
     name: 'a cluster elects a leader and replicates',
     async run(fixture) {
       const cluster = await startCluster(fixture)
-      cluster.propose('first', 20)
+      await cluster.propose('first', 20)
       assertEqual('the number of commands applied', cluster.leader?.applied.length, 20)
       assertConverged(cluster)
     },
@@ -227,17 +234,17 @@ export const clusterCases: readonly StorageCase[] = [
     name: 'a cluster overwrites the uncommitted entries of a deposed leader',
     async run(fixture) {
       const cluster = await startCluster(fixture)
-      cluster.propose('first', 5)
+      await cluster.propose('first', 5)
       const old = cluster.leader as Member
       cluster.isolated.add(old.id)
       for (let i = 0; i < 7; i++) old.raw.propose(Uint8Array.of(i))
-      cluster.runUntil(
+      await cluster.runUntil(
         'there is another leader',
         () => cluster.leader !== undefined && cluster.leader !== old,
       )
-      cluster.propose('second', 4)
+      await cluster.propose('second', 4)
       cluster.isolated.clear()
-      cluster.propose('third', 3)
+      await cluster.propose('third', 3)
       assertEqual('the number of commands applied', old.applied.length, 12)
       assertConverged(cluster)
     },
@@ -246,12 +253,12 @@ export const clusterCases: readonly StorageCase[] = [
     name: 'a cluster catches up a lagging follower with a snapshot',
     async run(fixture) {
       const cluster = await startCluster(fixture)
-      cluster.propose('first', 5)
+      await cluster.propose('first', 5)
       const isolated = isolateFollower(cluster)
-      cluster.propose('second', 10)
-      for (const member of cluster.members) if (member !== isolated) member.compact(3)
+      await cluster.propose('second', 10)
+      for (const member of cluster.members) if (member !== isolated) await member.compact(3)
       cluster.isolated.clear()
-      cluster.propose('third', 5)
+      await cluster.propose('third', 5)
       assert(
         isolated.storage.firstIndex() > 10,
         'the isolated node to have installed a snapshot',
@@ -264,11 +271,11 @@ export const clusterCases: readonly StorageCase[] = [
     name: 'a cluster catches up a new node with an empty storage',
     async run(fixture) {
       const cluster = await startCluster(fixture)
-      cluster.propose('first', 10)
-      for (const member of cluster.members) member.compact(0)
+      await cluster.propose('first', 10)
+      for (const member of cluster.members) await member.compact(0)
       const joining = cluster.add(await fixture.open())
       cluster.leader?.raw.proposeConfChange({ version: 1, type: 'AddNode', nodeId: 4 })
-      cluster.propose('second', 5)
+      await cluster.propose('second', 5)
       assertEqual('the voters', joining.raw.status().confState.voters, [1, 2, 3, 4])
       assertConverged(cluster)
     },
@@ -278,17 +285,17 @@ export const clusterCases: readonly StorageCase[] = [
     needs: 'reopen',
     async run(fixture) {
       const cluster = await startCluster(fixture)
-      cluster.propose('first', 10)
+      await cluster.propose('first', 10)
       const isolated = isolateFollower(cluster)
-      cluster.propose('second', 10)
-      for (const member of cluster.members) if (member !== isolated) member.compact(4)
-      cluster.change({ version: 1, type: 'AddLearnerNode', nodeId: 9 })
+      await cluster.propose('second', 10)
+      for (const member of cluster.members) if (member !== isolated) await member.compact(4)
+      await cluster.change({ version: 1, type: 'AddLearnerNode', nodeId: 9 })
       cluster.isolated.clear()
-      cluster.propose('third', 5)
+      await cluster.propose('third', 5)
       const { applied } = cluster.members[0] as Member
       for (const member of cluster.members) member.restart(await fixture.reopen(member.storage))
-      cluster.runUntil('there is a leader again', () => cluster.leader !== undefined)
-      cluster.propose('fourth', 5)
+      await cluster.runUntil('there is a leader again', () => cluster.leader !== undefined)
+      await cluster.propose('fourth', 5)
       const { applied: appliedAfter, raw } = cluster.members[0] as Member
       assertEqual('the commands applied before the restart', appliedAfter.slice(0, applied.length), applied)
       assertEqual('the learners', raw.status().confState.learners, [9])

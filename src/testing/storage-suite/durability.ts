@@ -1,6 +1,6 @@
 /** Tests of restarts, power loss between batches, and power loss during a batch. */
 
-import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError, deepCopy, assert, patternBytes, assertEqual, show } from '../assert.ts'
 import type { StorageFixture, StorageCase } from './fixture.ts'
 import { Model, assertRecovered } from './model.ts'
@@ -22,13 +22,16 @@ import {
 const syncBatch: Partial<WriteBatch> = { hardState: { term: 9, vote: null, commit: 7 } }
 
 /** Returns a test that the state left by `prepare` survives two restarts. */
-function survivesRestart(name: string, prepare: (storage: Storage) => void): StorageCase {
+function survivesRestart(
+  name: string,
+  prepare: (storage: AsyncStorage) => Promise<void> | void,
+): StorageCase {
   return {
     name,
     needs: 'reopen',
     async run(fixture) {
       let storage = await fixture.open()
-      prepare(storage)
+      await prepare(storage)
       const before = deepCopy(contentsOf(storage))
       storage = await fixture.reopen(storage)
       assertEqual('the storage after a restart', contentsOf(storage), before)
@@ -40,53 +43,53 @@ function survivesRestart(name: string, prepare: (storage: Storage) => void): Sto
 
 const restartCases: readonly StorageCase[] = [
   survivesRestart('stays empty after a restart', () => {}),
-  survivesRestart('keeps the log, hard state and snapshot across a restart', (storage) => {
-    fill(storage)
-    write(storage, { entries: entryVariants(10, 4), hardState: filledState })
+  survivesRestart('keeps the log, hard state and snapshot across a restart', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entryVariants(10, 4), hardState: filledState })
   }),
-  survivesRestart('keeps a cleared vote across a restart', (storage) => {
-    write(storage, { hardState: { term: 5, vote: 3, commit: 0 } })
-    write(storage, { hardState: { term: 6, vote: null, commit: 0 } })
+  survivesRestart('keeps a cleared vote across a restart', async (storage) => {
+    await write(storage, { hardState: { term: 5, vote: 3, commit: 0 } })
+    await write(storage, { hardState: { term: 6, vote: null, commit: 0 } })
   }),
-  survivesRestart('does not restore truncated entries on restart', (storage) => {
-    fill(storage)
-    write(storage, { entries: entriesOf([5], 6) })
-    write(storage, syncBatch)
+  survivesRestart('does not restore truncated entries on restart', async (storage) => {
+    await fill(storage)
+    await write(storage, { entries: entriesOf([5], 6) })
+    await write(storage, syncBatch)
   }),
-  survivesRestart('does not restore entries replaced by a snapshot on restart', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(8, 5, joint) })
-    write(storage, syncBatch)
+  survivesRestart('does not restore entries replaced by a snapshot on restart', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(8, 5, joint) })
+    await write(storage, syncBatch)
   }),
-  survivesRestart('keeps a snapshot and the compaction point across a restart', (storage) => {
-    fill(storage)
-    storage.createSnapshot(7, joint, patternBytes(5000))
+  survivesRestart('keeps a snapshot and the compaction point across a restart', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(7, joint, patternBytes(5000))
     storage.compact(6)
-    write(storage, syncBatch)
+    await write(storage, syncBatch)
   }),
-  survivesRestart('keeps the position of a fully compacted log across a restart', (storage) => {
-    fill(storage)
-    write(storage, { hardState: { term: 4, vote: 2, commit: 9 } })
-    storage.createSnapshot(9, members([1]), bytes('nine'))
+  survivesRestart('keeps the position of a fully compacted log across a restart', async (storage) => {
+    await fill(storage)
+    await write(storage, { hardState: { term: 4, vote: 2, commit: 9 } })
+    await storage.writeSnapshot(9, members([1]), bytes('nine'))
     storage.compact(9)
-    write(storage, { hardState: { term: 5, vote: 2, commit: 9 } })
+    await write(storage, { hardState: { term: 5, vote: 2, commit: 9 } })
   }),
-  survivesRestart('keeps a saved configuration across a restart', (storage) => {
-    fill(storage)
-    storage.saveConfState(joint, 7)
-    write(storage, syncBatch)
+  survivesRestart('keeps a saved configuration across a restart', async (storage) => {
+    await fill(storage)
+    await storage.writeConfState(joint, 7)
+    await write(storage, syncBatch)
   }),
   {
     name: 'persists writes made after a restart',
     needs: 'reopen',
     async run(fixture) {
       let storage = await fixture.open()
-      fill(storage)
+      await fill(storage)
       storage = await fixture.reopen(storage)
-      write(storage, { entries: entriesOf([5, 5, 5], 9), hardState: { term: 5, vote: 1, commit: 10 } })
-      storage.createSnapshot(10, joint, bytes('ten'))
+      await write(storage, { entries: entriesOf([5, 5, 5], 9), hardState: { term: 5, vote: 1, commit: 10 } })
+      await storage.writeSnapshot(10, joint, bytes('ten'))
       storage.compact(8)
-      write(storage, { entries: entriesOf([6], 11) })
+      await write(storage, { entries: entriesOf([6], 11) })
       const expected = deepCopy(contentsOf(storage))
       assertEqual('the terms', expected.terms, [4, 5, 5, 6])
       assertEqual('the storage after another restart', contentsOf(await fixture.reopen(storage)), expected)
@@ -109,10 +112,10 @@ function survivesCrash(name: string, batches: readonly WriteBatch[], durable: nu
     needs: 'crash',
     async run(fixture) {
       const storage = await fixture.open()
-      fill(storage)
+      await fill(storage)
       const states = [filledModel()]
       for (const batch of batches) {
-        storage.append(batch)
+        await storage.write(batch)
         const next = (states.at(-1) as Model).clone()
         next.append(batch)
         states.push(next)
@@ -165,8 +168,8 @@ const crashCases: readonly StorageCase[] = [
     needs: 'crash',
     async run(fixture) {
       let storage = await fixture.open()
-      fill(storage)
-      storage.createSnapshot(7, joint, patternBytes(5000))
+      await fill(storage)
+      await storage.writeSnapshot(7, joint, patternBytes(5000))
       storage.compact(7)
       storage = await fixture.crash(storage)
       const { firstIndex, snapshot, lastIndex } = contentsOf(storage)
@@ -186,10 +189,10 @@ const crashCases: readonly StorageCase[] = [
     needs: 'crash',
     async run(fixture) {
       let storage = await fixture.open()
-      fill(storage)
-      write(storage, { entries: entriesOf([4], 10), ...unsynced })
+      await fill(storage)
+      await write(storage, { entries: entriesOf([4], 10), ...unsynced })
       storage = await fixture.crash(storage)
-      write(storage, { entries: entriesOf([5, 6], 9), hardState: { term: 6, vote: 1, commit: 9 } })
+      await write(storage, { entries: entriesOf([5, 6], 9), hardState: { term: 6, vote: 1, commit: 9 } })
       const before = deepCopy(contentsOf(storage))
       assertEqual('the storage after another power loss', contentsOf(await fixture.crash(storage)), before)
     },
@@ -224,7 +227,7 @@ async function crashAtStep(
   after: Model,
 ): Promise<boolean> {
   const storage = await fixture.open()
-  fill(storage)
+  await fill(storage)
   const recovered = await fixture.crashDuring(storage, batch, steps)
   const context = `after a power loss at step ${steps} of the batch`
   if (recovered === null)
@@ -232,7 +235,7 @@ async function crashAtStep(
   else assertRecovered(context, recovered, [after, filledModel()])
   // The recovered storage must accept writes.
   const next = recovered ?? storage
-  write(next, { hardState: { term: 50, vote: 1, commit: 7 } })
+  await write(next, { hardState: { term: 50, vote: 1, commit: 7 } })
   assertEqual(`the hard state ${context}`, next.hardState(), { term: 50, vote: 1, commit: 7 })
   await fixture.destroyAll()
   return recovered === null

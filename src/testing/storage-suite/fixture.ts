@@ -1,10 +1,11 @@
-import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import { toAsyncStorage } from '../../node/api/options.ts'
+import type { AsyncStorage, Storage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError } from '../assert.ts'
 import type { Awaitable } from '../../node/api/state-machine.ts'
 import type { TestCase } from '../runner.ts'
 
 /** The hooks through which {@link storageSuite} manages the storage under test. */
-export interface StorageHooks<S extends Storage> {
+export interface StorageHooks<S extends Storage | AsyncStorage> {
   /** Creates an empty storage that shares no state with any other. */
   readonly create: () => Awaitable<S>
   /** Simulates a restart: closes the storage and returns a new instance on the same data. */
@@ -15,8 +16,8 @@ export interface StorageHooks<S extends Storage> {
    */
   readonly crash?: ((storage: S) => Awaitable<S>) | undefined
   /**
-   * Appends `batch`, simulates a power loss after `steps` I/O operations, and returns the reopened storage.
-   * Returns `null`, with the batch written, if the append completed first. The suite calls it with 0, 1, 2
+   * Writes `batch`, simulates a power loss after `steps` I/O operations, and returns the reopened storage.
+   * Returns `null`, with the batch written, if the write completed first. The suite calls it with 0, 1, 2
    * and so on, each time on a new storage, until it returns `null`.
    */
   readonly crashDuring?: ((storage: S, batch: WriteBatch, steps: number) => Awaitable<S | null>) | undefined
@@ -24,62 +25,72 @@ export interface StorageHooks<S extends Storage> {
   readonly destroy?: ((storage: S) => Awaitable<void>) | undefined
 }
 
-/** Calls the user's hooks and tracks the open storages of one test. */
+/** Calls the user's hooks and tracks the open storages of one test. The tests see each storage as an `AsyncStorage`. */
 export class StorageFixture {
-  readonly #hooks: StorageHooks<Storage>
-  readonly #open = new Set<Storage>()
+  readonly #hooks: StorageHooks<Storage | AsyncStorage>
+  /** The storages that the hooks returned, by the object that the tests use. */
+  readonly #open = new Map<AsyncStorage, Storage | AsyncStorage>()
   readonly seeds: readonly number[]
 
-  constructor(hooks: StorageHooks<Storage>, seeds: readonly number[]) {
+  constructor(hooks: StorageHooks<Storage | AsyncStorage>, seeds: readonly number[]) {
     this.#hooks = hooks
     this.seeds = seeds
   }
 
-  async open(): Promise<Storage> {
+  async open(): Promise<AsyncStorage> {
     return this.#track(await this.#hooks.create())
   }
 
-  async reopen(storage: Storage): Promise<Storage> {
+  async reopen(storage: AsyncStorage): Promise<AsyncStorage> {
     const { reopen } = this.#hooks
-    this.#open.delete(storage)
-    return this.#track(await (reopen as NonNullable<typeof reopen>)(storage))
+    return this.#track(await (reopen as NonNullable<typeof reopen>)(this.#untrack(storage)))
   }
 
-  async crash(storage: Storage): Promise<Storage> {
+  async crash(storage: AsyncStorage): Promise<AsyncStorage> {
     const { crash } = this.#hooks
-    this.#open.delete(storage)
-    return this.#track(await (crash as NonNullable<typeof crash>)(storage))
+    return this.#track(await (crash as NonNullable<typeof crash>)(this.#untrack(storage)))
   }
 
-  async crashDuring(storage: Storage, batch: WriteBatch, steps: number): Promise<Storage | null> {
+  async crashDuring(storage: AsyncStorage, batch: WriteBatch, steps: number): Promise<AsyncStorage | null> {
     const { crashDuring } = this.#hooks
-    const recovered = await (crashDuring as NonNullable<typeof crashDuring>)(storage, batch, steps)
+    const original = this.#open.get(storage) ?? storage
+    const recovered = await (crashDuring as NonNullable<typeof crashDuring>)(original, batch, steps)
     if (recovered === null) return null
-    this.#open.delete(storage)
+    this.#untrack(storage)
     return this.#track(recovered)
   }
 
   async destroyAll(): Promise<void> {
-    for (const storage of this.#open) await this.#hooks.destroy?.(storage)
+    for (const storage of this.#open.values()) await this.#hooks.destroy?.(storage)
     this.#open.clear()
   }
 
-  #track(storage: Storage): Storage {
-    if (typeof (storage as unknown) !== 'object' || (storage as unknown) === null)
+  #track(original: Storage | AsyncStorage): AsyncStorage {
+    if (typeof (original as unknown) !== 'object' || (original as unknown) === null)
       throw new ConformanceError('Expected the hook to return a storage')
-    this.#open.add(storage)
+    const storage = toAsyncStorage(original)
+    this.#open.set(storage, original)
     return storage
+  }
+
+  #untrack(storage: AsyncStorage): Storage | AsyncStorage {
+    const original = this.#open.get(storage) ?? storage
+    this.#open.delete(storage)
+    return original
   }
 }
 
 export type StorageCase = TestCase<StorageFixture>
 
-/** Returns a synchronous test of one empty storage. */
-export function storageCase(name: string, check: (storage: Storage) => void): StorageCase {
+/** Returns a test of one empty storage. */
+export function storageCase(
+  name: string,
+  check: (storage: AsyncStorage) => Promise<void> | void,
+): StorageCase {
   return {
     name,
     async run(fixture) {
-      check(await fixture.open())
+      await check(await fixture.open())
     },
   }
 }

@@ -11,7 +11,7 @@ import type {
   Snapshot,
   Term,
 } from '../../core/types.ts'
-import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
 import { ConformanceError, deepFreeze, show } from '../assert.ts'
 
 /** Encodes Latin-1 text. */
@@ -56,17 +56,17 @@ export function batchOf(parts: Partial<WriteBatch>): WriteBatch {
   return deepFreeze({ hardState: null, entries: [], snapshot: null, mustSync: true, ...parts })
 }
 
-export function write(storage: Storage, parts: Partial<WriteBatch>): void {
-  storage.append(batchOf(parts))
+export async function write(storage: AsyncStorage, parts: Partial<WriteBatch>): Promise<void> {
+  await storage.write(batchOf(parts))
 }
 
 /** The hard state of {@link fill}. */
 export const filledState: HardState = { term: 4, vote: 2, commit: 7 }
 
 /** Writes a snapshot at index 3, entries 4 to 9 with terms 1, 1, 2, 2, 4, 4, and commit index 7. */
-export function fill(storage: Storage): void {
-  write(storage, { snapshot: snapshotAt(3, 1) })
-  write(storage, { entries: entriesOf([1, 1, 2, 2, 4, 4], 4), hardState: filledState })
+export async function fill(storage: AsyncStorage): Promise<void> {
+  await write(storage, { snapshot: snapshotAt(3, 1) })
+  await write(storage, { entries: entriesOf([1, 1, 2, 2, 4, 4], 4), hardState: filledState })
 }
 
 /** The observable state of a storage. */
@@ -81,7 +81,7 @@ export interface Contents {
   readonly confState: unknown
 }
 
-export function contentsOf(storage: Storage): Contents {
+export function contentsOf(storage: AsyncStorage): Contents {
   const [firstIndex, lastIndex] = [storage.firstIndex(), storage.lastIndex()]
   if (!Number.isSafeInteger(firstIndex) || !Number.isSafeInteger(lastIndex) || lastIndex < firstIndex - 1)
     throw new ConformanceError(
@@ -102,7 +102,7 @@ export function contentsOf(storage: Storage): Contents {
 
 /** Returns a copy of the entries in `[lo, hi)`. Throws if they are compacted or unavailable. */
 export function entriesIn(
-  storage: Storage,
+  storage: AsyncStorage,
   lo: LogIndex,
   hi: LogIndex,
   maxSize: ByteCount = Infinity,

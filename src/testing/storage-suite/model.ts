@@ -4,7 +4,7 @@ import { emptyConfState } from '../../core/conf-state.ts'
 import { countWithin } from '../../core/entry-size.ts'
 import { type Random, seededRandom } from '../../core/random.ts'
 import type { ConfState, Entry, EntryId, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
-import type { Storage, WriteBatch } from '../../storage/storage.ts'
+import type { AsyncStorage, WriteBatch } from '../../storage/storage.ts'
 import { difference, withContext, patternBytes, assertThrows, assertEqual, addContext } from '../assert.ts'
 import type { StorageFixture, StorageCase } from './fixture.ts'
 import { batchOf, bytes, type Contents, contentsOf, entry, entryVariants, joint, members } from './helpers.ts'
@@ -92,7 +92,7 @@ export class Model {
 /** An operation to apply to both the storage and the model. */
 interface Action {
   readonly name: string
-  readonly applyToStorage: (storage: Storage) => void
+  readonly applyToStorage: (storage: AsyncStorage) => Promise<void> | void
   readonly applyToModel: (model: Model) => void
 }
 
@@ -135,8 +135,8 @@ function appendAction(batch: WriteBatch): Action {
   if (hardState !== null) parts.push(`hard state of term ${hardState.term}`)
   return {
     name: `append ${parts.join(' and ') || 'nothing'}${mustSync ? '' : ', not synced'}`,
-    applyToStorage: (storage) => {
-      storage.append(batch)
+    applyToStorage: async (storage) => {
+      await storage.write(batch)
     },
     applyToModel: (model) => {
       model.append(batch)
@@ -198,9 +198,9 @@ function gapAction(random: Random, model: Model): Action {
   })
   return {
     name: `append with a gap before ${first}`,
-    applyToStorage: (storage) => {
-      assertThrows('a batch with a gap', () => {
-        storage.append(batch)
+    applyToStorage: async (storage) => {
+      await assertThrows('a batch with a gap', async () => {
+        await storage.write(batch)
       })
     },
     applyToModel: () => {},
@@ -212,8 +212,8 @@ function createSnapshotAction(random: Random, index: number): Action {
   const data = bytes(`state of ${index}`)
   return {
     name: `createSnapshot(${index})`,
-    applyToStorage: (storage) => {
-      storage.createSnapshot(index, confState, data)
+    applyToStorage: async (storage) => {
+      await storage.writeSnapshot(index, confState, data)
     },
     applyToModel: (model) => {
       model.createSnapshot(index, confState, data)
@@ -225,8 +225,8 @@ function saveConfStateAction(random: Random, index: number): Action {
   const confState = randomConfState(random)
   return {
     name: `saveConfState(${index})`,
-    applyToStorage: (storage) => {
-      storage.saveConfState(confState, index)
+    applyToStorage: async (storage) => {
+      await storage.writeConfState(confState, index)
     },
     applyToModel: (model) => {
       model.saveConfState(confState, index)
@@ -254,30 +254,28 @@ async function run(fixture: StorageFixture, seed: number, mayRestart: boolean): 
   let storage = await fixture.open()
   for (let i = 1; i <= actionsPerSeed; i++) {
     if (mayRestart && random() < 0.1) {
-      sync(storage, model)
+      await sync(storage, model)
       storage = await fixture.reopen(storage)
-      compare(`seed ${seed}, step ${i}: restart`, random, storage, model)
+      await compare(`seed ${seed}, step ${i}: restart`, random, storage, model)
     }
     const action = randomAction(random, model)
     const context = `seed ${seed}, step ${i}: ${action.name}`
-    withContext(context, () => {
-      action.applyToStorage(storage)
-    })
+    await withContext(context, () => action.applyToStorage(storage))
     action.applyToModel(model)
-    compare(context, random, storage, model)
+    await compare(context, random, storage, model)
   }
 }
 
 /** Syncs before a restart, because the contract allows unsynced writes to be lost. */
-function sync(storage: Storage, model: Model): void {
+async function sync(storage: AsyncStorage, model: Model): Promise<void> {
   const hardState = model.hardState ?? { term: 1, vote: null, commit: model.commit }
   const batch = batchOf({ hardState })
-  storage.append(batch)
+  await storage.write(batch)
   model.append(batch)
 }
 
-function compare(context: string, random: Random, storage: Storage, model: Model): void {
-  withContext(context, () => {
+async function compare(context: string, random: Random, storage: AsyncStorage, model: Model): Promise<void> {
+  await withContext(context, () => {
     assertEqual('the storage', contentsOf(storage), model.contents())
     const { index } = model.compacted
     if (index > 0) assertEqual(`term(${index - 1})`, storage.term(index - 1), 'compacted')
@@ -286,7 +284,7 @@ function compare(context: string, random: Random, storage: Storage, model: Model
   })
 }
 
-function compareRange(random: Random, storage: Storage, { compacted, lastIndex, entries }: Model): void {
+function compareRange(random: Random, storage: AsyncStorage, { compacted, lastIndex, entries }: Model): void {
   const lo = between(random, compacted.index + 1, lastIndex)
   const hi = between(random, lo + 1, lastIndex + 1)
   const limit = between(random, 0, 300)
@@ -310,8 +308,8 @@ async function runWithCrashes(fixture: StorageFixture, seed: number): Promise<vo
         ? randomBatch(random, model)
         : batchOf({ snapshot: randomSnapshot(random, model), mustSync: false })
     const context = `seed ${seed}, batch ${i}`
-    withContext(context, () => {
-      storage.append(batch)
+    await withContext(context, async () => {
+      await storage.write(batch)
     })
     const next = model.clone()
     next.append(batch)
@@ -334,7 +332,7 @@ function randomSnapshot(random: Random, model: Model): NonNullable<Model['snapsh
 }
 
 /** Returns the model in `possible` that the recovered storage equals. Throws if there is none. */
-export function assertRecovered(context: string, storage: Storage, possible: readonly Model[]): Model {
+export function assertRecovered(context: string, storage: AsyncStorage, possible: readonly Model[]): Model {
   const actual = contentsOf(storage)
   const recovered = possible.find((model) => difference(actual, model.contents()) === null)
   if (recovered !== undefined) return recovered

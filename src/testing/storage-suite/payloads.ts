@@ -1,15 +1,15 @@
 /** Tests that every entry type, byte value and integer size round-trips unchanged. */
 
 import type { ConfState, Entry } from '../../core/types.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 import { patternBytes, assertEqual } from '../assert.ts'
 import { storageCase, type StorageCase } from './fixture.ts'
 import { bytes, entriesOf, entry, entryVariants, joint, members, snapshotAt, write } from './helpers.ts'
 
-function assertRoundTrip(storage: Storage, data: Uint8Array | null): void {
+async function assertRoundTrip(storage: AsyncStorage, data: Uint8Array | null): Promise<void> {
   const index = storage.lastIndex() + 1
   const expected = data?.slice() ?? null
-  write(storage, { entries: [entry(index, 1, data)] })
+  await write(storage, { entries: [entry(index, 1, data)] })
   assertEqual(`entry ${index}`, storage.entries(index, index + 1, Infinity), [entry(index, 1, expected)])
 }
 
@@ -22,46 +22,46 @@ const confStates: readonly ConfState[] = [
 ]
 
 const dataCases: readonly StorageCase[] = [
-  storageCase('round-trips every entry variant', (storage) => {
+  storageCase('round-trips every entry variant', async (storage) => {
     const variants = entryVariants(1, 3)
-    write(storage, { entries: variants })
+    await write(storage, { entries: variants })
     for (const variant of variants)
       assertEqual(`entry ${variant.index}`, storage.entries(variant.index, variant.index + 1, Infinity), [
         variant,
       ])
     assertEqual('all entries', storage.entries(1, variants.length + 1, Infinity), variants)
   }),
-  storageCase('distinguishes null data from empty data', (storage) => {
-    assertRoundTrip(storage, null)
-    assertRoundTrip(storage, new Uint8Array())
-    assertRoundTrip(storage, Uint8Array.of(0))
+  storageCase('distinguishes null data from empty data', async (storage) => {
+    await assertRoundTrip(storage, null)
+    await assertRoundTrip(storage, new Uint8Array())
+    await assertRoundTrip(storage, Uint8Array.of(0))
   }),
-  storageCase('round-trips every byte value', (storage) => {
-    assertRoundTrip(
+  storageCase('round-trips every byte value', async (storage) => {
+    await assertRoundTrip(
       storage,
       Uint8Array.from({ length: 256 }, (_, value) => value),
     )
-    assertRoundTrip(storage, Uint8Array.of(0, 0, 0))
-    assertRoundTrip(storage, Uint8Array.of(1, 0, 2, 0))
-    assertRoundTrip(storage, Uint8Array.of(0xef, 0xbb, 0xbf, 0xff, 0xfe, 0xc3, 0x28))
-    assertRoundTrip(storage, bytes('\r\n\'"\\\t;--'))
+    await assertRoundTrip(storage, Uint8Array.of(0, 0, 0))
+    await assertRoundTrip(storage, Uint8Array.of(1, 0, 2, 0))
+    await assertRoundTrip(storage, Uint8Array.of(0xef, 0xbb, 0xbf, 0xff, 0xfe, 0xc3, 0x28))
+    await assertRoundTrip(storage, bytes('\r\n\'"\\\t;--'))
   }),
-  storageCase('stores only the viewed range of a larger buffer', (storage) => {
+  storageCase('stores only the viewed range of a larger buffer', async (storage) => {
     const buffer = patternBytes(100)
-    assertRoundTrip(storage, buffer.subarray(10, 20))
-    assertRoundTrip(storage, buffer.subarray(90))
-    assertRoundTrip(storage, buffer.subarray(50, 50))
+    await assertRoundTrip(storage, buffer.subarray(10, 20))
+    await assertRoundTrip(storage, buffer.subarray(90))
+    await assertRoundTrip(storage, buffer.subarray(50, 50))
   }),
-  storageCase('round-trips 1 MiB entries', (storage) => {
+  storageCase('round-trips 1 MiB entries', async (storage) => {
     const large = [
       entry(1, 1, patternBytes(2 ** 20)),
       entry(2, 1, bytes('small')),
       entry(3, 1, patternBytes(2 ** 20 + 1)),
     ]
-    write(storage, { entries: large })
+    await write(storage, { entries: large })
     assertEqual('entries(1, 4, Infinity)', storage.entries(1, 4, Infinity), large)
   }),
-  storageCase('round-trips empty, binary and 1 MiB snapshot data', (storage) => {
+  storageCase('round-trips empty, binary and 1 MiB snapshot data', async (storage) => {
     const all = [
       new Uint8Array(),
       Uint8Array.from({ length: 256 }, (_, value) => value),
@@ -69,14 +69,14 @@ const dataCases: readonly StorageCase[] = [
     ]
     for (const [i, data] of all.entries()) {
       const snapshot = { ...snapshotAt(10 * (i + 1), 2), data }
-      write(storage, { snapshot })
+      await write(storage, { snapshot })
       assertEqual('snapshot()', storage.snapshot(), snapshot)
     }
   }),
-  storageCase('round-trips every configuration variant', (storage) => {
+  storageCase('round-trips every configuration variant', async (storage) => {
     for (const [i, confState] of confStates.entries()) {
       const snapshot = snapshotAt(10 * (i + 1), 2, confState)
-      write(storage, { snapshot })
+      await write(storage, { snapshot })
       assertEqual('snapshot()', storage.snapshot(), snapshot)
       assertEqual('confState()', storage.confState(), { confState, index: snapshot.index })
     }
@@ -87,14 +87,14 @@ const dataCases: readonly StorageCase[] = [
 const edges = [2 ** 31, 2 ** 32, 2 ** 48, Number.MAX_SAFE_INTEGER - 20]
 
 const integerCases: readonly StorageCase[] = edges.map((edge) =>
-  storageCase(`round-trips indexes and terms near ${edge}`, (storage) => {
+  storageCase(`round-trips indexes and terms near ${edge}`, async (storage) => {
     const before = edge - 3
     const entries: readonly Entry[] = entriesOf(
       [before, edge - 1, edge - 1, edge, edge, edge + 1],
       before + 1,
     )
     const hardState = { term: edge + 1, vote: edge, commit: before + 4 }
-    write(storage, { snapshot: snapshotAt(before, before), entries, hardState })
+    await write(storage, { snapshot: snapshotAt(before, before), entries, hardState })
     assertEqual('hardState()', storage.hardState(), hardState)
     assertEqual('firstIndex()', storage.firstIndex(), before + 1)
     assertEqual('lastIndex()', storage.lastIndex(), before + 6)
@@ -102,13 +102,13 @@ const integerCases: readonly StorageCase[] = edges.map((edge) =>
     assertEqual(`term(${edge})`, storage.term(edge), edge - 1)
 
     const confState = members([edge, edge + 1])
-    const created = storage.createSnapshot(edge, confState, bytes('own'))
+    const created = await storage.writeSnapshot(edge, confState, bytes('own'))
     assertEqual('createSnapshot()', created, { index: edge, term: edge - 1, confState, data: bytes('own') })
     storage.compact(edge)
     assertEqual('firstIndex() after compaction', storage.firstIndex(), edge + 1)
     assertEqual(`term(${edge}) after compaction`, storage.term(edge), edge - 1)
     assertEqual(`term(${edge - 1}) after compaction`, storage.term(edge - 1), 'compacted')
-    write(storage, { entries: entriesOf([edge + 2], edge + 2) })
+    await write(storage, { entries: entriesOf([edge + 2], edge + 2) })
     assertEqual('lastIndex() after overwriting the tail', storage.lastIndex(), edge + 2)
   }),
 )

@@ -3,7 +3,7 @@
 import { emptyConfState } from '../../core/conf-state.ts'
 import { entriesSize } from '../../core/entry-size.ts'
 import type { Entry } from '../../core/types.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 import { deepCopy, assert, assertEqual } from '../assert.ts'
 import { storageCase, type StorageCase } from './fixture.ts'
 import { contentsOf, entriesIn, entriesOf, entry, entryVariants, fill, snapshotAt, write } from './helpers.ts'
@@ -30,31 +30,31 @@ const emptyCases: readonly StorageCase[] = [
 ]
 
 const termCases: readonly StorageCase[] = [
-  storageCase('returns the first and last index of the stored entries', (storage) => {
-    fill(storage)
+  storageCase('returns the first and last index of the stored entries', async (storage) => {
+    await fill(storage)
     assertEqual('firstIndex()', storage.firstIndex(), 4)
     assertEqual('lastIndex()', storage.lastIndex(), 9)
   }),
-  storageCase('returns the term of every entry and of the last compacted one', (storage) => {
-    fill(storage)
+  storageCase('returns the term of every entry and of the last compacted one', async (storage) => {
+    await fill(storage)
     const known = [3, 4, 5, 6, 7, 8, 9].map((index) => storage.term(index))
     assertEqual('the terms of entries 3 to 9', known, [1, 1, 1, 2, 2, 4, 4])
   }),
-  storageCase('reports an earlier term as compacted', (storage) => {
-    fill(storage)
+  storageCase('reports an earlier term as compacted', async (storage) => {
+    await fill(storage)
     assertEqual('term(2)', storage.term(2), 'compacted')
     assertEqual('term(1)', storage.term(1), 'compacted')
   }),
-  storageCase('reports a term past the last index as unavailable', (storage) => {
-    fill(storage)
+  storageCase('reports a term past the last index as unavailable', async (storage) => {
+    await fill(storage)
     assertEqual('term(10)', storage.term(10), 'unavailable')
     assertEqual('term(1000)', storage.term(1000), 'unavailable')
   }),
 ]
 
 const rangeCases: readonly StorageCase[] = [
-  storageCase('returns any range of entries in order', (storage) => {
-    fill(storage)
+  storageCase('returns any range of entries in order', async (storage) => {
+    await fill(storage)
     const written = entriesOf([1, 1, 2, 2, 4, 4], 4)
     for (let lo = 4; lo <= 9; lo++)
       for (let hi = lo + 1; hi <= 10; hi++)
@@ -64,33 +64,33 @@ const rangeCases: readonly StorageCase[] = [
           written.slice(lo - 4, hi - 4),
         )
   }),
-  storageCase('reports a range that starts before the first index as compacted', (storage) => {
-    fill(storage)
+  storageCase('reports a range that starts before the first index as compacted', async (storage) => {
+    await fill(storage)
     assertEqual('entries(3, 6, Infinity)', storage.entries(3, 6, Infinity), 'compacted')
     assertEqual('entries(1, 10, Infinity)', storage.entries(1, 10, Infinity), 'compacted')
   }),
-  storageCase('reports a range that ends past the last index as unavailable', (storage) => {
-    fill(storage)
+  storageCase('reports a range that ends past the last index as unavailable', async (storage) => {
+    await fill(storage)
     assertEqual('entries(9, 11, Infinity)', storage.entries(9, 11, Infinity), 'unavailable')
     assertEqual('entries(10, 11, Infinity)', storage.entries(10, 11, Infinity), 'unavailable')
   }),
-  storageCase('returns an array of entries that the caller may mutate', (storage) => {
-    fill(storage)
+  storageCase('returns an array of entries that the caller may mutate', async (storage) => {
+    await fill(storage)
     const before = deepCopy(contentsOf(storage))
     const returned = storage.entries(4, 10, Infinity) as Entry[]
     returned.length = 2
     returned[0] = entry(99, 99)
     assertEqual('the storage after mutating a returned array', contentsOf(storage), before)
   }),
-  storageCase('does not mutate values that it returned earlier', (storage) => {
-    fill(storage)
+  storageCase('does not mutate values that it returned earlier', async (storage) => {
+    await fill(storage)
     const returned = contentsOf(storage)
     const page = storage.entries(5, 9, Infinity)
     const expected = deepCopy({ returned, page })
-    write(storage, { entries: entriesOf([5, 5], 8), hardState: { term: 5, vote: 3, commit: 9 } })
-    storage.createSnapshot(9, snapshotAt(9, 5).confState, new Uint8Array(3))
+    await write(storage, { entries: entriesOf([5, 5], 8), hardState: { term: 5, vote: 3, commit: 9 } })
+    await storage.writeSnapshot(9, snapshotAt(9, 5).confState, new Uint8Array(3))
     storage.compact(8)
-    write(storage, { snapshot: snapshotAt(20, 6), entries: entriesOf([6, 6, 6], 21) })
+    await write(storage, { snapshot: snapshotAt(20, 6), entries: entriesOf([6, 6, 6], 21) })
     // Read again, to catch a storage that reuses its result objects.
     contentsOf(storage)
     assertEqual('the earlier results', { returned, page }, expected)
@@ -98,15 +98,15 @@ const rangeCases: readonly StorageCase[] = [
 ]
 
 /** Writes entries of varied sizes, so that an incorrect size calculation is detected. */
-function fillWithVariants(storage: Storage): readonly Entry[] {
+async function fillWithVariants(storage: AsyncStorage): Promise<readonly Entry[]> {
   const variants = [...entryVariants(1, 1), ...entryVariants(12, 200), entry(23, 200, new Uint8Array(300))]
-  write(storage, { entries: [...variants] })
+  await write(storage, { entries: [...variants] })
   return variants
 }
 
 const sizeLimitCases: readonly StorageCase[] = [
-  storageCase('returns as many entries as fit maxSize, measured by entrySize', (storage) => {
-    const variants = fillWithVariants(storage)
+  storageCase('returns as many entries as fit maxSize, measured by entrySize', async (storage) => {
+    const variants = await fillWithVariants(storage)
     for (let count = 2; count <= variants.length; count++) {
       const size = entriesSize(variants.slice(0, count))
       const call = `entries(1, ${variants.length + 1}, ${size})`
@@ -115,24 +115,24 @@ const sizeLimitCases: readonly StorageCase[] = [
       assertEqual(`the length of entries(1, ${variants.length + 1}, ${size - 1})`, less.length, count - 1)
     }
   }),
-  storageCase('returns at least one entry even if it exceeds maxSize', (storage) => {
-    const variants = fillWithVariants(storage)
+  storageCase('returns at least one entry even if it exceeds maxSize', async (storage) => {
+    const variants = await fillWithVariants(storage)
     for (const { index } of variants) {
       const single = storage.entries(index, variants.length + 1, index % 2)
       assertEqual(`entries(${index}, ${variants.length + 1}, ${index % 2})`, single, [variants[index - 1]])
     }
   }),
-  storageCase('applies maxSize from the start of the requested range', (storage) => {
-    const variants = fillWithVariants(storage)
+  storageCase('applies maxSize from the start of the requested range', async (storage) => {
+    const variants = await fillWithVariants(storage)
     const size = entriesSize(variants.slice(4, 8))
     assertEqual(`entries(5, 24, ${size})`, storage.entries(5, 24, size), variants.slice(4, 8))
   }),
-  storageCase('stays within the requested range when maxSize is large', (storage) => {
-    const variants = fillWithVariants(storage)
+  storageCase('stays within the requested range when maxSize is large', async (storage) => {
+    const variants = await fillWithVariants(storage)
     assertEqual('entries(2, 5, 2^40)', storage.entries(2, 5, 2 ** 40), variants.slice(1, 4))
   }),
-  storageCase('returns the whole log page by page', (storage) => {
-    const variants = fillWithVariants(storage)
+  storageCase('returns the whole log page by page', async (storage) => {
+    const variants = await fillWithVariants(storage)
     for (const limit of [0, 20, 50, 400]) {
       const read: Entry[] = []
       while (read.length < variants.length) {

@@ -1,7 +1,7 @@
 /** Tests of the optional `snapshotStore`. */
 
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 import { assert, assertEqual, ConformanceError, patternBytes, show } from '../assert.ts'
 import type { StorageCase } from './fixture.ts'
 import { bytes } from './helpers.ts'
@@ -11,7 +11,7 @@ const largeSize = 600_001
 /** Too large to be kept in its reference, which deletion would not affect. */
 const storedSize = 20_000
 
-function storeOf({ snapshotStore }: Storage): SnapshotStore {
+function storeOf({ snapshotStore }: AsyncStorage): SnapshotStore {
   if (snapshotStore !== undefined) return snapshotStore
   throw new ConformanceError(
     "Expected the storage to have a `snapshotStore`. If it has none by design, pass `skip: { snapshotStore: 'reason' }`",

@@ -1,13 +1,13 @@
 /** Tests of installing and creating snapshots, saving configurations, and compaction. */
 
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage } from '../../storage/storage.ts'
 import { deepCopy, didThrow, assert, assertEqual, show } from '../assert.ts'
 import { storageCase, type StorageCase } from './fixture.ts'
 import { bytes, contentsOf, entriesOf, fill, joint, members, snapshotAt, write } from './helpers.ts'
 
 /** Asserts that the storage holds only this snapshot, followed by entries with `terms`. */
 function assertInstalled(
-  storage: Storage,
+  storage: AsyncStorage,
   snapshotIndex: number,
   term: number,
   terms: readonly number[] = [],
@@ -36,65 +36,68 @@ function assertInstalled(
 }
 
 const installCases: readonly StorageCase[] = [
-  storageCase('installs a snapshot past the last index', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(20, 6) })
+  storageCase('installs a snapshot past the last index', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(20, 6) })
     assertInstalled(storage, 20, 6)
   }),
-  storageCase('discards the whole log when installing a snapshot inside it', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(8, 4) })
+  storageCase('discards the whole log when installing a snapshot inside it', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(8, 4) })
     assertInstalled(storage, 8, 4)
   }),
-  storageCase('installs a snapshot at the last index', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(9, 5) })
+  storageCase('installs a snapshot at the last index', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(9, 5) })
     assertInstalled(storage, 9, 5)
   }),
-  storageCase('installs a snapshot into an empty storage', (storage) => {
-    write(storage, { snapshot: snapshotAt(5, 2) })
+  storageCase('installs a snapshot into an empty storage', async (storage) => {
+    await write(storage, { snapshot: snapshotAt(5, 2) })
     assertInstalled(storage, 5, 2)
     assertEqual('hardState()', storage.hardState(), null)
   }),
-  storageCase('stores a snapshot and entries from one batch', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(6, 5), entries: entriesOf([5, 6], 7) })
+  storageCase('stores a snapshot and entries from one batch', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(6, 5), entries: entriesOf([5, 6], 7) })
     assertInstalled(storage, 6, 5, [5, 6])
   }),
-  storageCase('appends after installing a snapshot', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(20, 6) })
-    write(storage, { entries: entriesOf([6, 7], 21) })
-    write(storage, { entries: entriesOf([8], 22) })
+  storageCase('appends after installing a snapshot', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(20, 6) })
+    await write(storage, { entries: entriesOf([6, 7], 21) })
+    await write(storage, { entries: entriesOf([8], 22) })
     assertInstalled(storage, 20, 6, [6, 8])
   }),
-  storageCase('stores a snapshot and a hard state from one batch', (storage) => {
-    fill(storage)
+  storageCase('stores a snapshot and a hard state from one batch', async (storage) => {
+    await fill(storage)
     const hardState = { term: 6, vote: null, commit: 20 }
-    write(storage, { snapshot: snapshotAt(20, 6), hardState, mustSync: false })
+    await write(storage, { snapshot: snapshotAt(20, 6), hardState, mustSync: false })
     assertInstalled(storage, 20, 6)
     assertEqual('hardState()', storage.hardState(), hardState)
   }),
-  storageCase('installs a newer snapshot over an older one', (storage) => {
-    fill(storage)
-    write(storage, { snapshot: snapshotAt(20, 6) })
-    write(storage, { snapshot: snapshotAt(21, 6) })
+  storageCase('installs a newer snapshot over an older one', async (storage) => {
+    await fill(storage)
+    await write(storage, { snapshot: snapshotAt(20, 6) })
+    await write(storage, { snapshot: snapshotAt(21, 6) })
     assertInstalled(storage, 21, 6)
   }),
 ]
 
 const createCases: readonly StorageCase[] = [
-  storageCase('createSnapshot stores and returns a snapshot with the term of its last entry', (storage) => {
-    fill(storage)
-    const expected = { index: 6, term: 2, confState: joint, data: bytes('own state') }
-    assertEqual('createSnapshot()', storage.createSnapshot(6, joint, bytes('own state')), expected)
-    assertEqual('snapshot()', storage.snapshot(), expected)
-    assertEqual('confState()', storage.confState(), { confState: joint, index: 6 })
-  }),
-  storageCase('createSnapshot does not change the log', (storage) => {
-    fill(storage)
+  storageCase(
+    'createSnapshot stores and returns a snapshot with the term of its last entry',
+    async (storage) => {
+      await fill(storage)
+      const expected = { index: 6, term: 2, confState: joint, data: bytes('own state') }
+      assertEqual('createSnapshot()', await storage.writeSnapshot(6, joint, bytes('own state')), expected)
+      assertEqual('snapshot()', storage.snapshot(), expected)
+      assertEqual('confState()', storage.confState(), { confState: joint, index: 6 })
+    },
+  ),
+  storageCase('createSnapshot does not change the log', async (storage) => {
+    await fill(storage)
     const before = deepCopy(contentsOf(storage))
-    storage.createSnapshot(7, members([1]), bytes('own state'))
+    await storage.writeSnapshot(7, members([1]), bytes('own state'))
     const after = contentsOf(storage)
     assertEqual('the storage after createSnapshot()', after, {
       ...before,
@@ -102,77 +105,77 @@ const createCases: readonly StorageCase[] = [
       confState: after.confState,
     })
   }),
-  storageCase('createSnapshot accepts the last index', (storage) => {
-    write(storage, { entries: entriesOf([1, 2]), hardState: { term: 2, vote: 1, commit: 2 } })
-    assertEqual('the term of the snapshot', storage.createSnapshot(2, members([1]), bytes('')).term, 2)
+  storageCase('createSnapshot accepts the last index', async (storage) => {
+    await write(storage, { entries: entriesOf([1, 2]), hardState: { term: 2, vote: 1, commit: 2 } })
+    assertEqual('the term of the snapshot', (await storage.writeSnapshot(2, members([1]), bytes(''))).term, 2)
     assertEqual('lastIndex()', storage.lastIndex(), 2)
   }),
-  storageCase('createSnapshot replaces an older snapshot', (storage) => {
-    fill(storage)
-    storage.createSnapshot(5, members([1]), bytes('five'))
-    const newer = storage.createSnapshot(7, members([2]), bytes('seven'))
+  storageCase('createSnapshot replaces an older snapshot', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(5, members([1]), bytes('five'))
+    const newer = await storage.writeSnapshot(7, members([2]), bytes('seven'))
     assertEqual('snapshot()', storage.snapshot(), newer)
     assertEqual('confState()', storage.confState(), { confState: members([2]), index: 7 })
   }),
-  storageCase('createSnapshot does not replace a newer snapshot', (storage) => {
-    fill(storage)
-    storage.createSnapshot(6, members([1]), bytes('six'))
-    for (const index of [2, 3, 5, 6]) assertSnapshotIgnored(storage, `createSnapshot(${index})`, index)
+  storageCase('createSnapshot does not replace a newer snapshot', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(6, members([1]), bytes('six'))
+    for (const index of [2, 3, 5, 6]) await assertSnapshotIgnored(storage, `createSnapshot(${index})`, index)
   }),
-  storageCase('createSnapshot has no effect past the last index', (storage) => {
-    fill(storage)
-    for (const index of [10, 1000]) assertSnapshotIgnored(storage, `createSnapshot(${index})`, index)
+  storageCase('createSnapshot has no effect past the last index', async (storage) => {
+    await fill(storage)
+    for (const index of [10, 1000]) await assertSnapshotIgnored(storage, `createSnapshot(${index})`, index)
   }),
 ]
 
 /** Asserts that `createSnapshot` changes nothing. It may either throw or ignore the call. */
-function assertSnapshotIgnored(storage: Storage, call: string, index: number): void {
+async function assertSnapshotIgnored(storage: AsyncStorage, call: string, index: number): Promise<void> {
   const before = deepCopy(contentsOf(storage))
-  didThrow(() => storage.createSnapshot(index, members([9]), bytes('wrong')))
+  await didThrow(() => storage.writeSnapshot(index, members([9]), bytes('wrong')))
   assertEqual(`the storage after ${call}`, contentsOf(storage), before)
 }
 
 const confStateCases: readonly StorageCase[] = [
-  storageCase('returns the configuration saved by saveConfState', (storage) => {
-    fill(storage)
+  storageCase('returns the configuration saved by saveConfState', async (storage) => {
+    await fill(storage)
     const before = deepCopy(contentsOf(storage))
-    storage.saveConfState(joint, 6)
+    await storage.writeConfState(joint, 6)
     assertEqual('the storage', contentsOf(storage), { ...before, confState: { confState: joint, index: 6 } })
-    storage.saveConfState(members([1, 2]), 7)
+    await storage.writeConfState(members([1, 2]), 7)
     assertEqual('confState()', storage.confState(), { confState: members([1, 2]), index: 7 })
   }),
-  storageCase('keeps a saved configuration when an older snapshot is created', (storage) => {
-    fill(storage)
-    storage.saveConfState(joint, 7)
-    storage.createSnapshot(6, members([1]), bytes('six'))
+  storageCase('keeps a saved configuration when an older snapshot is created', async (storage) => {
+    await fill(storage)
+    await storage.writeConfState(joint, 7)
+    await storage.writeSnapshot(6, members([1]), bytes('six'))
     assertEqual('confState()', storage.confState(), { confState: joint, index: 7 })
   }),
-  storageCase('replaces a saved configuration when a newer snapshot is created', (storage) => {
-    fill(storage)
-    storage.saveConfState(joint, 5)
-    storage.createSnapshot(6, members([1]), bytes('six'))
+  storageCase('replaces a saved configuration when a newer snapshot is created', async (storage) => {
+    await fill(storage)
+    await storage.writeConfState(joint, 5)
+    await storage.writeSnapshot(6, members([1]), bytes('six'))
     assertEqual('confState()', storage.confState(), { confState: members([1]), index: 6 })
   }),
-  storageCase('replaces a saved configuration when a newer snapshot is installed', (storage) => {
-    fill(storage)
-    storage.saveConfState(joint, 7)
-    write(storage, { snapshot: snapshotAt(20, 6) })
+  storageCase('replaces a saved configuration when a newer snapshot is installed', async (storage) => {
+    await fill(storage)
+    await storage.writeConfState(joint, 7)
+    await write(storage, { snapshot: snapshotAt(20, 6) })
     assertEqual('confState()', storage.confState(), { confState: snapshotAt(20, 6).confState, index: 20 })
   }),
-  storageCase('keeps a saved configuration across appends and compaction', (storage) => {
-    fill(storage)
-    storage.createSnapshot(6, members([1]), bytes('six'))
-    storage.saveConfState(joint, 7)
+  storageCase('keeps a saved configuration across appends and compaction', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(6, members([1]), bytes('six'))
+    await storage.writeConfState(joint, 7)
     storage.compact(6)
-    write(storage, { entries: entriesOf([5, 5], 8), hardState: { term: 5, vote: 1, commit: 8 } })
+    await write(storage, { entries: entriesOf([5, 5], 8), hardState: { term: 5, vote: 1, commit: 8 } })
     assertEqual('confState()', storage.confState(), { confState: joint, index: 7 })
   }),
 ]
 
 const compactionCases: readonly StorageCase[] = [
-  storageCase('compact removes a prefix of the log and nothing else', (storage) => {
-    fill(storage)
-    storage.createSnapshot(7, members([1]), bytes('seven'))
+  storageCase('compact removes a prefix of the log and nothing else', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(7, members([1]), bytes('seven'))
     const before = deepCopy(contentsOf(storage))
     storage.compact(6)
     assertEqual('the storage', contentsOf(storage), {
@@ -182,9 +185,9 @@ const compactionCases: readonly StorageCase[] = [
       entries: before.entries.slice(3),
     })
   }),
-  storageCase('compact keeps the term of the last removed entry', (storage) => {
-    fill(storage)
-    storage.createSnapshot(7, members([1]), bytes('seven'))
+  storageCase('compact keeps the term of the last removed entry', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(7, members([1]), bytes('seven'))
     for (const [index, term] of [
       [5, 1],
       [6, 2],
@@ -199,28 +202,28 @@ const compactionCases: readonly StorageCase[] = [
       ])
     }
   }),
-  storageCase('appends after the whole log is compacted', (storage) => {
-    fill(storage)
-    write(storage, { hardState: { term: 4, vote: 2, commit: 9 } })
-    storage.createSnapshot(9, members([1]), bytes('nine'))
+  storageCase('appends after the whole log is compacted', async (storage) => {
+    await fill(storage)
+    await write(storage, { hardState: { term: 4, vote: 2, commit: 9 } })
+    await storage.writeSnapshot(9, members([1]), bytes('nine'))
     storage.compact(9)
     assertEqual('[firstIndex(), lastIndex()]', [storage.firstIndex(), storage.lastIndex()], [10, 9])
     assertEqual('term(9)', storage.term(9), 4)
     assertEqual('term(10)', storage.term(10), 'unavailable')
-    write(storage, { entries: entriesOf([5, 5], 10) })
+    await write(storage, { entries: entriesOf([5, 5], 10) })
     assertEqual('entries(10, 12, Infinity)', storage.entries(10, 12, Infinity), entriesOf([5, 5], 10))
   }),
-  storageCase('overwrites the entry right after the compaction point', (storage) => {
-    fill(storage)
-    storage.createSnapshot(6, members([1]), bytes('six'))
+  storageCase('overwrites the entry right after the compaction point', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(6, members([1]), bytes('six'))
     storage.compact(6)
-    write(storage, { entries: entriesOf([5], 7) })
+    await write(storage, { entries: entriesOf([5], 7) })
     assertEqual('the terms', contentsOf(storage).terms, [2, 5])
   }),
-  storageCase('compact does not remove entries past the snapshot', (storage) => {
-    fill(storage)
-    storage.createSnapshot(5, members([1]), bytes('five'))
-    for (const index of [6, 9, 100]) didThrow(() => storage.compact(index))
+  storageCase('compact does not remove entries past the snapshot', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(5, members([1]), bytes('five'))
+    for (const index of [6, 9, 100]) await didThrow(() => storage.compact(index))
     assert(storage.firstIndex() <= 6, 'firstIndex() to be at most 6', show(storage.firstIndex()))
     assertEqual('lastIndex()', storage.lastIndex(), 9)
     assertEqual('snapshot()', storage.snapshot(), {
@@ -230,12 +233,12 @@ const compactionCases: readonly StorageCase[] = [
       data: bytes('five'),
     })
   }),
-  storageCase('compact has no effect on an already compacted index', (storage) => {
-    fill(storage)
-    storage.createSnapshot(7, members([1]), bytes('seven'))
+  storageCase('compact has no effect on an already compacted index', async (storage) => {
+    await fill(storage)
+    await storage.writeSnapshot(7, members([1]), bytes('seven'))
     storage.compact(6)
     const before = deepCopy(contentsOf(storage))
-    for (const index of [6, 5, 1]) didThrow(() => storage.compact(index))
+    for (const index of [6, 5, 1]) await didThrow(() => storage.compact(index))
     assertEqual('the storage', contentsOf(storage), before)
   }),
 ]

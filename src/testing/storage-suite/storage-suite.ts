@@ -1,5 +1,5 @@
 import { OptionsError } from '../../core/errors.ts'
-import type { Storage } from '../../storage/storage.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import {
   type OptionalHook,
   checkFunction,
@@ -20,7 +20,9 @@ import { snapshotStoreCases } from './snapshot-store.ts'
 import { snapshotCases } from './snapshots.ts'
 
 /** Options of {@link storageSuite}. */
-export interface StorageSuiteOptions<S extends Storage = Storage> extends StorageHooks<S> {
+export interface StorageSuiteOptions<
+  S extends Storage | AsyncStorage = Storage | AsyncStorage,
+> extends StorageHooks<S> {
   /** Your test runner's `test` or `it` function. */
   readonly test: TestFunction
   /**
@@ -49,7 +51,8 @@ const cases: readonly StorageCase[] = [
 ]
 
 /**
- * Registers tests of the `Storage` contract. They cannot verify that a sync reaches the physical disk.
+ * Registers tests of the `Storage` or `AsyncStorage` contract. They await each write before the next, and cannot verify
+ * that a sync reaches the physical disk.
  *
  * @example
  * ```ts
@@ -66,7 +69,7 @@ const cases: readonly StorageCase[] = [
  *
  * @throws OptionsError if an option is invalid, or a hook is omitted without a reason in `skip`
  */
-export function storageSuite<S extends Storage>(options: StorageSuiteOptions<S>): void {
+export function storageSuite<S extends Storage | AsyncStorage>(options: StorageSuiteOptions<S>): void {
   checkOptions(options, ['test', 'create', 'reopen', 'crash', 'crashDuring', 'destroy', 'skip', 'seeds'])
   checkFunction(options, 'test', false, 'Pass the `test` function of your test runner')
   checkFunction(options, 'create', false, 'Pass a function that creates an empty storage')
@@ -74,7 +77,7 @@ export function storageSuite<S extends Storage>(options: StorageSuiteOptions<S>)
     checkFunction(options, name, true, 'Pass a function or omit the option')
   const seeds = parseSeeds(options.seeds)
   // The cast is safe because the hooks only receive storages that they created.
-  const hooks = options as unknown as StorageHooks<Storage>
+  const hooks = options as unknown as StorageHooks<Storage | AsyncStorage>
   registerSuite({
     test: options.test,
     cases,
@@ -85,7 +88,7 @@ export function storageSuite<S extends Storage>(options: StorageSuiteOptions<S>)
 }
 
 function optionalHooks(
-  { reopen, crash, crashDuring }: StorageHooks<Storage>,
+  { reopen, crash, crashDuring }: StorageHooks<Storage | AsyncStorage>,
   skip: StorageSuiteOptions['skip'],
 ): readonly OptionalHook[] {
   return [

@@ -1,17 +1,21 @@
 /**
  * Simulates power loss before each disk call of a workload, with sampled subsets of the unsynced writes surviving.
- * Recovery must restore all acknowledged writes, even if the power fails again during recovery.
+ * Several writes may be in flight, and background deletions run in random order with them. Recovery must restore all
+ * acknowledged writes, even if the power fails again during recovery.
  */
 
 import { MemStorage } from 'quorate'
 import type { FileCall, WalStorage } from 'quorate/wal'
-import { afterKill, batchOf, contentsOf, entryOf, observe, openOn } from '../../support/wal.ts'
+import { afterKill, batchOf, contentsOf, diskIdle, entryOf, observe, openOn } from '../../support/wal.ts'
 import { seededRandom } from '../../../src/core/random.ts'
+import { toAsyncStorage } from '../../../src/node/api/options.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import type { Step } from './workload.ts'
 
 interface CrashOptions {
   readonly segmentSize: number
+  /** The number of steps that may be incomplete at a time. Above 1, steps share records. */
+  readonly maxInFlight: number
   /** The maximum number of disk states to check at each crash point. */
   readonly statesPerPoint: number
   /** Recovery itself is interrupted for every nth state. */
@@ -93,81 +97,137 @@ function sample(
   return taken
 }
 
+/** A disk after a power loss, and the contents that it may recover to. */
+interface CrashState {
+  readonly disk: SimulatedFileSystem
+  readonly allowed: readonly string[]
+}
+
 export class CrashExplorer {
   readonly #random = createRandom(1)
   readonly #options: CrashOptions
+  /** The disk calls in flight. */
+  readonly #calls: (() => void)[] = []
+  readonly #disk = new SimulatedFileSystem({ schedule: (_, run) => this.#calls.push(run) })
+  /** The expected contents after each number of started steps. */
+  readonly #history: string[] = []
+  /** The number of completed steps. */
+  #completed = 0
+  /** The number of steps that have been acknowledged as durable. */
+  #durable = 0
+  readonly #unchecked: CrashState[] = []
+  readonly #errors: unknown[] = []
   states = 0
   crashPoints = 0
   tornTails = 0
+  /** The number of records that completed more than one step. */
+  sharedRecords = 0
 
   constructor(options: CrashOptions) {
     this.#options = options
   }
 
-  /** Runs the steps and throws if any crash state recovers incorrectly. */
-  run(steps: readonly Step[]): void {
-    const disk = new SimulatedFileSystem()
-    let storage: WalStorage | null = null
-    const model = new MemStorage()
-    // Recovery may yield any contents from the last durable step to the current one.
-    let allowed: string[] = [contentsOf(model)]
-    const { rotationFailureInterval = Infinity } = this.#options
+  /** Runs the steps and rejects if any crash state recovers incorrectly. */
+  async run(steps: readonly Step[]): Promise<void> {
+    const { maxInFlight, rotationFailureInterval = Infinity } = this.#options
+    const model = toAsyncStorage(new MemStorage())
+    this.#history.push(contentsOf(model))
     let rotations = 0
-    disk.fault = (call, path) => {
-      if (isMutating(call)) this.#checkCrashPoint(disk, storage === null ? allowed.slice(0, 1) : allowed)
+    this.#disk.fault = (call, path) => {
+      if (isMutating(call)) this.#addCrashPoint()
       // Fail at the last step, when the new segment already has its name and its first record.
-      const isManifest = storage !== null && call.op === 'open' && path.endsWith('MANIFEST.tmp')
+      const isManifest = this.#history.length > 1 && call.op === 'open' && path.endsWith('MANIFEST.tmp')
       return isManifest && ++rotations % rotationFailureInterval === 0 ? 'EMFILE' : undefined
     }
-    storage = this.#open(disk)
-    for (const step of steps) {
-      step.apply(model)
-      const expected = contentsOf(model)
-      allowed.push(expected)
-      step.apply(storage)
-      assertOneOf(contentsOf(storage), [expected])
-      if (step.mustSync) allowed = [expected]
+    const storage = await this.#runAll(this.#open(this.#disk))
+    for (const [position, step] of steps.entries()) {
+      while (position - this.#completed >= (step.waits === true ? 1 : maxInFlight)) {
+        const before = this.#completed
+        await this.#runCall()
+        if (this.#completed > before + 1) this.sharedRecords++
+        assertOneOf(contentsOf(storage), [this.#history[this.#completed]!])
+      }
+      await step.apply(model)
+      this.#history.push(contentsOf(model))
+      Promise.resolve(step.apply(storage)).then(
+        () => this.#complete(position, step),
+        (error: unknown) => this.#errors.push(error),
+      )
+      await diskIdle()
+      assertOneOf(contentsOf(storage), [this.#history[this.#completed]!])
     }
-    this.#checkCrashPoint(disk, allowed)
+    await this.#runAll(storage.close())
+    this.#durable = steps.length
+    this.#addCrashPoint()
+    await this.#checkCrashPoints()
   }
 
-  #open(disk: SimulatedFileSystem): WalStorage {
+  #complete(position: number, { mustSync }: Step): void {
+    if (position !== this.#completed++)
+      this.#errors.push(new Error(`step ${position} completed out of order`))
+    if (mustSync) this.#durable = this.#completed
+  }
+
+  async #runAll<Result>(result: Promise<Result>): Promise<Result> {
+    result.catch((error: unknown) => this.#errors.push(error))
+    await diskIdle()
+    while (this.#calls.length > 0) await this.#runCall()
+    return result
+  }
+
+  /** Completes one disk call, and waits for the promises that it resolves. */
+  async #runCall(): Promise<void> {
+    const [run] = this.#calls.splice(this.#random(this.#calls.length), 1)
+    if (run === undefined) throw new Error('a step is incomplete, but no disk call is in flight')
+    run()
+    await diskIdle()
+    if (this.#errors.length > 0) throw this.#errors[0]
+    await this.#checkCrashPoints()
+  }
+
+  #open(disk: SimulatedFileSystem): Promise<WalStorage> {
     return openOn(disk, { segmentSize: this.#options.segmentSize, cacheSize })
   }
 
-  #checkCrashPoint(disk: SimulatedFileSystem, allowed: readonly string[]): void {
+  #addCrashPoint(): void {
     this.crashPoints++
-    const pending = unsyncedChanges(disk)
+    const pending = unsyncedChanges(this.#disk)
     const survivals = [
       ...sample(survivingSubsets(pending, this.#random), this.#options.statesPerPoint - 2, this.#random),
       ...sample(tornWrites(pending), 2, this.#random),
     ]
-    for (const survives of survivals) this.#checkState(disk, survives, allowed)
+    // Recovery may yield any contents from the last durable step to the last started one.
+    const allowed = this.#history.slice(this.#durable)
+    for (const survives of survivals)
+      this.#unchecked.push({ disk: this.#disk.durableCopy(survives), allowed })
   }
 
-  #checkState(disk: SimulatedFileSystem, survives: Survival, allowed: readonly string[]): void {
-    this.states++
-    const crashed = disk.durableCopy(survives)
-    const storage = this.#open(crashed)
-    const recovered = contentsOf(storage)
-    if (storage.torn !== null) this.tornTails++
-    assertOneOf(recovered, allowed)
-    if (this.states % 4 === 0) checkWritable(afterKill(crashed), recovered, this.#options.segmentSize)
-    if (this.states % this.#options.recoveryCrashInterval === 0)
-      this.#crashDuringRecovery(disk, survives, recovered)
+  async #checkCrashPoints(): Promise<void> {
+    for (const { disk, allowed } of this.#unchecked.splice(0)) {
+      this.states++
+      const crashed = disk.durableCopy()
+      const storage = await this.#open(crashed)
+      const recovered = contentsOf(storage)
+      if (storage.torn !== null) this.tornTails++
+      assertOneOf(recovered, allowed)
+      if (this.states % 4 === 0) await checkWritable(afterKill(crashed), recovered, this.#options.segmentSize)
+      if (this.states % this.#options.recoveryCrashInterval === 0)
+        await this.#crashDuringRecovery(disk, recovered)
+    }
   }
 
   /** Cuts the power again before each disk call of recovery. */
-  #crashDuringRecovery(disk: SimulatedFileSystem, survives: Survival, recovered: string): void {
-    const crashed = disk.durableCopy(survives)
+  async #crashDuringRecovery(crashed: SimulatedFileSystem, recovered: string): Promise<void> {
+    const copies: SimulatedFileSystem[] = []
     observe(crashed, (call) => {
       if (!isMutating(call)) return
-      this.states++
       const seed = this.#random(2 ** 31)
       const kept: Survival = (index, sector) => [false, true, (sector + seed) % 2 === 0][(seed + index) % 3]!
-      assertOneOf(contentsOf(this.#open(crashed.durableCopy(kept))), [recovered])
+      copies.push(crashed.durableCopy(kept))
     })
-    this.#open(crashed)
+    await this.#open(crashed)
+    this.states += copies.length
+    for (const copy of copies) assertOneOf(contentsOf(await this.#open(copy)), [recovered])
   }
 }
 
@@ -184,11 +244,15 @@ function assertOneOf(recovered: string, allowed: readonly string[]): void {
 }
 
 /** Checks that a recovered log accepts writes and survives another power loss. */
-function checkWritable(disk: SimulatedFileSystem, recovered: string, segmentSize: number): void {
-  const storage = openOn(disk, { segmentSize, cacheSize })
+async function checkWritable(
+  disk: SimulatedFileSystem,
+  recovered: string,
+  segmentSize: number,
+): Promise<void> {
+  const storage = await openOn(disk, { segmentSize, cacheSize })
   assertOneOf(contentsOf(storage), [recovered])
   const last = storage.lastIndex()
-  for (const index of [1, 2, 3]) storage.append(batchOf({ entries: [entryOf(last + index, 100, 900)] }))
+  for (const index of [1, 2, 3]) await storage.write(batchOf({ entries: [entryOf(last + index, 100, 900)] }))
   const expected = contentsOf(storage)
-  assertOneOf(contentsOf(openOn(disk.durableCopy(), { segmentSize })), [expected])
+  assertOneOf(contentsOf(await openOn(disk.durableCopy(), { segmentSize })), [expected])
 }

@@ -40,8 +40,8 @@ function runAndKill(directory: string, mode: string, disk: string, lines: number
   })
 }
 
-function openPlain(directory: string): WalStorage {
-  return WalStorage.openSync({ directory, cluster: 'crash', node: 1, segmentSize: 64 * 1024 })
+function openPlain(directory: string): Promise<WalStorage> {
+  return WalStorage.open({ directory, cluster: 'crash', node: 1, segmentSize: 64 * 1024 })
 }
 
 const unshareFlags = ['--map-root-user', '--pid', '--uts', '--fork', '--mount-proc', '--kill-child']
@@ -52,7 +52,7 @@ function startContainer(directory: string, host: string, isRebooted = false): Ch
   const bootId = join(temporaryDirectory(), 'boot_id')
   writeFileSync(bootId, randomUUID())
   const reboot = isRebooted ? `mount --bind ${bootId} /proc/sys/kernel/random/boot_id && ` : ''
-  const writer = [process.execPath, program, directory, 'async', 'plain', '10000000']
+  const writer = [process.execPath, program, directory, 'concurrent', 'plain', '10000000']
   return spawn('unshare', [
     ...unshareFlags,
     'sh',
@@ -100,19 +100,19 @@ test.for([
 test('keeps writing across several segments while the process has no free descriptors', async ({ skip }) => {
   skip(process.platform === 'win32', 'requires ulimit')
   const directory = temporaryDirectory()
-  const writer = [process.execPath, program, directory, 'async', 'no-descriptors', '200']
+  const writer = [process.execPath, program, directory, 'concurrent', 'no-descriptors', '200']
   const { stdout } = spawnSync('sh', ['-c', 'ulimit -n 100 && exec "$0" "$@"', ...writer], {
     encoding: 'utf8',
   })
   expect(parseOutput(stdout).lastAcked).toBe(200)
   expect(stdout).toContain('warning')
-  const storage = openPlain(directory)
+  const storage = await openPlain(directory)
   expect(storage.lastIndex()).toBe(200)
   await storage.close()
 })
 
 describe('SIGKILL', () => {
-  test.each(['sync', 'async'])('preserves every acknowledged %s write', async (mode) => {
+  test.each(['serial', 'concurrent'])('preserves every acknowledged %s write', async (mode) => {
     const directory = temporaryDirectory()
     let last = 0
     // Each run recovers the log of the previous one.
@@ -120,7 +120,7 @@ describe('SIGKILL', () => {
       const output = await runAndKill(directory, mode, 'buffered', lines)
       expect(output.lastAcked).toBeGreaterThan(last)
       last = output.lastAcked
-      const storage = openPlain(directory)
+      const storage = await openPlain(directory)
       expect(storage.lastIndex()).toBeGreaterThanOrEqual(last)
       const entries = storage.entries(1, storage.lastIndex() + 1, Infinity)
       expect(
@@ -133,11 +133,11 @@ describe('SIGKILL', () => {
 
   test('loses acknowledged writes if syncs are skipped, which validates this harness', async () => {
     const directory = temporaryDirectory()
-    const output = await runAndKill(directory, 'sync', 'no-sync', 20)
+    const output = await runAndKill(directory, 'serial', 'no-sync', 20)
     expect(output.lastAcked).toBeGreaterThan(10)
     let recovered: number
     try {
-      recovered = openPlain(directory).lastIndex()
+      recovered = (await openPlain(directory)).lastIndex()
     } catch (error) {
       expect((error as WalError).code).toBe('ERR_WAL_CORRUPT')
       recovered = 0
@@ -148,18 +148,20 @@ describe('SIGKILL', () => {
 
 test('rejects opening a locked directory from the same process or another', async () => {
   const directory = temporaryDirectory()
-  const storage = openPlain(directory)
-  expect(() => openPlain(directory)).toThrow(expect.objectContaining({ code: 'ERR_WAL_LOCKED' }) as Error)
-  expect(() => openPlain(`${directory}/.`)).toThrow(/locked by .*this process/)
+  const storage = await openPlain(directory)
+  await expect(openPlain(directory)).rejects.toThrow(
+    expect.objectContaining({ code: 'ERR_WAL_LOCKED' }) as Error,
+  )
+  await expect(openPlain(`${directory}/.`)).rejects.toThrow(/locked by .*this process/)
   // A new segment is created only while the lock is held.
-  storage.append(batchOf({ entries: entriesFrom(1, 1, 1, 2 ** 21) }))
-  const other = spawnSync(process.execPath, [program, directory, 'sync', 'plain', '4'], {
+  await storage.write(batchOf({ entries: entriesFrom(1, 1, 1, 2 ** 21) }))
+  const other = spawnSync(process.execPath, [program, directory, 'serial', 'plain', '4'], {
     encoding: 'utf8',
   })
   expect(other.stderr).toContain(`process ${process.pid}`)
   await storage.close()
-  const next = openPlain(directory)
-  next.append(batchOf({ entries: entriesFrom(1, 3, 1) }))
+  const next = await openPlain(directory)
+  await next.write(batchOf({ entries: entriesFrom(1, 3, 1) }))
   await next.close()
 })
 
@@ -168,14 +170,13 @@ const hasStrace = spawnSync('strace', ['-V']).status === 0
 /** Opening a new log writes the manifest twice, then a header and a record. */
 const writesAtOpen = 4
 
-/** Counts the calls to `syscall` on the main thread of a process that writes `count` entries. */
-function countSyscalls(syscall: string, mode: string, count: number): number {
-  const command = [process.execPath, program, temporaryDirectory(), mode, 'plain', String(count)]
-  const { stdout, stderr } = spawnSync('strace', ['-qq', '-e', `trace=${syscall}`, ...command], {
-    encoding: 'utf8',
-  })
+/** Counts the calls to `syscall` in a process that writes `count` entries. */
+function countSyscalls(syscall: string, threads: 'main' | 'all', count: number): number {
+  const command = [process.execPath, program, temporaryDirectory(), 'serial', 'plain', String(count)]
+  const args = [...(threads === 'all' ? ['-f'] : []), '-qq', '-e', `trace=${syscall}`]
+  const { stdout, stderr } = spawnSync('strace', [...args, ...command], { encoding: 'utf8' })
   expect(parseOutput(stdout).lastAcked).toBe(count)
-  return stderr.split('\n').filter((line) => line.startsWith(`${syscall}(`)).length
+  return stderr.split('\n').filter((line) => line.includes(`${syscall}(`)).length
 }
 
 /** Runs the writer under strace. `fault` is an `inject=` expression. */
@@ -192,45 +193,45 @@ describe('system calls', () => {
   beforeEach(({ skip }) => skip(!hasStrace, 'requires strace'))
 
   test.each([
-    ['sync', 1],
-    ['sync', 2],
-    ['sync', 17],
-    ['async', 1],
-    ['async', 5],
-  ])('stops acknowledging and keeps earlier entries after EIO (%s, write %i)', (mode, when) => {
+    ['serial', 1],
+    ['serial', 2],
+    ['serial', 17],
+    ['concurrent', 1],
+    ['concurrent', 5],
+  ])('stops acknowledging and keeps earlier entries after EIO (%s, write %i)', async (mode, when) => {
     const directory = temporaryDirectory()
     const output = runWithFault(directory, mode, `pwrite64:error=EIO:when=${writesAtOpen + when}`)
     expect(output.lines.slice(-2)).toEqual(['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'])
-    if (mode === 'sync') expect(output.lastAcked).toBe(when - 1)
-    expect(openPlain(directory).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
+    if (mode === 'serial') expect(output.lastAcked).toBe(when - 1)
+    expect((await openPlain(directory)).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
   })
 
   // Records use O_DSYNC, so only segment creation calls fsync. The injected error occurs once, like a real one on Linux.
-  test('survives a failed fsync during rotation until the manifest is replaced', () => {
-    const syncsAtOpen = countSyscalls('fsync', 'sync', 0)
+  test('survives a failed fsync during rotation until the manifest is replaced', async () => {
+    const syncsAtOpen = countSyscalls('fsync', 'all', 0) - countSyscalls('fsync', 'main', 0)
     const steps = ['first record', 'segment directory entry', 'manifest', 'manifest directory entry']
     for (const [i, step] of steps.entries()) {
       const directory = temporaryDirectory()
-      const output = runWithFault(directory, 'sync', `fsync:error=EIO:when=${syncsAtOpen + i + 1}`, 60)
+      const output = runWithFault(directory, 'serial', `fsync:error=EIO:when=${syncsAtOpen + i + 1}`, 60)
       const isFatal = i === steps.length - 1
       const ending = isFatal ? ['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'] : ['warning', '60']
       expect(
         output.lines.filter((line) => !/^(open|[1-5]?\d)$/.test(line)),
         step,
       ).toEqual(ending)
-      expect(openPlain(directory).lastIndex(), step).toBeGreaterThanOrEqual(output.lastAcked)
+      expect((await openPlain(directory)).lastIndex(), step).toBeGreaterThanOrEqual(output.lastAcked)
     }
   })
 
-  test('fails the log on ENOSPC within the allocated part of a segment', () => {
+  test('fails the log on ENOSPC within the allocated part of a segment', async () => {
     const directory = temporaryDirectory()
-    const output = runWithFault(directory, 'sync', `pwrite64:error=ENOSPC:when=${writesAtOpen + 1}`)
+    const output = runWithFault(directory, 'serial', `pwrite64:error=ENOSPC:when=${writesAtOpen + 1}`)
     expect(output.lines.slice(-2)).toEqual(['failed ERR_WAL_FAILED', 'again ERR_WAL_FAILED'])
-    expect(openPlain(directory).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
+    expect((await openPlain(directory)).lastIndex()).toBeGreaterThanOrEqual(output.lastAcked)
   })
 
-  test('performs asynchronous writes off the main thread', () => {
-    expect(countSyscalls('pwrite64', 'sync', 12)).toBe(writesAtOpen + 12)
-    expect(countSyscalls('pwrite64', 'async', 12)).toBe(writesAtOpen)
+  test('writes off the main thread', () => {
+    expect(countSyscalls('pwrite64', 'all', 12)).toBe(writesAtOpen + 12)
+    expect(countSyscalls('pwrite64', 'main', 12)).toBe(0)
   })
 })

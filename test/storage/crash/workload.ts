@@ -1,12 +1,15 @@
 /** The crash test workload: every kind of write, small and large, across several segments. */
 
-import type { Snapshot, Storage } from 'quorate'
+import type { AsyncStorage, Snapshot } from 'quorate'
 import { confState } from '../../support/entries.ts'
 import { batchOf, entriesFrom, entryOf } from '../../support/wal.ts'
 
 export interface Step {
+  /** Whether the step is durable when its promise resolves. */
   readonly mustSync: boolean
-  apply(storage: Storage): void
+  /** Whether the step must wait for the earlier ones to complete. */
+  readonly waits?: boolean
+  apply(storage: AsyncStorage): Promise<unknown> | void
 }
 
 function snapshotOf(index: number, term: number, size: number): Snapshot {
@@ -21,17 +24,20 @@ function durable(run: Step['apply']): Step {
 function write(fields: Parameters<typeof batchOf>[0]): Step {
   return {
     mustSync: fields.mustSync !== false || (fields.snapshot ?? null) !== null,
-    apply(storage) {
-      storage.append(batchOf(fields))
-    },
+    apply: (storage) => storage.write(batchOf(fields)),
   }
+}
+
+/** A compaction needs a snapshot that is already durable. */
+function compact(index: number): Step {
+  return { mustSync: false, waits: true, apply: (storage) => storage.compact(index) }
 }
 
 const hardState = (term: number, vote: number | null, commit: number) => ({ term, vote, commit })
 
 export const workload: readonly Step[] = [
   write({ hardState: hardState(1, 1, 0) }),
-  durable((storage) => storage.saveMetadata(new Uint8Array(40).fill(1))),
+  durable((storage) => storage.writeMetadata(new Uint8Array(40).fill(1))),
   write({ entries: entriesFrom(1, 3, 1, 1) }),
   write({ entries: entriesFrom(4, 8, 1, 100), hardState: hardState(1, 1, 3) }),
   write({ hardState: hardState(1, 1, 6), mustSync: false }),
@@ -41,30 +47,18 @@ export const workload: readonly Step[] = [
   write({ entries: entriesFrom(11, 20, 1, 300), hardState: hardState(1, 1, 9) }),
   write({ entries: entriesFrom(15, 16, 2, 50), hardState: hardState(2, 3, 9) }),
   write({ entries: [entryOf(17, 2, 20_000)] }),
-  durable((storage) => storage.createSnapshot(9, confState({ voters: [1, 2] }), new Uint8Array(300))),
-  durable((storage) => {
-    storage.saveConfState(confState({ voters: [1, 2, 4] }), 12)
-  }),
-  {
-    mustSync: false,
-    apply(storage) {
-      storage.compact(8)
-    },
-  },
+  durable((storage) => storage.writeSnapshot(9, confState({ voters: [1, 2] }), new Uint8Array(300))),
+  durable((storage) => storage.writeConfState(confState({ voters: [1, 2, 4] }), 12)),
+  compact(8),
   write({ entries: entriesFrom(18, 22, 2, 400), hardState: hardState(2, 3, 17) }),
   write({ entries: entriesFrom(23, 30, 2, 900) }),
   write({ hardState: hardState(3, null, 17) }),
   durable((storage) =>
-    storage.createSnapshot(20, confState({ voters: [1, 2, 4] }), snapshotOf(20, 2, 18_000).data),
+    storage.writeSnapshot(20, confState({ voters: [1, 2, 4] }), snapshotOf(20, 2, 18_000).data),
   ),
-  {
-    mustSync: false,
-    apply(storage) {
-      storage.compact(20)
-    },
-  },
+  compact(20),
   write({ entries: entriesFrom(25, 26, 3, 10), hardState: hardState(3, 2, 24) }),
-  durable((storage) => storage.saveMetadata(new Uint8Array(700).fill(2))),
+  durable((storage) => storage.writeMetadata(new Uint8Array(700).fill(2))),
   write({ entries: entriesFrom(27, 40, 3, 500) }),
   write({ snapshot: snapshotOf(60, 4, 17_000), hardState: hardState(4, null, 60) }),
   write({ entries: entriesFrom(61, 64, 4, 200), hardState: hardState(4, 4, 60) }),
@@ -77,14 +71,9 @@ export const workload: readonly Step[] = [
   write({ hardState: hardState(5, 1, 80), mustSync: false }),
   write({ entries: entriesFrom(91, 92, 5, 5000) }),
   durable((storage) =>
-    storage.createSnapshot(85, confState({ voters: [1, 4] }), new Uint8Array(20_000).fill(3)),
+    storage.writeSnapshot(85, confState({ voters: [1, 4] }), new Uint8Array(20_000).fill(3)),
   ),
-  {
-    mustSync: false,
-    apply(storage) {
-      storage.compact(85)
-    },
-  },
+  compact(85),
   write({ entries: [entryOf(93, 6, 0)], hardState: hardState(6, 1, 90) }),
   write({ entries: [entryOf(94, 6, 1100)] }),
   write({ entries: [{ type: 'EntryNormal', term: 6, index: 95, data: new Uint8Array(1600) }] }),

@@ -1,6 +1,6 @@
 /**
  * Writes entries and prints each index once it is durable. After a failure it prints the code, retries once and exits.
- * Usage: `writer-process DIR sync|async plain|no-descriptors|buffered|no-sync COUNT`
+ * Usage: `writer-process DIR serial|concurrent plain|no-descriptors|buffered|no-sync COUNT`
  */
 
 import { openSync, writeSync } from 'node:fs'
@@ -32,7 +32,7 @@ function useAllDescriptors(): void {
 }
 
 async function main(): Promise<void> {
-  const storage = WalStorage.openSync({
+  const storage = await WalStorage.open({
     directory,
     cluster: 'crash',
     node: 1,
@@ -44,17 +44,16 @@ async function main(): Promise<void> {
   })
   if (disk === 'no-descriptors') useAllDescriptors()
   const write = async (index: number): Promise<void> => {
-    if (mode === 'async') await storage.write(batchAt(index))
-    else storage.append(batchAt(index))
+    await storage.write(batchAt(index))
     print(String(index))
   }
   print('open')
   const first = storage.lastIndex() + 1
   try {
-    for (let index = first; index < first + Number(count); index += 4) {
-      // Concurrent writes exercise group commit in async mode.
-      await Promise.all([0, 1, 2, 3].map((i) => write(index + i)))
-    }
+    // Concurrent writes exercise group commit.
+    const offsets = mode === 'concurrent' ? [0, 1, 2, 3] : [0]
+    for (let index = first; index < first + Number(count); index += offsets.length)
+      await Promise.all(offsets.map((offset) => write(index + offset)))
   } catch (error) {
     print(`failed ${(error as { code?: string }).code}`)
     try {

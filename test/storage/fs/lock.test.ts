@@ -107,7 +107,7 @@ test('respects a malformed lock file, and says how to remove it', () => {
 
 test.each(['LOCK.1', 'boot_id'])(
   'reports EMFILE while reading %s as itself, and not as a held lock',
-  (name) => {
+  async (name) => {
     const directory = temporaryDirectory()
     writeFileSync(join(directory, 'LOCK.1'), '')
     const { readFileSync } = fs
@@ -116,7 +116,7 @@ test.each(['LOCK.1', 'boot_id'])(
       return readFileSync(path, options)
     })
     onTestFinished(() => spy.mockRestore())
-    const error = walErrorOf(() => WalStorage.openSync({ directory, cluster: 'c', node: 1 }))
+    const error = await walErrorOf(() => WalStorage.open({ directory, cluster: 'c', node: 1 }))
     expect([error.code, error.fix]).toEqual([
       'ERR_WAL_FAILED',
       expect.stringContaining('limit on open files'),

@@ -1,4 +1,4 @@
-import { MemStorage, UsageError } from 'quorate'
+import { MemStorage } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
 import { WriteQueue } from '../../../src/storage/wal/write-queue.ts'
@@ -21,20 +21,20 @@ function countWrites(disk: SimulatedFileSystem): () => number {
   return () => calls.filter(({ op }) => op === 'write').length
 }
 
-function reopened(disk: SimulatedFileSystem): WalStorage {
+function reopened(disk: SimulatedFileSystem): Promise<WalStorage> {
   return openOn(disk.durableCopy())
 }
 
-describe('asynchronous writes', () => {
+describe('writes', () => {
   test('makes a write visible only when it is durable', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const written = storage.write(batchOf({ entries: entriesFrom(1, 3, 1) }))
     expect(storage.lastIndex()).toBe(0)
-    expect(reopened(disk).lastIndex()).toBe(0)
+    expect((await reopened(disk)).lastIndex()).toBe(0)
     await written
     expect(storage.lastIndex()).toBe(3)
-    expect(contentsOf(reopened(disk))).toBe(contentsOf(storage))
+    expect(contentsOf(await reopened(disk))).toBe(contentsOf(storage))
   })
 
   test('starts a write immediately when idle', async () => {
@@ -45,7 +45,8 @@ describe('asynchronous writes', () => {
         queueMicrotask(run)
       },
     })
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
+    started.length = 0
     const written = storage.write(batchOf({ entries: [entryOf(1, 1)] }))
     expect(started).toEqual(['write'])
     await written
@@ -53,18 +54,18 @@ describe('asynchronous writes', () => {
 
   test('skips the disk for an empty batch', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     await storage.write(batchOf({ entries: [entryOf(1, 1)] }))
     const writes = countWrites(disk)
     for (let i = 0; i < 10; i++) await storage.write(batchOf({}))
     expect(writes()).toBe(0)
     await storage.write(batchOf({ entries: [entryOf(2, 1)] }))
-    expect(reopened(disk).lastIndex()).toBe(2)
+    expect((await reopened(disk)).lastIndex()).toBe(2)
   })
 
   test('groups writes that arrive during a flush into one sync', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const writes = countWrites(disk)
     const order: number[] = []
     const first = storage.write(batchOf({ entries: [entryOf(1, 1)] })).then(() => order.push(1))
@@ -74,12 +75,12 @@ describe('asynchronous writes', () => {
     await Promise.all([first, ...others])
     expect(order).toEqual([1, 2, 3, 4, 5, 6])
     expect(writes()).toBe(2)
-    expect(contentsOf(reopened(disk))).toBe(contentsOf(storage))
+    expect(contentsOf(await reopened(disk))).toBe(contentsOf(storage))
   })
 
   test('lets a write overwrite pending entries', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     await Promise.all([
       storage.write(batchOf({ entries: entriesFrom(1, 5, 1) })),
       storage.write(batchOf({ entries: entriesFrom(3, 4, 2) })),
@@ -87,11 +88,11 @@ describe('asynchronous writes', () => {
     ])
     const terms = [1, 2, 3, 4, 5, 6].map((index) => storage.term(index))
     expect(terms).toEqual([1, 1, 2, 2, 3, 3])
-    expect(contentsOf(reopened(disk))).toBe(contentsOf(storage))
+    expect(contentsOf(await reopened(disk))).toBe(contentsOf(storage))
   })
 
   test('rejects only the writes that are inconsistent with pending ones', async () => {
-    const storage = openOn(new SimulatedFileSystem())
+    const storage = await openOn(new SimulatedFileSystem())
     const first = storage.write(batchOf({ entries: entriesFrom(1, 5, 4) }))
     const gap = errorCodeOf(storage.write(batchOf({ entries: [entryOf(7, 4)] })))
     const lowerTerm = errorCodeOf(storage.write(batchOf({ entries: [entryOf(6, 3)] })))
@@ -103,7 +104,7 @@ describe('asynchronous writes', () => {
 
   test('resolves a write without mustSync as soon as earlier writes are durable', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const writes = countWrites(disk)
     const unsynced = { hardState: { term: 2, vote: null, commit: 0 }, mustSync: false }
     await storage.write(batchOf(unsynced))
@@ -121,7 +122,7 @@ describe('asynchronous writes', () => {
 
   test('orders snapshots, configurations and compactions with other writes', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     await storage.write(batchOf({ entries: entriesFrom(1, 9, 1) }))
     const large = new Uint8Array(40_000).fill(7)
     const local = storage.writeSnapshot(5, confState({ voters: [1, 2] }), large)
@@ -135,30 +136,12 @@ describe('asynchronous writes', () => {
     await storage.write(batchOf({ snapshot: snapshotAt(20, 3), entries: [entryOf(21, 3)] }))
     expect([storage.firstIndex(), storage.lastIndex()]).toEqual([21, 21])
     await storage.close()
-    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(storage))
-  })
-
-  test('rejects a synchronous call while writes are in flight', async () => {
-    const storage = openOn(new SimulatedFileSystem())
-    const written = storage.write(batchOf({ entries: [entryOf(1, 1)] }))
-    const busy = expect.objectContaining({ code: 'ERR_WAL_BUSY' }) as Error
-    const batch = batchOf({ entries: [entryOf(1, 1), entryOf(2, 1)] })
-    expect(() => {
-      storage.append(batch)
-    }).toThrow(busy)
-    expect(() => storage.createSnapshot(1, confState({}), new Uint8Array())).toThrow(UsageError)
-    expect(() => {
-      storage.saveConfState(confState({}), 0)
-    }).toThrow(UsageError)
-    await written
-    expect(storage.lastIndex()).toBe(1)
-    storage.append(batch)
-    expect(storage.lastIndex()).toBe(2)
+    expect(contentsOf(await openOn(disk.durableCopy()))).toBe(contentsOf(storage))
   })
 
   test('rejects all pending and later writes after an I/O error', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     await storage.write(batchOf({ entries: [entryOf(1, 1)] }))
     disk.fault = (call) => {
       if (call.op !== 'write') return undefined
@@ -182,7 +165,7 @@ describe('asynchronous writes', () => {
 
   test('limits a group to 4 MiB and preserves the order', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const mebibytes = 1.25
     const lengths: number[] = []
     observe(disk, (call) => {
@@ -201,12 +184,12 @@ describe('asynchronous writes', () => {
     expect(Math.max(...lengths)).toBeLessThan(4 * 2 ** 20)
     expect(storage.term(7)).toBe(1)
     await storage.close()
-    expect(reopened(disk).lastIndex()).toBe(7)
+    expect((await reopened(disk)).lastIndex()).toBe(7)
   })
 
   test('rejects all queued groups on a full disk, and accepts them on retry', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const large = (index: number) => batchOf({ entries: [entryOf(index, 1, 3 * 2 ** 20)] })
     disk.capacity = 0
     const codes = await Promise.all([1, 2, 3].map((index) => errorCodeOf(storage.write(large(index)))))
@@ -214,24 +197,24 @@ describe('asynchronous writes', () => {
     disk.capacity = Infinity
     await Promise.all([1, 2, 3].map((index) => storage.write(large(index))))
     await storage.close()
-    expect(reopened(disk).lastIndex()).toBe(3)
+    expect((await reopened(disk)).lastIndex()).toBe(3)
   })
 
   test('waits for pending writes on close', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const order: string[] = []
     const written = storage.write(batchOf({ entries: [entryOf(1, 1)] })).then(() => order.push('written'))
     await storage.close().then(() => order.push('closed'))
     await written
     expect(order).toEqual(['written', 'closed'])
     expect(await errorCodeOf(storage.write(batchOf({})))).toBe('ERR_WAL_CLOSED')
-    expect(reopened(disk).lastIndex()).toBe(1)
+    expect((await reopened(disk)).lastIndex()).toBe(1)
   })
 
   test('matches MemStorage after many writes across segments', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
+    const storage = await openOn(disk)
     const memory = new MemStorage()
     const written: Promise<void>[] = []
     for (let index = 1; index <= 400; index++) {
@@ -246,7 +229,7 @@ describe('asynchronous writes', () => {
     await Promise.all(written)
     expect(contentsOf(storage)).toBe(contentsOf(memory))
     await storage.close()
-    expect(contentsOf(openOn(disk.durableCopy()))).toBe(contentsOf(memory))
+    expect(contentsOf(await openOn(disk.durableCopy()))).toBe(contentsOf(memory))
     expect(segmentsOf(disk).length).toBeGreaterThan(10)
   })
 })

@@ -1,33 +1,18 @@
 import { execFile } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { buildSync } from 'esbuild'
-import { SharedWal, WalStorage } from 'quorate/wal'
-import { afterAll, beforeAll, expect, test } from 'vitest'
-import { runSync } from '../../../src/storage/fs/steps.ts'
+import { type FileSystem, SharedWal, WalStorage } from 'quorate/wal'
+import { expect, test } from 'vitest'
+import { runAsync } from '../../../src/storage/fs/steps.ts'
 import { inspect } from '../../../src/storage/wal/inspect.ts'
+import { bundleProgram } from '../../support/bundle.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
-import { batchOf, entriesFrom, entryOf, filesOf, observe, openOn } from '../../support/wal.ts'
+import { batchOf, diskIdle, entriesFrom, entryOf, filesOf, openOn } from '../../support/wal.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 
-const tempDir = mkdtempSync(join(tmpdir(), 'quorate-inspect-'))
-const main = join(tempDir, 'quorate-wal.mjs')
-
-beforeAll(() => {
-  buildSync({
-    entryPoints: ['src/storage/wal/cli.ts'],
-    outfile: main,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-  })
-})
-afterAll(() => {
-  rmSync(tempDir, { recursive: true })
-})
+const main = bundleProgram(new URL('../../../src/storage/wal/cli.ts', import.meta.url))
 
 function run(...args: string[]): Promise<{ code: number; out: string; error: string }> {
   return new Promise((resolve) => {
@@ -39,10 +24,10 @@ function run(...args: string[]): Promise<{ code: number; out: string; error: str
 
 async function createLog(): Promise<string> {
   const directory = temporaryDirectory()
-  const storage = WalStorage.openSync({ directory, cluster: 'test', node: 7, segmentSize: 4096 })
-  storage.append(batchOf({ entries: entriesFrom(1, 5, 2), hardState: { term: 2, vote: 3, commit: 1 } }))
-  storage.append(batchOf({ entries: entriesFrom(4, 9, 3) }))
-  storage.saveMetadata(Uint8Array.of(0xca, 0xfe))
+  const storage = await WalStorage.open({ directory, cluster: 'test', node: 7, segmentSize: 4096 })
+  await storage.write(batchOf({ entries: entriesFrom(1, 5, 2), hardState: { term: 2, vote: 3, commit: 1 } }))
+  await storage.write(batchOf({ entries: entriesFrom(4, 9, 3) }))
+  await storage.writeMetadata(Uint8Array.of(0xca, 0xfe))
   await storage.close()
   return directory
 }
@@ -68,11 +53,11 @@ test('prints the records of an intact log without modifying it', async () => {
 
 test('prints a segment of 150,000 records without overflowing the stack', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 10 * 2 ** 20 })
+  const storage = await openOn(disk, { segmentSize: 10 * 2 ** 20 })
   // Two large entries rotate the log to a full-size segment.
-  for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1, 2 * 2 ** 20)] }))
+  for (const index of [1, 2]) await storage.write(batchOf({ entries: [entryOf(index, 1, 2 * 2 ** 20)] }))
   for (let term = 2; term <= 150_000; term++)
-    storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
+    await storage.write(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
   const directory = temporaryDirectory()
   for (const [name, bytes] of filesOf(disk)) writeFileSync(join(directory, name), bytes)
 
@@ -83,38 +68,51 @@ test('prints a segment of 150,000 records without overflowing the stack', async 
   expect(code).toBe(0)
 })
 
-test('reports no damage when a running node replaces files at any point of the inspection', () => {
-  for (let interruptAt = 0; ; interruptAt++) {
+/** Runs `action` before call number `position` of an inspection. Returns the report, or `null` if there were fewer calls. */
+async function inspectWithInterruption(
+  disk: SimulatedFileSystem,
+  position: number,
+  action: () => Promise<void>,
+): Promise<readonly string[] | null> {
+  let calls = 0
+  const fileSystem: FileSystem = {
+    call: (call, done) =>
+      void Promise.resolve(calls++ === position ? action() : null).then(() => disk.call(call, done)),
+    callSync: (call) => disk.callSync(call),
+    lock: (directory) => disk.lock(directory),
+  }
+  const { lines } = await runAsync(fileSystem, inspect('/wal'))
+  return calls > position ? lines : null
+}
+
+test('reports no damage when a running node replaces files at any point of the inspection', async () => {
+  for (let position = 0; ; position++) {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
-    const rotateAndCompact = (): void => {
+    const storage = await openOn(disk)
+    const rotateAndCompact = async (): Promise<void> => {
       const index = storage.lastIndex() + 1
-      storage.append(batchOf({ entries: [entryOf(index, 1, 5000)] }))
-      storage.createSnapshot(index, confState(), new Uint8Array(20_000))
+      await storage.write(batchOf({ entries: [entryOf(index, 1, 5000)] }))
+      await storage.writeSnapshot(index, confState(), new Uint8Array(20_000))
       storage.compact(index)
-      storage.append(batchOf({ entries: [entryOf(index + 1, 1, 5000)] }))
+      await storage.write(batchOf({ entries: [entryOf(index + 1, 1, 5000)] }))
+      await diskIdle()
     }
-    rotateAndCompact()
-    let calls = 0
-    observe(disk, () => {
-      if (calls++ === interruptAt) rotateAndCompact()
-    })
-    expect(runSync(disk, inspect('/wal')).lines.at(-1)).toBe('INTACT: the log can be opened')
-    if (calls <= interruptAt) break
+    await rotateAndCompact()
+    const lines = await inspectWithInterruption(disk, position, rotateAndCompact)
+    if (lines === null) break
+    expect(lines.at(-1)).toBe('INTACT: the log can be opened')
   }
 })
 
-test('reports no damage when a running node appends records at any point of the inspection', () => {
-  for (let interruptAt = 0; ; interruptAt++) {
+test('reports no damage when a running node appends records at any point of the inspection', async () => {
+  for (let position = 0; ; position++) {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
-    let calls = 0
-    observe(disk, () => {
-      if (calls++ !== interruptAt) return
-      for (const index of [1, 2]) storage.append(batchOf({ entries: [entryOf(index, 1)] }))
+    const storage = await openOn(disk)
+    const lines = await inspectWithInterruption(disk, position, async () => {
+      for (const index of [1, 2]) await storage.write(batchOf({ entries: [entryOf(index, 1)] }))
     })
-    expect(runSync(disk, inspect('/wal')).lines.join()).not.toContain('DAMAGE')
-    if (calls <= interruptAt) break
+    if (lines === null) break
+    expect(lines.join()).not.toContain('DAMAGE')
   }
 })
 

@@ -11,6 +11,7 @@ import { temporaryDirectory } from '../../support/temporary.ts'
 import {
   batchOf,
   contentsOf,
+  diskIdle,
   entriesFrom,
   entryOf,
   filesOf,
@@ -23,9 +24,9 @@ import {
 const mebibyte = 2 ** 20
 
 /** Appends `count` entries, each in its own record. */
-function appendEach(storage: WalStorage, count: number, size: number): void {
+async function appendEach(storage: WalStorage, count: number, size: number): Promise<void> {
   for (let i = 0; i < count; i++)
-    storage.append(batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, size)] }))
+    await storage.write(batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, size)] }))
 }
 
 /** Reads the log from `from` to its end, and returns the number of entries. */
@@ -42,7 +43,7 @@ test.each([0, 20_000])(
     const between = (low: number, high: number): number => low + Math.floor(random() * (high - low + 1))
     const disk = new SimulatedFileSystem()
     const model = new MemStorage()
-    let storage = openOn(disk, { cacheSize, segmentSize: 16_384 })
+    let storage = await openOn(disk, { cacheSize, segmentSize: 16_384 })
     let term = 1
     for (let round = 0; round < 400; round++) {
       const batches = Array.from({ length: between(1, 4) }, () => {
@@ -61,17 +62,16 @@ test.each([0, 20_000])(
         return batch
       })
       if (random() < 0.7) await Promise.all(batches.map((batch) => storage.write(batch)))
-      else for (const batch of batches) storage.append(batch)
+      else for (const batch of batches) await storage.write(batch)
       if (random() < 0.05) {
         const index = between(model.confState().index + 1, model.lastIndex())
-        for (const target of [model, storage]) {
-          target.createSnapshot(index, confState(), new Uint8Array())
-          target.compact(index)
-        }
+        model.createSnapshot(index, confState(), new Uint8Array())
+        await storage.writeSnapshot(index, confState(), new Uint8Array())
+        for (const target of [model, storage]) target.compact(index)
       }
       if (random() < 0.1) {
         await storage.close()
-        storage = openOn(disk, { cacheSize, segmentSize: 16_384 })
+        storage = await openOn(disk, { cacheSize, segmentSize: 16_384 })
       }
       expect(contentsOf(storage), `round ${round}`).toBe(contentsOf(model))
       if (model.lastIndex() < model.firstIndex()) continue
@@ -85,10 +85,10 @@ test.each([0, 20_000])(
 )
 
 describe('cache', () => {
-  test('reads ahead for interleaved sequential readers, and keeps the newest entries', () => {
+  test('reads ahead for interleaved sequential readers, and keeps the newest entries', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { segmentSize: 4 * mebibyte, cacheSize: 2 * mebibyte })
-    appendEach(storage, 4000, 1000)
+    const storage = await openOn(disk, { segmentSize: 4 * mebibyte, cacheSize: 2 * mebibyte })
+    await appendEach(storage, 4000, 1000)
     const calls = recordCalls(disk)
     for (let index = 1; index <= 2000; index++)
       for (const lo of [index, index + 2000]) storage.entries(lo, lo + 1, 0)
@@ -104,19 +104,22 @@ describe('cache', () => {
 
   test('does not keep a large buffer alive for a small view of it', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk)
-    const buffers = [1, 2].map((index) => {
+    const storage = await openOn(disk)
+    const write = async (index: number): Promise<WeakRef<object>> => {
       const data = new Uint8Array(mebibyte).fill(index).subarray(0, 3)
       const change = { version: 1, type: 'AddNode', nodeId: 2, context: data } as const
       const content =
         index === 1
           ? ({ type: 'EntryNormal', data } as const)
           : ({ type: 'EntryConfChange', change } as const)
-      storage.append(batchOf({ entries: [{ ...content, index, term: 1 }] }))
+      await storage.write(batchOf({ entries: [{ ...content, index, term: 1 }] }))
       return new WeakRef(data.buffer)
-    })
+    }
+    const buffers = [await write(1), await write(2)]
     expect(await countRetained(buffers)).toBe(0)
-    expect(storage.entries(1, 3, Infinity)).toEqual(openOn(disk.durableCopy()).entries(1, 3, Infinity))
+    expect(storage.entries(1, 3, Infinity)).toEqual(
+      (await openOn(disk.durableCopy())).entries(1, 3, Infinity),
+    )
   })
 
   test.each([
@@ -127,12 +130,12 @@ describe('cache', () => {
     async ({ count, size }) => {
       const options = { directory: temporaryDirectory(), cluster: 'c', node: 1, cacheSize: 2 * mebibyte }
       const before = retainedBytes()
-      let storage = WalStorage.openSync(options)
+      let storage = await WalStorage.open(options)
       for (let first = 1; first <= count; first += count / 100)
-        storage.append(batchOf({ entries: entriesFrom(first, first + count / 100 - 1, 1, size) }))
+        await storage.write(batchOf({ entries: entriesFrom(first, first + count / 100 - 1, 1, size) }))
       expect(retainedBytes() - before).toBeLessThan(6 * mebibyte)
       await storage.close()
-      storage = WalStorage.openSync(options)
+      storage = await WalStorage.open(options)
       expect(readThrough(storage, mebibyte)).toBe(count)
       expect(retainedBytes() - before).toBeLessThan(6 * mebibyte)
       await storage.close()
@@ -140,40 +143,40 @@ describe('cache', () => {
   )
 })
 
-test('recovery reads a segment in parts', () => {
+test('recovery reads a segment in parts', async () => {
   const disk = new SimulatedFileSystem()
-  appendEach(openOn(disk, { segmentSize: 4 * mebibyte }), 30, 100_000)
+  await appendEach(await openOn(disk, { segmentSize: 4 * mebibyte }), 30, 100_000)
   disk.crash()
   const calls = recordCalls(disk)
-  expect(openOn(disk).lastIndex()).toBe(30)
+  expect((await openOn(disk)).lastIndex()).toBe(30)
   expect(Math.max(...calls.map((call) => (call.op === 'read' ? call.buffer.length : 0)))).toBe(mebibyte / 4)
   expect(calls.filter(({ op }) => op === 'readFile')).toEqual([{ op: 'readFile', path: '/wal/MANIFEST' }])
 })
 
 describe('errors', () => {
-  test('reports a record that is damaged or unreadable after the log was opened', () => {
+  test('reports a record that is damaged or unreadable after the log was opened', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { cacheSize: 0 })
-    appendEach(storage, 20, 1000)
+    const storage = await openOn(disk, { cacheSize: 0 })
+    await appendEach(storage, 20, 1000)
     const [file = ''] = segmentsOf(disk)
     disk.flipBit(file, 8 * 1000)
-    expect(walErrorOf(() => storage.entries(1, 2, 0))).toMatchObject({
+    expect(await walErrorOf(() => storage.entries(1, 2, 0))).toMatchObject({
       code: 'ERR_WAL_CORRUPT',
       file,
       offset: 584,
       indexes: { from: 1, to: 1 },
     })
     disk.fault = () => 'EIO'
-    expect(walErrorOf(() => storage.entries(10, 11, 0)).code).toBe('ERR_WAL_CORRUPT')
+    expect((await walErrorOf(() => storage.entries(10, 11, 0))).code).toBe('ERR_WAL_CORRUPT')
   })
 
-  test('does not depend on the original of the record that was rewritten at open', () => {
+  test('does not depend on the original of the record that was rewritten at open', async () => {
     const disk = new SimulatedFileSystem()
     const options = { cacheSize: 0, segmentSize: 16_384 }
-    appendEach(openOn(disk, options), 50, 100)
+    await appendEach(await openOn(disk, options), 50, 100)
     disk.crash()
     const [path = ''] = segmentsOf(disk)
-    const storage = openOn(disk, options)
+    const storage = await openOn(disk, options)
     // After a failed sync, the original is lost when the page cache evicts it.
     disk.flipBit(
       path,
@@ -187,46 +190,47 @@ describe('errors', () => {
 
   test('rejects a read from disk after close', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { cacheSize: 0 })
-    appendEach(storage, 1, 10)
+    const storage = await openOn(disk, { cacheSize: 0 })
+    await appendEach(storage, 1, 10)
     await storage.close()
-    expect(walErrorOf(() => storage.entries(1, 2, 0)).code).toBe('ERR_WAL_CLOSED')
+    expect((await walErrorOf(() => storage.entries(1, 2, 0))).code).toBe('ERR_WAL_CLOSED')
     expect(disk.openFiles).toBe(0)
   })
 })
 
 describe.each(['written', 'reopened'])('descriptors of a %s log', (kind) => {
-  function logOf(segments: number) {
+  async function logOf(segments: number) {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { cacheSize: 0 })
-    appendEach(storage, segments, 5000)
+    const storage = await openOn(disk, { cacheSize: 0 })
+    await appendEach(storage, segments, 5000)
     if (kind === 'written') return { disk, storage }
     disk.crash()
-    return { disk, storage: openOn(disk, { cacheSize: 0 }) }
+    return { disk, storage: await openOn(disk, { cacheSize: 0 }) }
   }
 
-  test('up to 64 segments are read without opening a file', () => {
-    const { disk, storage } = logOf(60)
+  test('up to 64 segments are read without opening a file', async () => {
+    const { disk, storage } = await logOf(60)
     disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
     expect(readThrough(storage, 0)).toBe(60)
   })
 
-  test('more segments are read without a free descriptor, even if another thread takes one', () => {
-    const { disk, storage } = logOf(100)
+  test('more segments are read without a free descriptor, even if another thread takes one', async () => {
+    const { disk, storage } = await logOf(100)
     expect(disk.openFiles).toBe(64)
     for (const limit of [64, 62]) {
       disk.fault = (call) => (call.op === 'open' && disk.openFiles >= limit ? 'EMFILE' : undefined)
       expect(readThrough(storage, 0)).toBe(100)
       expect(disk.openFiles).toBe(limit)
     }
-    appendEach(storage, 1, 10)
+    await appendEach(storage, 1, 10)
   })
 
-  test('compaction closes the segments that it deletes', () => {
-    const { disk, storage } = logOf(10)
-    storage.createSnapshot(10, confState(), new Uint8Array())
+  test('compaction closes the segments that it deletes', async () => {
+    const { disk, storage } = await logOf(10)
+    await storage.writeSnapshot(10, confState(), new Uint8Array())
     storage.compact(10)
-    appendEach(storage, 1, 10)
+    await appendEach(storage, 1, 10)
+    await diskIdle()
     expect([disk.openFiles, segmentsOf(disk).length]).toEqual([1, 1])
   })
 })

@@ -10,7 +10,15 @@ import { nodeFileSystem } from '../../../src/storage/fs/node-fs.ts'
 import { confState } from '../../support/entries.ts'
 import { temporaryDirectory } from '../../support/temporary.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
-import { batchOf, contentsOf, entriesFrom, filesOf, openOn, systemError } from '../../support/wal.ts'
+import {
+  batchOf,
+  contentsOf,
+  diskIdle,
+  entriesFrom,
+  filesOf,
+  openOn,
+  systemError,
+} from '../../support/wal.ts'
 
 let tempDir: string
 let directory: string
@@ -91,24 +99,19 @@ test('syncs the lock file before linking it, so power loss cannot leave an empty
   expect(fs.readdirSync(tempDir)).toEqual([])
 })
 
-test.skipIf(process.platform !== 'linux').each(['open', 'openSync'] as const)(
-  '%s opens every segment with O_DSYNC (requires /proc)',
-  async (method) => {
-    const storage = await WalStorage[method]({ directory, cluster: 'c', node: 1, segmentSize: 8192 })
-    const seen = new Set<string>()
-    for (let index = 1; index <= 20; index++) {
-      const batch = batchOf({ entries: entriesFrom(index, index, 1, 1000) })
-      if (method === 'open') await storage.write(batch)
-      else storage.append(batch)
-      for (const [path, flags] of openSegments()) {
-        expect(flags & fs.constants.O_DSYNC, path).toBe(fs.constants.O_DSYNC)
-        seen.add(path)
-      }
+test.skipIf(process.platform !== 'linux')('opens every segment with O_DSYNC (requires /proc)', async () => {
+  const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, segmentSize: 8192 })
+  const seen = new Set<string>()
+  for (let index = 1; index <= 20; index++) {
+    await storage.write(batchOf({ entries: entriesFrom(index, index, 1, 1000) }))
+    for (const [path, flags] of openSegments()) {
+      expect(flags & fs.constants.O_DSYNC, path).toBe(fs.constants.O_DSYNC)
+      seen.add(path)
     }
-    await storage.close()
-    expect(seen.size).toBeGreaterThan(2)
-  },
-)
+  }
+  await storage.close()
+  expect(seen.size).toBeGreaterThan(2)
+})
 
 /** Returns the path and the kernel's open flags of each open segment. */
 function openSegments(): [string, number][] {
@@ -154,18 +157,18 @@ test('leaks no descriptor when a rename fails during open', async () => {
 
 test('reopens a log whose cluster name starts with a byte order mark', async () => {
   const disk = new SimulatedFileSystem()
-  await openOn(disk, { cluster: '\uFEFFkv' }).close()
-  expect(openOn(disk, { cluster: '\uFEFFkv' }).lastIndex()).toBe(0)
+  await (await openOn(disk, { cluster: '\uFEFFkv' })).close()
+  expect((await openOn(disk, { cluster: '\uFEFFkv' })).lastIndex()).toBe(0)
 })
 
-const open = (path = directory): WalStorage =>
-  WalStorage.openSync({ directory: path, cluster: 'c', node: 1, segmentSize: 8192 })
+const open = (path = directory): Promise<WalStorage> =>
+  WalStorage.open({ directory: path, cluster: 'c', node: 1, segmentSize: 8192 })
 
 /** Appends up to `maxIndex` or until the lock is lost. Returns the last acknowledged index. */
-function fill(storage: WalStorage, maxIndex = 2000): number {
+async function fill(storage: WalStorage, maxIndex = 2000): Promise<number> {
   for (let last = storage.lastIndex(); last < maxIndex; last += 10) {
     try {
-      storage.append(batchOf({ entries: entriesFrom(last + 1, last + 10, 1) }))
+      await storage.write(batchOf({ entries: entriesFrom(last + 1, last + 10, 1) }))
     } catch (error) {
       expect(error).toMatchObject({ code: 'ERR_WAL_FAILED' })
       expect((error as Error).message).toContain('Lost the directory lock')
@@ -176,33 +179,33 @@ function fill(storage: WalStorage, maxIndex = 2000): number {
 }
 
 test('does not write to a directory that replaced its own after a move', async () => {
-  const moved = open()
-  fill(moved, 50)
+  const moved = await open()
+  await fill(moved, 50)
   fs.renameSync(directory, join(tempDir, 'away'))
-  const other = open()
-  fill(other, 100)
+  const other = await open()
+  await fill(other, 100)
 
   // Writes succeed until the log needs a new file.
-  const acknowledged = fill(moved)
+  const acknowledged = await fill(moved)
   expect(acknowledged).toBeLessThan(2000)
-  fill(other, 1000)
+  await fill(other, 1000)
   await Promise.all([moved.close(), other.close()])
 
-  expect(open().lastIndex()).toBe(1000)
+  expect((await open()).lastIndex()).toBe(1000)
   // `close` could not find the moved lock file.
   rmSync(join(tempDir, 'away', 'LOCK.1'))
-  expect(open(join(tempDir, 'away')).lastIndex()).toBe(acknowledged)
+  expect((await open(join(tempDir, 'away'))).lastIndex()).toBe(acknowledged)
 })
 
 test('fails after its lock file is removed and another log takes over', async () => {
-  const first = open()
-  fill(first, 50)
+  const first = await open()
+  await fill(first, 50)
   rmSync(join(directory, 'LOCK.1'))
-  const second = open()
-  expect(fill(first)).toBeLessThan(2000)
-  expect(fill(second, 1000)).toBe(1000)
+  const second = await open()
+  expect(await fill(first)).toBeLessThan(2000)
+  expect(await fill(second, 1000)).toBe(1000)
   await Promise.all([first.close(), second.close()])
-  expect(open().lastIndex()).toBe(1000)
+  expect((await open()).lastIndex()).toBe(1000)
 })
 
 test('resolves a relative directory at open', async () => {
@@ -225,17 +228,17 @@ test('merges small segments, so repeated restarts do not accumulate files', asyn
   const sizeOf = (): number =>
     fs.readdirSync(directory).reduce((sum, name) => sum + fs.statSync(join(directory, name)).size, 0)
   for (let start = 0; start < 60; start++) {
-    const storage = WalStorage.openSync(options)
+    const storage = await WalStorage.open(options)
     expect(storage.lastIndex()).toBe(10 * start)
     const hardState = { term: start + 1, vote: 1, commit: 10 * start }
-    storage.append(
+    await storage.write(
       batchOf({ hardState, entries: entriesFrom(10 * start + 1, 10 * start + 10, start + 1, 500) }),
     )
     await storage.close()
   }
   // 300 KB were written.
   expect(sizeOf()).toBeLessThan(4 * 2 ** 20)
-  const storage = WalStorage.openSync(options)
+  const storage = await WalStorage.open(options)
   const expected = Array.from({ length: 60 }, (_, i) =>
     entriesFrom(10 * i + 1, 10 * i + 10, i + 1, 500),
   ).flat()
@@ -244,8 +247,8 @@ test('merges small segments, so repeated restarts do not accumulate files', asyn
 
 test('leaves a segment unchanged when lenient recovery drops its last record', async () => {
   const options = { directory, cluster: 'c', node: 1 }
-  const storage = WalStorage.openSync(options)
-  fill(storage, 50)
+  const storage = await WalStorage.open(options)
+  await fill(storage, 50)
   await storage.close()
   const name = fs.readdirSync(directory).findLast((file) => file.endsWith('.wal')) as string
   const bytes = fs.readFileSync(join(directory, name))
@@ -253,7 +256,7 @@ test('leaves a segment unchanged when lenient recovery drops its last record', a
   bytes[last] = 1
   fs.writeFileSync(join(directory, name), bytes)
 
-  const lenient = WalStorage.openSync({ ...options, tornTail: 'lenient' })
+  const lenient = await WalStorage.open({ ...options, tornTail: 'lenient' })
   expect(lenient.lastIndex()).toBe(40)
   expect(lenient.torn).toMatchObject({ file: join(directory, name), kind: 'ambiguous' })
   expect(fs.readFileSync(join(directory, name)).equals(bytes)).toBe(true)
@@ -261,10 +264,10 @@ test('leaves a segment unchanged when lenient recovery drops its last record', a
 })
 
 test('does not truncate files that a hard-link backup shares', async () => {
-  const storage = WalStorage.openSync({ directory, cluster: 'c', node: 1, segmentSize: 4 * 2 ** 20 })
-  for (let i = 1; i < 10; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 2 ** 20) }))
+  const storage = await WalStorage.open({ directory, cluster: 'c', node: 1, segmentSize: 4 * 2 ** 20 })
+  for (let i = 1; i < 10; i++) await storage.write(batchOf({ entries: entriesFrom(i, i, 1, 2 ** 20) }))
   const ref = await storage.snapshotStore.save([new Uint8Array(5 * 2 ** 20).fill(5)])
-  storage.createSnapshot(4, confState(), ref)
+  await storage.writeSnapshot(4, confState(), ref)
   const before = contentsOf(storage)
   await storage.close()
 
@@ -272,14 +275,14 @@ test('does not truncate files that a hard-link backup shares', async () => {
   fs.mkdirSync(join(backup, 'snapshots'), { recursive: true })
   for (const name of fs.readdirSync(directory, { recursive: true, encoding: 'utf8' }))
     if (name !== 'snapshots') fs.linkSync(join(directory, name), join(backup, name))
-  const reopened = open()
-  reopened.createSnapshot(9, confState(), new Uint8Array(1))
+  const reopened = await open()
+  await reopened.writeSnapshot(9, confState(), new Uint8Array(1))
   reopened.compact(9)
   await reopened.snapshotStore.delete(ref)
   await reopened.close()
   expect(fs.readdirSync(join(directory, 'snapshots'))).toEqual([])
 
-  const restored = open(backup)
+  const restored = await open(backup)
   expect(contentsOf(restored)).toBe(before)
   let size = 0
   for await (const chunk of restored.snapshotStore.read(ref)) size += chunk.length
@@ -288,25 +291,26 @@ test('does not truncate files that a hard-link backup shares', async () => {
 
 test('persists votes and compacts on a full disk', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk)
-  const vote = (term: number) => storage.append(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
-  for (let i = 1; i <= 60; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
-  storage.createSnapshot(50, confState(), new Uint8Array(10))
+  const storage = await openOn(disk)
+  const vote = (term: number) => storage.write(batchOf({ hardState: { term, vote: 1, commit: 0 } }))
+  for (let i = 1; i <= 60; i++) await storage.write(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
+  await storage.writeSnapshot(50, confState(), new Uint8Array(10))
   disk.capacity = 0
-  expect(() => {
-    for (let i = 61; ; i++) storage.append(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
-  }).toThrow(/disk is full/)
-  vote(2)
+  await expect(async () => {
+    for (let i = 61; ; i++) await storage.write(batchOf({ entries: entriesFrom(i, i, 1, 500) }))
+  }).rejects.toThrow(/disk is full/)
+  await vote(2)
   const before = filesOf(disk).size
   storage.compact(50)
-  vote(3)
-  vote(4)
+  await vote(3)
+  await vote(4)
+  await diskIdle()
   expect(filesOf(disk).size).toBeLessThan(before)
   await storage.close()
 })
 
 test('stores a payload crafted to defeat the first 4,096 masks', async () => {
-  const storage = open()
+  const storage = await open()
   // Try each alignment of the four-byte pattern.
   const data = new Uint8Array(4 * 2 ** 20)
   const view = new DataView(data.buffer)
@@ -318,10 +322,10 @@ test('stores a payload crafted to defeat the first 4,096 masks', async () => {
       view.setUint32(i, (mask << (8 * shift)) | (mask >>> (32 - 8 * shift)), true)
     }
     const index = storage.lastIndex() + 1
-    storage.append(batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: data.slice() }] }))
+    await storage.write(batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: data.slice() }] }))
   }
   await storage.close()
-  const reopened = open()
+  const reopened = await open()
   expect(reopened.lastIndex()).toBe(4)
   const last = reopened.entries(4, 5, Infinity) as readonly { data: Uint8Array }[]
   expect(Buffer.compare(last[0]!.data, data)).toBe(0)

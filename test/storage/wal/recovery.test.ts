@@ -22,22 +22,24 @@ type Files = Map<string, Uint8Array>
 /** Creates a log with several segments and a snapshot. Its last record is a vote. */
 async function createLog(): Promise<{ files: Files; contents: string }> {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 4096 })
-  storage.append(batchOf({ entries: entriesFrom(1, 6, 1, 200), hardState: { term: 1, vote: 1, commit: 0 } }))
-  storage.append(batchOf({ entries: entriesFrom(7, 12, 1, 200) }))
-  storage.createSnapshot(3, confState({ voters: [1, 2, 3] }), new Uint8Array(3000).fill(9))
-  storage.append(
+  const storage = await openOn(disk, { segmentSize: 4096 })
+  await storage.write(
+    batchOf({ entries: entriesFrom(1, 6, 1, 200), hardState: { term: 1, vote: 1, commit: 0 } }),
+  )
+  await storage.write(batchOf({ entries: entriesFrom(7, 12, 1, 200) }))
+  await storage.writeSnapshot(3, confState({ voters: [1, 2, 3] }), new Uint8Array(3000).fill(9))
+  await storage.write(
     batchOf({ entries: entriesFrom(11, 20, 2, 150), hardState: { term: 2, vote: null, commit: 9 } }),
   )
-  storage.append(batchOf({ entries: entriesFrom(21, 22, 2, 30) }))
-  storage.append(batchOf({ hardState: { term: 3, vote: 2, commit: 15 } }))
+  await storage.write(batchOf({ entries: entriesFrom(21, 22, 2, 30) }))
+  await storage.write(batchOf({ hardState: { term: 3, vote: 2, commit: 15 } }))
   await storage.close()
   return { files: filesOf(disk), contents: contentsOf(storage) }
 }
 
-function tryOpen(files: Files): { contents: string; torn: boolean } | WalError {
+async function tryOpen(files: Files): Promise<{ contents: string; torn: boolean } | WalError> {
   try {
-    const storage: WalStorage = openOn(diskWith(files), { segmentSize: 4096 })
+    const storage: WalStorage = await openOn(diskWith(files), { segmentSize: 4096 })
     return { contents: contentsOf(storage), torn: storage.torn !== null }
   } catch (error) {
     if (error instanceof WalError && recoveryErrors.has(error.code)) return error
@@ -75,12 +77,12 @@ function segments(): string[] {
 }
 
 describe('bit flips', () => {
-  test('never yields a different log, wherever a bit is flipped', () => {
+  test('never yields a different log, wherever a bit is flipped', async () => {
     let rejected = 0
     for (const name of names) {
       const size = (files.get(name) as Uint8Array).length
       for (let offset = 0; offset < size; offset += stride) {
-        const result = tryOpen(
+        const result = await tryOpen(
           withModifiedFile(files, name, (bytes) => {
             bytes[offset] = (bytes[offset] as number) ^ (1 << (offset & 7))
             return bytes
@@ -93,39 +95,39 @@ describe('bit flips', () => {
     expect(rejected).toBeGreaterThan(500)
   })
 
-  test('reports the file, offset and entries of a damaged record in the middle of the log', () => {
+  test('reports the file, offset and entries of a damaged record in the middle of the log', async () => {
     const name = segments()[0] as string
     const [start] = recordsOf(files.get(name) as Uint8Array)[1] as [number, number]
-    const error = tryOpen(
+    const error = (await tryOpen(
       withModifiedFile(files, name, (bytes) => {
         bytes[start + 100] = (bytes[start + 100] as number) ^ 1
         return bytes
       }),
-    ) as WalError
+    )) as WalError
     expect(error).toBeInstanceOf(WalError)
     expect([error.code, error.file, error.offset]).toEqual(['ERR_WAL_CORRUPT', `/wal/${name}`, start])
     expect(error.indexes).toMatchObject({ from: 1 })
     expect(error.message).toContain('npx -p quorate quorate-wal inspect')
   })
 
-  test('rejects a damaged last record unless tornTail is lenient', () => {
+  test('rejects a damaged last record unless tornTail is lenient', async () => {
     const name = segments().at(-1) as string
     const [start, end] = recordsOf(files.get(name) as Uint8Array).at(-1) as [number, number]
     const damaged = withModifiedFile(files, name, (bytes) => {
       bytes[end - 9] = (bytes[end - 9] as number) ^ 1
       return bytes
     })
-    expect(tryOpen(damaged)).toMatchObject({ code: 'ERR_WAL_CORRUPT', offset: start })
-    const storage = openOn(diskWith(damaged), { segmentSize: 4096, tornTail: 'lenient' })
+    expect(await tryOpen(damaged)).toMatchObject({ code: 'ERR_WAL_CORRUPT', offset: start })
+    const storage = await openOn(diskWith(damaged), { segmentSize: 4096, tornTail: 'lenient' })
     expect(storage.torn).toEqual({ file: `/wal/${name}`, offset: start, kind: 'ambiguous' })
     expect(storage.hardState()).toEqual({ term: 2, vote: null, commit: 9 })
   })
 
   test('does not mistake a damaged last record with an all-zero payload for a torn write', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { segmentSize: 16_384 })
+    const storage = await openOn(disk, { segmentSize: 16_384 })
     for (const index of [1, 2])
-      storage.append(
+      await storage.write(
         batchOf({ entries: [{ type: 'EntryNormal', term: 1, index, data: new Uint8Array(3000) }] }),
       )
     await storage.close()
@@ -136,29 +138,31 @@ describe('bit flips', () => {
         bytes[offset] = (bytes[offset] as number) ^ 4
         return bytes
       })
-      expect([offset, tryOpen(damaged)]).toEqual([
+      expect([offset, await tryOpen(damaged)]).toEqual([
         offset,
         expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
       ])
     }
-    expect(openOn(disk).entries(1, 3, Infinity)).toEqual(storage.entries(1, 3, Infinity))
+    expect((await openOn(disk)).entries(1, 3, Infinity)).toEqual(storage.entries(1, 3, Infinity))
   })
 
-  test('does not modify a damaged log', () => {
+  test('does not modify a damaged log', async () => {
     const name = segments()[0] as string
     const damaged = withModifiedFile(files, name, (bytes) => bytes.fill(1, 600, 700))
     const disk = diskWith(damaged)
-    expect(() => openOn(disk)).toThrow(WalError)
+    await expect(openOn(disk)).rejects.toThrow(WalError)
     expect(filesOf(disk)).toEqual(damaged)
   })
 })
 
 describe('zeroed sectors', () => {
-  test('treats a zeroed sector as a torn write only in the last record', () => {
+  test('treats a zeroed sector as a torn write only in the last record', async () => {
     for (const name of names) {
       const size = (files.get(name) as Uint8Array).length
       for (let offset = 0; offset < size; offset += 512) {
-        const result = tryOpen(withModifiedFile(files, name, (bytes) => bytes.fill(0, offset, offset + 512)))
+        const result = await tryOpen(
+          withModifiedFile(files, name, (bytes) => bytes.fill(0, offset, offset + 512)),
+        )
         if (result instanceof WalError || result.contents === contents) continue
         const last = recordsOf(files.get(name) as Uint8Array).at(-1) as [number, number]
         expect([name, result.torn]).toEqual([segments().at(-1), true])
@@ -169,13 +173,13 @@ describe('zeroed sectors', () => {
 })
 
 /** Copies `record` over each record of a segment, and after the last. Returns the number of positions checked. */
-function checkMisplaced(record: Uint8Array, name: string): number {
+async function checkMisplaced(record: Uint8Array, name: string): Promise<number> {
   const bytes = files.get(name) as Uint8Array
   const records = recordsOf(bytes)
   const starts = [...records.map(([start]) => start), records.at(-1)?.[1] ?? 512]
   const fitting = starts.filter((start) => start + record.length <= bytes.length)
   for (const start of fitting) {
-    const result = tryOpen(
+    const result = await tryOpen(
       withModifiedFile(files, name, (copy) => {
         copy.set(record, start)
         return copy
@@ -188,12 +192,12 @@ function checkMisplaced(record: Uint8Array, name: string): number {
 }
 
 describe('misplaced records', () => {
-  test('never replays a record that was copied to another position', () => {
+  test('never replays a record that was copied to another position', async () => {
     let tried = 0
     for (const from of segments())
       for (const source of recordsOf(files.get(from) as Uint8Array))
         for (const to of segments())
-          tried += checkMisplaced((files.get(from) as Uint8Array).slice(...source), to)
+          tried += await checkMisplaced((files.get(from) as Uint8Array).slice(...source), to)
     expect(tried).toBeGreaterThan(50)
   })
 })
@@ -201,9 +205,10 @@ describe('misplaced records', () => {
 /** Returns a copy of the log with more entries, the first of which has `term`. */
 async function divergedCopy(term: number): Promise<Files> {
   const disk = diskWith(new Map([...files].map(([name, bytes]) => [name, bytes.slice()])))
-  const storage = openOn(disk, { segmentSize: 4096 })
-  storage.append(batchOf({ entries: [entryOf(23, term, 100)] }))
-  for (let index = 24; index < 30; index++) storage.append(batchOf({ entries: [entryOf(index, 9, 900)] }))
+  const storage = await openOn(disk, { segmentSize: 4096 })
+  await storage.write(batchOf({ entries: [entryOf(23, term, 100)] }))
+  for (let index = 24; index < 30; index++)
+    await storage.write(batchOf({ entries: [entryOf(index, 9, 900)] }))
   await storage.close()
   return filesOf(disk)
 }
@@ -219,7 +224,7 @@ describe('diverged copies of a log', () => {
     expect([...other.keys()].toSorted()).toEqual([...one.keys()].toSorted())
   })
 
-  test('rejects a record from the other copy, because it breaks the checksum chain', () => {
+  test('rejects a record from the other copy, because it breaks the checksum chain', async () => {
     const [name = ''] = newSegments
     const [first, second] = [one, other].map((copy) => copy.get(name) as Uint8Array) as [
       Uint8Array,
@@ -234,13 +239,13 @@ describe('diverged copies of a log', () => {
       bytes.set(second.subarray(start, end), start)
       return bytes
     })
-    expect(tryOpen(mixed)).toMatchObject({ code: 'ERR_WAL_CORRUPT' })
+    expect(await tryOpen(mixed)).toMatchObject({ code: 'ERR_WAL_CORRUPT' })
   })
 
-  test('rejects a segment from the other copy', () => {
+  test('rejects a segment from the other copy', async () => {
     expect(newSegments.length).toBeGreaterThan(1)
     for (const name of newSegments.slice(1))
-      expect([name, tryOpen(new Map(one).set(name, other.get(name) as Uint8Array))]).toEqual([
+      expect([name, await tryOpen(new Map(one).set(name, other.get(name) as Uint8Array))]).toEqual([
         name,
         expect.objectContaining({ code: 'ERR_WAL_CORRUPT' }),
       ])
@@ -248,30 +253,30 @@ describe('diverged copies of a log', () => {
 })
 
 describe('missing and misplaced files', () => {
-  test('rejects a log with a missing file', () => {
+  test('rejects a log with a missing file', async () => {
     for (const name of names) {
       const others = new Map(files)
       others.delete(name)
-      expect([name, tryOpen(others)]).toEqual([name, expect.any(WalError)])
+      expect([name, await tryOpen(others)]).toEqual([name, expect.any(WalError)])
     }
   })
 
-  test('rejects an empty or truncated file', () => {
+  test('rejects an empty or truncated file', async () => {
     for (const name of names) {
       const size = (files.get(name) as Uint8Array).length
       for (const length of [0, 12, size >> 1, size - 1])
-        expect([name, tryOpen(withModifiedFile(files, name, (bytes) => bytes.slice(0, length)))]).toEqual([
+        expect([
           name,
-          expect.any(WalError),
-        ])
+          await tryOpen(withModifiedFile(files, name, (bytes) => bytes.slice(0, length))),
+        ]).toEqual([name, expect.any(WalError)])
     }
   })
 
-  test('rejects a segment stored under the name of another', () => {
+  test('rejects a segment stored under the name of another', async () => {
     for (const from of segments())
       for (const to of segments())
         if (from !== to)
-          expect([from, to, tryOpen(new Map(files).set(to, files.get(from) as Uint8Array))]).toEqual([
+          expect([from, to, await tryOpen(new Map(files).set(to, files.get(from) as Uint8Array))]).toEqual([
             from,
             to,
             expect.any(WalError),
@@ -281,7 +286,7 @@ describe('missing and misplaced files', () => {
   test('rejects a file from an earlier log of the same node', async () => {
     const other = (await createLog()).files
     for (const name of [...segments(), 'MANIFEST'])
-      expect([name, tryOpen(new Map(files).set(name, other.get(name) as Uint8Array))]).toEqual([
+      expect([name, await tryOpen(new Map(files).set(name, other.get(name) as Uint8Array))]).toEqual([
         name,
         expect.any(WalError),
       ])
@@ -289,40 +294,46 @@ describe('missing and misplaced files', () => {
 
   test('ignores a compacted segment that reappears', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { segmentSize: 4096 })
-    storage.append(batchOf({ entries: entriesFrom(1, 40, 1, 300) }))
-    for (let index = 41; index < 60; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
+    const storage = await openOn(disk, { segmentSize: 4096 })
+    await storage.write(batchOf({ entries: entriesFrom(1, 40, 1, 300) }))
+    for (let index = 41; index < 60; index++)
+      await storage.write(batchOf({ entries: [entryOf(index, 1, 900)] }))
     const old = new Map([...filesOf(disk)].map(([name, bytes]) => [name, bytes.slice()]))
-    storage.createSnapshot(50, confState({ voters: [1] }), new Uint8Array(1))
+    await storage.writeSnapshot(50, confState({ voters: [1] }), new Uint8Array(1))
     storage.compact(50)
-    for (let index = 60; index < 70; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 900)] }))
+    for (let index = 60; index < 70; index++)
+      await storage.write(batchOf({ entries: [entryOf(index, 1, 900)] }))
     await storage.close()
     const deleted = [...old.keys()].filter((name) => name.endsWith('.wal') && !filesOf(disk).has(name))
     expect(deleted.length).toBeGreaterThan(2)
     for (const name of deleted) {
-      const result = tryOpen(new Map(filesOf(disk)).set(name, old.get(name) as Uint8Array))
+      const result = await tryOpen(new Map(filesOf(disk)).set(name, old.get(name) as Uint8Array))
       expect(result).toMatchObject({ contents: contentsOf(storage) })
     }
   })
 
-  test('keeps unrelated files', () => {
+  test('keeps unrelated files', async () => {
     const disk = diskWith(new Map(files).set('notes.txt', Uint8Array.of(1)))
-    openOn(disk, { segmentSize: 4096 })
+    await openOn(disk, { segmentSize: 4096 })
     expect(filesOf(disk).get('notes.txt')).toEqual(Uint8Array.of(1))
   })
   test('rejects a rolled-back manifest and keeps the newer segments', async () => {
     const disk = new SimulatedFileSystem()
-    const storage = openOn(disk, { segmentSize: 4096 })
-    storage.append(batchOf({ entries: entriesFrom(1, 10, 1), hardState: { term: 1, vote: 1, commit: 0 } }))
+    const storage = await openOn(disk, { segmentSize: 4096 })
+    await storage.write(
+      batchOf({ entries: entriesFrom(1, 10, 1), hardState: { term: 1, vote: 1, commit: 0 } }),
+    )
     const earlier = filesOf(disk).get('MANIFEST') as Uint8Array
     for (let index = 11; index <= 60; index++)
-      storage.append(
+      await storage.write(
         batchOf({ entries: entriesFrom(index, index, 5, 200), hardState: { term: 5, vote: 3, commit: 9 } }),
       )
     await storage.close()
     const rolledBack = diskWith(new Map(filesOf(disk)).set('MANIFEST', earlier))
     const before = filesOf(rolledBack)
-    expect(() => openOn(rolledBack, { segmentSize: 4096 })).toThrow(/does not list a segment that was in use/)
+    await expect(openOn(rolledBack, { segmentSize: 4096 })).rejects.toThrow(
+      /does not list a segment that was in use/,
+    )
     expect(filesOf(rolledBack)).toEqual(before)
   })
 })
@@ -346,8 +357,8 @@ test.each(['MANIFEST', '.wal'])(
     const directory = temporaryDirectory()
     const options = { directory, cluster: 'test', node: 1, segmentSize: 8192 }
     const storage = await WalStorage.open(options)
-    storage.append(batchOf({ entries: entriesFrom(1, 5, 1) }))
-    storage.createSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
+    await storage.write(batchOf({ entries: entriesFrom(1, 5, 1) }))
+    await storage.writeSnapshot(3, confState({ voters: [1] }), new Uint8Array(20_000))
     await storage.close()
     const name = readdirSync(directory).find((one) => one.endsWith(kind))!
     setVersion(join(directory, name), 2)

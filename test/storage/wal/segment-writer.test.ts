@@ -26,17 +26,19 @@ function segmentSizesOn(disk: SimulatedFileSystem): number[] {
 /** Creates a log with several large segments. While `shouldBlock` is true, the steps of a deletion wait in `blocked`. */
 async function logOfLargeSegments(shouldBlock = () => true) {
   const blocked: (() => void)[] = []
+  let isFilled = false
   const disk = new SimulatedFileSystem({
     schedule: (call, run) =>
-      call.op === 'truncate' && call.size < 3 * mebibyte && shouldBlock()
+      isFilled && call.op === 'truncate' && call.size < 3 * mebibyte && shouldBlock()
         ? blocked.push(run)
         : queueMicrotask(run),
   })
-  const storage = openOn(disk, { segmentSize: 3 * mebibyte })
+  const storage = await openOn(disk, { segmentSize: 3 * mebibyte })
   for (let index = 1; index <= 9; index++)
     await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte)] }))
   await storage.writeSnapshot(8, confState({ voters: [1] }), new Uint8Array(3))
   await diskIdle()
+  isFilled = true
   return { disk, storage, blocked, calls: recordCalls(disk) }
 }
 
@@ -66,7 +68,7 @@ test('waits for pending deletions before reporting a full disk', async () => {
   await written
   expect(storage.lastIndex()).toBe(11)
   await storage.close()
-  expect(openOn(disk.durableCopy()).lastIndex()).toBe(11)
+  expect((await openOn(disk.durableCopy())).lastIndex()).toBe(11)
 })
 
 test('unlinks a large segment durably before truncating it in steps', async () => {
@@ -82,7 +84,7 @@ test('unlinks a large segment durably before truncating it in steps', async () =
     if (next === undefined) continue
     truncations++
     for (const survives of [true, false])
-      expect(contentsOf(openOn(disk.durableCopy(() => survives)))).toBe(contents)
+      expect(contentsOf(await openOn(disk.durableCopy(() => survives)))).toBe(contents)
     next()
   }
   expect(truncations).toBeGreaterThanOrEqual(4)
@@ -93,9 +95,11 @@ test('unlinks a large segment durably before truncating it in steps', async () =
 })
 
 /** Appends 8 MiB in records of the given sizes. Returns the bytes written, and the share of writes that allocated space. */
-function measureWrites(sizes: readonly number[]): { amplification: number; allocating: number } {
+async function measureWrites(
+  sizes: readonly number[],
+): Promise<{ amplification: number; allocating: number }> {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 64 * mebibyte })
+  const storage = await openOn(disk, { segmentSize: 64 * mebibyte })
   let [written, appended, allocating] = [0, 0, 0]
   observe(disk, (call) => {
     if (call.op === 'write') written += call.bytes.length
@@ -103,25 +107,25 @@ function measureWrites(sizes: readonly number[]): { amplification: number; alloc
   for (let index = 1; appended < 8 * mebibyte; index++) {
     const size = sizes[index % sizes.length]!
     const { usedBytes } = disk
-    storage.append(batchOf({ entries: [entryOf(index, 1, size)] }))
+    await storage.write(batchOf({ entries: [entryOf(index, 1, size)] }))
     appended += size
     if (disk.usedBytes > usedBytes) allocating++
   }
   return { amplification: written / appended, allocating: allocating / storage.lastIndex() }
 }
 
-test('writes large records about once, even between small ones', () => {
-  expect(measureWrites([mebibyte / 2]).amplification).toBeLessThan(1.05)
-  expect(measureWrites([mebibyte / 2, 100]).amplification).toBeLessThan(1.1)
+test('writes large records about once, even between small ones', async () => {
+  expect((await measureWrites([mebibyte / 2])).amplification).toBeLessThan(1.05)
+  expect((await measureWrites([mebibyte / 2, 100])).amplification).toBeLessThan(1.1)
 })
 
-test('writes most small records to space that is already allocated', () => {
-  expect(measureWrites([4000]).allocating).toBeLessThan(0.02)
+test('writes most small records to space that is already allocated', async () => {
+  expect((await measureWrites([4000])).allocating).toBeLessThan(0.02)
 })
 
 test('grows segments fourfold up to segmentSize', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 5 * mebibyte })
+  const storage = await openOn(disk, { segmentSize: 5 * mebibyte })
 
   for (let index = 1; index <= 9; index++)
     await storage.write(batchOf({ entries: [entryOf(index, 1, mebibyte)] }))
@@ -133,30 +137,31 @@ test('grows segments fourfold up to segmentSize', async () => {
 
 test('repeats the term, vote and metadata in each segment', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk)
-  storage.append(batchOf({ entries: [entryOf(1, 1)], hardState: { term: 7, vote: 3, commit: 0 } }))
-  storage.saveMetadata(Uint8Array.of(42))
+  const storage = await openOn(disk)
+  await storage.write(batchOf({ entries: [entryOf(1, 1)], hardState: { term: 7, vote: 3, commit: 0 } }))
+  await storage.writeMetadata(Uint8Array.of(42))
   const [first] = segmentsOf(disk)
-  for (let index = 2; index <= 60; index++) storage.append(batchOf({ entries: [entryOf(index, 1, 1000)] }))
-  storage.createSnapshot(58, confState(), new Uint8Array(1))
+  for (let index = 2; index <= 60; index++)
+    await storage.write(batchOf({ entries: [entryOf(index, 1, 1000)] }))
+  await storage.writeSnapshot(58, confState(), new Uint8Array(1))
   storage.compact(58)
   await storage.close()
 
   expect(segmentsOf(disk)).not.toContain(first)
   // Do not simulate a power loss, which could bring back the deleted segments.
-  const reopened = openOn(disk)
+  const reopened = await openOn(disk)
   expect(reopened.hardState()).toEqual({ term: 7, vote: 3, commit: 0 })
   expect(reopened.metadata()).toEqual(Uint8Array.of(42))
 })
 
-test('makes each record durable with a single write to a dsync file', () => {
+test('makes each record durable with a single write to a dsync file', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk)
+  const storage = await openOn(disk)
   const calls = recordCalls(disk)
   for (let index = 1; index <= 30; index++) {
-    storage.append(batchOf({ entries: [entryOf(index, 1, 1000)] }))
+    await storage.write(batchOf({ entries: [entryOf(index, 1, 1000)] }))
     if (index === 1) expect(calls.map(({ op }) => op)).toEqual(['write'])
-    expect(openOn(disk.durableCopy()).lastIndex()).toBe(index)
+    expect((await openOn(disk.durableCopy())).lastIndex()).toBe(index)
   }
   expect(segmentsOf(disk).length).toBeGreaterThan(2)
 })

@@ -1,4 +1,4 @@
-import { type AsyncStorage, type SnapshotRef, type Storage, UsageError } from 'quorate'
+import { type AsyncStorage, type SnapshotRef, UsageError } from 'quorate'
 import { storageSuite } from 'quorate/testing'
 import { SharedWal } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
@@ -33,20 +33,19 @@ function logsOf(wal: SharedWal, count: number): AsyncStorage[] {
 }
 
 describe('storage contract of one log among others', () => {
-  const opened = new WeakMap<Storage, { wal: SharedWal; disk: SimulatedFileSystem }>()
+  const opened = new WeakMap<AsyncStorage, { wal: SharedWal; disk: SimulatedFileSystem }>()
 
-  /** The suite calls the synchronous methods, which a log shares with `WalStorage`. */
-  async function open(disk: SimulatedFileSystem): Promise<Storage> {
+  async function open(disk: SimulatedFileSystem): Promise<AsyncStorage> {
     const wal = await openSharedOn(disk, { segmentSize: 16_384, cacheSize: 4096 })
     await diskIdle()
-    const [before, log, after] = ['before', 'log', 'after'].map((name) => wal.log(name) as unknown as Storage)
-    const writeTo = (other: Storage): void =>
-      other.append(batchOf({ entries: [entryOf(other.lastIndex() + 1, 1)], mustSync: false }))
-    const appendAlone = log!.append.bind(log)
-    log!.append = (batch) => {
-      writeTo(before!)
-      appendAlone(batch)
-      writeTo(after!)
+    const [before, log, after] = ['before', 'log', 'after'].map((name) => wal.log(name))
+    const writeTo = (other: AsyncStorage): Promise<void> =>
+      other.write(batchOf({ entries: [entryOf(other.lastIndex() + 1, 1)], mustSync: false }))
+    const writeAlone = log!.write.bind(log)
+    log!.write = async (batch) => {
+      await writeTo(before!)
+      await writeAlone(batch)
+      await writeTo(after!)
     }
     opened.set(log!, { wal, disk })
     return log!
@@ -62,11 +61,11 @@ describe('storage contract of one log among others', () => {
       return open(disk)
     },
     crash: (storage) => open(opened.get(storage)!.disk.durableCopy()),
-    crashDuring(storage, batch, steps) {
+    async crashDuring(storage, batch, steps) {
       const { disk } = opened.get(storage)!
       const crashes: SimulatedFileSystem[] = []
       observe(disk, () => crashes.push(disk.durableCopy((_, sector) => sector % 3 !== steps % 4)))
-      storage.append(batch)
+      await storage.write(batch)
       disk.fault = null
       return steps < crashes.length ? open(crashes[steps]!) : null
     },
@@ -98,11 +97,11 @@ describe('logs', () => {
 
   test('a directory belongs either to a SharedWal or to a WalStorage', async () => {
     const [single, shared] = [new SimulatedFileSystem(), new SimulatedFileSystem()]
-    await openOn(single).close()
+    await (await openOn(single)).close()
     await (await openSharedOn(shared)).close()
     await expect(openSharedOn(single)).rejects.toThrow(/found the log of a single node, which openNode/)
     expect(await errorCodeOf(openSharedOn(single))).toBe('ERR_WAL_ID_MISMATCH')
-    expect(() => openOn(shared)).toThrow(/found the logs of a host, which openHost/)
+    await expect(openOn(shared)).rejects.toThrow(/found the logs of a host, which openHost/)
   })
 
   test('makes the same calls for the same injected randomness', async () => {

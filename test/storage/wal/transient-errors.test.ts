@@ -18,19 +18,16 @@ import {
   walErrorOf,
 } from '../../support/wal.ts'
 
-function setUp() {
+async function setUp() {
   const disk = new SimulatedFileSystem()
   const warnings: WalError[] = []
-  const storage = openOn(disk, { onWarning: (warning) => warnings.push(warning) })
+  const storage = await openOn(disk, { onWarning: (warning) => warnings.push(warning) })
   return { disk, storage, warnings }
 }
 
-async function writeEntries(storage: WalStorage, count: number, mode = 'async'): Promise<void> {
-  for (let i = 0; i < count; i++) {
-    const batch = batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, 1000)] })
-    if (mode === 'async') await storage.write(batch)
-    else storage.append(batch)
-  }
+async function writeEntries(storage: WalStorage, count: number): Promise<void> {
+  for (let i = 0; i < count; i++)
+    await storage.write(batchOf({ entries: [entryOf(storage.lastIndex() + 1, 1, 1000)] }))
 }
 
 /** Snapshots and compacts the whole log, and persists the compaction. */
@@ -41,25 +38,25 @@ async function compactAll(storage: WalStorage): Promise<void> {
   await diskIdle()
 }
 
-function expectDurable(disk: SimulatedFileSystem, storage: WalStorage): void {
+async function expectDurable(disk: SimulatedFileSystem, storage: WalStorage): Promise<void> {
   for (const copy of [disk.durableCopy(), afterKill(disk)])
-    expect(contentsOf(openOn(copy))).toBe(contentsOf(storage))
+    expect(contentsOf(await openOn(copy))).toBe(contentsOf(storage))
 }
 
-describe.each(['sync', 'async'])('%s writes', (mode) => {
+describe('writes', () => {
   test('continue without free descriptors, and rotation resumes afterwards', async () => {
-    const { disk, storage, warnings } = setUp()
+    const { disk, storage, warnings } = await setUp()
     disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
-    await writeEntries(storage, 40, mode)
+    await writeEntries(storage, 40)
     expect(segmentsOf(disk)).toHaveLength(1)
     expect(warnings.at(-1)?.message).toMatch(/^Cannot create a segment.*EMFILE.*limit on open files/)
-    expectDurable(disk, storage)
+    await expectDurable(disk, storage)
 
     disk.fault = null
-    await writeEntries(storage, 20, mode)
+    await writeEntries(storage, 20)
     await compactAll(storage)
     expect(disk.usedBytes).toBeLessThan(30_000)
-    expectDurable(disk, storage)
+    await expectDurable(disk, storage)
   })
 
   test.each(['EIO', 'ENOSPC', 'EMFILE'])(
@@ -67,7 +64,7 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
     async (code) => {
       const fatal = new Set<string>()
       for (let failing = 0; ; failing++) {
-        const { disk, storage } = setUp()
+        const { disk, storage } = await setUp()
         let count = 0
         let previous = ''
         let failed = ''
@@ -80,17 +77,19 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
           failed = step
           return code
         }
-        const outcome = await errorCodeOf(writeEntries(storage, 9, mode).then(() => compactAll(storage)))
+        const outcome = await errorCodeOf(writeEntries(storage, 9).then(() => compactAll(storage)))
         if (failed === '') break
         const isUsable = outcome === 'resolved' || (outcome === 'ERR_WAL_FULL' && code === 'ENOSPC')
         if (isUsable) {
           // A later rotation must work too.
-          await writeEntries(storage, 12, mode)
-          expectDurable(disk, storage)
+          await writeEntries(storage, 12)
+          await expectDurable(disk, storage)
         } else {
           expect(outcome, failed).toBe('ERR_WAL_FAILED')
           expect(await errorCodeOf(storage.write(batchOf({}))), failed).toBe('ERR_WAL_FAILED')
-          expect(openOn(disk.durableCopy()).lastIndex(), failed).toBeGreaterThanOrEqual(storage.lastIndex())
+          expect((await openOn(disk.durableCopy())).lastIndex(), failed).toBeGreaterThanOrEqual(
+            storage.lastIndex(),
+          )
           fatal.add(failed)
         }
         await storage.close()
@@ -109,23 +108,23 @@ describe.each(['sync', 'async'])('%s writes', (mode) => {
 
 test('uses the remaining space before it reports a full disk', async () => {
   const disk = new SimulatedFileSystem()
-  const storage = openOn(disk, { segmentSize: 65_536 })
+  const storage = await openOn(disk, { segmentSize: 65_536 })
   disk.capacity = 100_000
   expect(await errorCodeOf(writeEntries(storage, 200))).toBe('ERR_WAL_FULL')
   // Each of the two segments reserves 8 KiB.
   expect(storage.lastIndex()).toBeGreaterThan(75)
   await storage.write(batchOf({ hardState: { term: 2, vote: 1, commit: 0 } }))
-  expectDurable(disk, storage)
+  await expectDurable(disk, storage)
 })
 
 test('fails the log if growing the active segment fails with EIO', async () => {
-  const { disk, storage } = setUp()
+  const { disk, storage } = await setUp()
   disk.fault = (call) => (call.op === 'open' || call.op === 'sync' ? 'EIO' : undefined)
   expect(await errorCodeOf(writeEntries(storage, 20))).toBe('ERR_WAL_FAILED')
 })
 
 test('detects the truncation of a grown segment wherever it loses a record', async () => {
-  const { disk, storage } = setUp()
+  const { disk, storage } = await setUp()
   disk.fault = (call) => (call.op === 'open' ? 'EMFILE' : undefined)
   await writeEntries(storage, 10)
   const files = filesOf(disk)
@@ -134,19 +133,19 @@ test('detects the truncation of a grown segment wherever it loses a record', asy
   expect(end).toBeGreaterThan(10_000)
   for (let size = 8192; size < end; size += 8) {
     const truncated = diskWith(new Map(files).set(name, bytes.subarray(0, size)))
-    expect(walErrorOf(() => openOn(truncated)).code).toBe('ERR_WAL_CORRUPT')
+    expect((await walErrorOf(() => openOn(truncated))).code).toBe('ERR_WAL_CORRUPT')
   }
 })
 
 test('deletes a segment later if deleting it fails', async () => {
-  const { disk, storage, warnings } = setUp()
+  const { disk, storage, warnings } = await setUp()
   await writeEntries(storage, 20)
   const [oldest] = segmentsOf(disk)
   disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
   await compactAll(storage)
   expect(segmentsOf(disk)).toContain(oldest)
   expect(warnings[0]?.message).toMatch(/^Cannot delete the segment .*EIO/)
-  expectDurable(disk, storage)
+  await expectDurable(disk, storage)
 
   disk.fault = null
   await writeEntries(storage, 10)
@@ -154,12 +153,12 @@ test('deletes a segment later if deleting it fails', async () => {
 })
 
 test('opens a log whose leftover files cannot be deleted', async () => {
-  const { disk, storage } = setUp()
+  const { disk, storage } = await setUp()
   await writeEntries(storage, 5)
   disk.callSync({ op: 'open', path: '/wal/segment.tmp', mode: 'create' })
   disk.crash()
   disk.fault = (call) => (call.op === 'remove' ? 'EIO' : undefined)
-  const reopened = openOn(disk)
+  const reopened = await openOn(disk)
   await writeEntries(reopened, 10)
-  expectDurable(disk, reopened)
+  await expectDurable(disk, reopened)
 })
