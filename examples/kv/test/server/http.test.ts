@@ -218,7 +218,7 @@ test('streams the requested event types, with entry data in base64', async () =>
   )
   // The state line includes the entries from before the subscription.
   expect(events.find(({ type }) => type === 'state')).toMatchObject({
-    log: { entries: expect.arrayContaining([expect.anything()]) as unknown },
+    entries: expect.arrayContaining([expect.anything()]) as unknown,
   })
   expect(atob(events.find(({ type }) => type === 'logAppended')!.entries![0]!.data.base64)).toContain(
     'payload',
