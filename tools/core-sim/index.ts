@@ -12,5 +12,6 @@ export type { Action, ScheduledAction, Target } from './interactive/action.ts'
 export type { ClientResponse, NodeCondition, SimEvent } from './interactive/events.ts'
 export { InteractiveSim, type Recording } from './interactive/interactive-sim.ts'
 export { validateAction, validateRecording } from './interactive/validate.ts'
+/** @public The shrinker's test loads it from a bundle, which knip cannot see. */
 export { shrink, type ShrinkResult } from './shrink.ts'
 export { type SimResult, simulateRawNode } from './simulate.ts'

@@ -36,7 +36,7 @@ export interface ShrinkOptions {
  *
  * @example
  * ```ts
- * import { randomConfig, shrink, simulateRawNode } from 'quorate/sim/raw-node'
+ * import { randomConfig, shrink, simulateRawNode } from './tools/core-sim/index.ts'
  *
  * const result = simulateRawNode(randomConfig(42))
  * if (result.failure !== null) console.log(shrink(result).config)

@@ -55,7 +55,7 @@ export interface SimResult {
  * @throws OptionsError if `config` or `options` has an unknown key
  * @example
  * ```ts
- * import { randomConfig, simulateRawNode } from 'quorate/sim/raw-node'
+ * import { randomConfig, simulateRawNode } from './tools/core-sim/index.ts'
  *
  * const { failure } = simulateRawNode({ ...randomConfig(42), voters: 3 })
  * if (failure !== null) throw new Error(`${failure.invariant}: ${failure.message}`)

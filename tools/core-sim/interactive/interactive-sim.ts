@@ -29,7 +29,7 @@ export interface Recording {
  *
  * @example
  * ```ts
- * import { faultFreeConfig, InteractiveSim } from 'quorate/sim/raw-node'
+ * import { faultFreeConfig, InteractiveSim } from './tools/core-sim/index.ts'
  *
  * const recording = { config: faultFreeConfig(1), excludedFaults: [], script: [], checkRecovery: false }
  * const sim = new InteractiveSim(recording, (event) => console.log(event.at, event.type))

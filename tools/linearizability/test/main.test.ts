@@ -9,7 +9,7 @@ import { bundle } from '../../mutants/inject.ts'
 import { generate } from './generate.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-history-'))
-const main = join(folder, 'check-history.mjs')
+const main = join(folder, 'linearizability.mjs')
 
 beforeAll(() => bundle(null, main, 'tools/linearizability/main.ts'))
 afterAll(() => rmSync(folder, { recursive: true }))
