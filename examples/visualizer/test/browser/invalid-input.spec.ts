@@ -114,7 +114,7 @@ test('ignores malformed state lines and accepts a later valid one', async () => 
   const status = { ...electionState, ...logState, confState, votes: [], progress: [] }
   const head = { v: 1, type: 'state', node: 1, sequence: 1, at: 1 }
   const stateWith = (overrides: object): string =>
-    JSON.stringify({ ...head, status: { ...status, ...overrides }, log: null })
+    JSON.stringify({ ...head, status: { ...status, ...overrides }, entries: [] })
   const malformed = [{ progress: [null] }, { votes: 'all' }, { confState: {} }, { term: 1e99 }].map(stateWith)
   const hello = '{"v":1,"type":"hello","node":1,"incarnation":"a","resumed":false,"at":1,"time":1}'
   const page = await openFeed([hello, ...malformed, stateWith({})])
