@@ -85,14 +85,14 @@ export type {
   SnapshotPolicy,
 } from './node/api/options.ts'
 export type { Applied } from './node/state/applier.ts'
-export type { NodeStatus } from './node/driver/driver.ts'
+export type { Health, NodeStatus } from './node/operations/status.ts'
 export type { LogFields, Logger } from './node/api/logger.ts'
 export type { FollowerMetrics, Latency, Metrics } from './node/api/metrics.ts'
-export type { Health } from './node/cluster/monitor.ts'
 export type { Leadership, LeaderTask } from './node/requests/leader-tasks.ts'
 export type { Session } from './node/operations/session.ts'
 export type { SessionId, RequestId } from './node/state/envelope.ts'
-export type { Member, MembershipChange } from './node/state/membership.ts'
+export type { Member } from './node/api/members.ts'
+export type { MembershipChange } from './node/state/membership.ts'
 export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/api/events.ts'
 export type { Clock } from './node/api/clock.ts'
 export {

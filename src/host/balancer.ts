@@ -1,10 +1,9 @@
 /** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
 
 import { decodeText, encodeText } from '../codec/bytes.ts'
-import type { Driver } from '../node/driver/driver.ts'
-import { findMember, membersOf } from '../node/state/membership.ts'
-import type { Resources } from '../node/runtime/resources.ts'
+import type { StartedNode } from '../node/operations/start.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
+import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import { forEachConcurrently, type Replicas } from './replicas.ts'
 
@@ -32,16 +31,14 @@ const maxConcurrentTransfers = 64
 const maxRounds = 3
 
 export class Balancer {
-  readonly #catalog: Driver
+  readonly #catalog: StartedNode
   readonly #replicas: Replicas
   readonly #multiplexer: Multiplexer
-  readonly #resources: Resources
 
-  constructor(catalog: Driver, replicas: Replicas, multiplexer: Multiplexer, resources: Resources) {
+  constructor(catalog: StartedNode, replicas: Replicas, multiplexer: Multiplexer) {
     this.#catalog = catalog
     this.#replicas = replicas
     this.#multiplexer = multiplexer
-    this.#resources = resources
   }
 
   /**
@@ -61,13 +58,13 @@ export class Balancer {
 
   async serve(bytes: Uint8Array): Promise<Uint8Array> {
     const { transfers, timeoutMs } = JSON.parse(decodeText(bytes)) as Request
-    return encodeText(JSON.stringify(await this.#execute(transfers, this.#catalog.context(timeoutMs))))
+    return encodeText(JSON.stringify(await this.#execute(transfers, this.#catalog.tasks.context(timeoutMs))))
   }
 
   /** Sends each reachable host its transfers, and returns the reports of those that respond. */
   async #exchange(transfers: readonly Transfer[], context: RequestContext): Promise<readonly LeaderReport[]> {
     const catalog = this.#catalog
-    const { name: self, clock, electionTimeoutMs } = catalog.options
+    const { name: self, clock, electionTimeoutMs } = catalog.config
     const remainingMs = Math.min(Math.max(1, context.deadline - clock.now()), 1e9)
     const ask = async (host: string): Promise<LeaderReport> => {
       const own = transfers.filter(({ from }) => from === host)
@@ -79,8 +76,10 @@ export class Balancer {
       const response = await this.#multiplexer.requestHost(host, request, controller.signal).finally(cancel)
       return JSON.parse(decodeText(response)) as LeaderReport
     }
-    const hosts = membersOf(catalog.membership).filter(({ name }) => this.#multiplexer.isReachable(name))
-    const results = await catalog.race(
+    const hosts = membersOf(catalog.applier.membership).filter(({ name }) =>
+      this.#multiplexer.isReachable(name),
+    )
+    const results = await catalog.tasks.race(
       Promise.allSettled(hosts.map(({ name }) => ask(name))),
       context,
       (cancellation) => unknownOutcomeError('Leadership transfers were started', cancellation),
@@ -89,22 +88,25 @@ export class Balancer {
   }
 
   async #execute(transfers: readonly Transfer[], context: RequestContext): Promise<LeaderReport> {
-    const { name, clock } = this.#catalog.options
+    const { name, clock } = this.#catalog.config
     await forEachConcurrently(transfers, maxConcurrentTransfers, async ({ group, to }) => {
       const running = this.#replicas.all.get(group)?.running ?? null
       if (running === null || clock.now() >= context.deadline || context.signal?.aborted === true) return
-      const target = findMember(running.driver.membership, to)
+      const target = findMember(running.applier.membership, to)
       // The next round plans another transfer.
       if (target !== undefined) await running.admin.transferAsLeader(target.id, context).catch(() => {})
     })
     const groups: LeaderReport['groups'][number][] = []
     for (const { group, id: self, running } of this.#replicas.all.values()) {
-      if (running?.driver.leader !== self) continue
-      const { membership, peers } = running.driver
+      if (running?.core.leader !== self) continue
+      const {
+        applier: { membership },
+        peers,
+      } = running
       const voters = membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
       groups.push([group, voters.map((id) => peers.nameOf(id))])
     }
-    return { host: name as string, isDraining: this.#resources.isDraining, groups }
+    return { host: name as string, isDraining: this.#replicas.isDraining, groups }
   }
 }
 

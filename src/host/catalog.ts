@@ -63,16 +63,22 @@ export type Refusal = readonly [reason: GroupError['reason'], problem: string, f
 const firstReplicaId = 1e9 + 1
 
 export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
-  /** The groups that have changed. The reader clears it. */
-  readonly changed: Set<string> = new Set()
   /** The groups whose replicas differ from their target. */
   readonly moving: Set<string> = new Set()
+  #changed = new Set<string>()
   #groups = new Map<string, Group>()
   #deleted = new Set<string>()
   #nextId = firstReplicaId
 
   get groups(): ReadonlyMap<string, Group> {
     return this.#groups
+  }
+
+  /** Returns the names of the groups that have changed since the last call. */
+  takeChanges(): ReadonlySet<string> {
+    const changed = this.#changed
+    this.#changed = new Set()
+    return changed
   }
 
   /** Returns whether this copy of the catalog is recent enough to have assigned a replica id. */
@@ -250,7 +256,7 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
 
   #recordChange(name: string): void {
     const group = this.#groups.get(name)
-    this.changed.add(name)
+    this.#changed.add(name)
     const isSettled = ({ host, state }: Replica): boolean =>
       state === 'active' && group?.target.includes(host.name) === true
     if (group === undefined || group.replicas.every(isSettled)) this.moving.delete(name)

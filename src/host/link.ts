@@ -8,7 +8,7 @@
 
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
-import { Budget } from '../node/runtime/resources.ts'
+import { Budget } from './budget.ts'
 
 /** The traffic to one other host. Counters start at 0 when this host starts. */
 export interface HostPeerMetrics {

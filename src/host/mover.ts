@@ -4,9 +4,10 @@
  * All progress is recorded in the catalog or in the group, so any later leader continues the move.
  */
 
-import type { Driver } from '../node/driver/driver.ts'
 import { RefusedError, withoutFix } from '../node/api/errors.ts'
+import type { StartedNode } from '../node/operations/start.ts'
 import type { RequestContext } from '../node/runtime/waiters.ts'
+import type { Membership } from '../node/state/membership.ts'
 import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas, RunningReplica } from './replicas.ts'
@@ -16,7 +17,7 @@ const maxConcurrentSteps = 16
 const stepTimeouts = 10
 
 export interface CatalogClient {
-  readonly driver: Driver
+  readonly member: StartedNode
   readonly catalog: Catalog
   propose(command: CatalogCommand, context: RequestContext): Promise<void>
 }
@@ -37,15 +38,15 @@ export class Mover {
 
   /** Cancels the steps that the catalog has made obsolete, and starts new ones. */
   tick(): void {
-    const { catalog, driver } = this.#client
-    const now = driver.options.clock.now()
+    const { catalog, member } = this.#client
+    const now = member.config.clock.now()
     for (const [name, { group, controller }] of this.#steps)
       if (group !== undefined && group !== catalog.groups.get(name)) controller.abort()
     for (const [name, time] of this.#retryAt) if (time <= now) this.#retryAt.delete(name)
     for (const name of catalog.moving) {
       if (this.#steps.size >= maxConcurrentSteps) return
       const running = this.#replicas.all.get(name)?.running ?? null
-      if (running === null || running.driver.leader !== running.node.id) continue
+      if (running === null || running.core.leader !== running.node.id) continue
       if (
         !this.#steps.has(name) &&
         !this.#retryAt.has(name) &&
@@ -56,8 +57,8 @@ export class Mover {
   }
 
   /** A group that waits for an unreachable host stays quiesced, and takes no turn from the others. */
-  #canAdvance(group: Group, { driver }: RunningReplica): boolean {
-    const pending = pendingReplicas(group, driver)
+  #canAdvance(group: Group, { applier }: RunningReplica): boolean {
+    const pending = pendingReplicas(group, applier.membership)
     return (
       inState(group, 'leaving').length > 0 ||
       pending.length === 0 ||
@@ -66,19 +67,19 @@ export class Mover {
   }
 
   async #run(name: string, replica: RunningReplica): Promise<void> {
-    const { catalog, driver: catalogDriver } = this.#client
-    const { driver, node } = replica
-    const { clock, electionTimeoutMs, heartbeatIntervalMs } = driver.options
+    const { catalog, member } = this.#client
+    const { config, tasks, core, node } = replica
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = config
     const startedAt = clock.now()
     const controller = new AbortController()
     const step = { group: undefined as Group | undefined, controller }
-    const context = driver.context(stepTimeouts * electionTimeoutMs, controller.signal)
+    const context = tasks.context(stepTimeouts * electionTimeoutMs, controller.signal)
     // After a term change, another leader may have acted on a newer record, so the step is cancelled.
     const abort = (): void => controller.abort()
     node.on('termChanged', abort)
     this.#steps.set(name, step)
     try {
-      await catalogDriver.barrier('linearizable', context)
+      await member.reader.barrier('linearizable', context)
       const group = catalog.groups.get(name)
       if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
       step.group = group
@@ -89,19 +90,23 @@ export class Mover {
       // A group whose steps time out must leave turns for the others.
       const elapsedMs = clock.now() - startedAt
       this.#retryAt.set(name, clock.now() + Math.max(heartbeatIntervalMs, elapsedMs))
-      if (driver.leader === node.id)
-        driver.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
+      if (core.leader === node.id)
+        config.log('warn', `a move is not complete; retrying: ${withoutFix(error)}`)
     } finally {
       node.off('termChanged', abort)
       this.#steps.delete(name)
     }
   }
 
-  async #addJoining(group: Group, { driver, admin }: RunningReplica, context: RequestContext): Promise<void> {
-    for (const { id, host } of pendingReplicas(group, driver))
+  async #addJoining(
+    group: Group,
+    { applier, admin }: RunningReplica,
+    context: RequestContext,
+  ): Promise<void> {
+    for (const { id, host } of pendingReplicas(group, applier.membership))
       if (this.#multiplexer.isReachable(host.name))
         await admin.changeAsLeader({ add: id, name: host.name }, null, context)
-    if (pendingReplicas(group, driver).length > 0) return
+    if (pendingReplicas(group, applier.membership).length > 0) return
     await this.#client.propose(
       { type: 'joined', group: group.name, id: group.id, version: group.version },
       context,
@@ -110,30 +115,28 @@ export class Mover {
 
   async #removeLeaving(
     group: Group,
-    { driver, admin }: RunningReplica,
+    { config, core, applier, peers, rpc, reader, succession, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
-    const { id: self, electionTimeoutMs } = driver.options
+    const { id: self, electionTimeoutMs } = config
     const leaving = inState(group, 'leaving').map(({ id }) => id)
     // A leader that removes itself leaves the group without one for an election timeout (thesis §4.2.2).
     if (leaving.includes(self)) {
       const staying = group.replicas.map(({ id }) => id).filter((id) => !leaving.includes(id))
-      const successor = await driver.findTransferee(staying)
+      const successor = await succession.findTransferee(staying)
       if (successor === null)
         throw new RefusedError('invalid-transferee', 'No remaining replica can take over as leader')
       return void (await admin.transferAsLeader(successor, context))
     }
     // An earlier step may have timed out after appending a change that adds one of these replicas.
-    await driver.barrier(driver.status().lastIndex, context)
+    await reader.barrier(core.status().lastIndex, context)
     // Removing an active voter before an inactive one may leave no quorum.
-    leaving.sort((a, b) => Number(driver.peers.isActive(a)) - Number(driver.peers.isActive(b)))
+    leaving.sort((a, b) => Number(peers.isActive(a)) - Number(peers.isActive(b)))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)
     // A follower that has not applied the removal may still need the vote of a replica that is about to be deleted.
-    const request = { type: 'readyToLead', index: driver.applied.index } as const
-    const followers = driver.membership.confState.voters.filter(
-      (id) => id !== self && driver.peers.isActive(id),
-    )
-    await Promise.allSettled(followers.map((id) => driver.rpc.request(id, request, 2 * electionTimeoutMs)))
+    const request = { type: 'readyToLead', index: applier.index } as const
+    const followers = applier.membership.confState.voters.filter((id) => id !== self && peers.isActive(id))
+    await Promise.allSettled(followers.map((id) => rpc.request(id, request, 2 * electionTimeoutMs)))
     await this.#client.propose({ type: 'left', group: group.name, replicas: leaving }, context)
   }
 }
@@ -143,6 +146,6 @@ function inState({ replicas }: Group, state: Replica['state']): readonly Replica
 }
 
 /** Returns the joining replicas that are not voters yet. */
-function pendingReplicas(group: Group, driver: Driver): readonly Replica[] {
-  return inState(group, 'joining').filter(({ id }) => !driver.membership.confState.voters.includes(id))
+function pendingReplicas(group: Group, { confState }: Membership): readonly Replica[] {
+  return inState(group, 'joining').filter(({ id }) => !confState.voters.includes(id))
 }

@@ -7,17 +7,18 @@
 
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { MessageCodec } from '../codec/message-codec.ts'
+import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
-import { promiseTry } from '../node/util/async.ts'
 import { randomId } from '../node/api/clock.ts'
-import type { Driver } from '../node/driver/driver.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import { type Membership, membersOf } from '../node/state/membership.ts'
-import type { ResolvedNodeOptions } from '../node/api/options.ts'
-import type { ReplicaHandler, ReplicaMessage } from '../node/driver/quiescence.ts'
 import { encodeErrorResponse } from '../node/cluster/rpc.ts'
+import type { StartedNode } from '../node/operations/start.ts'
+import { type Membership, membersOf } from '../node/state/membership.ts'
+import { promiseTry } from '../node/util/async.ts'
 import type { Transport, TransportHandler } from '../transport/transport.ts'
+import type { HostConfig } from './config.ts'
 import { type HostPeerMetrics, itemType, Link } from './link.ts'
+import type { ReplicaMessage, ReplicaTicker } from './replica-ticker.ts'
 
 /** The first byte of a request. */
 const requestType = { catalog: 0, batch: 1, replica: 2, host: 3 } as const
@@ -25,9 +26,12 @@ const requestType = { catalog: 0, batch: 1, replica: 2, host: 3 } as const
 /** An upper bound of what the multiplexer adds to a request. */
 const maxHeaderBytes = 64
 
+type CatalogNode = Pick<StartedNode, 'applier' | 'identity'>
+
 /** A started replica. */
 interface Endpoint {
-  readonly handler: ReplicaHandler
+  readonly handler: TransportHandler
+  readonly ticker: ReplicaTicker
   /** The name of each peer's host. */
   readonly routes: Map<NodeId, string>
 }
@@ -35,13 +39,13 @@ interface Endpoint {
 export class Multiplexer {
   /** Counter: the messages and requests for a replica that is not running here. */
   undeliverable = 0
-  readonly #options: ResolvedNodeOptions
+  readonly #options: HostConfig
   readonly #transport: Transport
   readonly #batchBytes: number
   readonly #codec = new MessageCodec()
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #links = new Map<string, Link>()
-  #catalog: Driver | null = null
+  #catalog: CatalogNode | null = null
   #serveHost: (request: Uint8Array) => Promise<Uint8Array> = () => Promise.reject(new Error('not started'))
   #hosts: { readonly membership: Membership | null; readonly ids: Map<string, NodeId> } = {
     membership: null,
@@ -49,7 +53,7 @@ export class Multiplexer {
   }
 
   /** @param options - with the host's own transport */
-  constructor(options: ResolvedNodeOptions) {
+  constructor(options: HostConfig) {
     this.#options = options
     this.#transport = options.transport
     this.#batchBytes = Math.min(256 * 1024, Math.floor(options.maxMessageBytes / 8))
@@ -89,20 +93,20 @@ export class Multiplexer {
   }
 
   /** Starts to carry the traffic of groups. */
-  start(catalog: Driver, serveHost: (request: Uint8Array) => Promise<Uint8Array>): void {
+  start(catalog: CatalogNode, serveHost: (request: Uint8Array) => Promise<Uint8Array>): void {
     this.#catalog = catalog
     this.#serveHost = serveHost
-    this.#options.resources.scheduler.add(this.#tick, false)
+    this.#options.scheduler.add(this.#tick, false)
   }
 
   stop(): void {
     this.#catalog = null
-    this.#options.resources.scheduler.remove(this.#tick)
+    this.#options.scheduler.remove(this.#tick)
     for (const link of this.#links.values()) link.close()
   }
 
   /** Returns the transport for a replica. It takes the name of a peer's host as its address. */
-  replicaTransport(self: NodeId): Transport {
+  replicaTransport(self: NodeId): ReplicaTransport {
     return new ReplicaTransport(this, self)
   }
 
@@ -138,13 +142,12 @@ export class Multiplexer {
       this.#link(host)?.sendUrgent(itemType.stopped, new ByteWriter(16).uvarint(id).uvarint(peer).view())
   }
 
-  send(from: NodeId, host: string | undefined, message: ReplicaMessage): void {
+  send(from: NodeId, host: string | undefined, message: TransportMessage, quiesce: boolean): void {
     const link = host === undefined ? null : this.#link(host)
     if (link === null) return
-    const { type, to, quiesce } = message
+    const { type, to } = message
     const bytes = this.#codec.encode(message)
-    if (type !== 'MsgApp')
-      return link.sendUrgent(quiesce === true ? itemType.quiesce : itemType.message, bytes)
+    if (type !== 'MsgApp') return link.sendUrgent(quiesce ? itemType.quiesce : itemType.message, bytes)
     link.sendBulk({ from, bytes, fail: () => this.#endpoints.get(from)?.handler.unreachable(to) })
   }
 
@@ -187,7 +190,7 @@ export class Multiplexer {
     let link = this.#links.get(host)
     if (link !== undefined) return link
     if (this.#catalog === null || host === this.#options.name || !this.#hostIds().has(host)) return null
-    const { random, raft, resources } = this.#options
+    const { random, raft, log } = this.#options
     let isReportedLost = false
     link = new Link({
       send: (body, signal, isUrgent) =>
@@ -201,16 +204,12 @@ export class Multiplexer {
         // A host that has just joined is refused until the others have learned of it.
         const isLost = link?.isUp === false && link.hasResponded
         if (isLost !== isReportedLost)
-          resources.log(
-            isLost ? 'warn' : 'info',
-            `${isLost ? 'lost' : 'regained'} contact with host ${host}`,
-            {
-              peer: host,
-            },
-          )
+          log(isLost ? 'warn' : 'info', `${isLost ? 'lost' : 'regained'} contact with host ${host}`, {
+            peer: host,
+          })
         isReportedLost = isLost
-        for (const { handler, routes } of this.#endpoints.values())
-          for (const [peer, route] of routes) if (route === host) handler.peerInterrupted(peer)
+        for (const { ticker, routes } of this.#endpoints.values())
+          for (const [peer, route] of routes) if (route === host) ticker.peerInterrupted(peer)
       },
       initialEpoch: randomId(random),
       timeoutTicks: Math.ceil(raft.electionTick / raft.heartbeatTick),
@@ -222,7 +221,7 @@ export class Multiplexer {
 
   /** Returns the ids of the hosts by name. */
   #hostIds(): ReadonlyMap<string, NodeId> {
-    const membership = this.#catalog?.membership ?? null
+    const membership = this.#catalog?.applier.membership ?? null
     if (membership !== this.#hosts.membership) {
       const members = membership === null ? [] : membersOf(membership)
       this.#hosts = { membership, ids: new Map(members.map(({ name, id }) => [name, id])) }
@@ -232,7 +231,9 @@ export class Multiplexer {
 
   /** Another cluster assigns the same replica ids, so each request names its cluster. */
   #header(type: number, bodyLength: number): ByteWriter {
-    return new ByteWriter(maxHeaderBytes + bodyLength).byte(type).uvarint(this.#catalog?.cluster?.id ?? 0)
+    return new ByteWriter(maxHeaderBytes + bodyLength)
+      .byte(type)
+      .uvarint(this.#catalog?.identity.cluster?.id ?? 0)
   }
 
   #requestByName(
@@ -270,16 +271,18 @@ export class Multiplexer {
           `${this.#options.name} is a RaftHost, which a single node cannot join`,
         ),
       )
-    const host = this.#catalog?.membership.names.get(peer)
+    const host = this.#catalog?.applier.membership.names.get(peer)
     const link =
-      host === undefined || reader.uvarint() !== this.#catalog?.cluster?.id ? null : this.#link(host)
+      host === undefined || reader.uvarint() !== this.#catalog?.identity.cluster?.id ? null : this.#link(host)
     if (link === null || host === undefined)
       throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
     if (type === requestType.batch) return this.#receiveBatch(host, link, reader)
     if (type === requestType.host) return this.#serveHost(reader.rest())
     const [from, to] = [reader.uvarint(), reader.uvarint()]
+    const endpoint = this.#endpoint(to, from, host)
+    endpoint?.ticker.requestReceived()
     return (
-      this.#endpoint(to, from, host)?.handleRequest(from, reader.rest()) ??
+      endpoint?.handler.handleRequest?.(from, reader.rest()) ??
       encodeErrorResponse(
         new RefusedError('stopped', `Host ${this.#options.name} is not running replica ${to}`),
       )
@@ -294,43 +297,57 @@ export class Multiplexer {
       if (type === itemType.stopped) {
         const ids = new ByteReader(bytes, RangeError)
         const [from, to] = [ids.uvarint(), ids.uvarint()]
-        this.#endpoints.get(to)?.handler.peerInterrupted(from)
+        this.#endpoints.get(to)?.ticker.peerInterrupted(from)
         continue
       }
       const message = this.#codec.decode(bytes)
       // In a forwarded read, `from` is the originator, which may be on another host.
-      const handler = this.#endpoint(message.to, message.type === 'MsgReadIndex' ? null : message.from, host)
-      handler?.receive(type === itemType.quiesce && isCurrent ? { quiesce: true, ...message } : message)
+      const endpoint = this.#endpoint(message.to, message.type === 'MsgReadIndex' ? null : message.from, host)
+      const delivered: ReplicaMessage =
+        type === itemType.quiesce && isCurrent ? { quiesce: true, ...message } : message
+      endpoint?.handler.receive(delivered)
     }
     return response
   }
 
-  /** Returns the handler of a replica, which learns the sender's host. A replica that is behind may not know its leader. */
-  #endpoint(to: NodeId, from: NodeId | null, host: string): ReplicaHandler | undefined {
+  /** Returns a replica, which learns the sender's host. A replica that is behind may not know its leader. */
+  #endpoint(to: NodeId, from: NodeId | null, host: string): Endpoint | undefined {
     const endpoint = this.#endpoints.get(to)
     if (endpoint === undefined) this.undeliverable++
     else if (from !== null && !endpoint.routes.has(from)) endpoint.routes.set(from, host)
-    return endpoint?.handler
+    return endpoint
   }
 }
 
-class ReplicaTransport implements Transport {
+export class ReplicaTransport implements Transport {
   readonly #multiplexer: Multiplexer
   readonly #self: NodeId
   readonly #routes = new Map<NodeId, string>()
+  #ticker!: ReplicaTicker
 
   constructor(multiplexer: Multiplexer, self: NodeId) {
     this.#multiplexer = multiplexer
     this.#self = self
   }
 
+  /** Sets the ticker that observes the replica's traffic. It exists before the node starts its transport. */
+  setTicker(ticker: ReplicaTicker): void {
+    this.#ticker = ticker
+  }
+
   start(self: NodeId, handler: TransportHandler): Promise<void> {
-    this.#multiplexer.attach(self, { handler: handler as ReplicaHandler, routes: this.#routes })
+    this.#multiplexer.attach(self, { handler, ticker: this.#ticker, routes: this.#routes })
     return Promise.resolve()
   }
 
-  send(messages: readonly ReplicaMessage[]): void {
-    for (const message of messages) this.#multiplexer.send(this.#self, this.#routes.get(message.to), message)
+  send(messages: readonly TransportMessage[]): void {
+    for (const message of messages)
+      this.#multiplexer.send(
+        this.#self,
+        this.#routes.get(message.to),
+        message,
+        this.#ticker.beforeSend(message),
+      )
   }
 
   request(to: NodeId, request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {

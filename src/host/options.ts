@@ -4,20 +4,20 @@ import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
-import type { Log } from '../node/api/logger.ts'
+import { createLog } from '../node/api/logger.ts'
 import {
   assertKnownOptions,
   nodeOptionNames,
   type RaftNodeOptions,
-  type ResolvedNodeOptions,
   resolveNodeOptions,
 } from '../node/api/options.ts'
-import type { RaftNode } from '../node/raft-node.ts'
-import { createResources } from '../node/runtime/resources.ts'
 import type { Awaitable, DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
+import type { RaftNode } from '../node/raft-node.ts'
+import type { NodeConfig } from '../node/runtime/config.ts'
 import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'
+import { catalogConfig, hostConfig, type HostConfig, hostLogFormat } from './config.ts'
 
 /**
  * Options of {@link RaftHost.start}. `members`, `join`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
@@ -26,7 +26,7 @@ import { Catalog } from './catalog.ts'
  */
 export interface RaftHostOptions<Command, Result, Query = void, QueryResult = never> extends Omit<
   RaftNodeOptions<Command, Result, Query, QueryResult>,
-  'id' | 'bootstrap' | 'mixedCluster' | 'name' | 'storage' | 'stateMachine'
+  'id' | 'bootstrap' | 'name' | 'storage' | 'stateMachine'
 > {
   /** The name of this host, such as a pod name: 1 to 128 letters, digits, `.`, `_` or `-`. */
   readonly name: string
@@ -89,7 +89,7 @@ const callbackNames = [
 ] as const
 
 export function hostOptionNames(): readonly string[] {
-  const inherited = nodeOptionNames().filter((name) => !['id', 'bootstrap', 'mixedCluster'].includes(name))
+  const inherited = nodeOptionNames().filter((name) => !['id', 'bootstrap'].includes(name))
   return [
     ...new Set([
       ...inherited,
@@ -103,9 +103,9 @@ export function hostOptionNames(): readonly string[] {
 
 export interface ResolvedHostOptions {
   /** For the catalog's node, except its storage and its state machine. */
-  readonly catalog: ResolvedNodeOptions
+  readonly catalog: NodeConfig
   /** For each replica, except its identity, its storage, its transport and its state machine. */
-  readonly replica: ResolvedNodeOptions
+  readonly replica: HostConfig
 }
 
 /** Applies defaults and validates the options. Throws {@link OptionsError}. */
@@ -159,7 +159,6 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
   })
   // Otherwise an invalid `raft` option would fail each replica instead of the host.
   resolveOptions({ ...replica.raft, id: 1, storage: placeholders.storage })
-  const { heartbeatIntervalMs, resources } = replica
   // These options are meant for the application's commands and state.
   const catalog = resolveNodeOptions({
     ...shared,
@@ -170,22 +169,15 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     maxPendingEntries: undefined,
     maxPendingBytes: undefined,
   })
-  const catalogLog: Log = (level, message, fields) => resources.log(level, `catalog: ${message}`, fields)
-  return {
-    catalog: { ...catalog, resources: { ...resources, log: catalogLog }, isHosted: true },
-    replica: {
-      ...replica,
-      seeds: [],
-      isHosted: true,
-      quiesceAfterMs: quiesceAfterMs ?? 3 * heartbeatIntervalMs,
-      resources: createResources(
-        resources.scheduler,
-        resources.log,
-        maxHostPendingBytes,
-        maxConcurrentSnapshots,
-      ),
+  const host = hostConfig(
+    { ...replica, log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat) },
+    {
+      quiesceAfterMs: quiesceAfterMs ?? 3 * replica.heartbeatIntervalMs,
+      maxSnapshots: maxConcurrentSnapshots,
+      maxPendingBytes: maxHostPendingBytes,
     },
-  }
+  )
+  return { catalog: catalogConfig(catalog, host), replica: host }
 }
 
 /** @throws UsageError unless `name` is a group name. Applications use it in file names, so it must not be a path. */

@@ -4,27 +4,27 @@
 
 import { argumentError, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
+import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
+import type { Member } from '../node/api/members.ts'
+import type { Latency } from '../node/api/metrics.ts'
+import type { CallOptions } from '../node/api/options.ts'
 import {
   beginRequest,
   callOptionNames,
   resolveStopOptions,
   type StopOptions,
 } from '../node/operations/call-options.ts'
-import type { Driver } from '../node/driver/driver.ts'
-import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/api/errors.ts'
-import { findMember, type Member, membersOf } from '../node/state/membership.ts'
-import type { Latency } from '../node/api/metrics.ts'
-import type { Health } from '../node/cluster/monitor.ts'
-import type { CallOptions, ResolvedNodeOptions } from '../node/api/options.ts'
+import { type StartedNode, startMember } from '../node/operations/start.ts'
+import { type Health, healthOf } from '../node/operations/status.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { type NodeParts, startMember } from '../node/operations/start.ts'
 import {
   type Cancellation,
   refusalError,
   type RequestContext,
   unknownOutcomeError,
 } from '../node/runtime/waiters.ts'
+import { findMember, membersOf } from '../node/state/membership.ts'
+import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
 import { Balancer } from './balancer.ts'
 import {
   activeHosts,
@@ -32,11 +32,12 @@ import {
   type CatalogCommand,
   type Group,
   type HostRef,
-  isLost,
   type Refusal,
   refusalToError,
 } from './catalog.ts'
+import type { HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
+import { HostTicker } from './host-ticker.ts'
 import type { HostPeerMetrics } from './link.ts'
 import { Mover } from './mover.ts'
 import { Multiplexer } from './multiplexer.ts'
@@ -161,12 +162,11 @@ const defaultBalanceTimeoutMs = 60_000
  * ```
  */
 export class RaftHost<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: HostConfig
   readonly #onStopped: AnyHostOptions['onStopped']
   readonly #catalog: Catalog
   /** The catalog's node. */
-  readonly #member: NodeParts
-  readonly #driver: Driver
+  readonly #member: StartedNode
   readonly #multiplexer: Multiplexer
   readonly #replicas: Replicas
   readonly #mover: Mover
@@ -174,7 +174,6 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   readonly #stopped = deferred()
   #stopping: Promise<void> | null = null
   #hasStarted = false
-  #isCatalogCurrent = false
   /** The time from which stored replicas are served even if the catalog has no quorum. */
   #serveStoredAt = Infinity
   #isReady = false
@@ -182,23 +181,23 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   private constructor(
     input: AnyHostOptions,
-    options: ResolvedNodeOptions,
+    options: HostConfig,
     catalog: Catalog,
-    member: NodeParts,
+    member: StartedNode,
     multiplexer: Multiplexer,
   ) {
-    const { driver } = member
     this.#options = options
     this.#onStopped = input.onStopped
     this.#catalog = catalog
     this.#member = member
-    this.#driver = driver
     this.#multiplexer = multiplexer
-    this.#replicas = new Replicas(input, options, catalog, multiplexer, (error) => driver.fail(error))
+    this.#replicas = new Replicas(input, options, catalog, multiplexer, (error) =>
+      member.lifecycle.fail(error),
+    )
     const propose = (command: CatalogCommand, context: RequestContext): Promise<void> =>
       this.#propose(command, context)
-    this.#mover = new Mover({ driver, catalog, propose }, this.#replicas, multiplexer)
-    this.#balancer = new Balancer(driver, this.#replicas, multiplexer, options.resources)
+    this.#mover = new Mover({ member, catalog, propose }, this.#replicas, multiplexer)
+    this.#balancer = new Balancer(member, this.#replicas, multiplexer)
   }
 
   /**
@@ -221,16 +220,18 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
         resolved.replica.maxCommandBytes,
       )
     const catalog = new Catalog()
-    const member = await startMember(
-      {
-        ...resolved.catalog,
-        maxMessageBytes,
-        stateMachine: catalog,
-        storage: input.storage.log(catalogLog),
-        transport: multiplexer.catalogTransport(),
-      },
-      input,
-    )
+    const config = {
+      ...resolved.catalog,
+      maxMessageBytes,
+      stateMachine: catalog,
+      storage: input.storage.log(catalogLog),
+      transport: multiplexer.catalogTransport(),
+    }
+    const member = await startMember(config, input, (assigned, parts) => {
+      // The followers act on each entry, so they should learn soon that it is committed.
+      parts.events.listen('on', 'applied', () => parts.loop.setRate('every-tick'))
+      return new HostTicker(assigned, parts)
+    })
     const host = new RaftHost<Command, Result, Query, QueryResult>(
       input,
       { ...resolved.replica, maxMessageBytes },
@@ -261,7 +262,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   async createGroup(name: string, options: CreateGroupOptions = {}): Promise<GroupInfo> {
     checkGroupName(name)
-    const context = beginRequest(this.#driver, options, [
+    const context = beginRequest(this.#member, options, [
       ...callOptionNames,
       'hosts',
       'ifNotExists',
@@ -277,7 +278,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     if (ifNotExists && backup !== undefined)
       throw new OptionsError('ifNotExists', 'omitted with `backup`', ifNotExists)
     if (options.hosts !== undefined) checkHostNames(options.hosts)
-    await this.#driver.barrier('linearizable', context)
+    await this.#member.reader.barrier('linearizable', context)
     this.#markCatalogCurrent()
     const existing = this.#catalog.groups.get(name)
     if (existing !== undefined && ifNotExists) return this.#describe(existing)
@@ -308,11 +309,11 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   async deleteGroup(name: string, options: CallOptions = {}): Promise<void> {
     checkGroupName(name)
-    const context = beginRequest(this.#driver, options)
+    const context = beginRequest(this.#member, options)
     await this.#propose({ type: 'delete', group: name }, context).catch((error: unknown) => {
       if (!(error instanceof GroupError && error.reason === 'deleted')) throw error
     })
-    await this.#driver.race(this.#replicas.synchronize(name), context, (cancellation) =>
+    await this.#member.tasks.race(this.#replicas.synchronize(name), context, (cancellation) =>
       unknownOutcomeError(`Group ${name} is deleted, and its replica was told to stop`, cancellation),
     )
   }
@@ -335,22 +336,22 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const serving = this.#servingNode(name)
     if (serving !== null && this.#canServe()) return serving
     checkGroupName(name)
-    const driver = this.#driver
-    const context = beginRequest(driver, options)
+    const { tasks, reader, lifecycle } = this.#member
+    const context = beginRequest(this.#member, options)
     const notStarted = (cancellation: Cancellation): Error =>
       refusalError(`The replica of group ${name} has not started`, cancellation)
     const state = this.#replicas.all.get(name)?.state
-    const isStored = state !== undefined && !this.#isCatalogCurrent
+    const isStored = state !== undefined && !this.#replicas.isCatalogCurrent
     // The group may have been created or moved here just now, through another host.
     const isExpected = this.#catalog.groups.get(name)?.target.includes(this.name) ?? true
     if ((isStored || isExpected) && state !== 'stopped' && state !== 'failed') {
-      if (isStored) await driver.until(() => this.#canServe(), context, notStarted)
-      else await driver.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
-      await driver.race(this.#replicas.synchronize(name), context, notStarted)
+      if (isStored) await tasks.until(() => this.#canServe(), context, notStarted)
+      else await reader.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
+      await tasks.race(this.#replicas.synchronize(name), context, notStarted)
     }
     const node = this.#servingNode(name)
     if (node !== null) return node
-    driver.assertServing()
+    lifecycle.assertServing()
     throw this.#unavailable(name)
   }
 
@@ -393,7 +394,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   async moveReplica(name: string, options: MoveOptions): Promise<GroupInfo> {
     checkGroupName(name)
     const context = beginRequest(
-      this.#driver,
+      this.#member,
       options,
       [...callOptionNames, 'from', 'to'],
       defaultMoveTimeoutMs,
@@ -420,7 +421,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   async setReplicas(name: string, hosts: readonly string[], options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupName(name)
     checkHostNames(hosts)
-    const context = beginRequest(this.#driver, options, callOptionNames, defaultMoveTimeoutMs)
+    const context = beginRequest(this.#member, options, callOptionNames, defaultMoveTimeoutMs)
     await this.#readCatalog(options)
     return this.#move(
       { type: 'place', group: name, hosts: hosts.map((host) => this.#findHost(host)) },
@@ -434,7 +435,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @returns the number of groups that each reachable host leads
    */
   async balanceLeaders(options: CallOptions = {}): Promise<Readonly<Record<string, number>>> {
-    const context = beginRequest(this.#driver, options, callOptionNames, defaultBalanceTimeoutMs)
+    const context = beginRequest(this.#member, options, callOptionNames, defaultBalanceTimeoutMs)
     const reports = await this.#balancer.balance(null, context)
     return Object.fromEntries(reports.map(({ host, groups }) => [host, groups.length]))
   }
@@ -446,8 +447,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @returns the groups that it still leads, because no other replica could take over
    */
   async drain(options: CallOptions = {}): Promise<readonly string[]> {
-    const context = beginRequest(this.#driver, options, callOptionNames, defaultBalanceTimeoutMs)
-    this.#options.resources.isDraining = true
+    const context = beginRequest(this.#member, options, callOptionNames, defaultBalanceTimeoutMs)
+    this.#replicas.drain()
     const reports = await this.#balancer.balance(this.name, context)
     return reports.find(({ host }) => host === this.name)?.groups.map(([group]) => group) ?? []
   }
@@ -458,8 +459,8 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    * @throws GroupError (`unknown-host`, `host-in-use`)
    */
   async removeHost(name: string, options: CallOptions = {}): Promise<void> {
-    const context = beginRequest(this.#driver, options)
-    await this.#driver.barrier('linearizable', context)
+    const context = beginRequest(this.#member, options)
+    await this.#member.reader.barrier('linearizable', context)
     const { id } = this.#findHost(name)
     const groups = [...this.#catalog.groups.values()].filter(({ replicas }) =>
       replicas.some(({ host }) => host.name === name),
@@ -475,7 +476,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Returns the hosts of the cluster. Their `role` is that in the catalog's group. */
   hosts(): readonly Member[] {
-    return membersOf(this.#driver.membership)
+    return membersOf(this.#member.applier.membership)
   }
 
   /**
@@ -485,10 +486,9 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   health(): Health {
     if (this.#stopping !== null) return 'stopped'
-    const health = this.#driver.health()
+    const health = healthOf(this.#member)
     if (health !== 'ready') return health
-    this.#isReady ||=
-      this.#isCatalogCurrent && this.#catalog.changed.size === 0 && this.#replicas.haveSettled()
+    this.#isReady ||= this.#replicas.haveSettled()
     return this.#isReady ? 'ready' : 'starting'
   }
 
@@ -498,19 +498,19 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     for (const { id, state, running } of this.#replicas.all.values()) {
       if (state === 'failed') counts.failed++
       if (running === null) continue
-      const { activeLeader, isQuiesced } = running.driver
+      const { activeLeader } = running.peers
       if (activeLeader === id) counts.leaders++
       if (activeLeader === null) counts.leaderless++
-      if (isQuiesced) counts.quiesced++
+      if (running.ticker.isQuiesced) counts.quiesced++
     }
-    const { resources, latencies } = this.#options
-    const { taking, sending, receiving } = resources.snapshots
+    const { snapshotSlots, pendingBytes, latencies } = this.#options
+    const { taking, sending, receiving } = snapshotSlots
     return {
       groups: this.#catalog.groups.size,
       moving: this.#catalog.moving.size,
       replicas: this.#replicas.all.size,
       ...counts,
-      pendingBytes: resources.pendingBytes.total,
+      pendingBytes: pendingBytes.total,
       snapshots: { taking: taking.used, sending: sending.used, receiving: receiving.used },
       undeliverableMessages: this.#multiplexer.undeliverable,
       fsync: latencies.fsync.summary(),
@@ -536,115 +536,100 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   async #start(): Promise<void> {
-    const driver = this.#driver
+    const { events, lifecycle } = this.#member
     const stopAfterFailure = (): void => void this.stop({ transfer: false, timeoutMs: 0 }).catch(() => {})
-    driver.events.listen('on', 'fatal', stopAfterFailure)
+    events.listen('on', 'fatal', stopAfterFailure)
     // A removed host receives no further changes, and would keep serving groups that have been deleted or restored since.
     const stopReplicas = (): void =>
       void this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs: 0 })).catch(() => {})
-    driver.events.listen('on', 'removed', stopReplicas)
-    if (driver.health() === 'removed') stopReplicas()
-    if (driver.failure === null) {
-      this.#multiplexer.start(driver, (request) => this.#balancer.serve(request))
+    events.listen('on', 'removed', stopReplicas)
+    if (lifecycle.isRemoved) stopReplicas()
+    if (lifecycle.failure === null) {
+      this.#multiplexer.start(this.#member, (request) => this.#balancer.serve(request))
       await this.#replicas.open()
     }
-    if (driver.failure !== null) {
+    if (lifecycle.failure !== null) {
       stopAfterFailure()
       return this.stopped
     }
     this.#hasStarted = true
     this.#serveStoredAt = this.#options.clock.now() + 4 * this.#options.electionTimeoutMs
-    const { scheduler } = this.#options.resources
+    const { scheduler } = this.#options
     scheduler.add(this.#tick)
-    driver.events.listen('on', 'applied', () => {
+    events.listen('on', 'applied', () => {
       if (this.#stopping === null) scheduler.add(this.#tick)
     })
     void this.#catchUp()
   }
 
   async #stop({ transfer, timeoutMs, writeTimeoutMs }: ReturnType<typeof resolveStopOptions>): Promise<void> {
-    const { driver, admin } = this.#member
+    const { lifecycle, tasks, core, config, admin, shutdown } = this.#member
     const errors: unknown[] = []
     const attempt = (operation: () => unknown): Promise<unknown> =>
       promiseTry(operation).catch((error: unknown) => errors.push(error))
-    if (transfer && timeoutMs > 0 && driver.isServing) {
-      const context = driver.context(timeoutMs)
+    if (transfer && timeoutMs > 0 && lifecycle.isServing) {
+      const context = tasks.context(timeoutMs)
       // If no other host can take over, the remaining ones hold ordinary elections.
       await this.drain({ timeoutMs }).catch(() => {})
-      if (driver.leader === driver.options.id) await admin.transferAsLeader(null, context).catch(() => {})
+      if (core.leader === config.id) await admin.transferAsLeader(null, context).catch(() => {})
     }
-    this.#options.resources.scheduler.remove(this.#tick)
+    this.#options.scheduler.remove(this.#tick)
     await attempt(async () => {
       const closed = this.#replicas.close((node) => node.stop({ transfer: false, timeoutMs, writeTimeoutMs }))
       // A replica that is starting or being deleted has no timeout of its own.
-      if (await settlesWithin(driver.options.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
+      if (await settlesWithin(config.clock, 2 * timeoutMs + writeTimeoutMs, closed)) return closed
       throw new ShutdownTimeoutError(this.name, writeTimeoutMs)
     })
     this.#multiplexer.stop()
-    await attempt(() => driver.stop(timeoutMs, writeTimeoutMs))
+    await attempt(() => shutdown.stop(timeoutMs, writeTimeoutMs))
     if (this.#hasStarted) await attempt(() => this.#onStopped?.())
-    if (driver.failure === null) this.#stopped.resolve()
-    else this.#stopped.reject(driver.failure)
+    if (lifecycle.failure === null) this.#stopped.resolve()
+    else this.#stopped.reject(lifecycle.failure)
     if (errors.length > 0) throw errors[0]
   }
 
   /** Waits until the catalog has everything that was committed before this host started. */
   async #catchUp(): Promise<void> {
-    const driver = this.#driver
+    const { lifecycle, reader, tasks } = this.#member
     const { electionTimeoutMs } = this.#options
-    while (driver.isServing && !this.#isCatalogCurrent)
-      await driver.barrier('linearizable', driver.backgroundContext(5 * electionTimeoutMs)).then(
+    while (lifecycle.isServing && !this.#replicas.isCatalogCurrent)
+      await reader.barrier('linearizable', tasks.backgroundContext(5 * electionTimeoutMs)).then(
         () => this.#markCatalogCurrent(),
         () => {},
       )
   }
 
   #markCatalogCurrent(): void {
-    if (this.#isCatalogCurrent) return
-    this.#isCatalogCurrent = true
-    this.#replicas.setCatalogCurrent(this.#driver.options.id)
-    for (const name of [...this.#catalog.groups.keys(), ...this.#replicas.all.keys()])
-      this.#catalog.changed.add(name)
+    this.#replicas.setCatalogCurrent(this.#member.config.id)
   }
 
   readonly #tick = (): void => {
-    const { scheduler } = this.#options.resources
-    const { changed, groups, moving } = this.#catalog
-    const canAct = this.#isCatalogCurrent && this.#driver.isServing
-    scheduler.add(this.#tick, canAct && changed.size + moving.size > 0)
+    const replicas = this.#replicas
+    const canAct = replicas.isCatalogCurrent && this.#member.lifecycle.isServing
+    this.#options.scheduler.add(
+      this.#tick,
+      canAct && (replicas.hasChanges() || this.#catalog.moving.size > 0),
+    )
     if (!canAct) return
     // This ends `starting` at the first opportunity, rather than at the application's next call.
     if (!this.#isReady) this.health()
-    const self = { name: this.name, id: this.#driver.options.id }
-    let count = scheduler.admissions
-    for (const name of changed) {
-      if (count === 0) break
-      if (groups.get(name)?.replicas.some((replica) => isLost(replica, self)) === true) {
-        if (!this.#isReclaiming) void this.#reclaim(self)
-        break
-      }
-      changed.delete(name)
-      if (!this.#replicas.isOutdated(name)) continue
-      count--
-      void this.#replicas.synchronize(name)
-    }
+    if (!replicas.reconcile() && !this.#isReclaiming)
+      void this.#reclaim({ name: this.name, id: this.#member.config.id })
     this.#mover.tick()
   }
 
-  /** Has the replicas of an earlier host with this name replaced. After a failure, the next tick repeats it. */
+  /** Asks the catalog to replace the replicas that this host lost with its data. After a failure, the next tick repeats it. */
   async #reclaim(host: HostRef): Promise<void> {
-    const driver = this.#driver
+    const { tasks, config } = this.#member
     this.#isReclaiming = true
-    this.#options.resources.log(
+    this.#options.log(
       'warn',
       'this host has lost its data; its replicas will be replaced with copies from the other hosts',
     )
-    await this.#propose({ type: 'reclaim', host }, driver.backgroundContext(driver.options.timeoutMs)).catch(
-      () => {},
-    )
+    await this.#propose({ type: 'reclaim', host }, tasks.backgroundContext(config.timeoutMs)).catch(() => {})
     for (const group of this.#catalog.groups.values())
       if (activeHosts(group).length === 0)
-        this.#options.resources.log('error', `no host has the data of this group; ${recreateAdvice}`, {
+        this.#options.log('error', `no host has the data of this group; ${recreateAdvice}`, {
           group: group.name,
         })
     this.#isReclaiming = false
@@ -652,14 +637,14 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Waits until the catalog is current. The long default timeout of a move does not apply to this. */
   #readCatalog({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Promise<unknown> {
-    return this.#driver.barrier('linearizable', this.#driver.context(timeoutMs, signal))
+    return this.#member.reader.barrier('linearizable', this.#member.tasks.context(timeoutMs, signal))
   }
 
   async #propose(command: CatalogCommand, context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    const bytes = driver.options.codecs.command.encode(command)
+    const { config, proposer } = this.#member
+    const bytes = config.codecs.command.encode(command)
     const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
-    const refusal = (await driver.propose(operation, context)).result as Refusal | null
+    const refusal = (await proposer.propose(operation, context)).result as Refusal | null
     if (refusal !== null) throw refusalToError(refusal)
   }
 
@@ -668,16 +653,12 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       await this.#replicas.restore(name, id, backup)
       return this.#describe(this.#findGroup(name))
     } catch (error) {
-      const context = this.#driver.context(this.#options.timeoutMs)
+      const context = this.#member.tasks.context(this.#options.timeoutMs)
       await this.#propose({ type: 'abandon', group: name, id }, context).catch((err: unknown) =>
-        this.#options.resources.log(
-          'error',
-          `cannot undo the failed restore; delete the group: ${withoutFix(err)}`,
-          {
-            group: name,
-            err,
-          },
-        ),
+        this.#options.log('error', `cannot undo the failed restore; delete the group: ${withoutFix(err)}`, {
+          group: name,
+          err,
+        }),
       )
       throw error
     }
@@ -690,7 +671,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   ): Promise<GroupInfo> {
     const { group: name } = command
     await this.#propose(command, context)
-    await this.#driver.until(
+    await this.#member.tasks.until(
       () => !this.#catalog.moving.has(name),
       context,
       ({ message, cause }) =>
@@ -718,16 +699,16 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** A stored group may have been deleted while this host was down, so a restarted host first tries to reach the catalog. */
   #canServe(): boolean {
-    return this.#isCatalogCurrent || this.#options.clock.now() >= this.#serveStoredAt
+    return this.#replicas.isCatalogCurrent || this.#options.clock.now() >= this.#serveStoredAt
   }
 
   /** Returns the node of a running replica, unless the catalog says that it is still joining or already leaving. */
   #servingNode(name: string): RaftNode<Command, Result, Query, QueryResult> | null {
     const replica = this.#replicas.all.get(name)
-    if (replica?.running?.driver.isServing !== true) return null
+    if (replica?.running?.lifecycle.isServing !== true) return null
     const isActive = findReplica(this.#catalog.groups.get(name), replica.id)?.state === 'active'
     // After a restart, the catalog may have yet to replay the creation or the move.
-    const isServing = isActive || !this.#catalog.hasAssigned(replica.id) || !this.#isCatalogCurrent
+    const isServing = isActive || !this.#catalog.hasAssigned(replica.id) || !this.#replicas.isCatalogCurrent
     return isServing ? (replica.running.node as RaftNode<Command, Result, Query, QueryResult>) : null
   }
 
@@ -741,7 +722,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
       replica !== undefined &&
       (findReplica(group, replica.id)?.state === 'active' || !this.#catalog.hasAssigned(replica.id))
     if (isListed) {
-      const cause = replica.error ?? replica.running?.driver.failure ?? undefined
+      const cause = replica.error ?? replica.running?.lifecycle.failure ?? undefined
       const state = cause === undefined ? 'is stopped' : `has failed: ${withoutFix(cause)}`
       return new GroupError(
         'stopped',
@@ -758,7 +739,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   /** @throws GroupError unless this host has a replica of the group, in any state */
   async #findLocalReplica(name: string): Promise<void> {
     checkGroupName(name)
-    this.#driver.assertServing()
+    this.#member.lifecycle.assertServing()
     if (!this.#replicas.all.has(name))
       await this.group(name).catch((error: unknown) => {
         if (!this.#replicas.all.has(name)) throw error
@@ -772,7 +753,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   #findHost(name: string): HostRef {
-    const member = findMember(this.#driver.membership, name)
+    const member = findMember(this.#member.applier.membership, name)
     if (member !== undefined) return { name, id: member.id }
     const names = this.hosts().map((host) => host.name)
     throw new GroupError(

@@ -2,24 +2,25 @@
 
 import { describeCause, isRaftError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
-import { promiseTry, settlesWithin } from '../node/util/async.ts'
-import type { Driver } from '../node/driver/driver.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import { Identity, markDeleted, readMetadata } from '../node/cluster/identity.ts'
-import { createLatencies } from '../node/api/metrics.ts'
-import { assertStateMachine, type ResolvedNodeOptions } from '../node/api/options.ts'
-import { RaftNode } from '../node/raft-node.ts'
-import { type NodeParts, startReplica } from '../node/operations/start.ts'
+import { assertStateMachine } from '../node/api/options.ts'
 import type { AnyStateMachine } from '../node/api/state-machine.ts'
+import { Identity, isEmpty, markDeleted, readMetadata } from '../node/cluster/identity.ts'
 import { restoreBackup, type RestoreOptions } from '../node/operations/restore.ts'
-import type { Catalog, Group, Replica } from './catalog.ts'
+import { type StartedNode, startNode } from '../node/operations/start.ts'
+import { healthOf } from '../node/operations/status.ts'
+import { RaftNode } from '../node/raft-node.ts'
+import { promiseTry, settlesWithin } from '../node/util/async.ts'
+import { type Catalog, type Group, isLost, type Replica } from './catalog.ts'
+import { groupConfig, type HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { AnyHostOptions } from './options.ts'
+import { ReplicaTicker } from './replica-ticker.ts'
 
 export type AnyNode = RaftNode<unknown, unknown, unknown, unknown>
 
-export interface RunningReplica extends NodeParts {
+export interface RunningReplica extends StartedNode {
   readonly node: AnyNode
 }
 
@@ -34,7 +35,7 @@ export interface LocalReplica {
 
 export class Replicas {
   readonly #callbacks: AnyHostOptions
-  readonly #options: ResolvedNodeOptions
+  readonly #options: HostConfig
   readonly #catalog: Catalog
   readonly #multiplexer: Multiplexer
   readonly #onStorageFailure: (error: Error) => void
@@ -43,12 +44,15 @@ export class Replicas {
   readonly #operations = new Map<string, Promise<void>>()
   /** This host's id, or `null` until the catalog has caught up. No replica is created before then. */
   #hostId: NodeId | null = null
+  /** The groups whose replica on this host may differ from the catalog. */
+  readonly #changed = new Set<string>()
+  #isDraining = false
   readonly #restoring = new Set<string>()
   #isClosed = false
 
   constructor(
     callbacks: AnyHostOptions,
-    options: ResolvedNodeOptions,
+    options: HostConfig,
     catalog: Catalog,
     multiplexer: Multiplexer,
     onStorageFailure: (error: Error) => void,
@@ -62,6 +66,20 @@ export class Replicas {
 
   get all(): ReadonlyMap<string, Readonly<LocalReplica>> {
     return this.#replicas
+  }
+
+  /** Whether the catalog has everything that was committed before this host started. */
+  get isCatalogCurrent(): boolean {
+    return this.#hostId !== null
+  }
+
+  get isDraining(): boolean {
+    return this.#isDraining
+  }
+
+  /** Makes the replicas refuse leadership transfers, until the host is restarted. */
+  drain(): void {
+    this.#isDraining = true
   }
 
   /** Starts the stored replicas. It needs no quorum of the catalog. */
@@ -81,29 +99,58 @@ export class Replicas {
   }
 
   /**
-   * Allows new replicas to be created. While the catalog is replaying its log, it lists replicas that have since been
-   * deleted, and recreating one would make it forget its votes (thesis §3.8).
+   * Allows new replicas to be created. While the catalog replays its log, it lists replicas that this host has since
+   * deleted. One that was created again would have forgotten its votes and its entries, and could help a second leader to
+   * win the same term (thesis §3.8).
    */
   setCatalogCurrent(hostId: NodeId): void {
+    if (this.isCatalogCurrent) return
     this.#hostId = hostId
+    for (const name of [
+      ...this.#catalog.takeChanges(),
+      ...this.#catalog.groups.keys(),
+      ...this.#replicas.keys(),
+    ])
+      this.#changed.add(name)
   }
 
-  /** Returns whether no replica is starting, or looking for the leader of a group that may still have a quorum. */
-  haveSettled(): boolean {
-    if (this.#operations.size > 0) return false
-    for (const { running } of this.#replicas.values()) {
-      if (running === null || running.driver.cluster === null) continue
-      const health = running.driver.health()
-      if (running.driver.activeLeader === null && (health === 'starting' || health === 'electing'))
+  /** Returns whether the catalog has changes that {@link Replicas.reconcile} has yet to act on. */
+  hasChanges(): boolean {
+    for (const name of this.#catalog.takeChanges()) this.#changed.add(name)
+    return this.#changed.size > 0
+  }
+
+  /**
+   * Starts to synchronize as many of the changed groups as the pacer allows. Returns false if it has to wait, because the
+   * catalog still lists replicas that an earlier host with this name has lost.
+   */
+  reconcile(): boolean {
+    if (this.#hostId === null || !this.hasChanges()) return true
+    const self = { name: this.#options.name as string, id: this.#hostId }
+    let count = this.#options.pacer.allowance
+    for (const name of this.#changed) {
+      if (count === 0) break
+      if (this.#catalog.groups.get(name)?.replicas.some((replica) => isLost(replica, self)) === true)
         return false
+      this.#changed.delete(name)
+      const replica = this.#replicas.get(name)
+      if (replica?.id === this.#assigned(name)?.id && replica?.state !== 'starting') continue
+      count--
+      void this.synchronize(name)
     }
     return true
   }
 
-  /** Returns whether `synchronize` may have something to do. */
-  isOutdated(name: string): boolean {
-    const replica = this.#replicas.get(name)
-    return replica?.id !== this.#assigned(name)?.id || replica?.state === 'starting'
+  /** Returns whether no replica is starting, or looking for the leader of a group that may still have a quorum. */
+  haveSettled(): boolean {
+    if (!this.isCatalogCurrent || this.hasChanges() || this.#operations.size > 0) return false
+    for (const { running } of this.#replicas.values()) {
+      if (running === null || running.identity.cluster === null) continue
+      const health = healthOf(running)
+      if (running.peers.activeLeader === null && (health === 'starting' || health === 'electing'))
+        return false
+    }
+    return true
   }
 
   /** Creates, starts or deletes the replica of a group, as the catalog requires. */
@@ -116,7 +163,7 @@ export class Replicas {
     return this.#enqueue(name, async () => {
       const replica = this.#replicas.get(name)
       // A replica that is stopping must first release its storage.
-      if (replica?.running?.driver.health() === 'stopped') await replica.running.node.stopped.catch(() => {})
+      if (replica?.running?.lifecycle.isRunning === false) await replica.running.node.stopped.catch(() => {})
       if (replica?.running === null) Object.assign(replica, { state: 'starting', error: null })
       await this.#synchronize(name)
     })
@@ -199,7 +246,7 @@ export class Replicas {
     } catch (error) {
       if (replica === undefined) throw error
       const failure = isRaftError(error) ? error : new Error(describeCause(error), { cause: error })
-      this.#options.resources.log('error', failure.message, { group: name, err: failure })
+      this.#options.log('error', failure.message, { group: name, err: failure })
       this.#failed(replica, failure)
     }
   }
@@ -235,38 +282,54 @@ export class Replicas {
     if (storage.metadata() === null) await Identity.open({ ...options, id, storage })
     const stateMachine = await this.#createStateMachine(replica)
     const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))
-    let parts: NodeParts
+    const transport = this.#multiplexer.replicaTransport(id)
+    const config = {
+      ...options,
+      ...groupConfig(group, options),
+      id,
+      founders: isFounder
+        ? record.founders.map((name, i) => ({ id: record.id + i, name, address: null }))
+        : null,
+      storage,
+      stateMachine,
+      transport,
+      assertCanLead: this.#assertCanLead,
+      onStopped: () => this.#stopped(replica, started, release),
+    }
+    let started: StartedNode
     try {
-      assertStateMachine(stateMachine, false)
-      parts = await startReplica({
-        ...options,
-        id,
-        group,
-        founders: isFounder
-          ? record.founders.map((name, i) => ({ id: record.id + i, name, address: null }))
-          : null,
-        storage,
-        stateMachine,
-        transport: this.#multiplexer.replicaTransport(id),
-        latencies: createLatencies(options.latencies),
-        onStopped: () => this.#stopped(replica, parts.driver, release),
+      assertStateMachine(stateMachine)
+      started = await startNode(config, (_, parts) => {
+        const ticker = new ReplicaTicker(
+          config,
+          parts,
+          id === record?.id && record.founders.length > 1 && isEmpty(storage),
+        )
+        transport.setTicker(ticker)
+        return ticker
       })
     } catch (error) {
       await release().catch(() => {})
       throw error
     }
     // A joining replica learns the membership only from its first snapshot.
-    parts.driver.peers.introduce(
+    started.peers.introduce(
       (record?.replicas ?? []).map(({ id: peer, host }) => ({ id: peer, name: host.name, address: null })),
     )
-    const node: AnyNode = RaftNode.fromParts(parts)
-    replica.running = { node, ...parts }
+    watchCatchUp(started)
+    const node: AnyNode = RaftNode.from(started)
+    replica.running = { node, ...started }
     replica.state = 'running'
     try {
       this.#callbacks.onReplicaStarted?.(group, node)
     } catch (error) {
-      parts.driver.fail(error)
+      started.lifecycle.fail(error)
     }
+  }
+
+  readonly #assertCanLead = (): void => {
+    if (this.#isDraining)
+      throw new RefusedError('invalid-transferee', `Host ${this.#options.name} is draining`)
   }
 
   async #createStateMachine({ group, id }: LocalReplica): Promise<AnyStateMachine> {
@@ -283,13 +346,13 @@ export class Replicas {
   }
 
   /** Runs when a node no longer uses its storage or its state machine. */
-  async #stopped(replica: LocalReplica, driver: Driver, release: () => Promise<void>): Promise<void> {
+  async #stopped(replica: LocalReplica, started: StartedNode, release: () => Promise<void>): Promise<void> {
     await release().catch((err: unknown) =>
-      driver.log('error', `onReplicaStopped threw: ${describeCause(err)}`, { err }),
+      started.config.log('error', `onReplicaStopped threw: ${describeCause(err)}`, { err }),
     )
     replica.running = null
     replica.state = 'stopped'
-    if (driver.failure !== null) this.#failed(replica, driver.failure)
+    if (started.lifecycle.failure !== null) this.#failed(replica, started.lifecycle.failure)
   }
 
   #failed(replica: LocalReplica, error: Error): void {
@@ -306,12 +369,21 @@ export class Replicas {
     await this.#callbacks.onReplicaDeleted?.(group, id)
     await this.#callbacks.storage.deleteLog(logName(replica))
     this.#replicas.delete(group)
-    this.#options.resources.log('info', 'deleted the replica on this host', { group, id })
+    this.#options.log('info', 'deleted the replica on this host', { group, id })
   }
 }
 
 export function findReplica(group: Group | undefined, id: NodeId): Replica | undefined {
   return group?.replicas.find((replica) => replica.id === id)
+}
+
+/** Ends the `starting` health state. A single node confirms that with a read, which here would resume every group. */
+function watchCatchUp({ lifecycle, tasks, core, applier }: StartedNode): void {
+  tasks.watch(() => {
+    if (core.leader !== null && applier.term >= core.leaderTerm && !applier.hasBacklog)
+      lifecycle.markCaughtUp()
+    return lifecycle.hasCaughtUp
+  })
 }
 
 /** Runs `operation` on all items, at most `limit` at a time. */

@@ -5,9 +5,15 @@
 import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
 import { assertInteger, checkId, checkInteger, isBytes } from '../core/validate.ts'
-import type { Admin } from './operations/admin.ts'
-import type { Applied } from './state/applier.ts'
-import { encodeBackup } from './snapshots/backup-format.ts'
+import type { EventStream, Listener, NodeEvents } from './api/events.ts'
+import type { Member } from './api/members.ts'
+import type { Metrics } from './api/metrics.ts'
+import {
+  assertKnownOptions,
+  type CallOptions,
+  type RaftNodeOptions,
+  resolveNodeOptions,
+} from './api/options.ts'
 import {
   beginRequest,
   callOptionNames,
@@ -15,32 +21,25 @@ import {
   resolveStopOptions,
   type StopOptions,
 } from './operations/call-options.ts'
-import type { Driver, NodeStatus } from './driver/driver.ts'
-import type { RequestId, SessionId } from './state/envelope.ts'
-import type { EventStream, Listener, NodeEvents } from './api/events.ts'
+import { type Session, SessionClient } from './operations/session.ts'
+import { type StartedNode, startMember } from './operations/start.ts'
+import { type Health, healthOf, metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
 import type { LeaderTask } from './requests/leader-tasks.ts'
+import type { ReadTarget } from './requests/reads.ts'
+import { standalone } from './runtime/config.ts'
+import type { RequestContext } from './runtime/waiters.ts'
+import { encodeBackup } from './snapshots/backup-format.ts'
+import type { Applied } from './state/applier.ts'
+import type { RequestId, SessionId } from './state/envelope.ts'
 import {
   addressesOf,
   hasName,
-  type Member,
   type MembershipChange,
   membersOf,
   resolveChange,
   resolveMember,
   validateChange,
 } from './state/membership.ts'
-import type { Metrics } from './api/metrics.ts'
-import type { Health } from './cluster/monitor.ts'
-import {
-  assertKnownOptions,
-  type CallOptions,
-  type RaftNodeOptions,
-  resolveNodeOptions,
-} from './api/options.ts'
-import type { ReadTarget } from './requests/reads.ts'
-import { type Session, SessionClient } from './operations/session.ts'
-import { type NodeParts, startMember } from './operations/start.ts'
-import type { RequestContext } from './runtime/waiters.ts'
 
 /** The consistency level of a read. */
 export type Consistency =
@@ -102,12 +101,10 @@ export interface EventOptions {
  * ```
  */
 export class RaftNode<Command, Result, Query = void, QueryResult = never> implements AsyncDisposable {
-  readonly #driver: Driver
-  readonly #admin: Admin
+  readonly #node: StartedNode
 
-  private constructor({ driver, admin }: NodeParts) {
-    this.#driver = driver
-    this.#admin = admin
+  private constructor(node: StartedNode) {
+    this.#node = node
   }
 
   /**
@@ -123,34 +120,34 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   static async start<Command, Result, Query = void, QueryResult = never>(
     options: RaftNodeOptions<Command, Result, Query, QueryResult>,
   ): Promise<RaftNode<Command, Result, Query, QueryResult>> {
-    return new RaftNode(await startMember(resolveNodeOptions(options), options))
+    return new RaftNode(await startMember(standalone(resolveNodeOptions(options)), options))
   }
 
   /** @internal */
-  static fromParts<Command, Result, Query, QueryResult>(
-    parts: NodeParts,
+  static from<Command, Result, Query, QueryResult>(
+    node: StartedNode,
   ): RaftNode<Command, Result, Query, QueryResult> {
-    return new RaftNode(parts)
+    return new RaftNode(node)
   }
 
   /** The name of this node, or its id as a string if it has none. */
   get name(): string {
-    return this.#driver.options.name ?? String(this.id)
+    return this.#node.config.name ?? String(this.id)
   }
 
   /** The id of this node. */
   get id(): NodeId {
-    return this.#driver.options.id
+    return this.#node.config.id
   }
 
   /** The id of the leader known to this node, or `null`. {@link RaftNode.members} has its name and address. */
   get leader(): NodeId | null {
-    return this.#driver.leader
+    return this.#node.core.leader
   }
 
   /** Resolves after {@link RaftNode.stop}. Rejects if a fatal error stops the node. */
   get stopped(): Promise<void> {
-    return this.#driver.stopped
+    return this.#node.shutdown.stopped
   }
 
   /**
@@ -172,13 +169,13 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
     const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
     const operation = { type: 'command', requestId, idempotencyKey, command: this.#encode(command) } as const
-    return (await this.#driver.propose(operation, context)) as Applied<Result>
+    return (await this.#node.proposer.propose(operation, context)) as Applied<Result>
   }
 
   /** Opens a client session, which applies each command exactly once (thesis §6.3). */
   async openSession(options: CallOptions = noOptions): Promise<Session<Command, Result>> {
-    const { index: id } = await this.#driver.propose({ type: 'openSession' }, this.#begin(options))
-    const client = new SessionClient(this.#driver, id)
+    const { index: id } = await this.#node.proposer.propose({ type: 'openSession' }, this.#begin(options))
+    const client = new SessionClient(this.#node.config, this.#node, id)
     const close = async (closeOptions: CallOptions = noOptions): Promise<void> =>
       client.close(this.#begin(closeOptions))
     return {
@@ -197,7 +194,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /** Closes a session by id and discards its cached results. Above 10,000 sessions, the least recently used one is evicted. */
   async closeSession(session: SessionId, options: CallOptions = noOptions): Promise<void> {
     checkInteger('session', session, 1)
-    await this.#driver.propose({ type: 'closeSession', session }, this.#begin(options))
+    await this.#node.proposer.propose({ type: 'closeSession', session }, this.#begin(options))
   }
 
   /**
@@ -213,23 +210,23 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    */
   async read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
     const context = this.#begin(options, readOptions)
-    return (await this.#driver.query(readTarget(options), context, query)) as QueryResult
+    return (await this.#node.reader.query(readTarget(options), context, query)) as QueryResult
   }
 
   /** Waits until this node has applied every write that completed before the call. Returns the read index. */
   async barrier(options: CallOptions = noOptions): Promise<LogIndex> {
-    return this.#driver.barrier('linearizable', this.#begin(options))
+    return this.#node.reader.barrier('linearizable', this.#begin(options))
   }
 
   /** Waits until this node has applied all entries up to `index`. */
   async waitForApplied(index: LogIndex, options: CallOptions = noOptions): Promise<void> {
     checkInteger('index', index, 0)
-    await this.#driver.barrier(index, this.#begin(options))
+    await this.#node.reader.barrier(index, this.#begin(options))
   }
 
   /** Waits until this node knows a leader, and returns the leader's id. */
   async waitForLeader(options: CallOptions = noOptions): Promise<NodeId> {
-    return this.#admin.waitForLeader(this.#begin(options))
+    return this.#node.admin.waitForLeader(this.#begin(options))
   }
 
   /**
@@ -249,23 +246,17 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    */
   async changeMembership(change: MembershipChange, options: ChangeOptions = noOptions): Promise<ConfState> {
     const context = this.#begin(options, [...callOptionNames, 'expectedConfIndex'])
-    const { group } = this.#driver.options
-    if (group !== null)
-      throw argumentError(
-        `Cannot change the membership of group ${group} directly, because its hosts manage it`,
-        'Call `moveReplica` or `setReplicas` on a host',
-        change,
-      )
+    this.#node.config.assertCanChangeMembership(change)
     const { expectedConfIndex = null } = options
     if (expectedConfIndex !== null) assertInteger('expectedConfIndex', expectedConfIndex, 0)
     const advice = 'Pass { add }, { promote }, { update, address }, { remove } or { replace }'
     assertValid(validateChange(change), 'a membership change', advice, change)
     // A name may have passed to another id.
-    if (hasName(change)) await this.#driver.barrier('linearizable', context)
-    const resolved = resolveChange(change, this.#driver.membership)
+    if (hasName(change)) await this.#node.reader.barrier('linearizable', context)
+    const resolved = resolveChange(change, this.#node.applier.membership)
     for (const [id, address] of addressesOf(resolved))
-      this.#driver.options.transport.validateAddress?.(id, address)
-    return this.#admin.changeMembership(resolved, expectedConfIndex, context)
+      this.#node.config.transport.validateAddress?.(id, address)
+    return this.#node.admin.changeMembership(resolved, expectedConfIndex, context)
   }
 
   /**
@@ -277,10 +268,10 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   async transferLeadership(target?: NodeId | string, options: CallOptions = noOptions): Promise<NodeId> {
     if (target !== undefined && typeof target !== 'string') checkId('target', target)
     const context = this.#begin(options)
-    if (typeof target === 'string') await this.#driver.barrier('linearizable', context)
+    if (typeof target === 'string') await this.#node.reader.barrier('linearizable', context)
     const id =
-      target === undefined ? null : resolveMember(this.#driver.membership, target, 'invalid-transferee')
-    return this.#admin.transferLeadership(id, context)
+      target === undefined ? null : resolveMember(this.#node.applier.membership, target, 'invalid-transferee')
+    return this.#node.admin.transferLeadership(id, context)
   }
 
   /**
@@ -302,7 +293,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   whileLeader(task: LeaderTask): () => void {
     if (typeof task !== 'function')
       throw unexpectedArgumentError('task', 'a function', 'Pass a function', task)
-    return this.#driver.whileLeader(task)
+    return this.#node.leaderTasks.add(task)
   }
 
   /**
@@ -319,12 +310,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * ```
    */
   async *backup(options: ReadOptions = noOptions): AsyncIterableIterator<Uint8Array> {
-    const driver = this.#driver
+    const { reader, snapshots, identity, config } = this.#node
     const context = this.#begin(options, readOptions, Infinity)
-    await driver.barrier(readTarget(options), this.#begin(options, readOptions))
-    yield* driver.exportSnapshot(context, ({ index, term }, data) => {
-      const { clusterId } = driver.status()
-      return encodeBackup({ clusterId, index, term, createdAt: driver.options.clock.wallTime() }, data)
+    await reader.barrier(readTarget(options), this.#begin(options, readOptions))
+    yield* snapshots.export(context, ({ index, term }, data) => {
+      const { clusterId } = identity
+      return encodeBackup({ clusterId, index, term, createdAt: config.clock.wallTime() }, data)
     })
   }
 
@@ -336,45 +327,45 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws the error of the state machine or the snapshot store. The node keeps running
    */
   async snapshot(options: CallOptions = noOptions): Promise<EntryId | null> {
-    const snapshot = await this.#driver.snapshot(this.#begin(options, callOptionNames, Infinity))
+    const snapshot = await this.#node.snapshots.take(this.#begin(options, callOptionNames, Infinity))
     return snapshot && { index: snapshot.index, term: snapshot.term }
   }
 
   /** Returns the node's status. `confIndex` is the index of the last requested membership change. */
   status(): NodeStatus {
-    return this.#driver.status()
+    return statusOf(this.#node)
   }
 
   /** Returns the members as of the last applied entry, in order of id. */
   members(): readonly Member[] {
-    return membersOf(this.#driver.membership)
+    return membersOf(this.#node.applier.membership)
   }
 
   /** Returns whether the node can serve requests, and if not, why. It is cheap enough for a readiness probe. */
   health(): Health {
-    return this.#driver.health()
+    return healthOf(this.#node)
   }
 
   /** Returns the current counters, queue depths and latencies. */
   metrics(): Metrics {
-    return this.#driver.metrics()
+    return metricsOf(this.#node.config, this.#node)
   }
 
   /** Adds a listener. Exceptions thrown by listeners are logged and do not affect the node. */
   on<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
-    this.#driver.events.listen('on', type, listener)
+    this.#node.events.listen('on', type, listener)
     return this
   }
 
   /** Adds a one-time listener. */
   once<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
-    this.#driver.events.listen('once', type, listener)
+    this.#node.events.listen('once', type, listener)
     return this
   }
 
   /** Removes a listener. */
   off<Type extends keyof NodeEvents>(type: Type, listener: Listener<Type>): this {
-    this.#driver.events.listen('off', type, listener)
+    this.#node.events.listen('off', type, listener)
     return this
   }
 
@@ -383,7 +374,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     assertKnownOptions('options', options, ['buffer', 'signal'])
     const { buffer = 1024, signal } = options
     if (buffer !== Infinity) assertInteger('buffer', buffer, 1)
-    return this.#driver.events.stream(buffer, this.stopped, checkSignal(signal))
+    return this.#node.events.stream(buffer, this.stopped, checkSignal(signal))
   }
 
   /**
@@ -393,12 +384,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    */
   async stop(options: StopOptions = noOptions): Promise<void> {
     const { transfer, timeoutMs, writeTimeoutMs } = resolveStopOptions(options, 1000)
-    const driver = this.#driver
-    await driver.stopLeaderTasks(timeoutMs)
+    const { leaderTasks, lifecycle, core, tasks, shutdown } = this.#node
+    await leaderTasks.stop(timeoutMs)
     // If no voter can take over, the remaining ones hold an ordinary election.
-    if (transfer && timeoutMs > 0 && driver.isServing && driver.leader === this.id)
-      await this.#admin.transferAsLeader(null, driver.context(timeoutMs)).catch(() => {})
-    await driver.stop(timeoutMs, writeTimeoutMs)
+    if (transfer && timeoutMs > 0 && lifecycle.isServing && core.leader === this.id)
+      await this.#node.admin.transferAsLeader(null, tasks.context(timeoutMs)).catch(() => {})
+    await shutdown.stop(timeoutMs, writeTimeoutMs)
   }
 
   /** Calls {@link RaftNode.stop}, for `await using`. */
@@ -411,11 +402,11 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     names: readonly string[] = callOptionNames,
     defaultTimeoutMs?: number,
   ): RequestContext {
-    return beginRequest(this.#driver, options, names, defaultTimeoutMs)
+    return beginRequest(this.#node, options, names, defaultTimeoutMs)
   }
 
   #encode(command: Command): Uint8Array {
-    const { codecs, maxCommandBytes } = this.#driver.options
+    const { codecs, maxCommandBytes } = this.#node.config
     // A state machine that throws on a missing command would stop every node, again after each restart.
     if (command === undefined)
       throw unexpectedArgumentError('command', 'a value', 'Pass the command to apply', command)

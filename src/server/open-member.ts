@@ -46,7 +46,7 @@ interface MemberKind<Options, Storage, Member> {
   start(options: StartOptions<Options>, storage: Storage): Promise<Member>
 }
 
-const excluded = new Set(['id', 'bootstrap', 'storage', 'mixedCluster', 'name'])
+const excluded = new Set(['id', 'bootstrap', 'storage', 'name'])
 
 export async function openMember<
   Options extends MemberOptions,

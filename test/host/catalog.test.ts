@@ -28,12 +28,12 @@ test('ignores the completion of a move whose target has changed since', () => {
 test('a snapshot carries the groups, the moves, the deleted names and the next id', () => {
   const [leader, follower] = [new Catalog(), new Catalog()]
   for (const catalog of [leader, follower]) create(catalog, 'old')
-  follower.changed.clear()
+  follower.takeChanges()
   leader.apply({ type: 'delete', group: 'old' })
   create(leader, 'g')
   leader.apply({ type: 'move', group: 'g', from: 'a', to: b })
   follower.restore(leader.snapshot())
-  expect([...follower.changed].sort()).toEqual(['g', 'old'])
+  expect([...follower.takeChanges()].sort()).toEqual(['g', 'old'])
   expect([...follower.moving]).toEqual(['g'])
   expect(create(follower, 'old')?.[0]).toBe('deleted')
   for (const catalog of [leader, follower]) create(catalog, 'next')

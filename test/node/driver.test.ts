@@ -1,17 +1,7 @@
 import { MemStorage, type NodeId } from 'quorate'
 import { describe, expect } from 'vitest'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
-import {
-  commandEntry,
-  fill,
-  holdInRestore,
-  leaveBehind,
-  outcomeOf,
-  range,
-  recordMessages,
-  SlowMachine,
-  track,
-} from './helpers.ts'
+import { fill, holdInRestore, outcomeOf, range, SlowMachine, track } from './helpers.ts'
 
 /** Runs `work`, and returns the longest time in milliseconds for which a node's event loop was blocked meanwhile. */
 async function longestBlock(cluster: TestCluster, id: NodeId, work: Promise<unknown>): Promise<number> {
@@ -148,45 +138,3 @@ for (const method of ['lastIndex', 'firstIndex', 'term'])
     expect(node.status().state).toBe('stopped')
     await node.stop()
   })
-
-describe('a mixed cluster', () => {
-  clusterTest('sends no fingerprint, and sends snapshots inline', async (cluster) => {
-    await cluster.found(3, { mixedCluster: true, snapshots: false })
-    await leaveBehind(cluster, 3)
-    const messages = recordMessages(cluster, 'MsgSnap')
-    await cluster.start(3)
-    expect(await cluster.converged()).toEqual(range(20))
-    expect(messages.map(({ to, fingerprint }) => [to, fingerprint])).toEqual([[3, undefined]])
-    expect(cluster.node(3).status().clusterId).toBeNull()
-  })
-
-  clusterTest('sends another implementation a snapshot in which it is a member', async (cluster) => {
-    const leader = await cluster.found(1, { mixedCluster: true, snapshots: false })
-    const sent: (readonly NodeId[])[] = []
-    cluster.filter = (message) => {
-      // Like etcd/raft and raft-rs, the joiner does not echo replication sessions.
-      if (message.type === 'MsgAppResp') Object.assign(message, { session: null })
-      if (message.type === 'MsgSnap') sent.push(message.snapshot.confState.learners)
-      return true
-    }
-    await leader.propose('a')
-    await cluster.join(2)
-    expect(sent).toEqual([[2]])
-    expect(await cluster.converged()).toEqual(['a'])
-  })
-
-  clusterTest('accepts MsgProp only from a member, and only with well-formed entries', async (cluster) => {
-    await cluster.found(3, { mixedCluster: true })
-    for (const [from, data] of [
-      [2, Uint8Array.of(9)],
-      [2, commandEntry('not JSON')],
-      [9, commandEntry('"stranger"')],
-      [2, commandEntry('"member"')],
-    ] as const)
-      cluster
-        .host(1)
-        .handler.receive({ type: 'MsgProp', from, to: 1, entries: [{ type: 'EntryNormal', data }] })
-    await cluster.sleep(20)
-    expect(await cluster.converged()).toEqual(['member'])
-  })
-})

@@ -31,6 +31,6 @@ test.each(['before', 'after'])(
 
     const next = await assignId(options)
     expect(next.id).not.toBe(2)
-    expect((await Identity.open(next)).cluster).toBeNull()
+    expect((await Identity.open({ ...options, ...next })).cluster).toBeNull()
   },
 )

@@ -54,7 +54,7 @@ describe('founding', () => {
     cluster.founders = [1, 2, 3, 4]
     await startAll(cluster, [1, 2])
     await expect(cluster.node(1).propose('a', { timeoutMs: 1000 })).rejects.toThrow(
-      'has not founded or joined',
+      'has not bootstrapped or joined',
     )
     expect(cluster.node(1).status()).toMatchObject({ state: 'starting', clusterId: null })
     await cluster.start(3)

@@ -35,7 +35,6 @@ test.each<[string, object]>([
   ['maxCommandBytes', { transport: { ...minimalTransport, request() {}, maxMessageBytes: 65_536 } }],
   ['leases', { leases: 1 }],
   ['forward', { forward: 'no' }],
-  ['mixedCluster', { mixedCluster: null }],
   ['bootstrap', { bootstrap: true }],
   ['bootstrap.voters', { bootstrap: { voters: [2, 3] } }],
   ['bootstrap.voters', { bootstrap: { voters: [1, 1] } }],

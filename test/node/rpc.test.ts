@@ -10,16 +10,16 @@ import {
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/codec/bytes.ts'
 import { decodeRequest, encodeErrorResponse, RpcClient, type RpcRequest } from '../../src/node/cluster/rpc.ts'
-import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
-import { confState } from '../support/entries.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
+import { confState } from '../support/entries.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } from './helpers.ts'
 
 /** Sends a request through a transport whose `request` method is `respond`. */
 function requestWith(respond: () => Promise<Uint8Array>): Promise<unknown> {
-  const client = new RpcClient({ request: respond } as never, new VirtualTime().createClock(), {
-    fingerprint: 1,
-  })
+  const client = new RpcClient(
+    { transport: { request: respond } as never },
+    { tasks: { timeout: (promise) => promise }, identity: { fingerprint: 1 }, peers: { nameOf: String } },
+  )
   return client.request(2, { type: 'propose', term: 1 }, 100)
 }
 

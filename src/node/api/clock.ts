@@ -33,6 +33,9 @@ export const systemClock: Clock = {
   },
 }
 
+/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
+export const ticksPerHeartbeat = 5
+
 /** The longest time that a node works on one backlog before it yields to the event loop. */
 export const timeSliceMs = 4
 

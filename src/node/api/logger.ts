@@ -24,13 +24,27 @@ const repeatIntervalMs = 60_000
 const maxRememberedMessages = 100
 const levels = ['info', 'warn', 'error'] as const
 
+/** Lets several nodes share one log. */
+export interface LogFormat {
+  /** Returns the text that precedes a message on the console. */
+  prefix(fields: LogFields): string
+  /** Returns the key under which repetitions of a message are suppressed, or `null` to log each one. */
+  repetitionKey(level: keyof Logger, message: string, fields: LogFields): string | null
+}
+
+const plainFormat: LogFormat = { prefix: () => '', repetitionKey: (_, message) => message }
+
 /** Returns a function that passes each distinct message to the `logger` option at most once a minute. */
-export function createLog(node: string, clock: Clock, logger: Logger | false | undefined): Log {
+export function createLog(
+  node: string,
+  clock: Clock,
+  logger: Logger | false | undefined,
+  format: LogFormat = plainFormat,
+): Log {
   if (logger !== undefined && logger !== false && levels.some((level) => typeof logger[level] !== 'function'))
     throw new OptionsError('logger', 'false, or an object with the methods info, warn and error', logger)
   const write = (level: keyof Logger, message: string, fields: LogFields | undefined): void => {
-    const group = fields?.['group'] === undefined ? '' : `group ${fields['group'] as string}: `
-    const line = `quorate: node ${node}: ${group}${message}`
+    const line = `quorate: node ${node}: ${format.prefix(fields ?? {})}${message}`
     if (logger === undefined) {
       if (level !== 'info') console[level](line)
     } else if (logger === console) console[level]('%s', line, ...(fields === undefined ? [] : [fields]))
@@ -38,11 +52,8 @@ export function createLog(node: string, clock: Clock, logger: Logger | false | u
   }
   const loggedAt = new Map<string, number>()
   return (level, message, fields) => {
-    const group = fields?.['group'] as string | undefined
-    // A warning usually has the same cause in all groups, such as a lost host, and is logged for the first.
-    const key = group === undefined || level === 'warn' ? message : `${group} ${message}`
-    // The progress of thousands of groups would displace all other messages.
-    if (group === undefined || level !== 'info') {
+    const key = format.repetitionKey(level, message, fields ?? {})
+    if (key !== null) {
       const now = clock.now()
       if (now - (loggedAt.get(key) ?? -Infinity) < repeatIntervalMs) return false
       if (loggedAt.size >= maxRememberedMessages) loggedAt.clear()

@@ -63,7 +63,7 @@ export class LatencyRecorder {
   #count = 0
   #sumMs = 0
 
-  /** @param total - also receives each duration. This recorder then keeps only a few, because a host has thousands */
+  /** @param total - also receives each duration. This recorder then keeps only a few, because thousands may share one total */
   constructor(total: LatencyRecorder | null = null) {
     this.#total = total
   }
@@ -83,7 +83,7 @@ export class LatencyRecorder {
 
 export type Latencies = Readonly<Record<'fsync' | 'commit' | 'apply', LatencyRecorder>>
 
-/** @param total - the recorders of the host, which also receive each duration */
+/** @param total - recorders that several nodes share, which also receive each duration */
 export function createLatencies(total?: Latencies): Latencies {
   return {
     fsync: new LatencyRecorder(total?.fsync),

@@ -17,13 +17,10 @@ import {
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { Transport } from '../../transport/transport.ts'
 import { promiseTry } from '../util/async.ts'
-import { type Clock, systemClock, systemRandom } from './clock.ts'
+import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from './clock.ts'
 import { jsonCodec } from './codecs.ts'
-import { createLog, type Logger } from './logger.ts'
-import { type InitialVoter, isAddresses, isMemberName } from '../state/membership.ts'
-import { createLatencies, type Latencies } from './metrics.ts'
-import { createResources, type Resources } from '../runtime/resources.ts'
-import { Scheduler, ticksPerHeartbeat } from '../runtime/scheduler.ts'
+import { createLog, type Log, type Logger } from './logger.ts'
+import { type InitialVoter, isAddresses, isMemberName } from './members.ts'
 import {
   type AnyStateMachine,
   type Codec,
@@ -125,7 +122,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
     | DurableStateMachine<Command, Result, Query, QueryResult>
   /** Stores the log. It must survive restarts; use `MemStorage` only in tests. */
   readonly storage: AsyncStorage | Storage
-  /** Connects the node to its peers. It must implement `request`, unless `mixedCluster` is set. */
+  /** Connects the node to its peers. It must implement `request`. */
   readonly transport: Transport
   /**
    * With `id`: founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
@@ -197,12 +194,6 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly diskStallTimeoutMs?: number | undefined
   /**
-   * Allows peers that run etcd/raft or raft-rs (docs/reference/interop.md). This disables the checks of cluster identity
-   * and of wiped storage, and keeps snapshots in memory. Must be the same on every quorate node.
-   * @defaultValue false
-   */
-  readonly mixedCluster?: boolean | undefined
-  /**
    * Interval at which the replicas compare `checksum`, if the state machine has that method, in milliseconds. `Infinity`
    * disables the comparison.
    * @defaultValue 5 minutes
@@ -266,14 +257,9 @@ export interface ResolvedNodeOptions extends Defined<
   readonly name: string | null
   /** The addresses in `join` and `members`, except this node's. */
   readonly seeds: readonly string[]
-  /** The name of the group if the node is a replica on a host, otherwise `null`. */
-  readonly group: string | null
-  /** Whether the node is a replica or the catalog of a host. */
-  readonly isHosted: boolean
-  /** `Infinity` unless the node is a replica on a host, which detects the failures of its peers. */
-  readonly quiesceAfterMs: number
-  readonly resources: Resources
-  readonly latencies: Latencies
+  /** Whether the node has chosen its own id, and may choose another for as long as it is not part of a cluster. */
+  readonly choosesId: boolean
+  readonly log: Log
   readonly stateMachine: AnyStateMachine
   readonly storage: AsyncStorage
   /** The `bootstrap` or `members` option, sorted by id. */
@@ -316,7 +302,6 @@ const defaults = () => ({
   maxPendingEntries: 65_536,
   maxPendingBytes: 64 * MIB,
   diskStallTimeoutMs: null,
-  mixedCluster: false,
   checksumIntervalMs: 300_000,
   logger: null,
   onStopped: () => {},
@@ -336,11 +321,11 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   assertInteger('electionTimeoutMs', electionTimeoutMs, 3)
   const heartbeatIntervalMs = given.heartbeatIntervalMs ?? Math.min(100, Math.floor(electionTimeoutMs / 3))
   const options = { ...given, heartbeatIntervalMs }
-  assertStateMachine(options.stateMachine, options.mixedCluster)
+  assertStateMachine(options.stateMachine)
   assertMethods('storage', options.storage, [...storageMethods, 'compact', 'metadata'])
   assertMethods('transport', transport, ['start', 'send', 'stop'])
   assertMethods('clock', options.clock, ['now', 'wallTime', 'setTimer', 'defer'])
-  if (transport.request === undefined && !options.mixedCluster)
+  if (transport.request === undefined)
     throw new OptionsError(
       'transport',
       'a transport with a `request` method',
@@ -380,11 +365,8 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     ...options,
     ...placement,
     storage: toAsyncStorage(options.storage),
-    group: null,
-    isHosted: false,
-    quiesceAfterMs: Infinity,
-    resources: createResources(new Scheduler(options.clock, tickMs), log, Infinity, Infinity),
-    latencies: createLatencies(),
+    choosesId: name !== null,
+    log,
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
     diskStallTimeoutMs,
@@ -416,14 +398,13 @@ export function assertKnownOptions(path: string, value: unknown, names: readonly
   }
 }
 
-export function assertStateMachine(machine: AnyStateMachine, mixedCluster: boolean): void {
+export function assertStateMachine(machine: AnyStateMachine): void {
   if (typeof machine === 'function')
     throw new OptionsError('stateMachine', 'an object', machine, 'Pass an instance, not a class or a factory')
   assertMethods('stateMachine', machine, ['apply', 'snapshot'])
   if (machine.restoreFrom === undefined) assertMethods('stateMachine', machine, ['restore'])
-  if (!isDurable(machine)) return
-  assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
-  if (mixedCluster) throw new OptionsError('mixedCluster', 'false for a DurableStateMachine', mixedCluster)
+  if (isDurable(machine))
+    assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
 }
 
 type Placement = Pick<ResolvedNodeOptions, 'id' | 'founders' | 'seeds'>
@@ -445,9 +426,8 @@ function resolveName(name: string, input: AnyOptions): Placement {
   const { members = {}, join = [], role = 'voter', transport } = input
   const validName = '1 to 128 letters, digits, ".", "_" or "-"'
   if (!isMemberName(name)) throw new OptionsError('name', validName, name)
-  for (const option of ['id', 'bootstrap', 'mixedCluster'] as const)
-    if ((input[option] ?? false) !== false)
-      throw new OptionsError(option, 'omitted with `name`', input[option])
+  for (const option of ['id', 'bootstrap'] as const)
+    if (input[option] !== undefined) throw new OptionsError(option, 'omitted with `name`', input[option])
   if (!['voter', 'learner'].includes(role)) throw new OptionsError('role', '"voter" or "learner"', role)
   const isPlainObject = isObject(members) && !(Symbol.iterator in members)
   if (!isPlainObject || !Object.values(members).every((address) => typeof address === 'string'))

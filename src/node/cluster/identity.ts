@@ -8,15 +8,18 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { isMember } from '../../core/conf-state.ts'
-import { OptionsError, StorageError } from '../../core/errors.ts'
+import { invariant, OptionsError, StorageError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { idRange, randomId } from '../api/clock.ts'
 import { WipedNodeError } from '../api/errors.ts'
-import { type InitialVoter, isMemberName, type Membership } from '../state/membership.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import { type InitialVoter, isMemberName } from '../api/members.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Membership } from '../state/membership.ts'
+
+type Options = Config<'id' | 'name' | 'choosesId' | 'founders' | 'storage' | 'random' | 'electionTimeoutMs'>
 
 interface Founder extends InitialVoter {
   /** `null` until the founder has started. */
@@ -43,7 +46,7 @@ interface Metadata {
   readonly isRestoring?: boolean | undefined
   /** Whether the log starts from a backup, so that an empty log means an interrupted restore. */
   readonly isFromBackup?: boolean | undefined
-  /** Whether a host has begun to delete this replica, so that its database may be gone. */
+  /** Whether the deletion of this node's data has begun, so that its database may be gone. */
   readonly isDeleted?: boolean | undefined
   /** The peer that knew an earlier storage of this node, if any. */
   readonly wipeReportedBy?: NodeId | undefined
@@ -82,12 +85,11 @@ const compatible: Verdict = { type: 'compatible' }
 
 /** Owns a node's identity, and decides when a node with an empty storage may take part in a cluster. */
 export class Identity {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: Options
   readonly #storage: AsyncStorage
   #metadata: Metadata
   #fingerprint: number | null
-  /** The checksum of this founder's state. The driver sets it before the first hello. */
-  initialState: string | null = null
+  #initialState: string | null = null
   /** Serializes writes of the metadata. */
   #updates: Promise<void> = Promise.resolve()
   /** Until this node has a cluster: the latest hello of each reachable peer. */
@@ -95,7 +97,7 @@ export class Identity {
   /** The time since which this node could have started without the remaining founders. */
   #readySince: number | null = null
 
-  private constructor(options: ResolvedNodeOptions, metadata: Metadata) {
+  private constructor(options: Options, metadata: Metadata) {
     this.#options = options
     this.#storage = options.storage
     this.#metadata = metadata
@@ -107,18 +109,18 @@ export class Identity {
    * @throws OptionsError if the storage belongs to another node, or has a log but no identity
    * @throws WipedNodeError if an earlier start found that this storage replaces a lost one
    */
-  static async open(options: ResolvedNodeOptions): Promise<Identity> {
+  static async open(options: Options): Promise<Identity> {
     const { id, name, storage, random } = options
     let metadata = readMetadata(storage, name === null ? { id } : { name })
     // A named node may take another id for as long as it is not part of a cluster.
     if (metadata?.node !== id) metadata = null
     if (metadata?.wipeReportedBy !== undefined) throw new WipedNodeError(id, metadata.wipeReportedBy, name)
-    if (!options.mixedCluster && (metadata?.cluster ?? null) === null && !isEmpty(storage))
+    if ((metadata?.cluster ?? null) === null && !isEmpty(storage))
       throw new OptionsError(
         'storage',
         'empty or part of a cluster',
         'a log without a cluster identity',
-        'Pass an empty storage and the `bootstrap` option, or set `mixedCluster` if the log was written with it',
+        'Pass an empty storage and the `bootstrap` option',
       )
     if (metadata?.isFromBackup === true && isEmpty(storage))
       throw new OptionsError(
@@ -137,6 +139,23 @@ export class Identity {
 
   get cluster(): Cluster | null {
     return this.#metadata.cluster
+  }
+
+  get clusterId(): string | null {
+    return this.cluster && formatClusterId(this.cluster)
+  }
+
+  /** The checksum of this node's state, if it may bootstrap a cluster together with others. */
+  get initialState(): string | null {
+    return this.#initialState
+  }
+
+  setInitialState(checksum: string): void {
+    invariant(
+      this.#hellos.size === 0 && this.cluster === null,
+      'the initial state is set before the first hello',
+    )
+    this.#initialState = checksum
   }
 
   get stateId(): number {
@@ -158,8 +177,8 @@ export class Identity {
 
   /** The voters of the initial snapshot, if this node is a founder and has yet to write that snapshot. */
   get initialVoters(): readonly InitialVoter[] | null {
-    const { id, founders, mixedCluster } = this.#options
-    const voters = mixedCluster ? founders : (this.cluster?.founders ?? null)
+    const { id } = this.#options
+    const voters = this.cluster?.founders ?? null
     return voters?.some((voter) => voter.id === id) === true && isEmpty(this.#storage) ? voters : null
   }
 
@@ -168,7 +187,7 @@ export class Identity {
       storageId: this.#metadata.storageId,
       cluster: this.cluster,
       bootstrap: this.#options.founders,
-      initialState: this.initialState,
+      initialState: this.#initialState,
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
     }
@@ -257,9 +276,8 @@ export class Identity {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved } = hello.recipient
-    const { name, group } = this.#options
     // A named node that chose its own id has taken that of a founder that was replaced, and must join under another.
-    if (isRemoved) return { type: name === null || group !== null ? 'removed' : 'wiped' }
+    if (isRemoved) return { type: this.#options.choosesId ? 'wiped' : 'removed' }
     if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
     return this.#compareOrigin(peer, hello)
@@ -272,7 +290,7 @@ export class Identity {
     // A founder that was started without the list of founders learns it from its peers, but still has its own state.
     const ours = founders ?? (cluster && founderOf(cluster, id) && cluster.founders)
     return ours
-      ? compareOrigins(peer, { founders: ours, initialState: this.initialState }, theirs)
+      ? compareOrigins(peer, { founders: ours, initialState: this.#initialState }, theirs)
       : compatible
   }
 
@@ -302,7 +320,7 @@ export class Identity {
     }
     const started = founders.filter(({ storageId }) => storageId !== null)
     return 2 * started.length > founders.length
-      ? { id: digest(0, founders), founders, initialState: this.initialState }
+      ? { id: digest(0, founders), founders, initialState: this.#initialState }
       : null
   }
 
@@ -349,7 +367,7 @@ export async function renewIdentity(
   await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
 }
 
-/** Records that a stopped replica is being deleted. */
+/** Records that the data of a stopped node is being deleted. */
 export async function markDeleted(storage: AsyncStorage): Promise<void> {
   const metadata = readMetadata(storage, {})
   if (metadata !== null && metadata.isDeleted !== true)

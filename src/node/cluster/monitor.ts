@@ -1,70 +1,50 @@
-/** Observes a node, for its log messages, health and metrics. It has no effect on the protocol. */
+/** Reports elections, membership changes and lost peers, and counts leader changes. */
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { Log } from '../api/logger.ts'
-import { emptyMembership, type Membership, membersOf } from '../state/membership.ts'
-import { CommitLatency } from '../api/metrics.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
-import type { Peers } from './peers.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import { type Membership, membersOf } from '../state/membership.ts'
+import { noQuorumTimeouts, type Peers } from './peers.ts'
 
-/** The result of {@link RaftNode.health}. */
-export type Health =
-  /** The node is founding or joining its cluster, or is catching up after a start or from a snapshot. */
-  | 'starting'
-  /** The node is in contact with a leader and has caught up. */
-  | 'ready'
-  /** The node has lost its leader. Requests wait for the next one. */
-  | 'electing'
-  /** The node has had no leader for five election timeouts: a majority of the voters is down, or the node is cut off. */
-  | 'no-quorum'
-  /** The node was removed from the cluster. */
-  | 'removed'
-  /** The node was stopped or has failed. */
-  | 'stopped'
+type Options = Config<'id' | 'clock' | 'log' | 'storage' | 'electionTimeoutMs' | 'watchesPeers'>
 
-/** Allows for two split votes, each of which takes up to two election timeouts. */
-const noQuorumTimeouts = 5
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly events: EventQueue
+  readonly core: Pick<CoreHandle, 'status'>
+  readonly peers: Peers
+}
 
 export class Monitor {
-  readonly commitLatency: CommitLatency
-  leaderChanges = 0
-  snapshotsInstalled = 0
-  readonly #options: ResolvedNodeOptions
-  readonly #peers: Peers
-  readonly #log: Log
+  readonly #options: Options
+  readonly #parts: Parts
   /** The entries up to this index were committed before the node started. */
   readonly #replayedUpTo: LogIndex
-  #membership = emptyMembership
+  #leaderChanges = 0
   #leaderTerm: Term = 0
-  /** The time at which the node became leader. */
+  /** The time at which the node learned of the current leader. */
   #electedAt = -Infinity
-  /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
-  #leaderlessSince: number | null = null
   #hasReportedNoQuorum = false
   /** On a leader, the members that have been reported as lost. */
   readonly #lost = new Set<NodeId>()
 
-  constructor(options: ResolvedNodeOptions, peers: Peers, log: Log) {
-    this.commitLatency = new CommitLatency(options.clock, options.latencies.commit)
+  constructor(options: Options, parts: Parts) {
     this.#options = options
-    this.#peers = peers
+    this.#parts = parts
+    parts.lifecycle.onRemoved(() => parts.events.enqueue('removed', { term: parts.core.status().term }))
     this.#replayedUpTo = options.storage.hardState()?.commit ?? 0
-    this.#log = log
   }
 
-  /** Whether the node has had no leader for longer than an election should take. */
-  get hasNoQuorum(): boolean {
-    const { clock, electionTimeoutMs } = this.#options
-    return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
+  get leaderChanges(): number {
+    return this.#leaderChanges
   }
 
-  /** @param index - the index of the entry that changed the membership, or `null` if it comes from a snapshot */
-  setMembership(membership: Membership, index: LogIndex | null): void {
-    const before = this.#membership
-    this.#membership = membership
-    if (index === null || index <= this.#replayedUpTo) return
-    const members = membersOf(membership)
+  membershipChanged(before: Membership, after: Membership, index: LogIndex): void {
+    if (index <= this.#replayedUpTo) return
+    const members = membersOf(after)
     const names = (role: string): string[] =>
       members.flatMap((member) => (member.role === role ? [member.name] : []))
     const moved = members.filter(
@@ -75,50 +55,50 @@ export class Monitor {
       `voters [${fields.voters.join(', ')}], learners [${fields.learners.join(', ')}]`,
       ...moved.map(({ name, address }) => `node ${name} moved to ${address}`),
     ]
-    this.#log('info', `the membership changed at index ${index}: ${changes.join('; ')}`, fields)
+    this.#options.log('info', `the membership changed at index ${index}: ${changes.join('; ')}`, fields)
   }
 
   electionStarted(term: Term): void {
-    this.#log('info', `started an election in term ${term}`, { term })
+    this.#options.log('info', `started an election in term ${term}`, { term })
   }
 
   /** Records the leader known to the core, which may be the same as before. */
   setLeader(previous: NodeId | null, leader: NodeId | null, term: Term): void {
-    const { id, clock } = this.#options
+    const { id, clock, log } = this.#options
     if (leader === previous && (leader === null || term === this.#leaderTerm)) return
-    this.commitLatency.leaderChanged()
     this.#lost.clear()
-    if (previous === id) this.#log('info', `stepped down as the leader of term ${this.#leaderTerm}`, { term })
+    if (previous === id) log('info', `stepped down as the leader of term ${this.#leaderTerm}`, { term })
     if (leader === null || term === this.#leaderTerm) return
     this.#leaderTerm = term
     this.#electedAt = clock.now()
-    this.leaderChanges++
-    const name = this.#peers.nameOf(leader)
+    this.#leaderChanges++
+    const name = this.#parts.peers.nameOf(leader)
     const subject = leader === id ? 'this node' : `node ${name}`
-    this.#log('info', `${subject} is the leader of term ${term}`, { leader: name, term })
+    log('info', `${subject} is the leader of term ${term}`, { leader: name, term })
   }
 
-  /** Reports lost and regained peers. @param leader - the leader, if the node has recently heard from it */
-  check(leader: NodeId | null): void {
-    const { id, group, clock, electionTimeoutMs } = this.#options
-    this.#leaderlessSince = leader === null ? (this.#leaderlessSince ?? clock.now()) : null
-    if (this.hasNoQuorum !== this.#hasReportedNoQuorum) {
-      this.#hasReportedNoQuorum = this.hasNoQuorum
+  /** Reports a lost or restored quorum and, on a leader, lost and regained peers. */
+  onTimer(): void {
+    const { id, clock, log, electionTimeoutMs, watchesPeers } = this.#options
+    const { lifecycle, peers } = this.#parts
+    if (!lifecycle.isActive || lifecycle.isRemoved) return
+    const { activeLeader: leader, hasNoQuorum, membership } = peers
+    if (hasNoQuorum !== this.#hasReportedNoQuorum) {
+      this.#hasReportedNoQuorum = hasNoQuorum
       const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`
-      if (leader === null) this.#log('warn', problem)
-      else this.#log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
+      if (leader === null) log('warn', problem)
+      else log('info', `the quorum is restored in term ${this.#leaderTerm}`, { term: this.#leaderTerm })
     }
-    // A host reports a lost peer once for all groups.
-    if (leader !== id || group !== null || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
-    for (const peer of memberIds(this.#membership.confState)) {
-      const isLost = peer !== id && !this.#peers.isActive(peer)
+    if (leader !== id || !watchesPeers || clock.now() - this.#electedAt < 2 * electionTimeoutMs) return
+    for (const peer of memberIds(membership.confState)) {
+      const isLost = peer !== id && !peers.isActive(peer)
       // A member that was added just now has not had the time to respond.
-      if (isLost === this.#lost.has(peer) || (isLost && this.#peers.isNew(peer))) continue
-      const fields = { peer: this.#peers.nameOf(peer), address: this.#membership.addresses.get(peer) }
+      if (isLost === this.#lost.has(peer) || (isLost && peers.isNew(peer))) continue
+      const fields = { peer: peers.nameOf(peer), address: membership.addresses.get(peer) }
       if (isLost) this.#lost.add(peer)
       else this.#lost.delete(peer)
-      if (isLost) this.#log('warn', `lost contact with node ${fields.peer}`, fields)
-      else this.#log('info', `regained contact with node ${fields.peer}`, fields)
+      if (isLost) log('warn', `lost contact with node ${fields.peer}`, fields)
+      else log('info', `regained contact with node ${fields.peer}`, fields)
     }
   }
 }

@@ -1,32 +1,65 @@
-/** This node's local view of its peers: their addresses, their activity and the exchange of identities with them. */
+/** This node's local view of its peers: their addresses, and whether they are active. */
 
 import { isMember, memberIds } from '../../core/conf-state.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { Hello } from './identity.ts'
-import type { Log } from '../api/logger.ts'
-import { emptyMembership, type Member, type Membership, membersOf } from '../state/membership.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
-import type { RpcClient } from './rpc.ts'
+import type { Member } from '../api/members.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import { emptyMembership, type Membership, membersOf } from '../state/membership.ts'
+
+type Options = Config<'id' | 'clock' | 'log' | 'transport' | 'addressOf' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly core: Pick<CoreHandle, 'leader'>
+}
+
+/** The number of election timeouts without a leader after which a quorum is presumed lost. It allows for two split votes. */
+export const noQuorumTimeouts = 5
 
 export class Peers {
-  readonly #options: ResolvedNodeOptions
-  readonly #rpc: RpcClient
-  readonly #log: Log
+  readonly #options: Options
+  readonly #parts: Parts
   #membership = emptyMembership
   readonly #seenAt = new Map<NodeId, number>()
   /** Includes the members that a joining node knows only from discovery, and former members. */
   readonly #names = new Map<NodeId, string>()
   readonly #addedAt = new Map<NodeId, number>()
-  /** The earliest time for the next hello to each peer. */
-  readonly #nextHelloAt = new Map<NodeId, number>()
-  /** The time at which this node quiesced. From then on, a peer's silence does not count against it. */
+  /** The time at which this node stopped ticking. From then on, a peer's silence does not count against it. */
   #pausedAt: number | null = null
+  /** The time since which the node has had no active leader, or `null` while it has one or takes no part. */
+  #leaderlessSince: number | null = null
 
-  constructor(options: ResolvedNodeOptions, rpc: RpcClient, log: Log) {
+  constructor(options: Options, parts: Parts) {
     this.#options = options
-    this.#rpc = rpc
-    this.#log = log
+    this.#parts = parts
+  }
+
+  /** The argument of the latest {@link Peers.update}. */
+  get membership(): Membership {
+    return this.#membership
+  }
+
+  /** The leader, unless this node has not heard from it recently. In the core, a learner never times out its leader. */
+  get activeLeader(): NodeId | null {
+    const { leader } = this.#parts.core
+    return leader === null || leader === this.#options.id || this.isActive(leader) ? leader : null
+  }
+
+  /** Whether the node has had no leader for longer than an election should take. */
+  get hasNoQuorum(): boolean {
+    const { clock, electionTimeoutMs } = this.#options
+    return clock.now() - (this.#leaderlessSince ?? Infinity) >= noQuorumTimeouts * electionTimeoutMs
+  }
+
+  /** Records whether the node has an active leader now. */
+  onTimer(): void {
+    const { isActive, isRemoved } = this.#parts.lifecycle
+    if (!isActive || isRemoved) return
+    const hasLeader = this.activeLeader !== null
+    this.#leaderlessSince = hasLeader ? null : (this.#leaderlessSince ?? this.#options.clock.now())
   }
 
   /** Passes new and changed addresses to the transport, and releases former members. */
@@ -42,16 +75,16 @@ export class Peers {
 
   /** Passes addresses to the transport. Each is used until the membership records a new one. */
   introduce(members: readonly Omit<Member, 'role'>[]): void {
-    const { id: self, group, transport } = this.#options
-    for (const { id, name, address } of members) {
+    const { id: self, log, transport, addressOf } = this.#options
+    for (const member of members) {
+      const { id, name } = member
+      const address = addressOf(member)
       this.#names.set(id, name)
-      // A replica is reached through its host, whose name it has.
-      const target = group === null ? address : name
       try {
-        if (id !== self && target !== null) transport.setPeer?.(id, target, name)
+        if (id !== self && address !== null) transport.setPeer?.(id, address, name)
       } catch (error) {
         // The address is in the log, so failing here would stop every node.
-        this.#log('warn', `node ${name} has an invalid address "${address}": ${describeCause(error)}`, {
+        log('warn', `node ${name} has an invalid address "${address}": ${describeCause(error)}`, {
           err: error,
         })
       }
@@ -96,23 +129,6 @@ export class Peers {
   isNew(peer: NodeId): boolean {
     const { clock, electionTimeoutMs } = this.#options
     return clock.now() - (this.#addedAt.get(peer) ?? -Infinity) < 2 * electionTimeoutMs
-  }
-
-  /** Returns whether a hello may be sent. At most one is in flight per peer, and a pause follows each. */
-  isHelloDue(peer: NodeId): boolean {
-    const { id, clock, mixedCluster } = this.#options
-    return !mixedCluster && peer !== id && clock.now() >= (this.#nextHelloAt.get(peer) ?? -Infinity)
-  }
-
-  /** Sends this node's hello and returns the peer's, or `null` if the request fails. */
-  async exchangeHellos(peer: NodeId, hello: Hello): Promise<Hello | null> {
-    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
-    this.#nextHelloAt.set(peer, Infinity)
-    const response = await this.#rpc
-      .request(peer, { type: 'hello', hello }, 4 * electionTimeoutMs)
-      .catch(() => null)
-    this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
-    return response
   }
 
   #now(): number {

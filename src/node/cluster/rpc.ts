@@ -7,9 +7,6 @@
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
-import type { Transport } from '../../transport/transport.ts'
-import { promiseTry } from '../util/async.ts'
-import type { Clock } from '../api/clock.ts'
 import {
   IncompleteChangeError,
   OutcomeUnknownError,
@@ -17,9 +14,14 @@ import {
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
-import { type Hello, isHello } from './identity.ts'
-import { hasName, isMemberName, type MembershipChange, validateChange } from '../state/membership.ts'
-import { type Cancellation, unknownOutcomeError, Waiters } from '../runtime/waiters.ts'
+import { isMemberName } from '../api/members.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import { unknownOutcomeError } from '../runtime/waiters.ts'
+import { hasName, type MembershipChange, validateChange } from '../state/membership.ts'
+import { promiseTry } from '../util/async.ts'
+import { type Hello, type Identity, isHello } from './identity.ts'
+import type { Peers } from './peers.ts'
 
 /** A part of a snapshot transfer. The payloads are the data at `offset`. */
 export interface SnapshotRequest {
@@ -178,24 +180,20 @@ function decodeResponse(peer: string, type: RpcRequest['type'], bytes: Uint8Arra
   throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, progress)
 }
 
+interface Parts {
+  readonly tasks: Pick<Tasks, 'timeout'>
+  readonly identity: Pick<Identity, 'fingerprint'>
+  readonly peers: Pick<Peers, 'nameOf'>
+}
+
 /** Sends requests and enforces their timeouts. */
 export class RpcClient {
-  readonly #transport: Transport
-  readonly #clock: Clock
-  readonly #identity: { readonly fingerprint: number | null }
-  readonly #nameOf: (id: NodeId) => string
-  readonly #inFlight = new Waiters()
+  readonly #options: Config<'transport'>
+  readonly #parts: Parts
 
-  constructor(
-    transport: Transport,
-    clock: Clock,
-    identity: { readonly fingerprint: number | null },
-    nameOf: (id: NodeId) => string = String,
-  ) {
-    this.#nameOf = nameOf
-    this.#transport = transport
-    this.#clock = clock
-    this.#identity = identity
+  constructor(options: Config<'transport'>, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
   }
 
   /**
@@ -210,35 +208,22 @@ export class RpcClient {
     timeoutMs: number,
     payloads: readonly Uint8Array[] = [],
   ): Promise<RpcResponses[Request['type']]> {
-    const bytes = encodeRequest({ request, fingerprint: this.#identity.fingerprint, payloads })
+    const { tasks, identity, peers } = this.#parts
+    const bytes = encodeRequest({ request, fingerprint: identity.fingerprint, payloads })
     const controller = new AbortController()
-    const context = { deadline: this.#clock.now() + timeoutMs, timeoutMs, signal: null }
     const delivery = promiseTry(
-      () => this.#transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>,
+      () => this.#options.transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>,
     ).catch((error: unknown) => {
-      const problem = `The request to node ${this.#nameOf(peer)} failed: ${withoutFix(error)}`
+      const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       throw mayHaveArrived === false
         ? new RefusedError('no-leader', problem, null, error)
         : new OutcomeUnknownError(problem, error)
     })
-    const response = await this.#inFlight.race(context, delivery, (cancellation) => {
+    const response = await tasks.timeout(delivery, timeoutMs, (cancellation) => {
       controller.abort()
-      return unknownOutcomeError(`The request was sent to node ${this.#nameOf(peer)}`, cancellation)
+      return unknownOutcomeError(`The request was sent to node ${peers.nameOf(peer)}`, cancellation)
     })
-    return decodeResponse(this.#nameOf(peer), request.type, response) as RpcResponses[Request['type']]
-  }
-
-  /** The number of requests in flight. */
-  get size(): number {
-    return this.#inFlight.size
-  }
-
-  expire(now: number): void {
-    this.#inFlight.expire(now)
-  }
-
-  close(cancellation: Cancellation): void {
-    this.#inFlight.close(cancellation)
+    return decodeResponse(peers.nameOf(peer), request.type, response) as RpcResponses[Request['type']]
   }
 }

@@ -2,7 +2,6 @@
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import type { Driver } from '../driver/driver.ts'
 import {
   IncompleteChangeError,
   isRetryable,
@@ -11,6 +10,10 @@ import {
   RefusedError,
   withoutFix,
 } from '../api/errors.ts'
+import type { RpcResponses } from '../cluster/rpc.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
+import { refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
 import {
   findMember,
   type Membership,
@@ -19,28 +22,36 @@ import {
   type ResolvedChange,
   type Step,
 } from '../state/membership.ts'
-import type { RpcResponses } from '../cluster/rpc.ts'
-import { refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
+import { stateOf } from './status.ts'
 
+type Options = Config<
+  'id' | 'clock' | 'log' | 'storage' | 'transport' | 'forward' | 'tickMs' | 'electionTimeoutMs'
+>
+type Parts = Pick<
+  AllParts,
+  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'reader' | 'succession'
+>
 type ChangeResult = RpcResponses['changeMembership']
 
 export class Admin {
-  readonly #driver: Driver
+  readonly #options: Options
+  readonly #parts: Parts
   #isChanging = false
 
-  constructor(driver: Driver) {
-    this.#driver = driver
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
   }
 
   async waitForLeader(context: RequestContext): Promise<NodeId> {
-    const driver = this.#driver
+    const { lifecycle, core } = this.#parts
     const hasLeader = (): boolean => {
-      driver.assertServing()
-      return driver.leader !== null
+      lifecycle.assertServing()
+      return core.leader !== null
     }
     do await this.#until(hasLeader, context, 'No leader has been elected')
-    while (driver.leader === null)
-    return driver.leader
+    while (core.leader === null)
+    return core.leader
   }
 
   /**
@@ -51,9 +62,9 @@ export class Admin {
     change: MembershipChange<NodeId>,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
-    forward: boolean = this.#driver.options.forward,
+    forward: boolean = this.#options.forward,
   ): Promise<ConfState> {
-    const driver = this.#driver
+    const { rpc } = this.#parts
     let partial: IncompleteChangeError | null = null
     for (;;) {
       // A resumed change must not override one that another caller has made in the meantime.
@@ -64,7 +75,7 @@ export class Admin {
           forward,
           local: () => this.changeAsLeader(change, expected, context),
           remote: (leader, timeoutMs) =>
-            driver.rpc.request(
+            rpc.request(
               leader,
               { type: 'changeMembership', change, expectedConfIndex: expected, timeoutMs },
               context.timeoutMs,
@@ -82,14 +93,10 @@ export class Admin {
   transferLeadership(target: NodeId | null, context: RequestContext): Promise<NodeId> {
     return this.#onLeader(context, {
       isIdempotent: target !== null,
-      forward: this.#driver.options.forward,
+      forward: this.#options.forward,
       local: () => this.transferAsLeader(target, context),
       remote: (leader, timeoutMs) =>
-        this.#driver.rpc.request(
-          leader,
-          { type: 'transferLeadership', target, timeoutMs },
-          context.timeoutMs,
-        ),
+        this.#parts.rpc.request(leader, { type: 'transferLeadership', target, timeoutMs }, context.timeoutMs),
     })
   }
 
@@ -98,19 +105,19 @@ export class Admin {
    * @throws RefusedError if the node was not added
    */
   async joinAsLeader(id: NodeId, name: string, address: string, context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    const { id: self, clock, electionTimeoutMs, transport } = driver.options
+    const { applier, peers } = this.#parts
+    const { id: self, clock, electionTimeoutMs, transport } = this.#options
     this.#assertLeader()
     try {
       transport.validateAddress?.(id, address)
     } catch (error) {
       throw this.#refusal('invalid-conf-change', withoutFix(error))
     }
-    const namesake = findMember(driver.membership, name)
+    const namesake = findMember(applier.membership, name)
     if (namesake !== undefined && namesake.id !== id) {
       // Messages from a process that has just died may arrive during the first election timeout.
       const since = clock.now() + electionTimeoutMs
-      const isAlive = (): boolean => namesake.id === self || driver.peers.lastSeen(namesake.id) > since
+      const isAlive = (): boolean => namesake.id === self || peers.lastSeen(namesake.id) > since
       const isDecided = (): boolean => {
         this.#assertLeader()
         return isAlive() || clock.now() >= since + electionTimeoutMs
@@ -118,7 +125,7 @@ export class Admin {
       await this.#until(isDecided, context, `Node ${name} may still be running`)
       if (isAlive())
         throw this.#refusal('name-in-use', `A member named ${name} is running at ${namesake.address}`)
-      driver.log(
+      this.#options.log(
         'warn',
         `node ${name} has restarted with an empty storage; replacing id ${namesake.id} with ${id}`,
         {
@@ -141,9 +148,9 @@ export class Admin {
     change: ResolvedChange,
     expectedConfIndex: LogIndex | null,
     context: RequestContext,
-    requester: NodeId = this.#driver.options.id,
+    requester: NodeId = this.#options.id,
   ): Promise<ChangeResult> {
-    const driver = this.#driver
+    const { reader, applier } = this.#parts
     this.#assertLeader()
     if (this.#isChanging)
       throw this.#refusal(
@@ -153,7 +160,7 @@ export class Admin {
     this.#isChanging = true
     try {
       // A new leader may not have applied earlier changes yet, and a deposed one may not know of later ones (§8).
-      await driver.barrier('linearizable', context).catch((error: unknown) => {
+      await reader.barrier('linearizable', context).catch((error: unknown) => {
         // A peer must not take this node's removal for its own.
         this.#assertLeader()
         throw error
@@ -161,11 +168,11 @@ export class Admin {
       await this.#leaveJoint(context)
       this.#assertLeader()
       // The requester's removal may be among the changes that were applied just now.
-      if (driver.membership.removed.has(requester))
+      if (applier.membership.removed.has(requester))
         throw new RefusedError('removed', `Node ${this.#nameOf(requester)} has been removed from the cluster`)
-      this.#assertConfIndex(expectedConfIndex ?? driver.membership.confIndex)
-      await this.#runSteps(planChange(change, driver.membership), context)
-      return { confState: driver.membership.confState, index: driver.applied.index }
+      this.#assertConfIndex(expectedConfIndex ?? applier.membership.confIndex)
+      await this.#runSteps(planChange(change, applier.membership), context)
+      return { confState: applier.membership.confState, index: applier.index }
     } finally {
       this.#isChanging = false
     }
@@ -176,14 +183,14 @@ export class Admin {
    * @throws RefusedError if the transfer was not started
    */
   async transferAsLeader(target: NodeId | null, context: RequestContext): Promise<NodeId> {
-    const driver = this.#driver
-    const { id } = driver.options
+    const { applier, tasks, succession, core } = this.#parts
+    const { id } = this.#options
     this.#assertLeader()
     if (target === id) return id
-    if (target !== null && !driver.membership.confState.voters.includes(target))
+    if (target !== null && !applier.membership.confState.voters.includes(target))
       throw this.#refusal('invalid-transferee', `Node ${this.#nameOf(target)} is not a voter`)
-    const transferee = await driver.race(
-      driver.findTransferee(target === null ? null : [target]),
+    const transferee = await tasks.race(
+      succession.findTransferee(target === null ? null : [target]),
       context,
       (cancellation) => refusalError('No voter has confirmed that it can take over', cancellation),
     )
@@ -193,21 +200,20 @@ export class Admin {
         'invalid-transferee',
         `${target === null ? 'Every other voter' : `Node ${this.#nameOf(target)}`} is unreachable, stopping or behind`,
       )
-    const { refused } = driver.raw.transferLeadership(transferee)
+    const { refused } = core.request((raw) => raw.transferLeadership(transferee))
     if (refused !== undefined && refused !== 'in-progress')
       throw this.#refusal(
         'invalid-transferee',
         `Node ${this.#nameOf(transferee)} cannot become leader: ${refused}`,
       )
-    driver.wake()
     // The core abandons the transfer after an election timeout, but a delayed MsgTimeoutNow can still complete it.
     const started = `Leadership transfer to node ${this.#nameOf(transferee)} was started`
     const hasEnded = (): boolean => {
-      const status = driver.raw.status()
-      return status.leader !== null && status.leader === driver.leader && status.transferee === null
+      const status = core.status()
+      return status.leader !== null && status.leader === core.leader && status.transferee === null
     }
-    await driver.until(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
-    if (driver.leader === transferee) return transferee
+    await tasks.until(hasEnded, context, (cancellation) => unknownOutcomeError(started, cancellation))
+    if (core.leader === transferee) return transferee
     throw new OutcomeUnknownError(`${started}, but did not complete in time`)
   }
 
@@ -222,8 +228,8 @@ export class Admin {
       readonly remote: (leader: NodeId, timeoutMs: number) => Promise<T>
     },
   ): Promise<T> {
-    const driver = this.#driver
-    const { id, clock, transport, tickMs } = driver.options
+    const { tasks, core } = this.#parts
+    const { id, clock, tickMs } = this.#options
     let isInDoubt = false
     const attempt = async (leader: NodeId): Promise<{ readonly value: T } | null> => {
       if (leader === id) return { value: await operation.local() }
@@ -232,11 +238,11 @@ export class Admin {
       let hasResponded = false
       const response = operation.remote(leader, timeoutMs).finally(() => {
         hasResponded = true
-        driver.wake()
+        tasks.wake()
       })
       response.catch(() => {})
-      const isReplaced = (): boolean => operation.isIdempotent && (driver.leader ?? leader) !== leader
-      await driver.until(
+      const isReplaced = (): boolean => operation.isIdempotent && (core.leader ?? leader) !== leader
+      await tasks.until(
         () => hasResponded || isReplaced(),
         context,
         (cancellation) =>
@@ -249,7 +255,7 @@ export class Admin {
     try {
       for (;;) {
         const leader = await this.waitForLeader(context)
-        if (leader !== id && (!operation.forward || transport.request === undefined))
+        if (leader !== id && !operation.forward)
           throw new RefusedError('not-leader', `Node ${this.#nameOf(id)} is not the leader`, leader)
         const result = await attempt(leader).catch((error: unknown) => {
           if (error instanceof RefusedError && isRetryable(error)) return null
@@ -270,10 +276,10 @@ export class Admin {
 
   /** Waits until this node has applied a change, since the caller may go on to stop the members that it removed. */
   async #awaitLocally({ confState, index }: ChangeResult, context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    if (!isMember(confState, driver.options.id)) return driver.markRemoved()
-    await driver.until(
-      () => driver.applied.index >= index,
+    const { lifecycle, tasks, applier } = this.#parts
+    if (!isMember(confState, this.#options.id)) return lifecycle.markRemoved()
+    await tasks.until(
+      () => applier.index >= index,
       context,
       ({ message, cause }) =>
         new OutcomeUnknownError(
@@ -284,15 +290,15 @@ export class Admin {
   }
 
   async #runSteps(steps: readonly Step[], context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    const initial = driver.membership
+    const { applier } = this.#parts
+    const initial = applier.membership
     let reached: Pick<Membership, 'confState' | 'confIndex'> = initial
     try {
       for (const step of steps) {
         const confIndex = await this.#runStep(step, reached.confIndex, context)
-        reached = { confState: driver.membership.confState, confIndex }
+        reached = { confState: applier.membership.confState, confIndex }
         await this.#leaveJoint(context)
-        reached = { confState: driver.membership.confState, confIndex }
+        reached = { confState: applier.membership.confState, confIndex }
       }
     } catch (error) {
       // A refusal promises that nothing has changed.
@@ -302,13 +308,12 @@ export class Admin {
 
   /** Commits and applies one configuration change, and returns its index. */
   async #runStep(step: Step, confIndex: LogIndex, context: RequestContext): Promise<LogIndex> {
-    const driver = this.#driver
+    const { core, tasks, applier } = this.#parts
     for (const learner of step.promoted) await this.#catchUp(learner, context)
     await this.#awaitQuorum(step, context)
     this.#assertLeader()
     this.#assertConfIndex(confIndex)
-    const { index, term, refused } = driver.raw.proposeConfChange(step.change)
-    driver.wake()
+    const { index, term, refused } = core.request((raw) => raw.proposeConfChange(step.change))
     if (refused !== undefined)
       throw this.#refusal(
         refused === 'conf-change-in-progress' ? refused : 'invalid-conf-change',
@@ -316,24 +321,24 @@ export class Admin {
       )
     if (index === undefined) throw this.#refusal('transferring', 'The leader is giving up leadership')
     const appended = `The change was appended at index ${index}`
-    await driver.until(
-      () => driver.applied.index >= index || driver.applied.term > term,
+    await tasks.until(
+      () => applier.index >= index || applier.term > term,
       context,
       (cancellation) => unknownOutcomeError(appended, cancellation),
     )
     // An applied entry of this term at or after the index implies the change, even if the log has been compacted (§5.3).
-    const { index: applied, term: appliedTerm } = driver.applied
-    const committedTerm = applied >= index ? driver.options.storage.term(index) : null
+    const { index: applied, term: appliedTerm } = applier
+    const committedTerm = applied >= index ? this.#options.storage.term(index) : null
     if (appliedTerm === term || committedTerm === term) return index
     if (committedTerm !== 'compacted')
-      throw new RefusedError('leadership-lost', 'Leadership was lost', driver.leader)
+      throw new RefusedError('leadership-lost', 'Leadership was lost', core.leader)
     throw new OutcomeUnknownError(`${appended}, but a snapshot has replaced that entry`)
   }
 
   /** Waits until the leader has left a joint configuration, which completes a change (thesis §4.3). */
   #leaveJoint(context: RequestContext): Promise<void> {
     const hasLeft = (): boolean => {
-      if (!isJoint(this.#driver.membership.confState)) return true
+      if (!isJoint(this.#parts.applier.membership.confState)) return true
       this.#assertLeader()
       return false
     }
@@ -345,12 +350,12 @@ export class Admin {
    * up after a round that was shorter than an election timeout (thesis §4.2.1).
    */
   async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    const { clock, electionTimeoutMs } = driver.options
-    let round = { target: driver.raw.status().lastIndex, start: clock.now() }
+    const { core, tasks } = this.#parts
+    const { clock, electionTimeoutMs } = this.#options
+    let round = { target: core.status().lastIndex, start: clock.now() }
     const hasCaughtUp = (): boolean => {
       this.#assertLeader()
-      const { progress, lastIndex } = driver.raw.status()
+      const { progress, lastIndex } = core.status()
       const match = progress.find(({ id }) => id === learner)?.match
       if (match === undefined)
         throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
@@ -359,7 +364,7 @@ export class Admin {
       round = { target: lastIndex, start: clock.now() }
       return duration < electionTimeoutMs
     }
-    await driver.until(hasCaughtUp, context, (cancellation) =>
+    await tasks.until(hasCaughtUp, context, (cancellation) =>
       cancellation.reason === 'stopped'
         ? refusalError(`Node ${this.#nameOf(learner)} is catching up`, cancellation)
         : this.#refusal(
@@ -371,9 +376,9 @@ export class Admin {
 
   /** Refuses a configuration without an active quorum, which could not even commit the change that reverts it. */
   #awaitQuorum({ change }: Step, context: RequestContext): Promise<void> {
-    const driver = this.#driver
-    const { id: self, clock, electionTimeoutMs } = driver.options
-    const voters = new Set(driver.membership.confState.voters)
+    const { applier, core, peers } = this.#parts
+    const { id: self, clock, electionTimeoutMs } = this.#options
+    const voters = new Set(applier.membership.confState.voters)
     for (const { type, nodeId } of change.changes) {
       if (type === 'AddNode') voters.add(nodeId)
       else if (type !== 'UpdateNode') voters.delete(nodeId)
@@ -384,9 +389,9 @@ export class Admin {
     const hasQuorum = (): boolean => {
       this.#assertLeader()
       // Only ticks clear `recentActive`, so it is outdated after quiescence.
-      const active = driver.raw
+      const active = core
         .status()
-        .progress.filter(({ id, recentActive }) => recentActive && driver.peers.isActive(id))
+        .progress.filter(({ id, recentActive }) => recentActive && peers.isActive(id))
       const inactive = [...voters].filter((voter) => voter !== self && !active.some(({ id }) => id === voter))
       if (2 * inactive.length < voters.size) return true
       if (clock.now() < deadline) return false
@@ -397,8 +402,8 @@ export class Admin {
   }
 
   #assertLeader(): void {
-    const { id, role, leader, state } = this.#driver.status()
-    if (role !== 'leader' || state !== 'running')
+    const { id, role, leader } = this.#parts.core.status()
+    if (role !== 'leader' || stateOf(this.#parts) !== 'running')
       throw new RefusedError(
         'not-leader',
         `Node ${this.#nameOf(id)} is not the leader`,
@@ -407,7 +412,7 @@ export class Admin {
   }
 
   #assertConfIndex(expected: LogIndex): void {
-    const { confIndex } = this.#driver.membership
+    const { confIndex } = this.#parts.applier.membership
     if (confIndex !== expected)
       throw this.#refusal(
         'membership-changed',
@@ -417,15 +422,15 @@ export class Admin {
 
   /** Waits before anything has been submitted, so that a cancellation is a refusal. */
   #until(condition: () => boolean, context: RequestContext, what: string): Promise<void> {
-    return this.#driver.until(condition, context, (cancellation) => refusalError(what, cancellation))
+    return this.#parts.tasks.until(condition, context, (cancellation) => refusalError(what, cancellation))
   }
 
   #nameOf(id: NodeId): string {
-    return this.#driver.peers.nameOf(id)
+    return this.#parts.peers.nameOf(id)
   }
 
   #refusal(reason: RefusalReason, what: string): RefusedError {
-    return new RefusedError(reason, what, this.#driver.options.id)
+    return new RefusedError(reason, what, this.#options.id)
   }
 }
 

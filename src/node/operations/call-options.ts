@@ -1,10 +1,11 @@
-/** Validates the options of the methods of `RaftNode` and `RaftHost`. */
+/** Validates the options of the public methods. */
 
 import { OptionsError } from '../../core/errors.ts'
 import { assertPositive } from '../../core/validate.ts'
-import { defaultWriteTimeoutMs, type Driver } from '../driver/driver.ts'
 import { assertKnownOptions, type CallOptions } from '../api/options.ts'
 import { abortCancellation, refusalError, type RequestContext } from '../runtime/waiters.ts'
+import { defaultWriteTimeoutMs } from './shutdown.ts'
+import type { StartedNode } from './start.ts'
 
 /** Options of {@link RaftNode.stop} and {@link RaftHost.stop}. */
 export interface StopOptions {
@@ -32,18 +33,18 @@ export const callOptionNames: readonly string[] = ['signal', 'timeoutMs']
  * @throws RefusedError if the signal is aborted or the node does not accept requests
  */
 export function beginRequest(
-  driver: Driver,
+  { config, lifecycle, tasks }: Pick<StartedNode, 'config' | 'lifecycle' | 'tasks'>,
   options: CallOptions,
   names: readonly string[] = callOptionNames,
-  defaultTimeoutMs: number = driver.options.timeoutMs,
+  defaultTimeoutMs: number = config.timeoutMs,
 ): RequestContext {
   assertKnownOptions('options', options, names)
   const { timeoutMs = defaultTimeoutMs } = options
   assertPositive('timeoutMs', timeoutMs)
   const signal = checkSignal(options.signal)
   if (signal?.aborted === true) throw refusalError('The request was not submitted', abortCancellation(signal))
-  driver.assertServing()
-  return driver.context(timeoutMs, signal)
+  lifecycle.assertServing()
+  return tasks.context(timeoutMs, signal)
 }
 
 export function checkSignal(signal: AbortSignal | undefined): AbortSignal | null {

@@ -3,11 +3,11 @@ import { argumentError, OptionsError } from '../../core/errors.ts'
 import type { Random } from '../../core/random.ts'
 import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { assertNodeId, withDefaults } from '../../core/validate.ts'
+import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import { systemRandom } from '../api/clock.ts'
+import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/identity.ts'
 import { finalConfState } from './join.ts'
-import { toAsyncStorage } from '../api/options.ts'
-import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 
 /** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */
 export interface LogSummary {
@@ -87,7 +87,7 @@ export async function recoverCluster(
   const hardState = { term, vote: null, commit: storage.lastIndex() + entries.length }
   const writer = toAsyncStorage(storage)
   // The identity changes first, so that a crash cannot leave the rewritten log in the old cluster. The storage of a RawNode
-  // or of a mixed cluster has no identity.
+  // has no identity.
   if (metadata !== null && metadata.cluster !== null) await renewIdentity(writer, metadata, random)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before

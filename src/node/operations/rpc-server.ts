@@ -2,8 +2,6 @@
 
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import type { Admin } from './admin.ts'
-import type { Driver } from '../driver/driver.ts'
 import { RefusedError } from '../api/errors.ts'
 import {
   type DecodedRequest,
@@ -13,52 +11,73 @@ import {
   type RpcRequest,
   type RpcResponses,
 } from '../cluster/rpc.ts'
+import type { Driver } from '../driver/driver.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
+import type { Admin } from './admin.ts'
 
-/** Returns the response to a request. Never rejects. */
-export async function serveRequest(
-  driver: Driver,
-  admin: Admin,
-  peer: NodeId,
-  bytes: Uint8Array,
-  peerName?: string,
-): Promise<Uint8Array> {
-  try {
-    // A RaftHost marks the requests of its catalog with a zero, where others have the length of their header.
-    if (bytes[0] === 0)
-      throw new RefusedError('invalid-conf-change', 'A RaftHost cannot join a cluster of single nodes')
-    return encodeResponse(await dispatch(driver, admin, peer, decodeRequest(bytes), peerName))
-  } catch (error) {
-    return encodeErrorResponse(error)
-  }
-}
+type Options = Config<'id'>
+type Parts = Pick<
+  AllParts,
+  'lifecycle' | 'tasks' | 'applier' | 'peers' | 'formation' | 'snapshots' | 'succession'
+>
 
-async function dispatch(
-  driver: Driver,
-  admin: Admin,
-  peer: NodeId,
-  { request, fingerprint, payloads }: DecodedRequest,
-  peerName: string | undefined,
-): Promise<RpcResponses[RpcRequest['type']]> {
-  if (request.type === 'hello') return driver.handleHello(peer, request.hello)
-  if (request.type === 'join') {
-    const { name, address, timeoutMs } = request
-    // Otherwise, any node with a certificate could take the place of another.
-    if (name !== (peerName ?? name))
-      throw new RefusedError('invalid-conf-change', `The credentials of node ${name} are for ${peerName}`)
-    return admin.joinAsLeader(peer, name, address, driver.context(timeoutMs)).then(() => null)
+export class RpcServer {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #driver: Driver
+  readonly #admin: Admin
+
+  constructor(options: Options, parts: Parts, driver: Driver, admin: Admin) {
+    this.#options = options
+    this.#parts = parts
+    this.#driver = driver
+    this.#admin = admin
   }
-  driver.authorize(peer, fingerprint)
-  // These requests come from a leader, which a lagging node may not know as a member yet.
-  if (request.type === 'snapshot') return driver.handleSnapshot(peer, request, payloads).then(() => null)
-  if (request.type === 'readyToLead') return driver.handleReadyToLead(request.index).then(() => null)
-  if (!driver.isServing || !isMember(driver.membership.confState, peer))
-    throw new RefusedError(
-      'not-leader',
-      `Node ${driver.peers.nameOf(driver.options.id)} is not the leader of node ${driver.peers.nameOf(peer)}`,
-    )
-  if (request.type === 'propose') return driver.handleProposals(peer, request.term, payloads)
-  const context = driver.context(request.timeoutMs)
-  return request.type === 'transferLeadership'
-    ? admin.transferAsLeader(request.target, context)
-    : admin.changeAsLeader(request.change, request.expectedConfIndex, context, peer)
+
+  /** Returns the response to a request. Never rejects. */
+  async serve(peer: NodeId, bytes: Uint8Array, peerName?: string): Promise<Uint8Array> {
+    try {
+      // PHASE1
+      if (bytes[0] === 0)
+        throw new RefusedError('invalid-conf-change', 'A RaftHost cannot join a cluster of single nodes')
+      return encodeResponse(await this.#dispatch(peer, decodeRequest(bytes), peerName))
+    } catch (error) {
+      return encodeErrorResponse(error)
+    }
+  }
+
+  async #dispatch(
+    peer: NodeId,
+    { request, fingerprint, payloads }: DecodedRequest,
+    peerName: string | undefined,
+  ): Promise<RpcResponses[RpcRequest['type']]> {
+    const { lifecycle, tasks, applier, peers, formation, snapshots, succession } = this.#parts
+    // These requests come from nodes that are not part of the cluster yet.
+    if (request.type === 'hello') return formation.handleHello(peer, request.hello)
+    if (request.type === 'join') {
+      const { name, address, timeoutMs } = request
+      // Otherwise, any node with a certificate could take the place of another.
+      if (name !== (peerName ?? name))
+        throw new RefusedError('invalid-conf-change', `The credentials of node ${name} are for ${peerName}`)
+      return this.#admin.joinAsLeader(peer, name, address, tasks.context(timeoutMs)).then(() => null)
+    }
+    formation.authorize(peer, fingerprint)
+    // These requests come from a leader, which a lagging node may not know as a member yet.
+    if (request.type === 'snapshot')
+      return snapshots
+        .receive(peer, request, payloads, (message) => this.#driver.receiveSnapshot(message))
+        .then(() => null)
+    if (request.type === 'readyToLead') return succession.confirmReady(request.index).then(() => null)
+    if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
+      throw new RefusedError(
+        'not-leader',
+        `Node ${peers.nameOf(this.#options.id)} is not the leader of node ${peers.nameOf(peer)}`,
+      )
+    if (request.type === 'propose') return this.#driver.receiveProposals(peer, request.term, payloads)
+    const context = tasks.context(request.timeoutMs)
+    return request.type === 'transferLeadership'
+      ? this.#admin.transferAsLeader(request.target, context)
+      : this.#admin.changeAsLeader(request.change, request.expectedConfIndex, context, peer)
+  }
 }

@@ -1,13 +1,14 @@
 /** The client side of a session (thesis §6.3). */
 
 import { UsageError } from '../../core/errors.ts'
-import type { Applied } from '../state/applier.ts'
-import type { Driver } from '../driver/driver.ts'
-import type { SessionId } from '../state/envelope.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { CallOptions } from '../api/options.ts'
-import { maxResultsPerSession } from '../state/session-table.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
 import { refusalError, type RequestContext } from '../runtime/waiters.ts'
+import type { Applied } from '../state/applier.ts'
+import type { SessionId } from '../state/envelope.ts'
+import { maxResultsPerSession } from '../state/session-table.ts'
 
 /**
  * Proposes commands exactly once. It numbers them, retries them until they are applied, and acknowledges their results.
@@ -34,9 +35,13 @@ export interface Session<Command, Result> extends AsyncDisposable {
   close(options?: CallOptions): Promise<void>
 }
 
+type Options = Config<'clock' | 'tickMs' | 'electionTimeoutMs'>
+type Parts = Pick<AllParts, 'tasks' | 'proposer'>
+
 /** Numbers the commands of one session. */
 export class SessionClient {
-  readonly #driver: Driver
+  readonly #options: Options
+  readonly #parts: Parts
   readonly #id: SessionId
   /** The sequence numbers of the pending commands, in ascending order. */
   readonly #pending = new Set<number>()
@@ -45,8 +50,9 @@ export class SessionClient {
   /** The commands that wait for a sequence number, in order of arrival. */
   readonly #waiting = new Set<(sequence: number) => void>()
 
-  constructor(driver: Driver, id: SessionId) {
-    this.#driver = driver
+  constructor(options: Options, parts: Parts, id: SessionId) {
+    this.#options = options
+    this.#parts = parts
     this.#id = id
   }
 
@@ -64,26 +70,29 @@ export class SessionClient {
   async close(context: RequestContext): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    await this.#driver.propose({ type: 'closeSession', session: this.#id }, context)
+    await this.#parts.proposer.propose({ type: 'closeSession', session: this.#id }, context)
   }
 
   /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
   async #submit(sequence: number, command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
-    const driver = this.#driver
-    const { clock, tickMs, electionTimeoutMs } = driver.options
+    const { tasks, proposer } = this.#parts
+    const { clock, tickMs, electionTimeoutMs } = this.#options
     let isInDoubt = false
     try {
       for (let delayMs = tickMs; ; delayMs = Math.min(2 * delayMs, electionTimeoutMs)) {
         const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
         try {
-          return await driver.propose({ type: 'command', requestId, idempotencyKey: null, command }, context)
+          return await proposer.propose(
+            { type: 'command', requestId, idempotencyKey: null, command },
+            context,
+          )
         } catch (error) {
           const refusal = error instanceof OutcomeUnknownError ? error.cause : error
           if (!(refusal instanceof RefusedError) || refusal.reason !== 'overloaded') throw error
           isInDoubt ||= refusal !== error
         }
         const retryAt = clock.now() + delayMs
-        await driver.until(
+        await tasks.until(
           () => clock.now() >= retryAt,
           context,
           (cancellation) => refusalError('The cluster is overloaded', cancellation),
@@ -115,7 +124,7 @@ export class SessionClient {
     const granted = new Promise<number>((resolve) => (grant = resolve))
     this.#waiting.add(grant)
     try {
-      return await this.#driver.race(granted, context, (cancellation) =>
+      return await this.#parts.tasks.race(granted, context, (cancellation) =>
         refusalError(`The session has ${maxResultsPerSession} commands in flight`, cancellation),
       )
     } catch (error) {

@@ -1,71 +1,85 @@
-/** Starts the parts of a node. */
+/** Assembles a node and starts it. */
 
+import type { RaftNodeOptions } from '../api/options.ts'
+import { Identity } from '../cluster/identity.ts'
+import { Driver } from '../driver/driver.ts'
+import { createParts, type CreateTicker, type Parts } from '../driver/parts.ts'
+import { describeCluster } from '../formation/discovery.ts'
+import type { NodeConfig } from '../runtime/config.ts'
 import { Admin } from './admin.ts'
-import { defaultWriteTimeoutMs, Driver } from '../driver/driver.ts'
 import {
   assertNoOtherCluster,
   assignId,
   completeStartup,
-  describeCluster,
   joinCluster,
   soleMemberCluster,
   watchPeers,
 } from './join.ts'
-import type { RaftNodeOptions, ResolvedNodeOptions } from '../api/options.ts'
-import { serveRequest } from './rpc-server.ts'
+import { RpcServer } from './rpc-server.ts'
+import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 
-export interface NodeParts {
-  readonly driver: Driver
+/** What `RaftNode` is built on. The driver is absent, because nothing above it needs to call it once it runs. */
+export interface StartedNode extends Parts {
+  readonly config: NodeConfig
   readonly admin: Admin
+  readonly shutdown: Shutdown
 }
 
-/** Starts a node that has its id, and that another node adds to the membership unless it is a founder. */
-export async function startReplica(options: ResolvedNodeOptions): Promise<NodeParts> {
-  const driver = await Driver.open(options)
-  const admin = new Admin(driver)
-  await driver.start({
-    handleRequest: (peer, request, peerName) => serveRequest(driver, admin, peer, request, peerName),
-    describe: () => describeCluster(driver),
+/** Starts a node that has its id. Unless it is an initial member, another node must add it to the membership. */
+export async function startNode(config: NodeConfig, createTicker?: CreateTicker): Promise<StartedNode> {
+  const parts = createParts(config, await Identity.open(config), createTicker)
+  const driver = new Driver(config, parts)
+  const admin = new Admin(config, parts)
+  const shutdown = new Shutdown(config, parts, driver)
+  const server = new RpcServer(config, parts, driver, admin)
+  await parts.formation.open()
+  await config.transport.start(config.id, {
+    receive: (message) => driver.receive(message),
+    unreachable: (peer) => driver.reportUnreachable(peer),
+    // Snapshots travel in requests, so the transport never sees a MsgSnap.
+    snapshotSent() {},
+    handleRequest: (peer, request, peerName) => server.serve(peer, request, peerName),
+    describe: () => describeCluster(config, parts),
   })
-  return { driver, admin }
+  driver.start()
+  return { ...parts, config, admin, shutdown }
 }
 
-/** Starts a node that founds or joins its cluster by itself. See `RaftNode.start`. */
+/** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
 export async function startMember(
-  options: ResolvedNodeOptions,
+  unassigned: NodeConfig,
   { members, join }: Pick<RaftNodeOptions<never, never, never, never>, 'members' | 'join'>,
-): Promise<NodeParts> {
-  const resolved = await assignId(options)
-  const isNew = resolved.storage.lastIndex() === 0
-  const clusterOfOne = soleMemberCluster(resolved)
-  if (clusterOfOne !== null) await assertNoOtherCluster(resolved, clusterOfOne)
+  createTicker?: CreateTicker,
+): Promise<StartedNode> {
+  const config = { ...unassigned, ...(await assignId(unassigned)) }
+  const isNew = config.storage.lastIndex() === 0
+  const clusterOfOne = soleMemberCluster(config)
+  if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
   let hasStarted = false
-  const { driver, admin } = await startReplica({
-    ...resolved,
-    onStopped: () => (hasStarted ? resolved.onStopped() : undefined),
-  })
+  const onStopped = (): void | Promise<void> => (hasStarted ? config.onStopped() : undefined)
+  const node = await startNode({ ...config, onStopped }, createTicker)
   try {
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
-    if (clusterOfOne !== null) await assertNoOtherCluster(resolved, clusterOfOne)
-    else if (resolved.name !== null && resolved.founders === null && driver.cluster === null)
-      await joinCluster(driver)
+    if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
+    else if (config.name !== null && config.founders === null && node.identity.cluster === null)
+      await joinCluster(config, node)
   } catch (error) {
-    await driver.stop(0, defaultWriteTimeoutMs)
+    await node.shutdown.stop(0, defaultWriteTimeoutMs)
     // A fatal error is the cause of any other.
-    await driver.stopped
+    await node.shutdown.stopped
     throw error
   }
   hasStarted = true
-  void completeStartup(driver, admin)
-  if (resolved.name !== null) void watchPeers(driver)
+  void completeStartup(config, node, node.admin)
+  if (config.name !== null) void watchPeers(config, node)
   // An empty list of peers may come from a missing environment variable or DNS record.
   if (
     isNew &&
-    resolved.seeds.length === 0 &&
+    config.seeds.length === 0 &&
     (join ?? members) !== undefined &&
-    !Object.hasOwn(members ?? {}, resolved.name ?? '')
+    !Object.hasOwn(members ?? {}, config.name ?? '')
   )
-    driver.log('warn', 'created a cluster alone, because `members` and `join` list no peers')
-  return { driver, admin }
+    config.log('warn', 'created a cluster alone, because `members` and `join` list no peers')
+  return node
 }

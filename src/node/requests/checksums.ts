@@ -4,19 +4,42 @@
  */
 
 import type { LogIndex } from '../../core/types.ts'
-import type { ChecksumReport } from '../state/envelope.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import { withoutFix } from '../api/errors.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { AppliedBatch, Applier } from '../state/applier.ts'
+import type { ChecksumReport, Operation } from '../state/envelope.ts'
+import { promiseTry } from '../util/async.ts'
+import type { Proposer } from './proposer.ts'
+
+type Options = Config<
+  'id' | 'clock' | 'log' | 'storage' | 'stateMachine' | 'timeoutMs' | 'checksumIntervalMs'
+>
+
+interface Parts {
+  readonly events: EventQueue
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader'>
+  readonly applier: Pick<Applier, 'index' | 'checksum'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly proposer: Pick<Proposer, 'propose'>
+}
 
 export class Checksums {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: Options
+  readonly #parts: Parts
   /** Requests up to this index were answered before the node restarted, or are too old to matter. */
   readonly #startIndex: LogIndex
   #dueAt: number
   #own: ChecksumReport | null = null
   #mismatches = 0
 
-  constructor(options: ResolvedNodeOptions) {
+  constructor(options: Options, parts: Parts) {
     this.#options = options
+    this.#parts = parts
     this.#startIndex = options.storage.lastIndex()
     this.#dueAt = options.clock.now() + options.checksumIntervalMs
   }
@@ -25,32 +48,56 @@ export class Checksums {
     return this.#mismatches
   }
 
-  /** Returns true once per interval, if the state machine has a checksum. */
-  takeDue(): boolean {
-    const { clock, checksumIntervalMs, stateMachine, mixedCluster } = this.#options
-    if (stateMachine.checksum === undefined || mixedCluster || clock.now() < this.#dueAt) return false
+  /** On the leader, requests the checksums once per interval. */
+  onTimer(): void {
+    const { id, clock, checksumIntervalMs, stateMachine } = this.#options
+    if (this.#parts.core.leader !== id || stateMachine.checksum === undefined || clock.now() < this.#dueAt)
+      return
     this.#dueAt = clock.now() + checksumIntervalMs
-    return true
+    this.#propose({ type: 'requestChecksums' })
   }
 
-  /** Records that the request at `index` was applied, and returns whether this node should answer it. */
-  requested(index: LogIndex): boolean {
+  /** Compares the reports in the batch that was just applied, and answers a request at its end. */
+  applied({ checksumReports, needsChecksum }: AppliedBatch): void {
     const { clock, checksumIntervalMs, stateMachine } = this.#options
-    if (index <= this.#startIndex || stateMachine.checksum === undefined) return false
+    const { tasks, applier } = this.#parts
+    for (const report of checksumReports) this.#compare(report)
+    if (!needsChecksum || applier.index <= this.#startIndex || stateMachine.checksum === undefined) return
     this.#dueAt = clock.now() + checksumIntervalMs
-    return true
+    void tasks.spawn(this.#report(applier.index))
   }
 
-  /** Records this node's checksum, and returns the operation that reports it. */
-  computed(index: LogIndex, checksum: string): ChecksumReport {
-    this.#own = { type: 'reportChecksum', node: this.#options.id, index, checksum }
-    return this.#own
+  async #report(index: LogIndex): Promise<void> {
+    const { id: node, log } = this.#options
+    const { tasks, applier } = this.#parts
+    try {
+      this.#own = { type: 'reportChecksum', node, index, checksum: await applier.checksum() }
+      this.#propose(this.#own)
+    } catch (error) {
+      log('warn', `could not compute the checksum: ${withoutFix(error)}`, { err: error })
+    }
+    tasks.wake()
   }
 
-  /** Returns this node's checksum if it differs from the reported one at the same index, otherwise `null`. */
-  compare({ index, checksum }: ChecksumReport): string | null {
-    if (this.#own?.index !== index || this.#own.checksum === checksum) return null
+  #compare({ node: peer, index, checksum: peerChecksum }: ChecksumReport): void {
+    if (this.#own?.index !== index || this.#own.checksum === peerChecksum) return
+    const { events, peers } = this.#parts
+    const { checksum } = this.#own
+    const name = peers.nameOf(peer)
     this.#mismatches++
-    return this.#own.checksum
+    this.#options.log(
+      'error',
+      `the state at index ${index} (checksum ${checksum}) differs from that of node ${name} (${peerChecksum}); ` +
+        'find the cause, then delete the data of the node that differs from the majority and let it rejoin',
+      { peer: name, index, checksum, peerChecksum },
+    )
+    events.enqueue('stateMismatch', { peer, index, checksum, peerChecksum })
+  }
+
+  /** The next interval repeats the comparison, so a failure needs no handling. */
+  #propose(operation: Operation): void {
+    const { tasks, proposer } = this.#parts
+    const context = tasks.backgroundContext(this.#options.timeoutMs)
+    promiseTry(() => proposer.propose(operation, context)).catch(() => {})
   }
 }

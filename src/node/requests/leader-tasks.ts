@@ -2,9 +2,12 @@
 
 import { describeCause } from '../../core/errors.ts'
 import type { Term } from '../../core/types.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Applier } from '../state/applier.ts'
 import { promiseTry } from '../util/async.ts'
-import type { Log } from '../api/logger.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
 export interface Leadership {
@@ -26,38 +29,39 @@ interface Registration {
   startAt: number
 }
 
+type Options = Config<'id' | 'clock' | 'log' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader' | 'status'>
+  readonly applier: Pick<Applier, 'term'>
+}
+
 export class LeaderTasks {
-  readonly #options: ResolvedNodeOptions
-  readonly #log: Log
+  readonly #options: Options
+  readonly #parts: Parts
   readonly #registrations = new Set<Registration>()
-  readonly #onRunEnded: () => void
+  /** The runs whose promises have not settled. */
   #running = 0
   #isRestartPending = false
   #isClosed = false
 
-  constructor(options: ResolvedNodeOptions, log: Log, onRunEnded: () => void) {
-    this.#onRunEnded = onRunEnded
+  constructor(options: Options, parts: Parts) {
     this.#options = options
-    this.#log = log
-  }
-
-  get isEmpty(): boolean {
-    return this.#registrations.size === 0
-  }
-
-  /** Whether the promises of all runs have settled. */
-  get isIdle(): boolean {
-    return this.#running === 0
+    this.#parts = parts
+    parts.lifecycle.onStopped(() => this.#close())
   }
 
   /** Whether a task that has failed is waiting to be restarted. */
   get isRestartPending(): boolean {
-    return this.#isRestartPending && !this.isEmpty
+    return this.#isRestartPending && this.#registrations.size > 0
   }
 
   /** Returns a function that aborts the task and removes it. */
   add(task: LeaderTask): () => void {
     const registration: Registration = { task, run: null, isRunning: false, startAt: -Infinity }
+    this.#parts.tasks.wake()
     if (!this.#isClosed) this.#registrations.add(registration)
     return () => {
       this.#registrations.delete(registration)
@@ -65,8 +69,10 @@ export class LeaderTasks {
     }
   }
 
-  /** Starts and aborts tasks. `term` is the term in which this node is the established leader, or `null`. */
-  update(term: Term | null): void {
+  /** Starts and aborts tasks. Part of each pass. */
+  update(): void {
+    if (this.#registrations.size === 0) return
+    const term = this.#establishedTerm()
     this.#isRestartPending = false
     for (const registration of this.#registrations) {
       if (registration.run?.term === term) continue
@@ -78,15 +84,35 @@ export class LeaderTasks {
     }
   }
 
-  /** Aborts all tasks, and starts no more. */
-  close(): void {
+  /** Aborts all tasks, starts no more, and waits up to `timeoutMs` for their runs to end. */
+  async stop(timeoutMs: number): Promise<void> {
+    const { clock } = this.#options
+    const deadline = clock.now() + timeoutMs
+    this.#close()
+    await this.#parts.tasks.when(() => this.#running === 0 || clock.now() >= deadline)
+  }
+
+  #close(): void {
     this.#isClosed = true
-    this.update(null)
+    for (const registration of this.#registrations) abort(registration)
     this.#registrations.clear()
   }
 
+  /**
+   * Returns the term if this node leads it and is not giving it up, or else `null`.
+   *
+   * The node must also have applied an entry of that term (§8). Until then it may lack commands that the previous leader
+   * has committed, and a task that reads the state could repeat work that is already recorded as done.
+   */
+  #establishedTerm(): Term | null {
+    const { lifecycle, core, applier } = this.#parts
+    if (core.leader !== this.#options.id || !lifecycle.isServing) return null
+    const { role, term, transferee } = core.status()
+    return role === 'leader' && applier.term === term && transferee === null ? term : null
+  }
+
   async #run(registration: Registration, term: Term): Promise<void> {
-    const { clock, electionTimeoutMs } = this.#options
+    const { clock, log, electionTimeoutMs } = this.#options
     const controller = new AbortController()
     const { signal } = controller
     registration.run = { term, controller }
@@ -96,7 +122,7 @@ export class LeaderTasks {
       await promiseTry(() => registration.task({ signal, term }))
     } catch (error) {
       if (signal.aborted) return
-      this.#log('error', `a whileLeader task failed and will be restarted: ${describeCause(error)}`, {
+      log('error', `a whileLeader task failed and will be restarted: ${describeCause(error)}`, {
         err: error,
       })
       registration.startAt = clock.now() + electionTimeoutMs
@@ -104,7 +130,7 @@ export class LeaderTasks {
     } finally {
       registration.isRunning = false
       this.#running--
-      this.#onRunEnded()
+      this.#parts.tasks.wake()
     }
   }
 }

@@ -7,10 +7,9 @@
  */
 
 import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
-import type { Applied, Completion } from '../state/applier.ts'
-import { encodeEnvelope, type Operation } from '../state/envelope.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { Config } from '../runtime/config.ts'
 import {
   type Cancellation,
   refusalError,
@@ -19,6 +18,10 @@ import {
   type Waiter,
   type Waiters,
 } from '../runtime/waiters.ts'
+import type { Applied, Completion } from '../state/applier.ts'
+import { encodeEnvelope, type Operation } from '../state/envelope.ts'
+
+type Options = Config<'maxPendingEntries' | 'maxPendingBytes' | 'proposalQuota'>
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
 export interface Submission {
@@ -47,10 +50,10 @@ interface Proposal extends Waiter {
 const maxBatchEntries = 1024
 
 export class Proposals {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: Options
   readonly #incarnation: number
   readonly #waiters: Waiters
-  readonly #nameOf: (id: NodeId) => string
+  readonly #peers: Pick<Peers, 'nameOf'>
   readonly #pending = new Map<number, Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new Set<Proposal>()
@@ -58,13 +61,8 @@ export class Proposals {
   #nextId = 1
   #appliedTerm: Term = 0
 
-  constructor(
-    options: ResolvedNodeOptions,
-    incarnation: number,
-    waiters: Waiters,
-    nameOf: (id: NodeId) => string,
-  ) {
-    this.#nameOf = nameOf
+  constructor(options: Options, incarnation: number, waiters: Waiters, peers: Pick<Peers, 'nameOf'>) {
+    this.#peers = peers
     this.#options = options
     this.#incarnation = incarnation
     this.#waiters = waiters
@@ -85,7 +83,7 @@ export class Proposals {
    * @throws RefusedError if too many proposals are pending
    */
   add(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
-    const { maxPendingEntries, maxPendingBytes, resources } = this.#options
+    const { maxPendingEntries, maxPendingBytes, proposalQuota } = this.#options
     const id = this.#nextId++
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
     const { size } = this.#pending
@@ -94,11 +92,7 @@ export class Proposals {
         'overloaded',
         `Cannot accept the proposal: ${size} proposals of ${this.#pendingBytes} bytes are pending`,
       )
-    if (!resources.pendingBytes.reserve(this.#pendingBytes, data.length))
-      throw new RefusedError(
-        'overloaded',
-        `Cannot accept the proposal: the host has ${resources.pendingBytes.total} bytes of pending proposals, ${this.#pendingBytes} of them in this group`,
-      )
+    proposalQuota.reserve(this.#pendingBytes, data.length)
     return new Promise((resolve, reject) => {
       const proposal: Proposal = {
         id,
@@ -235,14 +229,15 @@ export class Proposals {
     const { submission, isInDoubt } = proposal
     if (submission === null && !isInDoubt)
       return this.#settle(proposal, refusalError('No leader has accepted the request', cancellation))
-    const recipient = submission === null ? 'an earlier leader' : `node ${this.#nameOf(submission.leader)}`
+    const recipient =
+      submission === null ? 'an earlier leader' : `node ${this.#peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
   }
 
   #settle(proposal: Proposal, outcome: Completion['outcome']): void {
     proposal.submission = null
     this.#pending.delete(proposal.id)
-    this.#options.resources.pendingBytes.release(this.#pendingBytes, proposal.data.length)
+    this.#options.proposalQuota.release(this.#pendingBytes, proposal.data.length)
     this.#pendingBytes -= proposal.data.length
     this.#queue.delete(proposal)
     this.#waiters.delete(proposal)

@@ -1,6 +1,6 @@
 /** Runs any number of drivers on one timer and one deferred callback. */
 
-import { type Clock, timeSliceMs } from '../api/clock.ts'
+import { type Clock, ticksPerHeartbeat, timeSliceMs } from '../api/clock.ts'
 
 /** The number of awake replicas above which further ones are admitted slowly. */
 const maxTickers = 500
@@ -9,9 +9,6 @@ const admissions = { min: 2, max: 25 }
 
 /** Added to the budget for each further driver. With a fixed budget, the heartbeats of many groups would starve their commands. */
 const extraBudgetMs = 0.05
-
-/** With several ticks per heartbeat, a timer that fires a tick late hardly delays the heartbeat. */
-export const ticksPerHeartbeat = 5
 
 export class Scheduler {
   /** The time left for commands and queries in this turn of the event loop, for all drivers together. */

@@ -1,9 +1,12 @@
 /** The storage writes in flight, and the order in which they are acknowledged to the core (thesis §10.2.1). */
 
 import { payloadsSize } from '../../core/entry-size.ts'
+import { invariant } from '../../core/errors.ts'
 import type { Message, MsgStorageAppend, PeerMessage } from '../../core/messages.ts'
 import type { Snapshot } from '../../core/types.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { Config } from './config.ts'
+
+type Options = Config<'id' | 'clock' | 'storage' | 'latencies'>
 
 /** A durable write that has not been acknowledged to the core. */
 interface DurableWrite {
@@ -13,14 +16,14 @@ interface DurableWrite {
 }
 
 export class WriteQueue {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: Options
   /** The start times of the writes in flight. */
   readonly #startTimes: number[] = []
   readonly #durable: DurableWrite[] = []
   readonly #snapshots: Snapshot[] = []
   #backlog = { entries: 0, bytes: 0 }
 
-  constructor(options: ResolvedNodeOptions) {
+  constructor(options: Options) {
     this.#options = options
   }
 
@@ -80,7 +83,11 @@ export class WriteQueue {
 
   restored(): void {
     const [write] = this.#durable
-    if (write !== undefined) write.snapshot = null
+    invariant(
+      write?.snapshot === this.#snapshots[0] && write !== undefined,
+      'snapshots are restored in the order of their writes',
+    )
+    write.snapshot = null
     this.#snapshots.shift()
     this.#backlog = { entries: 0, bytes: 0 }
   }

@@ -11,8 +11,8 @@
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
-import { ChunkReader, type Chunks, encodeUint32 } from '../util/chunks.ts'
 import { BackupError } from '../api/errors.ts'
+import { ChunkReader, type Chunks, encodeUint32 } from '../util/chunks.ts'
 
 /** Describes the contents of a backup. */
 export interface BackupInfo {

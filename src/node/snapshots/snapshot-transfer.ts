@@ -3,11 +3,22 @@
 import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
-import { type Deferred, deferred } from '../util/async.ts'
 import { randomId } from '../api/clock.ts'
 import { RefusedError } from '../api/errors.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
 import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
+import type { Config } from '../runtime/config.ts'
+import { type Deferred, deferred } from '../util/async.ts'
+
+export type TransferOptions = Config<
+  | 'clock'
+  | 'random'
+  | 'tickMs'
+  | 'electionTimeoutMs'
+  | 'snapshotSlots'
+  | 'maxSnapshotRate'
+  | 'maxSnapshotChunkBytes'
+  | 'maxMessageBytes'
+>
 
 /** The outcome of {@link SnapshotSender.send}. */
 export type SendResult =
@@ -16,16 +27,16 @@ export type SendResult =
   | { readonly type: 'unreadable' | 'failed'; readonly error: unknown }
 
 /** How long the sender waits for a response, and the receiver for the next request. */
-function timeoutOf({ electionTimeoutMs }: ResolvedNodeOptions): number {
+function timeoutOf({ electionTimeoutMs }: TransferOptions): number {
   return Math.max(5000, 10 * electionTimeoutMs)
 }
 
 export class SnapshotSender {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: TransferOptions
   readonly #store: SnapshotStore
   readonly #rpc: RpcClient
 
-  constructor(options: ResolvedNodeOptions, store: SnapshotStore, rpc: RpcClient) {
+  constructor(options: TransferOptions, store: SnapshotStore, rpc: RpcClient) {
     this.#options = options
     this.#store = store
     this.#rpc = rpc
@@ -36,11 +47,9 @@ export class SnapshotSender {
    * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
    */
   async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
-    const { clock, random, isHosted, maxSnapshotRate, maxMessageBytes } = this.#options
-    // The transfers of a host share a window with the entries of all its groups.
-    const maxChunkBytes = (isHosted ? 256 : 1024) * 1024
+    const { clock, random, maxSnapshotChunkBytes, maxSnapshotRate, maxMessageBytes } = this.#options
     const { to, term, session, snapshot } = message
-    const chunkBytes = Math.ceil(Math.min(maxChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
+    const chunkBytes = Math.ceil(Math.min(maxSnapshotChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
     const transfer = randomId(random)
     let offset = 0
     let nextSendAt = clock.now()
@@ -107,13 +116,13 @@ interface IncomingTransfer {
 
 /** Receives one snapshot at a time and streams it into the store. */
 export class SnapshotReceiver {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: TransferOptions
   readonly #store: SnapshotStore
   #transfer: IncomingTransfer | null = null
   /** The outcome of the latest transfer. */
   #saved: Promise<SnapshotRef | null> = Promise.resolve(null)
 
-  constructor(options: ResolvedNodeOptions, store: SnapshotStore) {
+  constructor(options: TransferOptions, store: SnapshotStore) {
     this.#options = options
     this.#store = store
   }
@@ -124,7 +133,7 @@ export class SnapshotReceiver {
 
   /**
    * Writes one part. Resolves with the reference after the last part, and with `null` after the others.
-   * @throws RefusedError if the request does not continue the current transfer, or the host is receiving too many
+   * @throws RefusedError if the request does not continue the current transfer, or too many are in progress
    */
   async receive(
     peer: NodeId,
@@ -161,9 +170,9 @@ export class SnapshotReceiver {
   }
 
   #begin(peer: NodeId, id: number, term: Term): void {
-    const slots = this.#options.resources.snapshots.receiving
+    const slots = this.#options.snapshotSlots.receiving
     if (!slots.isAvailable && !this.isActive)
-      throw new RefusedError('overloaded', `The host is receiving ${slots.used} other snapshots`)
+      throw new RefusedError('overloaded', `${slots.used} other snapshots are being received`)
     const discarded = this.stop()
     const transfer: IncomingTransfer = { peer, id, term, offset: 0, expiresAt: Infinity, next: deferred() }
     this.#transfer = transfer

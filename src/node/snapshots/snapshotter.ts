@@ -7,14 +7,18 @@
 
 import { describeCause, isRaftError } from '../../core/errors.ts'
 import type { ProgressStatus } from '../../core/status.ts'
-import type { LogIndex, NodeId, Snapshot } from '../../core/types.ts'
+import type { LogIndex, Snapshot } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
+import { RefusedError } from '../api/errors.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { Config } from '../runtime/config.ts'
 import type { Applier } from '../state/applier.ts'
 import { concatChunks } from '../util/chunks.ts'
-import { RefusedError } from '../api/errors.ts'
-import type { Log } from '../api/logger.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+
+export type SnapshotterOptions = Config<
+  'id' | 'clock' | 'log' | 'storage' | 'snapshots' | 'electionTimeoutMs'
+>
 
 /** Used if the storage has no snapshot store. The reference is the data itself. */
 const inlineStore: SnapshotStore = {
@@ -45,11 +49,10 @@ export type SnapshotResult = { readonly snapshot: Snapshot | null } | { readonly
 export class Snapshotter {
   /** Holds the data of this node's snapshots. */
   readonly store: SnapshotStore
-  readonly #options: ResolvedNodeOptions
+  readonly #options: SnapshotterOptions
   readonly #storage: AsyncStorage
   readonly #applier: Applier
-  readonly #log: Log
-  readonly #nameOf: (id: NodeId) => string
+  readonly #peers: Pick<Peers, 'nameOf'>
   /** The snapshots that the log has referred to, and whose data has not been deleted. */
   #stored: Snapshot[] = []
   /** Sent to followers in place of a marker or an unreadable snapshot. The log does not refer to it. */
@@ -68,15 +71,13 @@ export class Snapshotter {
   #retryAt = -Infinity
   #isStopped = false
 
-  constructor(options: ResolvedNodeOptions, applier: Applier, log: Log, nameOf: (id: NodeId) => string) {
+  constructor(options: SnapshotterOptions, applier: Applier, peers: Pick<Peers, 'nameOf'>) {
     const { storage } = options
-    // Other implementations expect the data in MsgSnap.
-    this.store = options.mixedCluster ? inlineStore : (storage.snapshotStore ?? inlineStore)
+    this.store = storage.snapshotStore ?? inlineStore
     this.#options = options
     this.#storage = storage
     this.#applier = applier
-    this.#log = log
-    this.#nameOf = nameOf
+    this.#peers = peers
   }
 
   /** The snapshot in the log, if there is one. */
@@ -142,8 +143,7 @@ export class Snapshotter {
   /** Stores the state of a new cluster. The caller writes the returned snapshot to the log. */
   async saveInitial(): Promise<Snapshot> {
     const { index, term, membership } = this.#applier
-    const snapshot = { index, term, confState: membership.confState, data: await this.#saveForLog() }
-    return snapshot
+    return { index, term, confState: membership.confState, data: await this.#saveForLog() }
   }
 
   /**
@@ -195,9 +195,9 @@ export class Snapshotter {
       if (position >= target || position < firstIndex - 1) continue
       if (this.#bytesAfter(position) <= maxRetainedBytes) compactTo = Math.min(compactTo, position)
       else
-        this.#log(
+        this.#options.log(
           'warn',
-          `node ${this.#nameOf(id)} is more than snapshots.maxRetainedBytes (${maxRetainedBytes}) behind and will need another snapshot; ` +
+          `node ${this.#peers.nameOf(id)} is more than snapshots.maxRetainedBytes (${maxRetainedBytes}) behind and will need another snapshot; ` +
             'it cannot catch up while writes outpace the snapshot transfer',
         )
     }
@@ -235,7 +235,7 @@ export class Snapshotter {
     if (this.#copy !== null && this.#copy.index < latest) await this.setCopy(null)
   }
 
-  /** Deletes the data that a crash left behind. No other snapshot may be in use. */
+  /** Deletes the data that a crash left behind. */
   async prune(): Promise<void> {
     const { latest } = this
     const keep = latest === null || isMarker(latest) ? null : latest.data
@@ -279,7 +279,7 @@ export class Snapshotter {
     let size = 0
     for await (const chunk of chunks) {
       if (this.#isStopped)
-        throw new RefusedError('stopped', `Node ${this.#nameOf(this.#options.id)} has stopped`)
+        throw new RefusedError('stopped', `Node ${this.#peers.nameOf(this.#options.id)} has stopped`)
       size += chunk.length
       yield chunk
     }
@@ -296,13 +296,15 @@ export class Snapshotter {
     const { clock, electionTimeoutMs } = this.#options
     this.#retryAt = clock.now() + Math.min(electionTimeoutMs * 2 ** this.#failures++, maxRetryDelayMs)
     if (!this.#isStopped)
-      this.#log('warn', `could not take a snapshot: ${describeCause(error)}`, { err: error })
+      this.#options.log('warn', `could not take a snapshot: ${describeCause(error)}`, { err: error })
     return { error }
   }
 
   #deleteFailed(error: unknown): void {
     // The next start deletes it.
     if (!this.#isStopped)
-      this.#log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, { err: error })
+      this.#options.log('warn', `could not delete an obsolete snapshot: ${describeCause(error)}`, {
+        err: error,
+      })
   }
 }

@@ -2,12 +2,27 @@
 
 import { crc32 } from '../../codec/crc32.ts'
 import { payloadSize } from '../../core/entry-size.ts'
-import { ConfChangeError, describeValue, UsageError } from '../../core/errors.ts'
+import { ConfChangeError, describeValue, invariant, UsageError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
+import { type Clock, timeSliceMs } from '../api/clock.ts'
+import {
+  callStateMachine,
+  CommandRejectedError,
+  OutcomeUnknownError,
+  RefusedError,
+  StateMachineError,
+} from '../api/errors.ts'
+import type { Codecs } from '../api/options.ts'
+import {
+  type AnyStateMachine,
+  isDurable,
+  type SnapshotBytes,
+  type SnapshotView,
+} from '../api/state-machine.ts'
+import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { ChunkReader, concatChunks } from '../util/chunks.ts'
-import { type Clock, timeSliceMs } from '../api/clock.ts'
 import { Database } from './database.ts'
 import {
   type ChecksumReport,
@@ -16,15 +31,7 @@ import {
   type Envelope,
   timestampOf,
 } from './envelope.ts'
-import {
-  callStateMachine,
-  CommandRejectedError,
-  OutcomeUnknownError,
-  RefusedError,
-  StateMachineError,
-} from '../api/errors.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
-import type { Codecs, ResolvedNodeOptions } from '../api/options.ts'
 import {
   decodeResult,
   type EncodedResult,
@@ -34,12 +41,6 @@ import {
   unpackResult,
 } from './results.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
-import {
-  type AnyStateMachine,
-  isDurable,
-  type SnapshotBytes,
-  type SnapshotView,
-} from '../api/state-machine.ts'
 import { SystemState } from './system-state.ts'
 
 /** The result of a command and the position of its log entry. */
@@ -91,7 +92,11 @@ export class Applier {
   #completed: AppliedBatch | null = null
   #runningQueries = 0
 
-  constructor({ stateMachine, codecs, clock }: ResolvedNodeOptions, incarnation: number, stateId: number) {
+  constructor(
+    { stateMachine, codecs, clock }: Config<'stateMachine' | 'codecs' | 'clock'>,
+    incarnation: number,
+    stateId: number,
+  ) {
     this.database = isDurable(stateMachine) ? new Database(stateMachine, stateId) : null
     this.#machine = stateMachine
     this.#codecs = codecs
@@ -162,8 +167,8 @@ export class Applier {
     return batch
   }
 
-  /** Runs a query. Call it only while {@link Applier.isReadable}. */
   query(query: unknown): unknown {
+    invariant(this.isReadable, 'a query sees neither a partial batch nor a partial restore')
     if (this.#machine.query === undefined)
       throw new UsageError(
         'ERR_INVALID_ARGUMENT',
@@ -207,6 +212,7 @@ export class Applier {
    * @throws StateMachineError if the state machine fails
    */
   async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
+    this.#assertIdle()
     const header = encodeHeader(this.#state)
     let isCapturing = true
     const resume = (): void => {
@@ -254,6 +260,10 @@ export class Applier {
    * @throws the error of `chunks`, unchanged
    */
   async restore(snapshot: Snapshot, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    invariant(
+      (this.#mode === 'idle' || this.#mode === 'restoring') && !this.hasBacklog && !this.hasRunningQueries,
+      'a restore starts only when all earlier entries are applied and nothing uses the state',
+    )
     this.#mode = 'restoring'
     const machine = this.#machine
     const source = this.#timeSliced(chunks)
@@ -292,7 +302,12 @@ export class Applier {
     this.#mode = 'idle'
   }
 
+  #assertIdle(): void {
+    invariant(!this.isBusy, 'the state is captured between batches, by one operation at a time')
+  }
+
   async #paused<T>(operation: () => Promise<T>): Promise<T> {
+    this.#assertIdle()
     this.#mode = 'capturing'
     try {
       return await operation()

@@ -2,10 +2,10 @@
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogReader } from '../../core/log/log-reader.ts'
-import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { callStateMachine, StateMachineError, StateMismatchError } from '../api/errors.ts'
-import type { RecordChanges, StateRecord } from './records.ts'
 import type { AnyDurableStateMachine } from '../api/state-machine.ts'
+import { isThenable, runSteps, type Steps } from '../util/async.ts'
+import type { RecordChanges, StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
 
 /** The key of the record that binds a database to one log. */

@@ -2,8 +2,8 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
-import { createAllocator } from '../util/slab.ts'
 import type { Codec } from '../api/state-machine.ts'
+import { createAllocator } from '../util/slab.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
 export type SessionId = number

@@ -13,16 +13,7 @@ import type {
 } from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
 import { RefusedError } from '../api/errors.ts'
-
-/** A member of the cluster. */
-export interface Member {
-  readonly id: NodeId
-  /** The `name` option of the member, or its id as a string if it has none. */
-  readonly name: string
-  /** The address that the cluster has recorded, if any. */
-  readonly address: string | null
-  readonly role: 'voter' | 'learner'
-}
+import { type Addresses, type InitialVoter, isAddresses, isMemberName, type Member } from '../api/members.ts'
 
 /** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
 export type MembershipChange<Reference = NodeId | string> =
@@ -55,7 +46,6 @@ export type MembershipChange<Reference = NodeId | string> =
 export type ResolvedChange = MembershipChange<NodeId> | (Addition & { readonly name: string })
 
 type Addition = Extract<MembershipChange, { add: NodeId }>
-type Addresses = Readonly<Record<number, string>>
 
 /** The context of a configuration change, in JSON. */
 interface ChangeContext {
@@ -85,13 +75,6 @@ export const emptyMembership: Membership = {
   removed: new Set(),
 }
 
-/** A founder, as configured by the `members` or `bootstrap` option. */
-export interface InitialVoter {
-  readonly id: NodeId
-  readonly name?: string | undefined
-  readonly address: string | null
-}
-
 /** Returns the membership at index 1. */
 export function initialMembership(voters: readonly InitialVoter[]): Membership {
   return {
@@ -116,19 +99,6 @@ export function membersOf(membership: Membership): readonly Member[] {
 
 export function findMember(membership: Membership, name: string): Member | undefined {
   return membersOf(membership).find((member) => member.name === name)
-}
-
-export function isMemberName(value: unknown): value is string {
-  return typeof value === 'string' && /^[\w.-]{1,128}$/.test(value)
-}
-
-/** Validates members from the network. */
-export function isMemberList(value: unknown): boolean {
-  const isValid = (member: unknown): boolean => {
-    const { id, name, address } = (member ?? {}) as Record<keyof Member, unknown>
-    return isNodeId(id) && isMemberName(name) && (address === null || typeof address === 'string')
-  }
-  return Array.isArray(value) && value.every(isValid)
 }
 
 export function encodeMembership(membership: Membership): string {
@@ -174,7 +144,7 @@ export function applyAdmission(before: Membership, node: NodeId, storageId: numb
   return { ...before, storageIds: new Map(before.storageIds).set(node, storageId) }
 }
 
-/** Another implementation may use the context for something else. */
+/** A change that was proposed through a RawNode may use the context for something else. */
 function decodeContext(context: Uint8Array | null): ChangeContext {
   if (context === null) return {}
   try {
@@ -183,15 +153,6 @@ function decodeContext(context: Uint8Array | null): ChangeContext {
   } catch {
     return {}
   }
-}
-
-/** Returns whether `value` is a plain object that maps node ids to strings. */
-export function isAddresses(value: unknown): value is Addresses {
-  return (
-    isObject(value) &&
-    !(Symbol.iterator in value) &&
-    Object.entries(value).every(([id, address]) => isNodeId(Number(id)) && typeof address === 'string')
-  )
 }
 
 const changeProperties = {

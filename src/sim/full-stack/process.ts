@@ -1,8 +1,8 @@
 /** One execution of a node or a host, from opening the storage until it exits. */
 
-import { describeCause, isRaftError } from '../../core/errors.ts'
+import { describeCause, InvariantError, isRaftError } from '../../core/errors.ts'
 import { OutcomeUnknownError, ShutdownTimeoutError } from '../../node/api/errors.ts'
-import type { Logger } from '../../node/api/logger.ts'
+import type { LogFields, Logger } from '../../node/api/logger.ts'
 import type { StopOptions } from '../../node/operations/call-options.ts'
 import type { Rng } from '../env/rng.ts'
 import type { VirtualClock } from '../env/virtual-clock.ts'
@@ -38,7 +38,11 @@ export abstract class Process implements DiskUser {
   protected readonly stopLimitMs: number = 3_000
 
   constructor(world: World, wire: Wire, computer: Supervisor, rng: Rng) {
-    const log = (_: object, message: string): void => world.log(() => `node ${this.number}: ${message}`)
+    const log = ({ err }: LogFields, message: string): void => {
+      world.log(() => `node ${this.number}: ${message}`)
+      // A node only logs the failure of some operations, such as a snapshot, even if the cause is a violated invariant.
+      if (err instanceof InvariantError) world.caught(err)
+    }
     this.number = computer.number
     this.name = computer.name
     this.address = computer.address

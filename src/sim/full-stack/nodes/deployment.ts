@@ -1,8 +1,9 @@
 /** One cluster of single `RaftNode`s, one on each computer. */
 
-import { emptyConfState } from '../../../core/conf-state.ts'
 import { isRaftError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
+import type { Raft } from '../../../core/raft/state.ts'
+import { statusOf } from '../../../core/status.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
@@ -159,6 +160,8 @@ export class NodeProcess extends Process implements MessageObserver {
   /** The history whose checkers follow this process. `null` until the node takes part in a cluster. */
   history: History | null = null
   #storage: WalStorage | null = null
+  /** The state of the node's latest core, which the checkers need before `start` has resolved. */
+  #core: Raft | null = null
   hasReportedMismatch = false
 
   constructor(deployment: NodeDeployment, computer: NodeComputer, rng: Rng) {
@@ -200,7 +203,10 @@ export class NodeProcess extends Process implements MessageObserver {
         random: toRandom(this.rng.fork('node')),
         raft: {
           ...world.config.node.raft,
-          invariants,
+          invariants: (core) => {
+            this.#core = core as Raft
+            return invariants(core)
+          },
           trace: (event) => this.history?.traced(event, number),
         },
         logger: this.logger,
@@ -276,9 +282,10 @@ export class NodeProcess extends Process implements MessageObserver {
   readonly #awaitCluster = (): void => {
     const { id, computer } = this
     if (computer.history === null) return
-    // A node that is joining has an empty log, and may take part before `start` resolves.
-    const status = this.node?.status() ?? { state: 'running', confState: emptyConfState, applied: 0 }
-    if (status.state === 'starting' || status.state === 'stopped') return
+    // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster is running.
+    const state = this.node?.status().state
+    if (this.#core === null || state === 'starting' || state === 'stopped') return
+    const status = statusOf(this.#core)
     const image = computer.disk.image as LogImage
     this.world.observers.delete(this.#awaitCluster)
     this.history = computer.history

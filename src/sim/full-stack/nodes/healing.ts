@@ -3,14 +3,15 @@
 import { isJoint, memberIds } from '../../../core/conf-state.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { IncompleteChangeError } from '../../../node/api/errors.ts'
-import type { Member, MembershipChange } from '../../../node/state/membership.ts'
+import type { Member } from '../../../node/api/members.ts'
+import type { MembershipChange } from '../../../node/state/membership.ts'
 import { type Clients, isCallFailure } from '../clients.ts'
 import { describeStatus } from '../describe.ts'
-import { endFaults } from '../nemesis.ts'
 import { haveSameOrigin, type History } from '../history.ts'
+import { endFaults } from '../nemesis.ts'
+import type { World } from '../world.ts'
 import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import type { Operator } from './operator.ts'
-import type { World } from '../world.ts'
 
 /** The simulated time within which a healed cluster must complete each step. */
 const limitMs = 30_000

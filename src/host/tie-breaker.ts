@@ -2,22 +2,27 @@
  * Avoids split votes in the first election after a leader is lost.
  *
  * Two followers whose pre-votes cross grant each other's, and then both vote for themselves. That is rare in one group
- * (§9.3), but when a host fails it is certain in some of its groups, and costs them another election timeout. The
- * tie-breaker only drops messages, which is always safe, and at most once per rule until a leader is elected, so that it
- * cannot prevent an election.
+ * (§9.3), but when a host fails it is certain in some of its groups, and costs them another election timeout. Two rules
+ * prevent it:
+ *
+ * 1. A pre-candidate that receives the pre-vote of an equal peer with a higher id ignores it, and repeats its own.
+ * 2. A node that has granted a pre-vote ignores the grants for its own for one election timeout.
+ *
+ * Dropping a message and repeating a pre-vote are always safe. Each rule applies at most once until a leader is elected, so
+ * that it cannot prevent an election.
  */
 
-import type { MsgPreVote } from '../../core/messages.ts'
-import type { Status } from '../../core/status.ts'
-import type { ResolvedNodeOptions } from '../api/options.ts'
+import type { MsgPreVote } from '../core/messages.ts'
+import type { Status } from '../core/status.ts'
+import type { Config } from '../node/runtime/config.ts'
 
 export class TieBreaker {
-  readonly #options: ResolvedNodeOptions
+  readonly #options: Config<'clock' | 'electionTimeoutMs'>
   #hasContested = false
   /** The time until which this node leaves the election to a peer whose pre-vote it has granted. */
   #yieldsUntil: number | null = null
 
-  constructor(options: ResolvedNodeOptions) {
+  constructor(options: Config<'clock' | 'electionTimeoutMs'>) {
     this.#options = options
   }
 

@@ -1,0 +1,106 @@
+/** The environments in which a host runs the node of its catalog and its replicas. */
+
+import { argumentError } from '../core/errors.ts'
+import { RefusedError } from '../node/api/errors.ts'
+import type { LogFormat } from '../node/api/logger.ts'
+import { createLatencies } from '../node/api/metrics.ts'
+import type { ResolvedNodeOptions } from '../node/api/options.ts'
+import { type Config, type NodeConfig, standalone } from '../node/runtime/config.ts'
+import { createSnapshotSlots } from '../node/runtime/slots.ts'
+import { Budget } from './budget.ts'
+import { Pacer } from './pacer.ts'
+
+/** The configuration that all replicas of a host share. */
+export interface HostConfig extends NodeConfig {
+  readonly quiesceAfterMs: number
+  readonly pacer: Pacer
+  /** The bytes of the proposals of all groups that are not applied yet. */
+  readonly pendingBytes: Budget
+}
+
+export const hostLogFormat: LogFormat = {
+  prefix: ({ group }) => (typeof group === 'string' ? `group ${group}: ` : ''),
+  repetitionKey(level, message, { group }) {
+    // A warning usually has the same cause in all groups, such as a lost host, and is logged for the first.
+    if (typeof group !== 'string' || level === 'warn') return message
+    // The progress of thousands of groups would displace all other messages from the record of repetitions.
+    return level === 'info' ? null : `${group} ${message}`
+  },
+}
+
+export function hostConfig(
+  options: ResolvedNodeOptions,
+  limits: {
+    readonly quiesceAfterMs: number
+    readonly maxSnapshots: number
+    readonly maxPendingBytes: number
+  },
+): HostConfig {
+  const config = standalone(options)
+  const pendingBytes = new Budget(limits.maxPendingBytes)
+  return {
+    ...config,
+    quiesceAfterMs: limits.quiesceAfterMs,
+    pacer: new Pacer(config.scheduler),
+    pendingBytes,
+    seeds: [],
+    choosesId: false,
+    snapshotSlots: createSnapshotSlots(limits.maxSnapshots),
+    // The transfers share a window with the entries of all groups.
+    maxSnapshotChunkBytes: 256 * 1024,
+    proposalQuota: {
+      reserve(held, size) {
+        if (!pendingBytes.reserve(held, size))
+          throw new RefusedError(
+            'overloaded',
+            `Cannot accept the proposal: the host has ${pendingBytes.total} bytes of pending proposals, ${held} of them in this group`,
+          )
+      },
+      release: (held, size) => pendingBytes.release(held, size),
+    },
+    // The host reports a lost host once for all groups, and learns of a removal from the catalog.
+    watchesPeers: false,
+    // A replica is reached through its host, whose name it has.
+    addressOf: ({ name }) => name,
+  }
+}
+
+/** Returns the configuration of the catalog's node. It shares the host's timer and log, but not the limits of the groups. */
+export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): NodeConfig {
+  const config = standalone(options)
+  return {
+    ...config,
+    scheduler: host.scheduler,
+    maxSnapshotChunkBytes: host.maxSnapshotChunkBytes,
+    log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),
+    phrases: {
+      ...config.phrases,
+      leaderless: 'the catalog has no leader; it needs a majority of the voting hosts',
+    },
+  }
+}
+
+/** Returns the settings that differ between the replicas of a host. */
+export function groupConfig(
+  group: string,
+  host: HostConfig,
+): Config<'log' | 'latencies' | 'phrases' | 'assertCanChangeMembership'> {
+  return {
+    log: (level, message, fields) => host.log(level, message, { group, ...fields }),
+    latencies: createLatencies(host.latencies),
+    phrases: {
+      bootstrapping: 'bootstrapping a new group',
+      removed: ['info', 'this replica has been removed from its group'],
+      failed: 'the replica has stopped, until `startGroup` is called',
+      waiting: `group ${group} is waiting for a majority of its hosts`,
+      leaderless: null,
+    },
+    assertCanChangeMembership(change) {
+      throw argumentError(
+        `Cannot change the membership of group ${group} directly, because its hosts manage it`,
+        'Call `moveReplica` or `setReplicas` on a host',
+        change,
+      )
+    },
+  }
+}

@@ -1,0 +1,52 @@
+/** Ticks the nodes of a host only as often as they need it. At full rate, the ticks of many groups would occupy the host. */
+
+import type { Peers } from '../node/cluster/peers.ts'
+import type { Config } from '../node/runtime/config.ts'
+import { type PendingWork, Ticker, type TickerParts } from '../node/runtime/ticker.ts'
+
+export type HostTickerOptions = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
+export type HostTickerParts = TickerParts & { readonly peers: Peers }
+
+/** Runs the timer once per heartbeat interval, and at every tick only around elections and retries. */
+export class HostTicker extends Ticker {
+  protected pending!: () => PendingWork
+  readonly #options: HostTickerOptions
+  readonly #parts: HostTickerParts
+
+  constructor(options: HostTickerOptions, parts: HostTickerParts) {
+    super(options, parts)
+    this.#options = options
+    this.#parts = parts
+  }
+
+  override start(pending: () => PendingWork): void {
+    this.lastTickAt = this.#options.clock.now()
+    this.pending = pending
+  }
+
+  override afterTimer(): void {
+    const { loop, lifecycle } = this.#parts
+    if (!lifecycle.isStarted) return
+    const { hasDeadlines, needsEveryTick } = this.pending()
+    if (this.isQuiesced && !hasDeadlines) loop.setRate('off')
+    else loop.setRate(needsEveryTick || this.#isElectionNear() ? 'every-tick' : 'every-heartbeat')
+  }
+
+  /**
+   * Makes up for few missed ticks, so that timeouts stretch on an overloaded host. An election takes about ten turns of the
+   * event loop. If timeouts followed the clock while those turns are slow, thousands of elections would time out and start
+   * again, and their messages would keep the host overloaded.
+   */
+  protected override maxOverdueTicks(): number {
+    const { core, loop } = this.#parts
+    return core.leader === null && loop.rate === 'every-tick' ? 2 : this.#options.raft.heartbeatTick + 2
+  }
+
+  /** Randomized election timeouts prevent split votes only if they are measured precisely (§5.2). */
+  #isElectionNear(): boolean {
+    const { id, clock, electionTimeoutMs } = this.#options
+    const { leader } = this.#parts.core
+    if (leader === id || this.isQuiesced) return false
+    return leader === null || clock.now() - this.#parts.peers.lastSeen(leader) > electionTimeoutMs / 2
+  }
+}

@@ -1,0 +1,133 @@
+/** Creates the parts of a node. Each receives only parts that were created before it, so their calls point one way. */
+
+import { describeCause } from '../../core/errors.ts'
+import { RawNode } from '../../core/raw-node.ts'
+import { randomId } from '../api/clock.ts'
+import { EventQueue } from '../api/events.ts'
+import type { Identity } from '../cluster/identity.ts'
+import { Monitor } from '../cluster/monitor.ts'
+import { Peers } from '../cluster/peers.ts'
+import { RpcClient } from '../cluster/rpc.ts'
+import { Formation } from '../formation/formation.ts'
+import { Checksums } from '../requests/checksums.ts'
+import { LeaderTasks } from '../requests/leader-tasks.ts'
+import { Proposals } from '../requests/proposals.ts'
+import { Proposer } from '../requests/proposer.ts'
+import { Reader } from '../requests/reader.ts'
+import { Reads } from '../requests/reads.ts'
+import { Succession } from '../requests/succession.ts'
+import type { NodeConfig } from '../runtime/config.ts'
+import { CoreHandle } from '../runtime/core-handle.ts'
+import { Lifecycle } from '../runtime/lifecycle.ts'
+import { Loop } from '../runtime/loop.ts'
+import { Tasks } from '../runtime/tasks.ts'
+import { Ticker, type TickerParts } from '../runtime/ticker.ts'
+import { WriteQueue } from '../runtime/write-queue.ts'
+import { Snapshots } from '../snapshots/snapshots.ts'
+import { Applier } from '../state/applier.ts'
+
+export interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly events: EventQueue
+  readonly loop: Loop
+  readonly core: CoreHandle
+  readonly tasks: Tasks
+  readonly writes: WriteQueue
+  readonly applier: Applier
+  readonly identity: Identity
+  readonly peers: Peers
+  readonly ticker: Ticker
+  readonly rpc: RpcClient
+  readonly monitor: Monitor
+  readonly proposals: Proposals
+  readonly proposer: Proposer
+  readonly reads: Reads
+  readonly reader: Reader
+  readonly leaderTasks: LeaderTasks
+  readonly checksums: Checksums
+  readonly succession: Succession
+  readonly snapshots: Snapshots
+  readonly formation: Formation
+  /** The parts that have work whenever the timer fires. */
+  readonly periodic: readonly { onTimer(): void }[]
+}
+
+export type CreateTicker = (
+  config: NodeConfig,
+  parts: TickerParts & Pick<Parts, 'events' | 'peers'>,
+) => Ticker
+
+export function createParts(
+  config: NodeConfig,
+  identity: Identity,
+  createTicker: CreateTicker = (...args) => new Ticker(...args),
+): Parts {
+  const { id, clock, random, log } = config
+  const incarnation = randomId(random)
+
+  const lifecycle = new Lifecycle(config)
+  const events = new EventQueue(id, clock, (err) =>
+    log('error', `a listener threw: ${describeCause(err)}`, { err }),
+  )
+  const loop = new Loop(config, lifecycle)
+  const initial = new RawNode({ ...config.raft, id, storage: config.storage }).status() // PHASE1
+  const core = new CoreHandle(initial, lifecycle, loop, events)
+  const tasks = new Tasks(config, lifecycle, loop)
+  const writes = new WriteQueue(config)
+  const applier = new Applier(config, incarnation, identity.stateId)
+
+  const peers = new Peers(config, { lifecycle, core })
+  const ticker = createTicker(config, { lifecycle, events, loop, core, peers })
+  const rpc = new RpcClient(config, { tasks, identity, peers })
+  const monitor = new Monitor(config, { lifecycle, events, core, peers })
+
+  const proposals = new Proposals(config, incarnation, tasks.requests, peers)
+  const proposer = new Proposer(config, {
+    lifecycle,
+    tasks,
+    core,
+    ticker,
+    writes,
+    applier,
+    peers,
+    rpc,
+    proposals,
+  })
+  const reads = new Reads(tasks.requests, clock, random)
+  const reader = new Reader(config, { lifecycle, tasks, core, ticker, applier, reads })
+  const leaderTasks = new LeaderTasks(config, { lifecycle, tasks, core, applier })
+  const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposer })
+  const succession = new Succession(config, {
+    lifecycle,
+    tasks,
+    core,
+    ticker,
+    writes,
+    applier,
+    peers,
+    rpc,
+    reader,
+  })
+
+  const common = { lifecycle, events, tasks, core, applier, identity, peers, rpc }
+  const snapshots = new Snapshots(config, { ...common, writes, proposals })
+  const formation = new Formation(config, { ...common, proposer, snapshots })
+
+  return {
+    ...common,
+    loop,
+    writes,
+    ticker,
+    monitor,
+    proposals,
+    proposer,
+    reads,
+    reader,
+    leaderTasks,
+    checksums,
+    succession,
+    snapshots,
+    formation,
+    periodic: [peers, monitor, checksums, succession, proposer, formation],
+  }
+}

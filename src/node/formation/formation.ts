@@ -1,0 +1,239 @@
+/**
+ * Takes a node from its stored state to an active member: bootstraps a new cluster, or waits until an existing one admits
+ * the node. Afterwards it keeps the nodes of other clusters out.
+ *
+ * Nodes compare their identities by exchanging hellos. This file sends them and acts on the result; the rules are in
+ * `cluster/identity.ts`. A named node first asks the leader to add it, in `operations/join.ts`.
+ */
+
+import { memberIds } from '../../core/conf-state.ts'
+import type { NodeId } from '../../core/types.ts'
+import { RefusedError, StateMismatchError, WipedNodeError } from '../api/errors.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { InitialVoter } from '../api/members.ts'
+import type { Cluster, Hello, Identity } from '../cluster/identity.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { RpcClient } from '../cluster/rpc.ts'
+import type { Proposer } from '../requests/proposer.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Snapshots } from '../snapshots/snapshots.ts'
+import type { Applier } from '../state/applier.ts'
+import { initialMembership } from '../state/membership.ts'
+import { promiseTry } from '../util/async.ts'
+
+type Options = Config<
+  | 'id'
+  | 'name'
+  | 'clock'
+  | 'log'
+  | 'phrases'
+  | 'storage'
+  | 'founders'
+  | 'watchesPeers'
+  | 'electionTimeoutMs'
+  | 'heartbeatIntervalMs'
+>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly events: EventQueue
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader'>
+  readonly applier: Applier
+  readonly identity: Identity
+  readonly peers: Peers
+  readonly rpc: RpcClient
+  readonly proposer: Pick<Proposer, 'propose'>
+  readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load'>
+}
+
+export class Formation {
+  readonly #options: Options
+  readonly #parts: Parts
+  #isWaiting = true
+  /** The earliest time for the next hello to each peer. At most one is in flight per peer, and a pause follows each. */
+  readonly #nextHelloAt = new Map<NodeId, number>()
+  /** Without a leader, the time at which the node next contacts its peers. */
+  #pollPeersAt = -Infinity
+  /** The latest identity conflict, which explains timeouts until a leader is known. */
+  #conflict: string | null = null
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Whether the node is working toward a cluster, as opposed to waiting for one to add it. */
+  get isForming(): boolean {
+    const { lifecycle, identity } = this.#parts
+    return this.#isWaiting ? identity.contacts().length > 0 : !lifecycle.isActive
+  }
+
+  /** Activates a node that has a cluster, or that can bootstrap one alone. Any other waits for its peers. */
+  async open(): Promise<void> {
+    const { name, clock, storage, founders } = this.#options
+    const { applier, identity, peers } = this.#parts
+    const stored = identity.isRestoring ? null : await applier.database?.load(storage)
+    if (stored !== null && stored !== undefined) applier.resume(stored)
+    if (identity.cluster !== null) return this.#activate(null)
+    // A named node that joins gets its state from the leader, so its initial state does not matter.
+    const mayBootstrapWithPeers = founders === null ? name === null : founders.length > 1
+    if (mayBootstrapWithPeers) identity.setInitialState(await applier.checksum())
+    const cluster = identity.decide(clock.now())
+    if (cluster !== null) return this.#activate(cluster)
+    peers.update(initialMembership(founders ?? []))
+  }
+
+  /** Activates the node if the hellos so far allow it, and otherwise sends more. Part of each pass until the node is active. */
+  advance(): void {
+    const { lifecycle, tasks, identity } = this.#parts
+    if (!this.#isWaiting || lifecycle.isRemoved) return
+    const cluster = identity.decide(this.#options.clock.now())
+    if (cluster !== null) void tasks.spawn(this.#activate(cluster))
+    else for (const peer of identity.contacts()) this.greet(peer)
+  }
+
+  /** Returns whether a message or request with this fingerprint comes from the same cluster, and not from a former member. */
+  isSameCluster(peer: NodeId, fingerprint: unknown): boolean {
+    const { lifecycle, applier, identity } = this.#parts
+    if (!lifecycle.isActive || applier.membership.removed.has(peer)) return false
+    return fingerprint === identity.fingerprint
+  }
+
+  /** @throws RefusedError unless the peer is part of this node's cluster */
+  authorize(peer: NodeId, fingerprint: unknown): void {
+    const { lifecycle, applier, peers } = this.#parts
+    if (lifecycle.isStarted && this.isSameCluster(peer, fingerprint)) return
+    this.greet(peer)
+    if (applier.membership.removed.has(peer))
+      throw new RefusedError('removed', `Node ${peers.nameOf(peer)} has been removed from the cluster`)
+    throw new RefusedError('no-leader', `Node ${peers.nameOf(peer)} is not known to be in the same cluster`)
+  }
+
+  /** Exchanges hellos with a peer, unless that was done just now. */
+  greet(peer: NodeId): void {
+    const { id, clock } = this.#options
+    const { lifecycle, tasks } = this.#parts
+    const isDue = peer !== id && clock.now() >= (this.#nextHelloAt.get(peer) ?? -Infinity)
+    if (lifecycle.isStarted && isDue) void tasks.spawn(this.#exchangeHellos(peer))
+  }
+
+  /** Handles a peer's hello, and returns this node's. */
+  async handleHello(peer: NodeId, hello: Hello): Promise<Hello> {
+    const { lifecycle, tasks, applier, identity } = this.#parts
+    if (!lifecycle.isStarted) throw new RefusedError('stopped', `Node ${this.#options.id} is not running`)
+    await tasks.spawn(this.#receiveHello(peer, hello))
+    return identity.hello(peer, applier.membership)
+  }
+
+  /** Reports that a peer belongs to another cluster. */
+  reportMismatch(peer: NodeId, message: string): void {
+    const { events, core } = this.#parts
+    if (core.leader === null) this.#conflict = message
+    if (this.#options.log('error', message, { peer })) events.enqueue('clusterMismatch', { peer, message })
+  }
+
+  leaderElected(): void {
+    this.#conflict = null
+  }
+
+  /** Returns the likely cause of a timeout, if one is known. */
+  readonly explainDelay = (): string | null => {
+    const { phrases } = this.#options
+    if (this.#conflict !== null) return this.#conflict
+    if (this.#isWaiting) return phrases.waiting
+    return this.#parts.peers.activeLeader === null ? phrases.leaderless : null
+  }
+
+  /**
+   * Greets all members while the leader is silent. A leader stops sending to a node as soon as it applies its removal,
+   * which may be before that node has learned of it. The node would then wait for a leader forever, unless a peer tells it.
+   */
+  onTimer(): void {
+    const { clock, electionTimeoutMs, watchesPeers } = this.#options
+    const { lifecycle, applier, peers } = this.#parts
+    if (!watchesPeers || lifecycle.isRemoved || peers.activeLeader !== null) return
+    const now = clock.now()
+    if (now < this.#pollPeersAt) return
+    this.#pollPeersAt = now + 2 * electionTimeoutMs
+    for (const peer of memberIds(applier.membership.confState)) this.greet(peer)
+  }
+
+  async #exchangeHellos(peer: NodeId): Promise<void> {
+    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const { lifecycle, applier, identity, rpc } = this.#parts
+    this.#nextHelloAt.set(peer, Infinity)
+    const request = { type: 'hello', hello: identity.hello(peer, applier.membership) } as const
+    const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch(() => null)
+    this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
+    if (hello === null) identity.unreachable(peer)
+    else if (!lifecycle.hasStopped()) await this.#receiveHello(peer, hello)
+  }
+
+  async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
+    const { id, name, electionTimeoutMs } = this.#options
+    const { lifecycle, tasks, core, applier, identity, proposer } = this.#parts
+    const verdict = await identity.receive(peer, hello, applier.membership)
+    if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
+    if (verdict.type === 'removed') lifecycle.markRemoved()
+    else if (verdict.type === 'mismatch') this.reportMismatch(peer, verdict.message)
+    else if (verdict.type === 'peer-needs-admission' && core.leader === id) {
+      const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
+      // After a failure the peer sends another hello.
+      await promiseTry(() => proposer.propose(admission, tasks.context(2 * electionTimeoutMs))).catch(
+        () => {},
+      )
+    }
+    tasks.wake()
+  }
+
+  /** Joins `cluster` unless it is `null`, then loads the state. A crash between any two steps is resumed at the next start. */
+  async #activate(cluster: Cluster | null): Promise<void> {
+    const { lifecycle, tasks, applier, identity, peers, snapshots } = this.#parts
+    this.#isWaiting = false
+    if (cluster !== null) await identity.join(cluster)
+    const voters = identity.initialVoters
+    if (voters !== null) await this.#bootstrap(voters)
+    await snapshots.load()
+    if (lifecycle.hasStopped()) return
+    peers.update(applier.membership)
+    this.#conflict = null
+    lifecycle.activate()
+    tasks.wake()
+  }
+
+  /** Starts the log with a snapshot at index 1, which holds the initial voters and the state machine's current state. */
+  async #bootstrap(voters: readonly InitialVoter[]): Promise<void> {
+    const { log, phrases, storage } = this.#options
+    const { applier, identity, snapshots } = this.#parts
+    await this.#verifyInitialState()
+    log('info', phrases.bootstrapping, { clusterId: identity.clusterId })
+    await applier.initialize(initialMembership(voters))
+    const snapshot = await snapshots.saveInitial()
+    await storage.write({
+      hardState: { term: 1, vote: null, commit: 1 },
+      entries: [],
+      snapshot,
+      mustSync: true,
+    })
+  }
+
+  /**
+   * The initial members compared their states before they recorded the cluster. This node may have crashed since, and
+   * restarted with another state. It would store that as index 1, and differ from its peers although the logs are equal.
+   */
+  async #verifyInitialState(): Promise<void> {
+    const { applier, identity } = this.#parts
+    const expected = identity.cluster?.initialState ?? null
+    if (expected === null || applier.database?.isInitialized === true) return
+    const actual = identity.initialState ?? (await applier.checksum())
+    if (actual !== expected)
+      throw new StateMismatchError(
+        `The initial state of this node (checksum ${actual}) differs from the one that the initial members agreed on (${expected})`,
+        'Start the node with its earlier state, or delete its data and let it rejoin',
+      )
+  }
+}

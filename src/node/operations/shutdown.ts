@@ -1,0 +1,77 @@
+/** Stops a node, on request or after a failure, and releases what it uses. */
+
+import { ShutdownTimeoutError } from '../api/errors.ts'
+import type { Driver } from '../driver/driver.ts'
+import type { Parts as AllParts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
+import { deferred, settlesWithin } from '../util/async.ts'
+
+type Options = Config<'id' | 'clock' | 'transport' | 'onStopped'>
+type Parts = Pick<AllParts, 'lifecycle' | 'events' | 'tasks' | 'peers'>
+
+export const defaultWriteTimeoutMs = 10_000
+
+export class Shutdown {
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #driver: Driver
+  readonly #stopped = deferred()
+  #disconnected: Promise<void> = Promise.resolve()
+  #released: Promise<void> | null = null
+
+  constructor(options: Options, parts: Parts, driver: Driver) {
+    this.#options = options
+    this.#parts = parts
+    this.#driver = driver
+    parts.lifecycle.onStopped(() => this.#onStopped())
+  }
+
+  /** Resolves after {@link Shutdown.stop}. Rejects if the node has failed. */
+  get stopped(): Promise<void> {
+    return this.#stopped.promise
+  }
+
+  /**
+   * Refuses new requests, waits up to `timeoutMs` for pending ones, stops the transport, and waits for the storage.
+   * @throws ShutdownTimeoutError if the storage or the state machine is still in use after `writeTimeoutMs`
+   */
+  async stop(timeoutMs: number, writeTimeoutMs: number): Promise<void> {
+    const { clock } = this.#options
+    const { lifecycle, tasks } = this.#parts
+    const deadline = clock.now() + timeoutMs
+    lifecycle.beginStop()
+    await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
+    this.#driver.flush()
+    lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })
+    // After a failure, `stopped` has been rejected by then.
+    await this.#release(writeTimeoutMs).finally(this.#stopped.resolve)
+  }
+
+  /** Runs after all parts have cancelled their work. */
+  #onStopped(): void {
+    const { clock, transport } = this.#options
+    const { lifecycle, events } = this.#parts
+    // The delay lets the responses to the cancelled requests of peers reach the transport.
+    this.#disconnected = new Promise<void>((resolve) => clock.defer(resolve)).then(() => transport.stop())
+    this.#disconnected.catch(() => {})
+    const error = lifecycle.failure
+    if (error !== null) events.enqueue('fatal', { error })
+    events.flush()
+    if (error === null) return
+    const reject = (): void => this.#stopped.reject(error)
+    this.#release(defaultWriteTimeoutMs).then(reject, reject)
+  }
+
+  /** Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout. */
+  async #release(timeoutMs: number): Promise<void> {
+    const { id, clock, onStopped } = this.#options
+    const { tasks, peers } = this.#parts
+    const idle = Promise.allSettled([this.#driver.lastWrite, ...tasks.spawned])
+    this.#released ??= idle.then(() => this.#disconnected.catch(() => {})).then(() => onStopped())
+    this.#released.catch(() => {})
+    const isIdle = await settlesWithin(clock, timeoutMs, idle)
+    await this.#disconnected
+    if (!isIdle) throw new ShutdownTimeoutError(peers.nameOf(id), timeoutMs)
+    await this.#released
+  }
+}

@@ -1,0 +1,91 @@
+/** Derives the status, the health and the metrics of a node from its parts. It keeps no state. */
+
+import type { Status } from '../../core/status.ts'
+import type { Metrics } from '../api/metrics.ts'
+import type { Parts } from '../driver/parts.ts'
+import type { Config } from '../runtime/config.ts'
+
+/** The result of {@link RaftNode.status}. */
+export interface NodeStatus extends Status {
+  /**
+   * - `starting`: the storage is new, and the node is waiting to bootstrap or join a cluster.
+   * - `running`: the node takes part in its cluster.
+   * - `removed`: the node was removed, and refuses requests.
+   * - `stopped`: the node was stopped or has failed. It reports itself as a follower without a leader.
+   */
+  readonly state: 'starting' | 'running' | 'removed' | 'stopped'
+  /** The unique id of the cluster. It is final once an entry has been committed. `null` while starting. */
+  readonly clusterId: string | null
+  /** Whether the node has stopped its timers and heartbeats until it has work. Only the replicas of a host do that. */
+  readonly isQuiesced: boolean
+}
+
+/** The result of {@link RaftNode.health}. */
+export type Health =
+  /** The node is bootstrapping or joining its cluster, or is catching up after a start or from a snapshot. */
+  | 'starting'
+  /** The node is in contact with a leader and has caught up. */
+  | 'ready'
+  /** The node has lost its leader. Requests wait for the next one. */
+  | 'electing'
+  /** The node has had no leader for five election timeouts: a majority of the voters is down, or the node is cut off. */
+  | 'no-quorum'
+  /** The node was removed from the cluster. */
+  | 'removed'
+  /** The node was stopped or has failed. */
+  | 'stopped'
+
+export function stateOf({ lifecycle }: Pick<Parts, 'lifecycle'>): NodeStatus['state'] {
+  if (lifecycle.hasStopped()) return 'stopped'
+  if (lifecycle.isRemoved) return 'removed'
+  return lifecycle.isActive ? 'running' : 'starting'
+}
+
+export function statusOf(parts: Parts): NodeStatus {
+  const { ticker, identity, core, applier } = parts
+  return {
+    state: stateOf(parts),
+    isQuiesced: ticker.isQuiesced,
+    clusterId: identity.clusterId,
+    ...core.status(),
+    confIndex: applier.membership.confIndex,
+  }
+}
+
+export function healthOf({ lifecycle, peers, writes }: Parts): Health {
+  if (!lifecycle.isRunning) return 'stopped'
+  if (lifecycle.isRemoved) return 'removed'
+  if (peers.activeLeader === null && peers.hasNoQuorum) return 'no-quorum'
+  if (!lifecycle.hasCaughtUp || writes.snapshots.length > 0) return 'starting'
+  return peers.activeLeader === null ? 'electing' : 'ready'
+}
+
+export function metricsOf({ latencies }: Config<'latencies'>, parts: Parts): Metrics {
+  const { core, peers, applier, monitor, snapshots, checksums, proposals, reads, writes } = parts
+  const { id: self, role, term, commit, lastIndex, progress } = core.status()
+  return {
+    isLeader: role === 'leader',
+    hasLeader: peers.activeLeader !== null,
+    term,
+    commitIndex: commit,
+    appliedIndex: applier.index,
+    leaderChanges: monitor.leaderChanges,
+    snapshotsInstalled: snapshots.installed,
+    stateMismatches: checksums.mismatches,
+    fsync: latencies.fsync.summary(),
+    commit: latencies.commit.summary(),
+    apply: latencies.apply.summary(),
+    pendingProposals: proposals.size,
+    pendingReads: reads.size,
+    pendingWrites: writes.inFlight,
+    applyBacklog: Math.max(0, commit - applier.index),
+    followers: progress
+      .filter(({ id }) => id !== self)
+      .map(({ id, match }) => ({
+        id,
+        name: peers.nameOf(id),
+        lagEntries: lastIndex - match,
+        isActive: peers.isActive(id),
+      })),
+  }
+}

@@ -1,0 +1,110 @@
+/** Finds a voter that can take over as leader, and hands over to one when the leader's disk stalls (thesis §3.10). */
+
+import type { LogIndex, NodeId } from '../../core/types.ts'
+import { RefusedError } from '../api/errors.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { RpcClient } from '../cluster/rpc.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Ticker } from '../runtime/ticker.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+import type { Reader } from './reader.ts'
+
+type Options = Config<'id' | 'log' | 'electionTimeoutMs' | 'diskStallTimeoutMs' | 'assertCanLead'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: CoreHandle
+  readonly ticker: Pick<Ticker, 'recordActivity'>
+  readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
+  readonly applier: Pick<Applier, 'index'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly rpc: RpcClient
+  readonly reader: Pick<Reader, 'barrier'>
+}
+
+export class Succession {
+  readonly #options: Options
+  readonly #parts: Parts
+  #isHandingOver = false
+
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /**
+   * Whether this node is a leader whose disk has stalled for so long that it must send no messages.
+   *
+   * Heartbeats need no disk. If no voter accepts the transfer, they would keep this node in office, although it cannot
+   * apply entries or serve its own callers. Without them, the followers time out and elect another leader.
+   */
+  get mustBeSilent(): boolean {
+    return this.#isLeaderStalledFor(2 * this.#options.diskStallTimeoutMs)
+  }
+
+  /**
+   * Returns the first voter that confirms that it has applied as much as this leader and could take over, or `null`.
+   *
+   * The core only requires a matching log. A voter that has one may still be restoring a snapshot or shutting down, and
+   * the cluster would be unavailable for as long as that voter leads it.
+   */
+  async findTransferee(targets: readonly NodeId[] | null): Promise<NodeId | null> {
+    const { id: self, electionTimeoutMs } = this.#options
+    const { core, ticker, applier, rpc } = this.#parts
+    ticker.recordActivity()
+    const { confState, progress } = core.status()
+    const candidates = progress
+      .filter(({ id }) => id !== self && (targets?.includes(id) ?? true) && confState.voters.includes(id))
+      .toSorted((a, b) => b.match - a.match)
+    const request = { type: 'readyToLead', index: applier.index } as const
+    const responses = candidates.map(({ id }) =>
+      rpc.request(id, request, 2 * electionTimeoutMs).then(() => id),
+    )
+    return Promise.any(responses).catch(() => null)
+  }
+
+  /**
+   * Resolves once this node has applied `index` and could take over.
+   * @throws RefusedError if it cannot
+   */
+  async confirmReady(index: LogIndex): Promise<void> {
+    const { id, electionTimeoutMs, assertCanLead } = this.#options
+    const { lifecycle, tasks, writes, peers, reader } = this.#parts
+    await reader.barrier(index, tasks.context(2 * electionTimeoutMs))
+    assertCanLead()
+    lifecycle.assertServing()
+    if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
+      throw new RefusedError('invalid-transferee', `Node ${peers.nameOf(id)} is waiting for its storage`)
+  }
+
+  onTimer(): void {
+    if (!this.#isHandingOver && this.#isLeaderStalledFor(this.#options.diskStallTimeoutMs))
+      void this.#parts.tasks.spawn(this.#handOver())
+  }
+
+  #isLeaderStalledFor(ms: number): boolean {
+    const { core, writes } = this.#parts
+    return core.leader === this.#options.id && (writes.age ?? 0) >= ms
+  }
+
+  async #handOver(): Promise<void> {
+    const { id, log, diskStallTimeoutMs, electionTimeoutMs } = this.#options
+    const { tasks, core, peers } = this.#parts
+    this.#isHandingOver = true
+    const target = await this.findTransferee(null)
+    if (target !== null && core.leader === id) {
+      log(
+        'warn',
+        `a write has stalled for ${diskStallTimeoutMs} ms; transferring leadership to node ${peers.nameOf(target)}`,
+      )
+      core.request((raw) => raw.transferLeadership(target))
+    }
+    await tasks.sleep(electionTimeoutMs)
+    this.#isHandingOver = false
+  }
+}

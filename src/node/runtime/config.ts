@@ -1,0 +1,73 @@
+/** The configuration of a running node: the application's options, and what the code that embeds the node provides. */
+
+import type { Logger } from '../api/logger.ts'
+import type { Member } from '../api/members.ts'
+import { createLatencies, type Latencies } from '../api/metrics.ts'
+import type { ResolvedNodeOptions } from '../api/options.ts'
+import { Scheduler } from './scheduler.ts'
+import { createSnapshotSlots, type SnapshotSlots } from './slots.ts'
+
+/** The resources that a node may share with others in its process, and the decisions that are left to their owner. */
+export interface Environment {
+  readonly scheduler: Scheduler
+  readonly latencies: Latencies
+  readonly snapshotSlots: SnapshotSlots
+  readonly maxSnapshotChunkBytes: number
+  /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
+  readonly proposalQuota: {
+    /** @throws RefusedError if the bytes are not available */
+    reserve(held: number, size: number): void
+    release(held: number, size: number): void
+  }
+  /**
+   * Whether the node itself reports lost peers, and asks its peers why a leader is silent. Otherwise the environment
+   * detects failures, and stops a node that has been removed.
+   */
+  readonly watchesPeers: boolean
+  /** Returns the address under which the transport reaches a member. */
+  readonly addressOf: (member: Omit<Member, 'role'>) => string | null
+  /** Throws RefusedError to refuse a leadership transfer to this node. */
+  readonly assertCanLead: () => void
+  /** Throws to refuse a membership change that the application has requested. */
+  readonly assertCanChangeMembership: (change: unknown) => void
+  readonly phrases: Phrases
+}
+
+/** The parts of log and error messages that depend on what the node is used for. */
+export interface Phrases {
+  readonly bootstrapping: string
+  readonly removed: readonly [level: keyof Logger, message: string]
+  readonly failed: string
+  /** Explains a timeout while the node has no cluster. */
+  readonly waiting: string
+  /** Explains a timeout while the node has no leader, unless that is obvious to the caller. */
+  readonly leaderless: string | null
+}
+
+export type NodeConfig = ResolvedNodeOptions & Environment
+
+/** The settings that one part of a node uses. */
+export type Config<Name extends keyof NodeConfig> = Pick<NodeConfig, Name>
+
+/** Returns the configuration of a node that shares nothing. */
+export function standalone(options: ResolvedNodeOptions): NodeConfig {
+  return {
+    ...options,
+    scheduler: new Scheduler(options.clock, options.tickMs),
+    latencies: createLatencies(),
+    snapshotSlots: createSnapshotSlots(Infinity),
+    maxSnapshotChunkBytes: 1024 * 1024,
+    proposalQuota: { reserve() {}, release() {} },
+    watchesPeers: true,
+    addressOf: ({ address }) => address,
+    assertCanLead() {},
+    assertCanChangeMembership() {},
+    phrases: {
+      bootstrapping: 'bootstrapping a new cluster',
+      removed: ['warn', 'this node has been removed from the cluster and refuses all requests'],
+      failed: 'the node has stopped',
+      waiting: 'this node has not bootstrapped or joined a cluster',
+      leaderless: null,
+    },
+  }
+}

@@ -1,0 +1,94 @@
+/** Access to the core for everything except the driver, which alone steps it and takes its Readys. */
+
+import { invariant } from '../../core/errors.ts'
+import type { RawNode } from '../../core/raw-node.ts'
+import type { Status } from '../../core/status.ts'
+import type { NodeId, Term } from '../../core/types.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { Lifecycle } from './lifecycle.ts'
+import type { Loop } from './loop.ts'
+
+/** The methods of the core that request an action. The outcome appears in a later Ready. */
+export type CoreRequests = Pick<
+  RawNode,
+  'propose' | 'proposeBatch' | 'proposeConfChange' | 'readIndex' | 'transferLeadership' | 'reportSnapshot'
+>
+
+/** The methods of the core that depend on time. */
+type CoreTiming = Pick<RawNode, 'tick' | 'releaseLease' | 'campaign'>
+
+export class CoreHandle {
+  readonly #loop: Loop
+  #raw: RawNode | null = null
+  /** Reported before the core exists, and after the node has stopped. */
+  #fixedStatus: Status | null
+  /** The status as of the latest change of role or leader. */
+  #view: Status
+  #leader: NodeId | null = null
+
+  constructor(initial: Status, lifecycle: Lifecycle, loop: Loop, events: EventQueue) {
+    this.#fixedStatus = initial
+    this.#view = initial
+    this.#loop = loop
+    lifecycle.onStopped(() => {
+      const { role, term } = this.#freeze()
+      if (role !== 'follower') events.enqueue('roleChanged', { from: role, to: 'follower', term })
+    })
+  }
+
+  /** The leader as of the latest Ready. */
+  get leader(): NodeId | null {
+    return this.#leader
+  }
+
+  /** The term in which the node's role or leader last changed. */
+  get leaderTerm(): Term {
+    return this.#view.term
+  }
+
+  /** For the ticker, which runs just before a pass or keeps the timer running, so that no pass is scheduled here. */
+  get timing(): CoreTiming {
+    return this.#active()
+  }
+
+  status(): Status {
+    return this.#fixedStatus ?? this.#active().status()
+  }
+
+  /** Calls the core outside a pass, and schedules one to handle the result. */
+  request<T>(action: (core: CoreRequests) => T): T {
+    const result = action(this.#active())
+    this.#loop.wake()
+    return result
+  }
+
+  /** Called by the driver when it has created the core. */
+  attach(raw: RawNode): void {
+    this.#raw = raw
+    this.#fixedStatus = null
+  }
+
+  /** Called by the driver for each Ready that changes the role or the leader. */
+  setLeader(leader: NodeId | null): void {
+    this.#view = this.status()
+    this.#leader = leader
+  }
+
+  #active(): RawNode {
+    invariant(this.#raw !== null, 'the core is used only once the node is active')
+    return this.#raw
+  }
+
+  /** Makes the node report itself as a follower without a leader, and returns its last real status. */
+  #freeze(): Status {
+    let last = this.#view
+    try {
+      last = this.status()
+    } catch {
+      // The core has no status after a storage failure.
+    }
+    this.#fixedStatus = { ...last, role: 'follower', leader: null, votes: [], progress: [], transferee: null }
+    this.#leader = null
+    return last
+  }
+}

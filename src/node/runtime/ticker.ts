@@ -1,0 +1,113 @@
+/** Turns elapsed time into ticks of the core. */
+
+import type { PeerMessage } from '../../core/messages.ts'
+import type { TraceEvent } from '../../core/trace.ts'
+import type { Config } from './config.ts'
+import type { CoreHandle } from './core-handle.ts'
+import type { Lifecycle } from './lifecycle.ts'
+import type { Loop } from './loop.ts'
+
+type Options = Config<'id' | 'clock' | 'tickMs' | 'raft'>
+
+export interface TickerParts {
+  readonly lifecycle: Lifecycle
+  readonly loop: Loop
+  readonly core: CoreHandle
+}
+
+/** What a node is waiting for, which determines whether it can do with fewer ticks. */
+export interface PendingWork {
+  /** A proposal or a read cannot complete without a leader. */
+  readonly needsLeader: boolean
+  /** An operation such as a membership change may be waiting for a follower that is not active. */
+  readonly needsFollowers: boolean
+  /** The node is bootstrapping or joining a cluster. */
+  readonly isForming: boolean
+  readonly isWriting: boolean
+  /** A retry or a condition is due sooner than the next heartbeat. */
+  readonly needsEveryTick: boolean
+  /** Something besides the core is waiting for time to pass. */
+  readonly hasDeadlines: boolean
+}
+
+/**
+ * Runs the timer at every tick for as long as the node runs. A subclass may tick less often, or not at all while the node
+ * is idle. It may also delay or start elections through the hooks, which cannot affect safety: Raft assumes nothing about
+ * timing and tolerates lost messages (§5.6). Leases are the exception, so a ticker that omits ticks releases the lease.
+ */
+export class Ticker {
+  protected lastTickAt = 0
+  readonly #options: Options
+  readonly #parts: TickerParts
+
+  constructor(options: Options, parts: TickerParts) {
+    this.#options = options
+    this.#parts = parts
+  }
+
+  /** Whether ticking is suspended until {@link Ticker.recordActivity} is called. */
+  get isQuiesced(): boolean {
+    return false
+  }
+
+  start(_pending: () => PendingWork): void {
+    this.lastTickAt = this.#options.clock.now()
+    this.#parts.loop.setRate('every-tick')
+  }
+
+  /**
+   * Ticks for the time that has passed. The driver calls it before it gives the core any input.
+   *
+   * The core measures a lease in ticks (thesis §6.4.1). Suppose that a leader's process is paused for several seconds, and
+   * that its followers elect another leader, which commits a write. If the old leader handled a waiting read before it
+   * counted the missed ticks, its lease would still appear valid, and it would return stale data.
+   */
+  catchUp(): void {
+    if (this.isQuiesced) return
+    const { clock, tickMs } = this.#options
+    const { lifecycle, core } = this.#parts
+    const overdue = Math.floor((clock.now() - this.lastTickAt) / tickMs)
+    if (overdue <= 0) return
+    this.lastTickAt += overdue * tickMs
+    if (!lifecycle.isActive) return
+    const limit = this.maxOverdueTicks()
+    for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()
+    if (overdue > limit) core.timing.releaseLease()
+  }
+
+  /** Reports work that needs the cluster, such as a proposal. */
+  recordActivity(): void {}
+
+  /** Called when the timer fires, before the pass. Returns messages to send. */
+  beforeTimer(): readonly PeerMessage[] {
+    return []
+  }
+
+  /** Called when the timer fires, after the pass. */
+  afterTimer(): void {}
+
+  /** Called for each message from a member of the cluster. Returns false to drop it. */
+  beforeStep(_message: PeerMessage): boolean {
+    return true
+  }
+
+  afterStep(_message: PeerMessage): void {}
+
+  /** Called when the node learns of a new leader. Returns messages to send. */
+  leaderElected(): readonly PeerMessage[] {
+    return []
+  }
+
+  /** Receives the trace events of the core. */
+  trace(_event: TraceEvent): void {}
+
+  /**
+   * Returns the number of missed ticks that are made up for after a pause. A leader counts enough of them to notice that
+   * it has lost its quorum. A follower counts less than an election timeout: the leader's heartbeats are probably waiting
+   * in its socket, and it would otherwise start an election before it has read them.
+   */
+  protected maxOverdueTicks(): number {
+    const { id, raft } = this.#options
+    return this.#parts.core.leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)
+  }
+}

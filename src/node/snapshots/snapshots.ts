@@ -1,0 +1,420 @@
+/**
+ * The snapshots in progress (§7): taking one, exporting one for a backup, sending one to a follower, and receiving and
+ * installing the leader's. This file decides when each may start. `snapshotter.ts` stores the data and compacts the log,
+ * and `snapshot-transfer.ts` moves the data over the network.
+ */
+
+import { describeCause, invariant, isRaftError } from '../../core/errors.ts'
+import type { MsgSnap } from '../../core/messages.ts'
+import type { NodeId, Snapshot } from '../../core/types.ts'
+import { RefusedError, StateMismatchError, withoutFix } from '../api/errors.ts'
+import type { EventQueue } from '../api/events.ts'
+import type { Identity } from '../cluster/identity.ts'
+import type { Peers } from '../cluster/peers.ts'
+import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
+import type { Proposals } from '../requests/proposals.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle } from '../runtime/core-handle.ts'
+import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import {
+  abortCancellation,
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../runtime/waiters.ts'
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applier } from '../state/applier.ts'
+import {
+  type SendResult,
+  SnapshotReceiver,
+  SnapshotSender,
+  type TransferOptions,
+} from './snapshot-transfer.ts'
+import { isMarker, type SnapshotResult, Snapshotter, type SnapshotterOptions } from './snapshotter.ts'
+
+type Options = SnapshotterOptions & TransferOptions & Config<'id' | 'clock' | 'log' | 'snapshotSlots'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly events: EventQueue
+  readonly tasks: Tasks
+  readonly core: CoreHandle
+  readonly writes: WriteQueue
+  readonly applier: Applier
+  readonly identity: Pick<Identity, 'setRestoring'>
+  readonly peers: Peers
+  readonly rpc: RpcClient
+  readonly proposals: Pick<Proposals, 'restored'>
+}
+
+/** The time after which a snapshot no longer counts toward the limit, so that one that hangs does not block all others. */
+const maxSlotMs = 60_000
+
+const incomplete = (cancellation: Cancellation): Error =>
+  refusalError('The snapshot is not complete', cancellation)
+
+export class Snapshots {
+  passNow = (): void => {} // PHASE1
+  readonly #options: Options
+  readonly #parts: Parts
+  readonly #snapshotter: Snapshotter
+  readonly #sender: SnapshotSender
+  readonly #receiver: SnapshotReceiver
+  /** Whether the state is being captured, for the log or for a copy. */
+  #isTaking = false
+  /** The latest message for each follower that is being sent a snapshot. */
+  readonly #outgoing = new Map<NodeId, MsgSnap>()
+  #installed = 0
+
+  constructor(options: Options, parts: Parts) {
+    const { lifecycle, tasks, applier, peers, rpc } = parts
+    this.#options = options
+    this.#parts = parts
+    this.#snapshotter = new Snapshotter(options, applier, peers)
+    this.#sender = new SnapshotSender(options, this.#snapshotter.store, rpc)
+    this.#receiver = new SnapshotReceiver(options, this.#snapshotter.store)
+    lifecycle.onStopped(() => {
+      this.#snapshotter.stop()
+      void tasks.spawn(this.#receiver.stop())
+    })
+  }
+
+  /** The number of snapshots from a leader that this node has installed. */
+  get installed(): number {
+    return this.#installed
+  }
+
+  get isSending(): boolean {
+    return this.#outgoing.size > 0
+  }
+
+  /** Whether a transfer must be timed out, or a snapshot is waiting for its turn. */
+  get hasDeadlines(): boolean {
+    return this.#receiver.isActive || this.#snapshotter.isDue
+  }
+
+  // Startup.
+
+  /** Stores the state of a new cluster. The caller writes the returned snapshot to the log. */
+  saveInitial(): Promise<Snapshot> {
+    return this.#retry('store the initial snapshot', () => this.#snapshotter.saveInitial())
+  }
+
+  /** Restores the snapshot in the log, unless the database is ahead of it, and deletes the data that a crash left behind. */
+  async load(): Promise<void> {
+    const { lifecycle, applier } = this.#parts
+    invariant(!lifecycle.isActive, 'snapshot data is pruned only before any other snapshot can be in use')
+    const snapshot = this.#snapshotter.latest
+    if (snapshot !== null) {
+      // A node that has just bootstrapped a cluster in memory restores its own snapshot, so that a faulty `restore` is
+      // noticed at once rather than at the first restart.
+      if (applier.database !== null && applier.index > 0) this.#snapshotter.adopt(snapshot)
+      else await this.#restore(snapshot)
+    }
+    await this.#snapshotter.prune()
+  }
+
+  // Taking.
+
+  recordApplied(entries: number, bytes: number): void {
+    this.#snapshotter.recordApplied(entries, bytes)
+  }
+
+  /** Makes a snapshot due, because a follower needs a newer one than the log has. */
+  request(): void {
+    this.#snapshotter.request()
+  }
+
+  /** Starts a snapshot if the policy calls for one. Part of each pass. */
+  takeIfDue(): void {
+    if (this.#canTake() && this.#snapshotter.isDue) void this.#take()
+  }
+
+  /** Resolves with a snapshot that includes everything applied before the call, or `null` if nothing is applied. */
+  async take(context: RequestContext): Promise<Snapshot | null> {
+    const { tasks, applier } = this.#parts
+    const { index } = applier
+    const isNeeded = (): boolean => index > (this.#snapshotter.latest?.index ?? 0)
+    while (isNeeded()) {
+      await tasks.until(
+        () => this.#canTake(),
+        context,
+        (cancellation) => refusalError('Another snapshot is in progress', cancellation),
+      )
+      if (!this.#canTake() || !isNeeded()) continue
+      const result = await tasks.race(this.#take(), context, (cancellation) =>
+        unknownOutcomeError('A snapshot was started', cancellation),
+      )
+      if ('error' in result) throw result.error
+    }
+    return this.#snapshotter.latest
+  }
+
+  /** Yields `encode(snapshot, data)` for a snapshot of the current state. A slow reader does not delay the node. */
+  async *export(
+    context: RequestContext,
+    encode: (snapshot: Snapshot, data: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+  ): AsyncGenerator<Uint8Array> {
+    const { tasks, applier } = this.#parts
+    const isPossible = (): boolean => this.#canTake() && applier.index > 0
+    while (!isPossible()) await tasks.until(isPossible, context, incomplete)
+    const copy = this.#exclusively(() => this.#snapshotter.takeCopy())
+    try {
+      const snapshot = await tasks.race(copy, context, incomplete)
+      for await (const chunk of encode(snapshot, this.#snapshotter.store.read(snapshot.data))) {
+        if (context.signal?.aborted === true) throw incomplete(abortCancellation(context.signal))
+        yield chunk
+      }
+    } finally {
+      void tasks.spawn(
+        copy.then(
+          ({ data }) => this.#snapshotter.discard(data),
+          () => {},
+        ),
+      )
+    }
+  }
+
+  #canTake(): boolean {
+    const { lifecycle, writes, applier } = this.#parts
+    const isBusy = this.#isTaking || applier.isBusy || writes.snapshots.length > 0
+    const hasSlot = this.#options.snapshotSlots.taking.isAvailable
+    return !isBusy && hasSlot && lifecycle.isActive && !lifecycle.hasStopped()
+  }
+
+  /** Runs an operation that captures the state. */
+  #exclusively<T>(operation: () => Promise<T>): Promise<T> {
+    invariant(this.#canTake(), 'the state is captured by one operation at a time, and not during a restore')
+    const { tasks } = this.#parts
+    this.#isTaking = true
+    tasks.wake()
+    const result = operation().finally(() => {
+      this.#isTaking = false
+      tasks.wake()
+    })
+    const holdSlot = (): Promise<T> => tasks.race(result, tasks.backgroundContext(maxSlotMs), incomplete)
+    this.#options.snapshotSlots.taking.run(holdSlot).catch(() => {})
+    void tasks.spawn(Promise.allSettled([result]))
+    return result
+  }
+
+  #take(): Promise<SnapshotResult> {
+    const { lifecycle, events, tasks, core, peers } = this.#parts
+    const startedAt = this.#options.clock.now()
+    const taken = this.#exclusively(async () => {
+      const result = await this.#snapshotter.take()
+      if (!('snapshot' in result) || result.snapshot === null || lifecycle.hasStopped()) return result
+      const { index, term } = result.snapshot
+      const followers = core
+        .status()
+        .progress.filter(({ id }) => peers.isActive(id) || this.#outgoing.has(id))
+      this.#snapshotter.compact(index, followers)
+      const action = isMarker(result.snapshot) ? 'synced the state machine' : 'took a snapshot'
+      this.#logCompletion(`${action} at index ${index}`, { index, term }, startedAt)
+      events.enqueue('snapshotTaken', { index, term })
+      await this.#snapshotter.deleteObsolete()
+      return result
+    })
+    // An error that `take` does not return is fatal.
+    void tasks.spawn(taken.then(() => this.passNow())) // PHASE1
+    return taken
+  }
+
+  // Sending.
+
+  /** Transfers the data of a MsgSnap to the follower, and reports the outcome to the core. */
+  send(message: MsgSnap): void {
+    void this.#parts.tasks.spawn(this.#send(message))
+  }
+
+  async #send(message: MsgSnap): Promise<void> {
+    const { to, term } = message
+    const { clock, electionTimeoutMs, snapshotSlots } = this.#options
+    const { lifecycle, tasks, core, peers } = this.#parts
+    const slots = snapshotSlots.sending
+    const isNeeded = (): boolean => {
+      if (lifecycle.hasStopped() || this.#outgoing.get(to) !== message) return false
+      const { term: currentTerm, progress } = core.status()
+      return currentTerm === term && progress.some(({ id, state }) => id === to && state === 'StateSnapshot')
+    }
+    this.#outgoing.set(to, message)
+    const startedAt = clock.now()
+    const peer = peers.nameOf(to)
+    let snapshot = message.snapshot
+    let result: SendResult = { type: 'cancelled' }
+    try {
+      const readable = await this.#readable(snapshot, isNeeded)
+      while (!slots.isAvailable && isNeeded()) await tasks.when(() => slots.isAvailable || !isNeeded())
+      if (readable !== null) {
+        snapshot = readable
+        const pause = (ms: number): Promise<boolean> => tasks.sleep(ms).then(isNeeded)
+        result = await slots.run(() => this.#sender.send({ ...message, snapshot }, pause))
+      }
+    } catch (error) {
+      result = { type: 'failed', error }
+    }
+    const { index } = snapshot
+    if (result.type === 'sent')
+      this.#logCompletion(`sent the snapshot at index ${index} to node ${peer}`, { peer, index }, startedAt)
+    else if ('error' in result && isNeeded()) {
+      await this.#sendFailed(snapshot, peer, result)
+      // The core retries after the next heartbeat, but the cause is likely to last longer.
+      await tasks.sleep(electionTimeoutMs)
+    }
+    if (isNeeded())
+      (core.timing as never as import('../runtime/core-handle.ts').CoreRequests).reportSnapshot(
+        to,
+        result.type === 'sent' ? 'finish' : 'failure',
+      ) // PHASE1
+    if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
+    // After a failure, the copy is kept for the next attempt.
+    if (this.#outgoing.size === 0 && !('error' in result)) await this.#snapshotter.setCopy(null)
+  }
+
+  async #sendFailed(
+    snapshot: Snapshot,
+    peer: string,
+    { type, error }: Extract<SendResult, { error: unknown }>,
+  ): Promise<void> {
+    const { log } = this.#options
+    const { core } = this.#parts
+    const { index } = snapshot
+    const problem = `could not send the snapshot at index ${index} to node ${peer}: ${withoutFix(error)}`
+    const fields = { peer, index, err: error }
+    // A snapshot may have become unreadable only because a newer one has replaced it.
+    const isDamaged = type === 'unreadable' && index >= (this.#snapshotter.latest?.index ?? 0)
+    if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
+    log('warn', `${problem}; replacing it with a new snapshot`, fields)
+    // The snapshot in the log can only be replaced at a later index, which an idle cluster would never reach.
+    if (core.status().lastIndex === index)
+      (core.timing as never as import('../runtime/core-handle.ts').CoreRequests).propose(new Uint8Array()) // PHASE1
+    await this.#snapshotter.markUnreadable(snapshot)
+  }
+
+  /** Returns a snapshot with data at or after the index of `snapshot`, or `null` if it is no longer needed. */
+  async #readable(snapshot: Snapshot, isNeeded: () => boolean): Promise<Snapshot | null> {
+    const { tasks, applier } = this.#parts
+    const snapshotter = this.#snapshotter
+    const canCopy = (): boolean => this.#canTake() && applier.index >= snapshot.index
+    for (;;) {
+      const readable = snapshotter.readable(snapshot)
+      if (readable !== null) return readable
+      if (canCopy()) await this.#exclusively(async () => snapshotter.setCopy(await snapshotter.takeCopy()))
+      else await tasks.when(() => canCopy() || !isNeeded())
+      if (!isNeeded()) return null
+    }
+  }
+
+  // Receiving and installing.
+
+  /**
+   * Stores a part of the leader's snapshot.
+   * @param deliver - called after the last part. If the core accepts the message, its write has started on return
+   * @throws RefusedError if the transfer cannot start or continue
+   */
+  async receive(
+    peer: NodeId,
+    request: SnapshotRequest,
+    payloads: readonly Uint8Array[],
+    deliver: (message: MsgSnap) => void,
+  ): Promise<void> {
+    const { id, log } = this.#options
+    const { lifecycle, tasks, core, writes, peers } = this.#parts
+    const { term, offset, last } = request
+    if (term < core.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
+    // This bounds the number of snapshots on disk.
+    if (offset === 0 && writes.snapshots.length > 0)
+      throw new RefusedError('overloaded', `Node ${peers.nameOf(id)} is restoring an earlier snapshot`)
+    const data = await this.#receiver.receive(peer, request, payloads).catch((err: unknown) => {
+      if (!(err instanceof RefusedError))
+        log('warn', `could not store a snapshot from node ${peers.nameOf(peer)}: ${describeCause(err)}`, {
+          err,
+        })
+      throw err
+    })
+    if (data === null || last === null) return
+    const snapshot = { index: last.index, term: last.term, confState: last.confState, data }
+    deliver({ type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot })
+    const isAccepted = writes.snapshots.some((accepted) => accepted.data === data)
+    if (!isAccepted && !lifecycle.hasStopped()) await tasks.spawn(this.#snapshotter.discard(data))
+  }
+
+  /** Aborts an incoming transfer whose sender has gone silent. */
+  expire(): void {
+    this.#receiver.expire(this.#options.clock.now())
+  }
+
+  /** Starts to restore a snapshot that is durable in the log, once nothing else uses the state machine. Part of each pass. */
+  installIfReady(): void {
+    const { tasks, writes, applier } = this.#parts
+    const snapshot = writes.snapshotToRestore
+    if (snapshot === null || snapshot.index <= applier.index) return
+    // A view of a database may read the very files that a restore replaces.
+    const hasOpenView = this.#isTaking && applier.database !== null
+    // The entries that the core has already handed out precede the snapshot. If they were applied after the restore, they
+    // would change a state that already includes them.
+    if (applier.isWritable && !applier.hasBacklog && !hasOpenView) void tasks.spawn(this.#install(snapshot))
+  }
+
+  async #install(snapshot: Snapshot): Promise<void> {
+    const { lifecycle, events, writes, applier, peers, proposals } = this.#parts
+    const { index, term } = snapshot
+    const startedAt = this.#options.clock.now()
+    await this.#restore(snapshot)
+    if (lifecycle.hasStopped()) return
+    peers.update(applier.membership)
+    // No pass may run between these two calls. It could apply an entry of a later term, and a proposal that the snapshot
+    // includes would then be taken for lost, submitted again, and applied twice.
+    writes.restored()
+    proposals.restored(snapshot)
+    this.#installed++
+    this.#logCompletion(`restored the leader's snapshot at index ${index}`, { index, term }, startedAt)
+    events.enqueue('snapshotInstalled', { index, term })
+    this.passNow() // PHASE1
+    await this.#snapshotter.deleteObsolete()
+  }
+
+  async #restore(snapshot: Snapshot): Promise<void> {
+    const { applier, identity } = this.#parts
+    const { index } = snapshot
+    if (isMarker(snapshot))
+      throw new StateMismatchError(
+        `The log was compacted after an on-disk state machine had applied index ${index}, but the state machine is empty or behind`,
+        'Start the node with its current database. If that is lost, delete the log and the database to rejoin the cluster, or restore a backup',
+      )
+    // A restore overwrites a database in several steps. After a crash between them, the database may hold half of the
+    // snapshot under an applied index that looks valid. The flag makes the next start repeat the restore instead.
+    const setRestoring = async (isRestoring: boolean): Promise<void> => {
+      if (applier.database !== null) await identity.setRestoring(isRestoring)
+    }
+    await this.#retry(`read the snapshot at index ${index}`, () =>
+      this.#snapshotter.restore(snapshot, () => setRestoring(true)),
+    )
+    await setRestoring(false)
+  }
+
+  /** Repeats an operation on the snapshot store after transient errors, such as a full disk or a lack of descriptors. */
+  async #retry<T>(description: string, operation: () => Promise<T>): Promise<T> {
+    const { log, electionTimeoutMs } = this.#options
+    const { lifecycle, tasks } = this.#parts
+    for (;;) {
+      try {
+        return await operation()
+      } catch (error) {
+        const isPermanent =
+          isRaftError(error) && error.code !== 'ERR_WAL_FULL' && error.code !== 'ERR_WAL_FAILED'
+        if (isPermanent || !lifecycle.isStarted) throw error
+        log('warn', `could not ${description}; retrying: ${describeCause(error)}`, { err: error })
+        await tasks.sleep(electionTimeoutMs)
+        if (lifecycle.hasStopped()) throw error
+      }
+    }
+  }
+
+  #logCompletion(message: string, fields: object, startedAt: number): void {
+    const { clock, log } = this.#options
+    log('info', message, { ...fields, durationMs: Math.round(clock.now() - startedAt) })
+  }
+}
