@@ -12,6 +12,9 @@ const layer = (path, ...allowed) => ({
   to: { path: '^src/', pathNot: [path, base, ...allowed].map((target) => `^src/${target}`) },
 })
 
+/** The folders of `node/`, from the bottom up. */
+const nodeFolders = 'util api runtime state cluster requests snapshots formation driver operations'.split(' ')
+
 const rules = [
   layer(base),
   layer('core/'),
@@ -25,6 +28,11 @@ const rules = [
   layer('storage/fs/'),
   layer('transport/', interfaces, 'codec/'),
   layer('node/', core, 'core/confchange/', interfaces, 'codec/'),
+  ...nodeFolders.map((folder, i) => ({
+    name: 'node-folders',
+    from: { path: `^src/node/${folder}/` },
+    to: { path: '^src/node/', pathNot: `^src/node/(${nodeFolders.slice(0, i + 1).join('|')})/` },
+  })),
   layer('host/', core, interfaces, 'codec/', 'node/', 'storage/mem-storage'),
   layer('server/', interfaces, 'node/', 'host/', 'storage/', 'transport/tcp/'),
   layer('testing/', core, interfaces, 'node/', 'storage/mem-storage', 'transport/mem-transport'),

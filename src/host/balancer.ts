@@ -1,30 +1,11 @@
 /** Spreads the leaders of groups evenly over the hosts, and moves them away from hosts that are draining. */
 
-import { decodeText, encodeText } from '../codec/bytes.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import { type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import { forEachConcurrently, type Replicas } from './replicas.ts'
-
-/** The groups that a host leads, each with the hosts that could take over. */
-export interface LeaderReport {
-  readonly host: string
-  readonly isDraining: boolean
-  readonly groups: readonly (readonly [group: string, candidates: readonly string[]])[]
-}
-
-export interface Transfer {
-  readonly group: string
-  readonly from: string
-  readonly to: string
-}
-
-/** A host responds with its report, after it has carried out the transfers. */
-interface Request {
-  readonly transfers: readonly Transfer[]
-  readonly timeoutMs: number
-}
+import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
 
 const maxConcurrentTransfers = 64
 /** A transfer may fail, or an election may intervene. */
@@ -56,9 +37,8 @@ export class Balancer {
     return reports
   }
 
-  async serve(bytes: Uint8Array): Promise<Uint8Array> {
-    const { transfers, timeoutMs } = JSON.parse(decodeText(bytes)) as Request
-    return encodeText(JSON.stringify(await this.#execute(transfers, this.#catalog.tasks.context(timeoutMs))))
+  serve({ transfers, timeoutMs }: BalanceRequest): Promise<LeaderReport> {
+    return this.#execute(transfers, this.#catalog.tasks.context(timeoutMs))
   }
 
   /** Sends each reachable host its transfers, and returns the reports of those that respond. */
@@ -72,9 +52,8 @@ export class Balancer {
       const timeoutMs = own.length > 0 ? remainingMs : Math.min(remainingMs / 2, electionTimeoutMs)
       const controller = new AbortController()
       const cancel = clock.setTimer(timeoutMs, () => controller.abort())
-      const request = encodeText(JSON.stringify({ transfers: own, timeoutMs } satisfies Request))
-      const response = await this.#multiplexer.requestHost(host, request, controller.signal).finally(cancel)
-      return JSON.parse(decodeText(response)) as LeaderReport
+      const request = { type: 'balance', transfers: own, timeoutMs } as const
+      return this.#multiplexer.requestBalance(host, request, controller.signal).finally(cancel)
     }
     const hosts = membersOf(catalog.applier.membership).filter(({ name }) =>
       this.#multiplexer.isReachable(name),

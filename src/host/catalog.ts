@@ -24,10 +24,10 @@ export interface Replica {
 
 export interface Group {
   readonly name: string
-  /** The id of the first replica. The ids of the other founders follow it. */
+  /** The id of the first replica. The ids of the other initial members follow it. */
   readonly id: NodeId
-  /** The names of the founders' hosts. A group that was restored from a backup has none. */
-  readonly founders: readonly string[]
+  /** The names of the initial members' hosts. A group that was restored from a backup has none. */
+  readonly initialMembers: readonly string[]
   readonly replicas: readonly Replica[]
   /** The names of the hosts that should have a replica. Each has one that is not leaving. */
   readonly target: readonly string[]
@@ -161,14 +161,14 @@ export class Catalog implements StateMachine<CatalogCommand, Refusal | null> {
       ]
     // A late retry of the request that created a group must not replace the deleted one with an empty one.
     if (this.#deleted.has(name) && !reuseName) return this.missing(name)
-    // The first founder campaigns first, so rotating the order spreads the leaders.
+    // The first replica campaigns first, so rotating the order spreads the leaders.
     const offset = isRestored ? 0 : this.#groups.size % hosts.length
     const ordered = [...hosts.slice(offset), ...hosts.slice(0, offset)]
     const target = ordered.map((host) => host.name)
     const group = {
       name,
       id: this.#nextId,
-      founders: isRestored ? [] : target,
+      initialMembers: isRestored ? [] : target,
       replicas: [],
       target,
       version: 0,

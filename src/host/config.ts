@@ -40,6 +40,7 @@ export function hostConfig(
   const pendingBytes = new Budget(limits.maxPendingBytes)
   return {
     ...config,
+    kind: 'RaftHost',
     quiesceAfterMs: limits.quiesceAfterMs,
     pacer: new Pacer(config.scheduler),
     pendingBytes,
@@ -70,6 +71,7 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
   const config = standalone(options)
   return {
     ...config,
+    kind: host.kind,
     scheduler: host.scheduler,
     maxSnapshotChunkBytes: host.maxSnapshotChunkBytes,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),

@@ -36,8 +36,8 @@ export interface BulkItem {
 }
 
 export interface LinkOptions {
-  /** Sends the body of a batch. */
-  readonly send: (body: Uint8Array, signal: AbortSignal, isUrgent: boolean) => Promise<Uint8Array>
+  /** Sends the body of a batch, and resolves with the peer's epoch. */
+  readonly send: (body: Uint8Array, signal: AbortSignal, isUrgent: boolean) => Promise<number>
   /** Reports that urgent messages may have been lost in either direction, or that the peer has restarted or returned. */
   readonly onInterrupted: () => void
   readonly initialEpoch: number
@@ -123,19 +123,20 @@ export class Link {
 
   /**
    * Reads the header of a batch from the peer.
-   * @returns the response, and whether the batch may quiesce replicas. One that was delayed may not, because the
-   * interruption that should resume them has already been reported
+   * @returns the epoch to respond with, and whether the batch may quiesce replicas. A delayed batch may not. The link may
+   * have failed since it was sent, and the interruption has then been reported already. A replica that quiesced now would
+   * not be resumed, and would never notice that its leader is gone
    */
-  receive(reader: ByteReader): { readonly response: Uint8Array; readonly isCurrent: boolean } {
+  receive(reader: ByteReader): { readonly epoch: number; readonly isCurrent: boolean } {
     this.#setPeerEpoch(reader.uvarint())
     const sequence = reader.uvarint()
     const isCurrent = this.#isUp && sequence > this.#peerSequence
     if (isCurrent) this.#peerSequence = sequence
     if (!this.#isUp) this.#keepaliveAt = 0
-    return { response: new ByteWriter(8).uvarint(this.#epoch).view(), isCurrent }
+    return { epoch: this.#epoch, isCurrent }
   }
 
-  /** Call it once per heartbeat interval. */
+  /** Advances time by one heartbeat interval. */
   tick(): void {
     this.#ticks++
     for (const batch of this.#inFlight) if (this.#ticks >= batch.deadline) this.#failed(batch)
@@ -238,7 +239,7 @@ export class Link {
     this.#sent.sentBytes += body.length
     let peerEpoch: number
     try {
-      peerEpoch = new ByteReader(await send(body.view(), batch.controller.signal, isUrgent)).uvarint()
+      peerEpoch = await send(body.view(), batch.controller.signal, isUrgent)
     } catch {
       this.#failed(batch)
       return false

@@ -74,7 +74,8 @@ export class Mover {
     const controller = new AbortController()
     const step = { group: undefined as Group | undefined, controller }
     const context = tasks.context(stepTimeouts * electionTimeoutMs, controller.signal)
-    // After a term change, another leader may have acted on a newer record, so the step is cancelled.
+    // A term change cancels the step. Another leader may have acted on a newer record in between, and if this replica is
+    // elected again, the old step could add a replica that the catalog has already dropped.
     const abort = (): void => controller.abort()
     node.on('termChanged', abort)
     this.#steps.set(name, step)

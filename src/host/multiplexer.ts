@@ -11,21 +11,30 @@ import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
 import { randomId } from '../node/api/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import { encodeErrorResponse } from '../node/cluster/rpc.ts'
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeErrorResponse,
+  encodeRequest,
+  encodeResponse,
+} from '../node/cluster/request-envelope.ts'
+import { nodeRequests, type RpcRequest } from '../node/cluster/rpc.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import { type Membership, membersOf } from '../node/state/membership.ts'
+import { detached } from '../node/util/async-context.ts'
 import { promiseTry } from '../node/util/async.ts'
 import type { Transport, TransportHandler } from '../transport/transport.ts'
 import type { HostConfig } from './config.ts'
 import { type HostPeerMetrics, itemType, Link } from './link.ts'
 import type { ReplicaMessage, ReplicaTicker } from './replica-ticker.ts'
+import { type BalanceRequest, type HostRequest, hostRequests, type LeaderReport } from './requests.ts'
 
-/** The first byte of a request. */
-const requestType = { catalog: 0, batch: 1, replica: 2, host: 3 } as const
+const requests = { ...nodeRequests, ...hostRequests }
 
 /** An upper bound of what the multiplexer adds to a request. */
-const maxHeaderBytes = 64
+const maxHeaderBytes = 160
 
+type Balance = (request: BalanceRequest) => Promise<LeaderReport>
 type CatalogNode = Pick<StartedNode, 'applier' | 'identity'>
 
 /** A started replica. */
@@ -46,7 +55,7 @@ export class Multiplexer {
   readonly #endpoints = new Map<NodeId, Endpoint>()
   readonly #links = new Map<string, Link>()
   #catalog: CatalogNode | null = null
-  #serveHost: (request: Uint8Array) => Promise<Uint8Array> = () => Promise.reject(new Error('not started'))
+  #balance: Balance = () => Promise.reject(new Error('not started'))
   #hosts: { readonly membership: Membership | null; readonly ids: Map<string, NodeId> } = {
     membership: null,
     ids: new Map(),
@@ -79,23 +88,18 @@ export class Multiplexer {
         transport.start(self, {
           ...handler,
           handleRequest: (peer, request, peerName) =>
-            promiseTry(() => this.#serve(handler, peer, request, peerName)),
+            detached(() => this.#serve(handler, peer, request, peerName)).catch(encodeErrorResponse),
         }),
       send: (messages) => transport.send(messages),
-      request: (to, request, signal) =>
-        this.#request(
-          to,
-          new ByteWriter(1 + request.length).byte(requestType.catalog).raw(request).view(),
-          signal,
-        ),
+      request: (to, request, signal) => transport.request?.(to, request, signal) as Promise<Uint8Array>,
       stop: () => transport.stop(),
     }
   }
 
   /** Starts to carry the traffic of groups. */
-  start(catalog: CatalogNode, serveHost: (request: Uint8Array) => Promise<Uint8Array>): void {
+  start(catalog: CatalogNode, balance: Balance): void {
     this.#catalog = catalog
-    this.#serveHost = serveHost
+    this.#balance = balance
     this.#options.scheduler.add(this.#tick, false)
   }
 
@@ -115,11 +119,10 @@ export class Multiplexer {
     return host === this.#options.name || this.#link(host)?.isUp === true
   }
 
-  /** Sends a request to another host itself. */
-  requestHost(host: string, request: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
-    return promiseTry(() =>
-      this.#requestByName(host, this.#header(requestType.host, request.length).raw(request).view(), signal),
-    )
+  /** Asks another host to transfer leaderships, and resolves with its report. */
+  async requestBalance(host: string, request: BalanceRequest, signal: AbortSignal): Promise<LeaderReport> {
+    const response = await this.#send(host, this.#encode(request), signal)
+    return decodeResponse(response, host, hostRequests.balance.response) as LeaderReport
   }
 
   metrics(): readonly HostPeerMetrics[] {
@@ -163,13 +166,9 @@ export class Multiplexer {
         reject(undelivered(`host ${host ?? 'unknown'} is unreachable or its queue is full`))
       const link = host === undefined ? null : this.#link(host)
       if (link === null || host === undefined) return fail()
-      const bytes = this.#header(requestType.replica, request.length)
-        .uvarint(from)
-        .uvarint(to)
-        .raw(request)
-        .view()
+      const bytes = this.#encode({ type: 'relay', from, to }, request)
       const send = (): Promise<void> =>
-        promiseTry(() => this.#requestByName(host, bytes, signal)).then(resolve, reject)
+        promiseTry(() => this.#send(host, bytes, signal)).then(resolve, reject)
       link.sendBulk({ from, bytes, send, fail })
     })
   }
@@ -193,13 +192,10 @@ export class Multiplexer {
     const { random, raft, log } = this.#options
     let isReportedLost = false
     link = new Link({
-      send: (body, signal, isUrgent) =>
-        this.#requestByName(
-          host,
-          this.#header(requestType.batch, body.length).raw(body).view(),
-          signal,
-          isUrgent,
-        ),
+      send: async (body, signal, isUrgent) => {
+        const response = await this.#send(host, this.#encode({ type: 'batch' }, body), signal, isUrgent)
+        return decodeResponse(response, host, hostRequests.batch.response) as number
+      },
       onInterrupted: () => {
         // A host that has just joined is refused until the others have learned of it.
         const isLost = link?.isUp === false && link.hasResponded
@@ -230,67 +226,46 @@ export class Multiplexer {
   }
 
   /** Another cluster assigns the same replica ids, so each request names its cluster. */
-  #header(type: number, bodyLength: number): ByteWriter {
-    return new ByteWriter(maxHeaderBytes + bodyLength)
-      .byte(type)
-      .uvarint(this.#catalog?.identity.cluster?.id ?? 0)
+  #encode(request: HostRequest, ...payloads: Uint8Array[]): Uint8Array {
+    return encodeRequest({ request, fingerprint: this.#catalog?.identity.cluster?.id, payloads })
   }
 
-  #requestByName(
-    host: string,
-    request: Uint8Array,
-    signal?: AbortSignal,
-    isUrgent = false,
-  ): Promise<Uint8Array> {
+  #send(host: string, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     const id = this.#hostIds().get(host)
     if (id === undefined) throw undelivered(`host ${host} is not a member`)
-    return this.#request(id, request, signal, isUrgent)
-  }
-
-  #request(to: NodeId, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
-    return this.#transport.request?.(to, request, signal, isUrgent) as Promise<Uint8Array>
+    return this.#transport.request?.(id, request, signal, isUrgent) as Promise<Uint8Array>
   }
 
   // Inbound.
 
-  #serve(
+  async #serve(
     catalog: TransportHandler,
     peer: NodeId,
-    request: Uint8Array,
+    bytes: Uint8Array,
     peerName?: string,
-  ): Uint8Array | Promise<Uint8Array> {
-    const reader = new ByteReader(request, RangeError)
-    const type = reader.byte()
-    if (type === requestType.catalog)
-      return catalog.handleRequest?.(peer, reader.rest(), peerName) as Promise<Uint8Array>
-    // A request of a single node starts with the length of its header.
-    if (type > requestType.host)
-      return encodeErrorResponse(
-        new RefusedError(
-          'invalid-conf-change',
-          `${this.#options.name} is a RaftHost, which a single node cannot join`,
-        ),
-      )
+  ): Promise<Uint8Array> {
+    const { request, fingerprint, payloads } = decodeRequest<RpcRequest | HostRequest>(bytes, requests)
+    if (!isHostRequest(request)) return catalog.handleRequest?.(peer, bytes, peerName) as Promise<Uint8Array>
     const host = this.#catalog?.applier.membership.names.get(peer)
     const link =
-      host === undefined || reader.uvarint() !== this.#catalog?.identity.cluster?.id ? null : this.#link(host)
+      host === undefined || fingerprint !== this.#catalog?.identity.cluster?.id ? null : this.#link(host)
     if (link === null || host === undefined)
       throw new RangeError(`Node ${peer} is not known as a host of this cluster`)
-    if (type === requestType.batch) return this.#receiveBatch(host, link, reader)
-    if (type === requestType.host) return this.#serveHost(reader.rest())
-    const [from, to] = [reader.uvarint(), reader.uvarint()]
+    if (request.type === 'balance') return encodeResponse(await this.#balance(request))
+    const [payload = new Uint8Array()] = payloads
+    if (request.type === 'batch') return encodeResponse(this.#receiveBatch(host, link, payload))
+    const { from, to } = request
     const endpoint = this.#endpoint(to, from, host)
-    endpoint?.ticker.requestReceived()
-    return (
-      endpoint?.handler.handleRequest?.(from, reader.rest()) ??
-      encodeErrorResponse(
-        new RefusedError('stopped', `Host ${this.#options.name} is not running replica ${to}`),
-      )
-    )
+    if (endpoint === undefined)
+      throw new RefusedError('stopped', `Host ${this.#options.name} is not running replica ${to}`)
+    endpoint.ticker.requestReceived()
+    return endpoint.handler.handleRequest?.(from, payload) as Promise<Uint8Array>
   }
 
-  #receiveBatch(host: string, link: Link, reader: ByteReader): Uint8Array {
-    const { response, isCurrent } = link.receive(reader)
+  /** Delivers the items of a batch, and returns the epoch of the link. */
+  #receiveBatch(host: string, link: Link, batch: Uint8Array): number {
+    const reader = new ByteReader(batch, RangeError)
+    const { epoch, isCurrent } = link.receive(reader)
     while (!reader.isAtEnd) {
       const type = reader.byte()
       const bytes = reader.bytes()
@@ -307,7 +282,7 @@ export class Multiplexer {
         type === itemType.quiesce && isCurrent ? { quiesce: true, ...message } : message
       endpoint?.handler.receive(delivered)
     }
-    return response
+    return epoch
   }
 
   /** Returns a replica, which learns the sender's host. A replica that is behind may not know its leader. */
@@ -362,6 +337,10 @@ export class ReplicaTransport implements Transport {
     this.#multiplexer.detach(this.#self)
     return Promise.resolve()
   }
+}
+
+function isHostRequest(request: RpcRequest | HostRequest): request is HostRequest {
+  return Object.hasOwn(hostRequests, request.type)
 }
 
 function undelivered(problem: string): Error {

@@ -1,17 +1,47 @@
-// PHASE1
+/**
+ * Limits how many replicas a host resumes or creates per tick.
+ *
+ * When a host restarts or loses a peer, thousands of groups need an election at the same moment. If all of them started,
+ * each would take longer than its timeout, and the repeated elections would keep the host overloaded.
+ */
+
 import type { Scheduler } from '../node/runtime/scheduler.ts'
+
+/** The number of ticking replicas above which only the minimum is resumed. */
+const maxAwake = 500
+/** The minimum guarantees progress on a host whose groups are all busy. */
+const resumesPerTick = { min: 2, max: 25 }
+
 export class Pacer {
-  readonly #s: Scheduler
-  constructor(s: Scheduler) {
-    this.#s = s
+  readonly #scheduler: Scheduler
+  readonly #queue = new Set<() => void>()
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
   }
+
+  /** The number of replicas that may be resumed or created in this tick. */
   get allowance(): number {
-    return this.#s.admissions
+    const { isLate, size } = this.#scheduler
+    return Math.max(resumesPerTick.min, Math.min(resumesPerTick.max, isLate ? 0 : maxAwake - size))
   }
+
+  /** Invokes `callback` once, at a later tick. */
   add(callback: () => void): void {
-    this.#s.pace(callback)
+    this.#queue.add(callback)
+    this.#scheduler.add(this.#tick)
   }
+
   remove(callback: () => void): void {
-    this.#s.remove(callback)
+    if (this.#queue.delete(callback) && this.#queue.size === 0) this.#scheduler.remove(this.#tick)
+  }
+
+  readonly #tick = (): void => {
+    let count = this.allowance
+    for (const callback of this.#queue) {
+      if (count-- === 0) break
+      this.remove(callback)
+      callback()
+    }
   }
 }

@@ -201,7 +201,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
   }
 
   /**
-   * Starts a host and its stored replicas. A new host founds or joins its cluster as {@link RaftNode.start} does, and
+   * Starts a host and its stored replicas. A new host bootstraps or joins its cluster as {@link RaftNode.start} does, and
    * fails in the same ways. A replica that takes longer than an election timeout to load continues in the background. One
    * that cannot start is logged, and listed as `failed`
    * by {@link RaftHost.replicas}.

@@ -10,6 +10,7 @@ import { restoreBackup, type RestoreOptions } from '../node/operations/restore.t
 import { type StartedNode, startNode } from '../node/operations/start.ts'
 import { healthOf } from '../node/operations/status.ts'
 import { RaftNode } from '../node/raft-node.ts'
+import { detached } from '../node/util/async-context.ts'
 import { promiseTry, settlesWithin } from '../node/util/async.ts'
 import { type Catalog, type Group, isLost, type Replica } from './catalog.ts'
 import { groupConfig, type HostConfig } from './config.ts'
@@ -27,7 +28,7 @@ export interface RunningReplica extends StartedNode {
 export interface LocalReplica {
   readonly group: string
   readonly id: NodeId
-  /** A replica is `starting` until its state is loaded, or until the catalog provides the founders of a new group. */
+  /** A replica is `starting` until its state is loaded, or until the catalog provides the initial members of a new group. */
   state: 'starting' | 'running' | 'stopped' | 'failed'
   running: RunningReplica | null
   error: Error | null
@@ -169,10 +170,10 @@ export class Replicas {
     })
   }
 
-  /** Returns whether the first replica of a group without founders is on this host and empty, as after an interrupted restore. */
-  awaitsRestore({ name, id, founders, replicas }: Group): boolean {
+  /** Returns whether the first replica of a group without initial members is on this host and empty, as after an interrupted restore. */
+  awaitsRestore({ name, id, initialMembers, replicas }: Group): boolean {
     const isHere =
-      founders.length === 0 &&
+      initialMembers.length === 0 &&
       replicas.some((replica) => replica.id === id && replica.host.id === this.#hostId)
     return (
       isHere &&
@@ -181,7 +182,7 @@ export class Replicas {
     )
   }
 
-  /** Fills the first replica of a group that has no founders, and starts it. */
+  /** Fills the first replica of a group that has no initial members, and starts it. */
   restore(name: string, id: NodeId, backup: RestoreOptions['backup']): Promise<void> {
     this.#restoring.add(name)
     return this.#enqueue(name, async () => {
@@ -222,7 +223,7 @@ export class Replicas {
 
   /** Runs the operations on one group in order. Those on different groups do not wait for each other. */
   #enqueue(name: string, operation: () => Promise<void>): Promise<void> {
-    const result = (this.#operations.get(name) ?? Promise.resolve()).then(operation)
+    const result = (this.#operations.get(name) ?? Promise.resolve()).then(() => detached(operation))
     const settled = (): void => {
       if (this.#operations.get(name) === last) this.#operations.delete(name)
     }
@@ -277,8 +278,9 @@ export class Replicas {
     const isListed = record !== undefined && findReplica(record, id) !== undefined
     const hasCluster = (readMetadata(storage, {})?.cluster ?? null) !== null
     if (!hasCluster && !isListed) return
-    const isFounder = !hasCluster && isListed && id < record.id + record.founders.length
-    // After a crash, only the log tells the host that there is a database to delete.
+    const isInitialMember = !hasCluster && isListed && id < record.id + record.initialMembers.length
+    // The log is created before the database. If the host crashed in between and the group were then deleted, nothing
+    // would tell the host that there is a database to delete.
     if (storage.metadata() === null) await Identity.open({ ...options, id, storage })
     const stateMachine = await this.#createStateMachine(replica)
     const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))
@@ -287,8 +289,8 @@ export class Replicas {
       ...options,
       ...groupConfig(group, options),
       id,
-      founders: isFounder
-        ? record.founders.map((name, i) => ({ id: record.id + i, name, address: null }))
+      initialMembers: isInitialMember
+        ? record.initialMembers.map((name, i) => ({ id: record.id + i, name, address: null }))
         : null,
       storage,
       stateMachine,
@@ -303,7 +305,7 @@ export class Replicas {
         const ticker = new ReplicaTicker(
           config,
           parts,
-          id === record?.id && record.founders.length > 1 && isEmpty(storage),
+          id === record?.id && record.initialMembers.length > 1 && isEmpty(storage),
         )
         transport.setTicker(ticker)
         return ticker
@@ -364,7 +366,8 @@ export class Replicas {
   async #delete(replica: LocalReplica): Promise<void> {
     const { group, id, running } = replica
     await running?.node.stop({ transfer: false, timeoutMs: 0, writeTimeoutMs: Infinity })
-    // After a crash the catalog may list the replica again, which must not start without its database.
+    // After a crash, the catalog replays its log and lists the replica again for a while. Without the mark, the replica would
+    // start with its log but without its database, and serve an incomplete state.
     await markDeleted(this.#callbacks.storage.log(logName(replica)))
     await this.#callbacks.onReplicaDeleted?.(group, id)
     await this.#callbacks.storage.deleteLog(logName(replica))

@@ -2,9 +2,9 @@
 
 /** The public, promise-based API of a Raft node. */
 
-import { argumentError, assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
+import { assertValid, OptionsError, unexpectedArgumentError } from '../core/errors.ts'
 import type { ConfState, EntryId, LogIndex, NodeId } from '../core/types.ts'
-import { assertInteger, checkId, checkInteger, isBytes } from '../core/validate.ts'
+import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
 import type { EventStream, Listener, NodeEvents } from './api/events.ts'
 import type { Member } from './api/members.ts'
 import type { Metrics } from './api/metrics.ts'
@@ -21,6 +21,7 @@ import {
   resolveStopOptions,
   type StopOptions,
 } from './operations/call-options.ts'
+import { encodeCommand } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type StartedNode, startMember } from './operations/start.ts'
 import { type Health, healthOf, metricsOf, type NodeStatus, statusOf } from './operations/status.ts'
@@ -157,7 +158,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * @throws RefusedError if the command was not applied and is safe to retry
    * @throws OutcomeUnknownError if the command may have been applied or may be applied later
    * @throws ResultCodecError if the command was applied, but the result codec cannot serialize its result
-   * @throws UsageError if the command is `undefined`, cannot be encoded or is larger than `maxCommandBytes`
+   * @throws UsageError if the command is `undefined`, cannot be encoded and decoded again, or is larger than `maxCommandBytes`
    *
    * @example
    * ```ts
@@ -168,7 +169,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const context = this.#begin(options, proposeOptions)
     const requestId = options.requestId === undefined ? null : checkRequestId(options.requestId)
     const idempotencyKey = options.idempotencyKey === undefined ? null : checkIdempotencyKey(options)
-    const operation = { type: 'command', requestId, idempotencyKey, command: this.#encode(command) } as const
+    const operation = {
+      type: 'command',
+      requestId,
+      idempotencyKey,
+      command: encodeCommand(this.#node.config, command),
+    } as const
     return (await this.#node.proposer.propose(operation, context)) as Applied<Result>
   }
 
@@ -182,7 +188,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       id,
       propose: async (command, callOptions = noOptions) =>
         (await client.propose(
-          this.#encode(command),
+          encodeCommand(this.#node.config, command),
           this.#begin(callOptions, callOptionNames, Infinity),
         )) as Applied<Result>,
       close,
@@ -403,24 +409,6 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     defaultTimeoutMs?: number,
   ): RequestContext {
     return beginRequest(this.#node, options, names, defaultTimeoutMs)
-  }
-
-  #encode(command: Command): Uint8Array {
-    const { codecs, maxCommandBytes } = this.#node.config
-    // A state machine that throws on a missing command would stop every node, again after each restart.
-    if (command === undefined)
-      throw unexpectedArgumentError('command', 'a value', 'Pass the command to apply', command)
-    const bytes: unknown = codecs.command.encode(command)
-    if (!isBytes(bytes))
-      throw unexpectedArgumentError(
-        'codecs.command.encode()',
-        'a Uint8Array',
-        'Check the command and the codec',
-        bytes,
-      )
-    if (bytes.length <= maxCommandBytes) return bytes
-    const problem = `The encoded command has ${bytes.length} bytes, and the limit is ${maxCommandBytes}`
-    throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', bytes.length)
   }
 }
 

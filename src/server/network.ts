@@ -28,13 +28,13 @@ export interface NetworkOptions {
    */
   readonly advertise?: string | undefined
   /**
-   * The founders of a new cluster, as addresses by name. Pass the same value to all of them, at every start. A node that
+   * The initial members of a new cluster, as addresses by name. Pass the same value to all of them, at every start. A node that
    * is not listed, or has lost its directory, joins through these addresses.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /**
    * Addresses of running members, of which one must be reachable at the first start. Without this option and `members`,
-   * a new node founds a cluster of its own.
+   * a new node bootstraps a cluster of its own.
    */
   readonly join?: readonly string[] | undefined
   /**

@@ -17,7 +17,7 @@ export interface OpenHostOptions<Command, Result, Query = void, QueryResult = ne
     > {}
 
 /**
- * Starts a host for many groups, with one log in `directory` and one TCP port. It founds or joins a cluster of hosts as
+ * Starts a host for many groups, with one log in `directory` and one TCP port. It bootstraps or joins a cluster of hosts as
  * {@link openNode} does, and fails in the same ways. `host.stop()` closes everything, as does a failure of the host.
  *
  * @example

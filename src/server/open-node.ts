@@ -20,9 +20,9 @@ export interface OpenNodeOptions<Command, Result, Query = void, QueryResult = ne
  * Starts a cluster member that stores its log in `directory` and connects to its peers over TCP, or over the given
  * `transport`. `node.stop()` closes everything, as does a failure of the node.
  *
- * With an empty directory, the node founds a cluster with `members`, joins one through `join`, or without either becomes
+ * With an empty directory, the node bootstraps a cluster with `members`, joins one through `join`, or without either becomes
  * a single-node cluster that others can join. Later starts resume from the directory, so the same options work every time.
- * A founder resolves without waiting for the others, and a joining node resolves once it is admitted.
+ * An initial member resolves without waiting for the others, and a joining node resolves once it is admitted.
  *
  * @example
  * ```ts

@@ -14,7 +14,7 @@ describe('creating and deleting groups', () => {
   hostTest(
     'a group that is created on one host is usable on all, without an election timeout',
     async (cluster) => {
-      const [a, b, c] = await cluster.found()
+      const [a, b, c] = await cluster.bootstrap()
       const start = cluster.time.now
       expect(await a.createGroup('orders')).toEqual({
         name: 'orders',
@@ -30,14 +30,14 @@ describe('creating and deleting groups', () => {
   )
 
   hostTest('groups have separate states, and their leaders start out even', async (cluster) => {
-    const hosts = await cluster.found(groupNames(6))
+    const hosts = await cluster.bootstrap(groupNames(6))
     expect(hosts.map((host) => host.metrics().leaders)).toEqual([2, 2, 2])
     for (const name of groupNames(6)) await (await hosts[0].group(name)).propose(name)
     for (const name of groupNames(6)) expect(await (await hosts[1].group(name)).read(null)).toEqual([name])
   })
 
   hostTest('rejects invalid, duplicate and unknown names', async (cluster) => {
-    const [a, b] = await cluster.found(['orders'])
+    const [a, b] = await cluster.bootstrap(['orders'])
     for (const name of ['', '.', '..', '../x', 'a/b', 'a\\b', '.catalog', 'a@1', 'x'.repeat(129), 7 as never])
       await expect(a.createGroup(name)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' })
     await (await a.group('orders')).propose('x')
@@ -55,24 +55,24 @@ describe('creating and deleting groups', () => {
   })
 
   hostTest(
-    'a group is founded even if restoring its initial state takes several timeouts',
+    'a group is bootstrapped even if restoring its initial state takes several timeouts',
     async (cluster) => {
       cluster.options = {
         stateMachine: () => Object.assign(new ListMachine(), { restore: () => cluster.sleep(3000) }),
       }
-      const [a] = await cluster.found(['g'])
+      const [a] = await cluster.bootstrap(['g'])
       await (await a.group('g')).propose('x')
     },
   )
 
   hostTest('concurrent creations on different hosts yield one group', async (cluster) => {
-    const hosts = await cluster.found()
+    const hosts = await cluster.bootstrap()
     const results = await Promise.allSettled(hosts.map((host) => host.createGroup('g')))
     expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(1)
   })
 
   hostTest('a host without a replica names the hosts that have one', async (cluster) => {
-    const [a, , c] = await cluster.found()
+    const [a, , c] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a', 'b'] })
     await expect(c.group('g')).rejects.toMatchObject({ reason: 'not-hosted', hosts: ['a', 'b'] })
   })
@@ -83,7 +83,7 @@ describe('creating and deleting groups', () => {
       onReplicaStopped: (group) => void calls.push(`stopped ${group}`),
       onReplicaDeleted: (group) => void calls.push(`deleted ${group}`),
     }
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     cluster.crash('c')
     await a.deleteGroup('g')
     expect(calls.slice(0, 2)).toContain('stopped g')
@@ -96,7 +96,7 @@ describe('creating and deleting groups', () => {
   })
 
   hostTest('does not start a replica whose database was deleted just before a crash', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     cluster.crash('c')
     await cluster.start('c', { onReplicaDeleted: () => new Promise(() => cluster.crash('c')) })
     await a.deleteGroup('g')
@@ -112,7 +112,7 @@ describe('creating and deleting groups', () => {
   })
 
   hostTest('deletes a database that was created just before a crash', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     cluster.crash('c')
     await cluster.start('c', { stateMachine: () => new Promise(() => cluster.crash('c')) })
     await a.createGroup('g')
@@ -127,7 +127,7 @@ describe('creating and deleting groups', () => {
   hostTest(
     'reuses a name only on request, and an old replica cannot affect the new group',
     async (cluster) => {
-      const [a, , c] = await cluster.found(['g'])
+      const [a, , c] = await cluster.bootstrap(['g'])
       await (await c.group('g')).propose('old')
       cluster.network.isolate('c')
       await a.deleteGroup('g')
@@ -143,7 +143,7 @@ describe('creating and deleting groups', () => {
   )
 
   hostTest('replaying the catalog does not recreate a deleted replica', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     await a.deleteGroup('g')
     await cluster.sleep(500)
     const started: string[] = []
@@ -153,10 +153,10 @@ describe('creating and deleting groups', () => {
     expect(started).toEqual([])
   })
 
-  hostTest('founders with different initial states do not form a group', async (cluster) => {
+  hostTest('initial members with different initial states do not form a group', async (cluster) => {
     let count = 0
     cluster.options = { stateMachine: () => Object.assign(new ListMachine(), { items: [count++] }) }
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     await a.createGroup('g')
     await expect((await a.group('g')).propose('x')).rejects.toThrow(/initial state/)
   })
@@ -164,7 +164,7 @@ describe('creating and deleting groups', () => {
 
 describe('backups', () => {
   hostTest('a repeated call completes a restore whose outcome was unknown', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     await (await a.group('g')).propose('x')
     const backup = await backupOf(await a.group('g'))
     let unknown = 0
@@ -185,7 +185,7 @@ describe('backups', () => {
   })
 
   hostTest('the name of a deleted group stays protected after a failed restore', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     await a.deleteGroup('g')
     await expect(a.createGroup('g', { reuseName: true, backup: new Uint8Array(9) })).rejects.toMatchObject({
       code: 'ERR_BACKUP',
@@ -196,7 +196,7 @@ describe('backups', () => {
   hostTest(
     'creates a group from a backup, and leaves the name free if the backup is corrupt',
     async (cluster) => {
-      const [a, b] = await cluster.found(['g'])
+      const [a, b] = await cluster.bootstrap(['g'])
       const node = await a.group('g')
       await node.propose('x')
       const backup = await backupOf(node)
@@ -217,17 +217,17 @@ describe('backups', () => {
 
 describe('stopping and restarting', () => {
   hostTest('reopens all groups after a restart of the cluster', async (cluster) => {
-    const before = await cluster.found(groupNames(5))
+    const before = await cluster.bootstrap(groupNames(5))
     for (const name of groupNames(5)) await (await before[0].group(name)).propose(name)
     await Promise.all(before.map((host) => host.stop()))
     await before[0].stopped
-    const [, b] = await cluster.found()
+    const [, b] = await cluster.bootstrap()
     for (const name of groupNames(5)) expect(await (await b.group(name)).read(null)).toEqual([name])
     expect(cluster.replicas('g0').map((node) => node.health())).toEqual(['ready', 'ready', 'ready'])
   })
 
   hostTest('a group works while the catalog has no quorum', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a'] })
     await (await a.group('g')).propose('x')
     for (const name of ['a', 'b', 'c']) cluster.crash(name)
@@ -237,7 +237,7 @@ describe('stopping and restarting', () => {
   })
 
   hostTest('a restarted host does not serve a group that was deleted while it was down', async (cluster) => {
-    const [a, , c] = await cluster.found()
+    const [a, , c] = await cluster.bootstrap()
     await c.createGroup('g', { hosts: ['c'] })
     await (await c.group('g')).propose('x')
     cluster.crash('c')
@@ -247,7 +247,7 @@ describe('stopping and restarting', () => {
   })
 
   hostTest('a replica that is slow to load does not delay the host', async (cluster) => {
-    await cluster.found(['g0', 'g1'])
+    await cluster.bootstrap(['g0', 'g1'])
     cluster.crash('a')
     const start = cluster.time.now
     const a = await cluster.start('a', {
@@ -259,7 +259,7 @@ describe('stopping and restarting', () => {
   })
 
   hostTest('stops and starts one replica', async (cluster) => {
-    const [a, b] = await cluster.found(['g'])
+    const [a, b] = await cluster.bootstrap(['g'])
     await a.stopGroup('g')
     await expect(a.group('g')).rejects.toMatchObject({ reason: 'stopped', hosts: ['b', 'c'] })
     await (await b.group('g')).propose('x')
@@ -271,7 +271,7 @@ describe('stopping and restarting', () => {
   })
 
   hostTest('keeps the data of a stored group that the factory does not know', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     for (const name of ['old', 'other']) await a.createGroup(name, { hosts: ['a'] })
     for (const name of ['old', 'other']) await (await a.group(name)).propose(name)
     await a.stop()
@@ -295,7 +295,7 @@ describe('stopping and restarting', () => {
 
 describe('isolation between groups', () => {
   hostTest('a state machine that throws stops only its replica', async (cluster) => {
-    await cluster.found(['g0', 'g1'])
+    await cluster.bootstrap(['g0', 'g1'])
     cluster.crash('a')
     const failing = Object.assign(new ListMachine(), { apply: () => JSON.parse('{') as unknown })
     const a = await cluster.start('a', {
@@ -317,7 +317,7 @@ describe('isolation between groups', () => {
       maxHostPendingBytes: 10_000,
       stateMachine: (group) => (group === 'g0' ? stalled() : new ListMachine()),
     }
-    const [a] = await cluster.found(['g0', 'g1'])
+    const [a] = await cluster.bootstrap(['g0', 'g1'])
     const slow = await a.group('g0')
     const proposals = Array.from({ length: 20 }, () =>
       slow.propose('x'.repeat(1000)).catch((error: unknown) => error),
@@ -331,7 +331,7 @@ describe('isolation between groups', () => {
 
   hostTest('limits the snapshots that are taken at once', async (cluster) => {
     let [running, highest] = [0, 0]
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     await a.stop()
     const snapshot = async () => {
       highest = Math.max(highest, ++running)
@@ -350,7 +350,7 @@ describe('isolation between groups', () => {
   })
 
   hostTest('a replica that cannot open a file does not stop the host', async (cluster) => {
-    const [a] = await cluster.found(['g0', 'g1'])
+    const [a] = await cluster.bootstrap(['g0', 'g1'])
     await a.stopGroup('g0')
     const { storage } = cluster.machine('a')
     const log = storage.log(storage.logs().find((name) => name.startsWith('g0@')) as string)

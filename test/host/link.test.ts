@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { itemType, Link } from '../../src/host/link.ts'
+import { Pacer } from '../../src/host/pacer.ts'
 import { Scheduler } from '../../src/node/runtime/scheduler.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
@@ -18,7 +19,7 @@ function createLink() {
         reader.uvarint()
         const senders: number[] = []
         while (!reader.isAtEnd && reader.byte() >= 0) senders.push(reader.bytes()[0] as number)
-        batches.push({ senders, isUrgent, respond: () => resolve(Uint8Array.of(7)) })
+        batches.push({ senders, isUrgent, respond: () => resolve(7) })
       }),
     onInterrupted: () => void state.interruptions++,
     initialEpoch: 1,
@@ -94,7 +95,7 @@ describe('Scheduler', () => {
     const scheduler = new Scheduler(time.createClock(), 20)
     const order: string[] = []
     const busy = (): void => {
-      scheduler.budgetMs = 0
+      scheduler.spend(100)
       if (order.push('busy') < 3) scheduler.defer(busy)
     }
     scheduler.defer(busy)
@@ -106,15 +107,16 @@ describe('Scheduler', () => {
   test('paces callbacks, and slows down while many replicas are awake', async () => {
     const time = new VirtualTime()
     const scheduler = new Scheduler(time.createClock(), 20)
+    const pacer = new Pacer(scheduler)
     let awake = 0
     for (let i = 0; i < 5000; i++)
-      scheduler.pace(() => {
+      pacer.add(() => {
         awake++
         scheduler.add(() => {})
       })
     await time.run(25)
     expect(awake).toBe(25)
     await time.run(580)
-    expect(awake).toBe(500 + 10 * 2)
+    expect(awake).toBe(499 + 10 * 2)
   })
 })

@@ -6,7 +6,7 @@ import { groupNames, hostTest } from '../support/host-cluster.ts'
 describe('moving replicas', () => {
   for (const from of ['a', 'b'])
     hostTest(`moves the ${from === 'a' ? 'leader' : 'follower'} under load, and back`, async (cluster) => {
-      const [, , c] = await cluster.found(['g'])
+      const [, , c] = await cluster.bootstrap(['g'])
       const d = await cluster.start('d')
       const node = await c.group('g')
       const stop = new AbortController()
@@ -34,7 +34,7 @@ describe('moving replicas', () => {
     })
 
   hostTest('moves a sole replica, and changes the number of replicas', async (cluster) => {
-    const [a, b, c] = await cluster.found()
+    const [a, b, c] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a'] })
     await (await a.group('g')).propose('x')
     await a.moveReplica('g', { from: 'a', to: 'b' })
@@ -45,7 +45,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('replaces a dead host', async (cluster) => {
-    const [, b] = await cluster.found(groupNames(3))
+    const [, b] = await cluster.bootstrap(groupNames(3))
     await cluster.start('d')
     cluster.crash('a')
     await expect(b.removeHost('a')).rejects.toMatchObject({ reason: 'host-in-use' })
@@ -57,7 +57,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('a move to a host that is down waits, and can be cancelled', async (cluster) => {
-    const [a] = await cluster.found(['g0', 'g1'])
+    const [a] = await cluster.bootstrap(['g0', 'g1'])
     await cluster.start('d', { role: 'learner' })
     cluster.crash('d')
     for (const name of ['g0', 'g1'])
@@ -72,7 +72,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('a replica that is removed before it has joined does not fail', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     cluster.crash('c')
     let mayStart = false
     const c = await cluster.start('c', {
@@ -94,7 +94,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('rebuilds the replicas of a host that has lost its data', async (cluster) => {
-    const [, b] = await cluster.found(groupNames(4))
+    const [, b] = await cluster.bootstrap(groupNames(4))
     for (const name of groupNames(4)) await (await b.group(name)).propose(name)
     cluster.crash('a')
     cluster.machine('a').storage = new MemSharedStorage()
@@ -107,7 +107,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('reports a group whose only replica was on a lost disk', async (cluster) => {
-    const [, b] = await cluster.found()
+    const [, b] = await cluster.bootstrap()
     await b.createGroup('g', { hosts: ['a'] })
     cluster.crash('a')
     cluster.machine('a').storage = new MemSharedStorage()
@@ -118,7 +118,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('adds the replicas whose hosts are up while another is down', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a'] })
     cluster.crash('c')
     await expect(a.setReplicas('g', ['c', 'b', 'a'], { timeoutMs: 25_000 })).rejects.toThrow(
@@ -129,7 +129,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('places a new group on hosts that are up', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     await cluster.start('d')
     cluster.crash('b')
     await cluster.sleep(3000)
@@ -137,7 +137,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('removed hosts that return stop serving their groups', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     const start = () => Promise.all(['d', 'e'].map((name) => cluster.start(name, { role: 'learner' })))
     await start()
     await a.createGroup('g', { hosts: ['a', 'd', 'e'] })
@@ -152,7 +152,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('does not remove a voter that a quiesced group needs for its quorum', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     cluster.crash('c')
     await cluster.sleep(10_000)
     await expect(a.setReplicas('g', ['a', 'c'], { timeoutMs: 10_000 })).rejects.toThrow(/not complete/)
@@ -160,7 +160,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('removes dead replicas before live ones', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     cluster.crash('c')
     await cluster.sleep(5000)
     await a.setReplicas('g', ['a'], { timeoutMs: 10_000 })
@@ -168,7 +168,7 @@ describe('moving replicas', () => {
   })
 
   hostTest('rejects invalid moves and direct membership changes', async (cluster) => {
-    const [a] = await cluster.found()
+    const [a] = await cluster.bootstrap()
     await a.createGroup('g', { hosts: ['a'] })
     await a.createGroup('h')
     await expect(a.moveReplica('g', { from: 'b', to: 'c' })).rejects.toMatchObject({ reason: 'not-hosted' })
@@ -181,7 +181,7 @@ describe('moving replicas', () => {
 
 describe('leaders', () => {
   hostTest('drains a host, and balances the leaders after its restart', async (cluster) => {
-    const [a, b, c] = await cluster.found(groupNames(12))
+    const [a, b, c] = await cluster.bootstrap(groupNames(12))
     await a.createGroup('sole', { hosts: ['a'] })
     await (await a.group('sole')).waitForLeader()
     expect(await a.drain()).toEqual(['sole'])
@@ -195,13 +195,13 @@ describe('leaders', () => {
   })
 
   hostTest('stopping a host leaves no group without a leader', async (cluster) => {
-    const [a, b, c] = await cluster.found(groupNames(9))
+    const [a, b, c] = await cluster.bootstrap(groupNames(9))
     await a.stop()
     expect(b.metrics().leaders + c.metrics().leaders).toBe(9)
   })
 
   hostTest('balances among the reachable hosts', async (cluster) => {
-    const [, b] = await cluster.found(groupNames(12))
+    const [, b] = await cluster.bootstrap(groupNames(12))
     cluster.crash('a')
     await cluster.sleep(5000)
     expect(await b.balanceLeaders()).toEqual({ b: 6, c: 6 })

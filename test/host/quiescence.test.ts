@@ -4,7 +4,7 @@ import { groupNames, hostTest } from '../support/host-cluster.ts'
 
 describe('quiescence', () => {
   hostTest('idle groups send nothing, and stay ready', async (cluster) => {
-    await cluster.found(groupNames(3))
+    await cluster.bootstrap(groupNames(3))
     const sent = cluster.sentMessages()
     const ticks = () => cluster.replicas('g0').map((node) => node.status().electionElapsed)
     const before = ticks()
@@ -23,7 +23,7 @@ describe('quiescence', () => {
   hostTest(
     'a request on any replica resumes the group without an election; a local read does not',
     async (cluster) => {
-      await cluster.found(['g'])
+      await cluster.bootstrap(['g'])
       const { term } = (cluster.leader('g') as TestNode).status()
       for (const node of cluster.replicas('g')) {
         for (const request of [() => node.propose('x'), () => node.read(null)]) {
@@ -40,14 +40,14 @@ describe('quiescence', () => {
   )
 
   hostTest('a wait on a quiesced replica times out', async (cluster) => {
-    await cluster.found(['g'])
+    await cluster.bootstrap(['g'])
     for (const node of cluster.replicas('g'))
       await expect(node.waitForApplied(99, { timeoutMs: 3000 })).rejects.toMatchObject({ reason: 'timeout' })
   })
 
   for (const fault of ['crash', 'partition'] as const)
     hostTest(`a ${fault} of a host causes elections only in the groups that it led`, async (cluster) => {
-      const [a, b, c] = await cluster.found(groupNames(30))
+      const [a, b, c] = await cluster.bootstrap(groupNames(30))
       const terms = () => groupNames(30).map((name) => cluster.leader(name)?.status().term)
       const before = terms()
       const wasLed = a.replicas().map(({ node }) => node?.leader === node?.id)
@@ -61,7 +61,7 @@ describe('quiescence', () => {
   hostTest(
     'an isolated host steps down, stops campaigning, and catches up when it returns',
     async (cluster) => {
-      const [a, b] = await cluster.found(groupNames(3))
+      const [a, b] = await cluster.bootstrap(groupNames(3))
       let isLeading = false
       ;(await a.group('g0')).whileLeader(({ signal }) => {
         isLeading = true
@@ -83,7 +83,7 @@ describe('quiescence', () => {
   )
 
   hostTest('groups without a quorum elect leaders once it returns, without any request', async (cluster) => {
-    await cluster.found(groupNames(3))
+    await cluster.bootstrap(groupNames(3))
     for (const name of ['a', 'b', 'c']) cluster.network.isolate(name)
     await cluster.sleep(20_000)
     cluster.network.heal()
@@ -91,14 +91,14 @@ describe('quiescence', () => {
   })
 
   hostTest('a leader that is cut off from one follower learns that it was replaced', async (cluster) => {
-    await cluster.found(groupNames(30))
+    await cluster.bootstrap(groupNames(30))
     cluster.cut('a', 'b')
     await cluster.sleep(8000)
     expect(cluster.hosts.reduce((sum, host) => sum + host.metrics().leaders, 0)).toBe(30)
   })
 
   hostTest('a follower that cannot reach a new leader catches up when the link returns', async (cluster) => {
-    const [a] = await cluster.found(['g'])
+    const [a] = await cluster.bootstrap(['g'])
     cluster.cut('b', 'c')
     await cluster.sleep(3000)
     await a.drain()
@@ -111,7 +111,7 @@ describe('quiescence', () => {
   })
 
   hostTest('the elections after the failure of a host have no split votes', async (cluster) => {
-    const [, b, c] = await cluster.found(groupNames(60))
+    const [, b, c] = await cluster.bootstrap(groupNames(60))
     const terms = groupNames(60).map((name) => cluster.leader(name)?.status().term ?? 0)
     cluster.latencyMs = 100
     cluster.crash('a')
@@ -123,7 +123,7 @@ describe('quiescence', () => {
   })
 
   hostTest('followers notice a leader whose host restarts at once', async (cluster) => {
-    await cluster.found(groupNames(3))
+    await cluster.bootstrap(groupNames(3))
     cluster.crash('a')
     await cluster.start('a')
     await cluster.quiesced()
@@ -131,14 +131,14 @@ describe('quiescence', () => {
   })
 
   hostTest('followers notice a leader that stops on a running host', async (cluster) => {
-    await cluster.found(['g'])
+    await cluster.bootstrap(['g'])
     await cluster.leader('g')?.stop({ transfer: false })
     await cluster.until(() => cluster.leader('g') !== undefined, 5000)
   })
 
   hostTest('a quiesced leader holds no lease', async (cluster) => {
     cluster.options = { leases: true }
-    await cluster.found(['g'])
+    await cluster.bootstrap(['g'])
     const leader = cluster.leader('g') as TestNode
     await leader.read(null, { consistency: 'lease' })
     await cluster.quiesced()
@@ -151,7 +151,7 @@ describe('quiescence', () => {
   })
 
   hostTest('restarts a failed leader task of a quiesced group', async (cluster) => {
-    await cluster.found(['g'])
+    await cluster.bootstrap(['g'])
     let runs = 0
     cluster.leader('g')?.whileLeader(async () => {
       await cluster.sleep(2000)

@@ -38,7 +38,7 @@ describe('changeMembership', () => {
   clusterTest(
     'a new voter catches up as a learner first, and a repeated change does nothing',
     async (cluster) => {
-      await fill(await cluster.found(3), 100)
+      await fill(await cluster.bootstrap(3), 100)
       await cluster.start(4)
       for (const id of [2, 1]) {
         const confState = await cluster.node(id).changeMembership({ add: 4 })
@@ -51,7 +51,7 @@ describe('changeMembership', () => {
   )
 
   clusterTest('a distant learner that keeps pace with constant writes is promoted', async (cluster) => {
-    const leader = await cluster.found(1)
+    const leader = await cluster.bootstrap(1)
     cluster.latencyMs = 25
     await cluster.start(2)
     const change = track(leader.changeMembership({ add: 2 }))
@@ -60,7 +60,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('replace uses joint consensus, after which the old voters are not needed', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     for (const id of [4, 5]) await cluster.start(id)
     await cluster.node(3).changeMembership({ replace: { voters: [3, 4, 5] } })
     expect(history(cluster)).toEqual(['1,2,3|1,2,3|4,5', '1,2,3||4,5', '3,4,5|1,2,3|', '3,4,5||'])
@@ -74,7 +74,7 @@ describe('changeMembership', () => {
     ['follower', 2],
   ] as const)
     clusterTest(`a ${role} can remove itself`, async (cluster) => {
-      await cluster.found(3)
+      await cluster.bootstrap(3)
       const { voters } = await cluster.node(id).changeMembership({ remove: id })
       expect(cluster.node(id).status().state).toBe('removed')
       expect(cluster.ids).toEqual(voters)
@@ -82,7 +82,7 @@ describe('changeMembership', () => {
     })
 
   clusterTest('refuses invalid and concurrent changes', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const change = (...args: Parameters<typeof leader.changeMembership>) =>
       outcomeOf(cluster.node(2).changeMembership(...args))
     expect(await change({ promote: 9 })).toBe('invalid-conf-change')
@@ -94,7 +94,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('refuses a configuration without an active quorum', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     cluster.crash(3)
     await cluster.sleep(400)
     expect(await outcomeOf(leader.changeMembership({ remove: 2 }))).toBe('quorum-at-risk')
@@ -103,7 +103,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('confIndex survives a restart from a snapshot', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     await node.changeMembership({ add: 2, as: 'learner' })
     const expectedConfIndex = node.status().confIndex
     await node.propose('a')
@@ -116,7 +116,7 @@ describe('changeMembership', () => {
     ['follower', 2],
   ] as const) {
     clusterTest(`a change requested on the ${role} reports how far it got`, async (cluster) => {
-      await cluster.found(3)
+      await cluster.bootstrap(3)
       const node = cluster.node(id)
       expect(await rejectionOf(node.changeMembership({ add: 4 }, { timeoutMs: 500 }))).toMatchObject({
         name: 'IncompleteChangeError',
@@ -129,7 +129,7 @@ describe('changeMembership', () => {
     })
 
     clusterTest(`a change requested on the ${role} resumes on the next leader`, async (cluster) => {
-      const leader = await cluster.found(3)
+      const leader = await cluster.bootstrap(3)
       const change = cluster.node(id).changeMembership({ replace: { voters: [1, 2, 3, 4, 5] } })
       await untilLearner(cluster, 5)
       await cluster.sleep(50)
@@ -140,7 +140,7 @@ describe('changeMembership', () => {
   }
 
   clusterTest('a change resumes if the leader stops while a learner catches up', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const change = cluster.node(2).changeMembership({ add: 4 })
     await untilLearner(cluster, 4)
     await leader.stop({ timeoutMs: 0 })
@@ -149,7 +149,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('a resumed change does not override a later one', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const change = rejectionOf(leader.changeMembership({ replace: { voters: [1, 2, 3, 4] } }))
     await untilLearner(cluster, 4)
     cluster.network.isolate(1)
@@ -160,7 +160,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('a change that the next leader overwrites is proposed again', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     cluster.filter = (message) => {
       if (message.type === 'MsgApp' && message.entries.length > 0) cluster.network.isolate(1)
       return true
@@ -174,7 +174,7 @@ describe('changeMembership', () => {
   })
 
   clusterTest('a new leader applies earlier changes before it plans one', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const { commit } = leader.status()
     // The followers do not learn that the change is committed.
     cluster.filter = (message) => message.from !== 1 || !('commit' in message) || message.commit <= commit
@@ -188,7 +188,7 @@ describe('changeMembership', () => {
   clusterTest(
     'a request that arrives before the removal of its sender is applied is refused',
     async (cluster) => {
-      const leader = await cluster.found(3)
+      const leader = await cluster.bootstrap(3)
       await cluster.join(4, 'learner')
       const { commit } = leader.status()
       cluster.network.isolate(4)
@@ -209,7 +209,7 @@ describe('changeMembership', () => {
   clusterTest(
     'the outcome is unknown if the caller times out before it has applied the change',
     async (cluster) => {
-      await cluster.found(3)
+      await cluster.bootstrap(3)
       stallDisk(cluster.host(2))
       const change = cluster.node(2).changeMembership({ add: 4, as: 'learner' }, { timeoutMs: 100 })
       await expect(change).rejects.toThrow('The change is committed, but this node has not applied it')
@@ -217,7 +217,7 @@ describe('changeMembership', () => {
   )
 
   clusterTest('the outcome is unknown if the response is lost', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     loseResponses(cluster, 'changeMembership')
     expect(await outcomeOf(cluster.node(2).changeMembership({ remove: 3 }))).toBe('OutcomeUnknownError')
     expect(history(cluster)).toEqual(['1,2||'])
@@ -226,7 +226,7 @@ describe('changeMembership', () => {
 
 describe('transferLeadership', () => {
   clusterTest('can be requested on any node', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     for (const [caller, target] of [
       [1, 1],
       [1, 2],
@@ -239,7 +239,7 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('proposals during a transfer are applied once', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const proposals = range(30).map((i) =>
       cluster.sleep(i / 2).then(() => cluster.node(1 + (i % 3)).propose(i)),
     )
@@ -248,7 +248,7 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('refuses a learner, a non-member and an unreachable voter', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     await cluster.join(4, 'learner')
     cluster.network.isolate(3)
     for (const target of [3, 4, 9])
@@ -257,7 +257,7 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('passes over a voter that is restoring a snapshot', async (cluster) => {
-    const leader = await cluster.found(3, { snapshots: false })
+    const leader = await cluster.bootstrap(3, { snapshots: false })
     await holdInRestore(cluster, 2)
     await cluster.until(() =>
       leader.status().progress.every(({ match }) => match === leader.status().lastIndex),
@@ -267,7 +267,7 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('passes over a voter whose disk has stalled', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     stallDisk(cluster.host(2))
     await leader.propose('a')
     await cluster.sleep(200)
@@ -278,7 +278,7 @@ describe('transferLeadership', () => {
   clusterTest(
     'the outcome is unknown after a timeout, because the transfer may still complete',
     async (cluster) => {
-      const leader = await cluster.found(3)
+      const leader = await cluster.bootstrap(3)
       const delayed = recordMessages(cluster, 'MsgTimeoutNow', false)
       expect(await outcomeOf(leader.transferLeadership(2))).toBe('OutcomeUnknownError')
       cluster.host(2).handler.receive(delayed[0]!)
@@ -287,7 +287,7 @@ describe('transferLeadership', () => {
   )
 
   clusterTest('a timeout is a refusal only before the transfer has started', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     cluster.network.isolate(3)
     recordMessages(cluster, 'MsgTimeoutNow', false)
     expect(await outcomeOf(leader.transferLeadership(3, { timeoutMs: 50 }))).toBe('timeout')
@@ -298,13 +298,13 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('waits for a slow election', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     for (const id of [1, 3]) cluster.host(id).diskLatencyMs = 100
     expect(await leader.transferLeadership(2)).toBe(2)
   })
 
   clusterTest('concurrent transfers settle without waiting for their timeout', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const transfers = [2, 3].map((target) => track(leader.transferLeadership(target)))
     await cluster.sleep(500)
     const outcomes = transfers.map(({ outcome }) => outcome)
@@ -313,7 +313,7 @@ describe('transferLeadership', () => {
   })
 
   clusterTest('a transfer to a given node follows a new leader at once', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.network.isolate(1)
     expect(await cluster.node(2).transferLeadership(3, { timeoutMs: 1500 })).toBe(3)
   })

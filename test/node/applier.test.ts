@@ -15,7 +15,7 @@ describe('apply', () => {
     ['rejects', () => Promise.reject(new Error('injected')), 'injected'],
   ] as const)
     clusterTest(`a node stops if apply ${problem}, and the others continue`, async (cluster) => {
-      const leader = await cluster.found(3)
+      const leader = await cluster.bootstrap(3)
       cluster.host(3).machine.apply = apply
       const { index } = await leader.propose('a')
       const error = await cluster.failure(3)
@@ -35,7 +35,7 @@ describe('apply', () => {
         list.apply = (command) => (command === 'invalid' ? onInvalid() : list.items.push(command))
         return list
       }
-      const leader = await cluster.found(3, { machine: withApply(fail) })
+      const leader = await cluster.bootstrap(3, { machine: withApply(fail) })
       await leader.propose('a')
       await expect(leader.propose('invalid')).rejects.toMatchObject({ code: 'ERR_OUTCOME_UNKNOWN' })
       expect((await cluster.failure(1)).message).toContain('throws CommandRejectedError')
@@ -68,7 +68,7 @@ describe('apply', () => {
       }
       return list
     }
-    const leader = await cluster.found(3, { machine })
+    const leader = await cluster.bootstrap(3, { machine })
     for (const id of cluster.ids) {
       const error = await rejectionOf(cluster.node(id).propose('plain', { idempotencyKey: 'k' }))
       expect(error).toBeInstanceOf(CommandRejectedError)
@@ -89,7 +89,7 @@ describe('apply', () => {
       await cluster.sleep(3)
       running[kind]--
     }
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const { machine } = cluster.host(1)
     machine.apply = (command) => run('commands').then(() => machine.items.push(command))
     machine.query = () => run('queries').then(() => [...machine.items])
@@ -110,7 +110,7 @@ describe('apply', () => {
   })
 
   clusterTest('an asynchronous query times out', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     cluster.host(1).machine.query = () => cluster.sleep(1000)
     expect(await outcomeOf(node.read(null, { timeoutMs: 50 }))).toBe('timeout')
   })
@@ -123,7 +123,7 @@ describe('apply', () => {
         list.apply = (_, context) => list.items.push(context?.timestamp)
         return list
       }
-      await cluster.found(3, { machine })
+      await cluster.bootstrap(3, { machine })
       const { clock } = cluster.host(1)
       clock.wallOffsetMs = 3_600_000
       const before = clock.wallTime()
@@ -144,7 +144,7 @@ describe('apply', () => {
       list.apply = (command) => list.items.push((command as Uint8Array)[0]!++)
       return list
     }
-    const leader = await cluster.found(3, { machine, codecs: { command: bytesCodec } })
+    const leader = await cluster.bootstrap(3, { machine, codecs: { command: bytesCodec } })
     cluster.crash(3)
     const command = Uint8Array.of(7)
     const proposal = leader.propose(command)
@@ -157,7 +157,7 @@ describe('apply', () => {
 
 describe('results', () => {
   clusterTest('a result is the same on the leader, on a follower and on a retry', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const value = { until: new Date(0), error: new RangeError('no funds'), map: new Map([[1n, NaN]]) }
     for (const id of cluster.ids) cluster.host(id).machine.apply = () => value
     const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
@@ -175,7 +175,7 @@ describe('results', () => {
       `if the result codec cannot ${method}, each attempt reports an applied command`,
       async (cluster) => {
         const result = { encode, decode: String, [method]: fail }
-        const leader = await cluster.found(3, { codecs: { result } })
+        const leader = await cluster.bootstrap(3, { codecs: { result } })
         const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
         for (const id of [1, 1, 2]) {
           const error = await rejectionOf(cluster.node(id).propose('a', { requestId }))
@@ -246,7 +246,7 @@ describe('snapshot', () => {
         list.snapshot = () => snapshot.call(list, () => cluster.sleep(2))
         return list
       }
-      const node = await cluster.found(1, { machine })
+      const node = await cluster.bootstrap(1, { machine })
       await node.propose(0)
       // Log writes complete while the snapshot is being written.
       cluster.host(1).diskLatencyMs = 1
@@ -264,7 +264,7 @@ describe('snapshot', () => {
   clusterTest(
     'commands are applied while a view is serialized, and the view is released once',
     async (cluster) => {
-      const node = await cluster.found(1)
+      const node = await cluster.bootstrap(1)
       const calls: string[] = []
       cluster.host(1).machine.snapshot = (): SnapshotView => ({
         async serialize() {
@@ -302,7 +302,7 @@ describe('snapshot', () => {
     clusterTest(
       `if snapshot() ${problem}, the node reports it, keeps running and leaves no file`,
       async (cluster) => {
-        const node = await cluster.found(1)
+        const node = await cluster.bootstrap(1)
         const host = cluster.host(1)
         const files = host.snapshotFiles
         Object.assign(host.machine, { snapshot })
@@ -318,7 +318,7 @@ describe('snapshot', () => {
 
 describe('restore', () => {
   clusterTest('start waits for an asynchronous restore, and replays the log after it', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     await node.propose('a')
     await node.snapshot()
     await node.propose('b')
@@ -331,7 +331,7 @@ describe('restore', () => {
   })
 
   clusterTest('restoreFrom receives a large snapshot in chunks', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     await fill(node, 3, 1_000_000)
     await node.snapshot()
     const sizes: number[] = []
@@ -346,7 +346,7 @@ describe('restore', () => {
   })
 
   clusterTest('start fails with StateMachineError if restore throws', async (cluster) => {
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     const machine = () => Object.assign(new ListMachine(), { restore: fail })
     expect(await outcomeOf(cluster.restart(1, { machine }))).toBe('StateMachineError')
   })
@@ -356,7 +356,7 @@ describe('restore', () => {
     restoreFrom: { restoreFrom: async () => {} },
   }))
     clusterTest(`a corrupt snapshot is reported as a storage error with ${reader}`, async (cluster) => {
-      const node = await cluster.found(1)
+      const node = await cluster.bootstrap(1)
       await fill(node, 2, 1_000_000)
       await node.snapshot()
       const { disk, snapshotFiles } = cluster.host(1)

@@ -29,7 +29,7 @@ test('crc32 agrees with zlib', () => {
 })
 
 clusterTest("a follower's backup becomes a new cluster with other members", async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   await leader.propose('a', { idempotencyKey: 'a' })
   await fill(leader, 3, 200_000)
   const backup = await concatChunks(cluster.node(2).backup())
@@ -47,7 +47,7 @@ clusterTest("a follower's backup becomes a new cluster with other members", asyn
 })
 
 clusterTest('a slow or abandoned backup neither delays the node nor leaves a file', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   await fill(node, 2)
   const stream = node.backup()
   const first = (await stream.next()).value as Uint8Array
@@ -65,14 +65,14 @@ clusterTest('a slow or abandoned backup neither delays the node nor leaves a fil
 })
 
 clusterTest('without a quorum, only a local backup is possible', async (cluster) => {
-  const leader = await cluster.found(2)
+  const leader = await cluster.bootstrap(2)
   cluster.crash(2)
   expect(await outcomeOf(concatChunks(leader.backup()))).toBe('timeout')
   expect(await outcomeOf(concatChunks(leader.backup({ consistency: 'local' })))).toBe('ok')
 })
 
 clusterTest('any truncation or changed byte is refused, and the storage stays empty', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   await node.propose('a')
   const backup = await concatChunks(node.backup())
   const storage = new MemStorage()
@@ -90,13 +90,13 @@ clusterTest('any truncation or changed byte is refused, and the storage stays em
 })
 
 clusterTest('a node does not start as an empty cluster after a failed restore', async (cluster) => {
-  const backup = await concatChunks((await cluster.found(1)).backup())
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
   await expect(restore(cluster, 2, backup.subarray(0, 3))).rejects.toThrow('Cannot read the backup')
   await expect(cluster.start(2, { name: 'restored' })).rejects.toThrow('Restore the backup again')
 })
 
 clusterTest('terms and indexes keep increasing if a backup is restored again', async (cluster) => {
-  const backup = await concatChunks((await cluster.found(1)).backup())
+  const backup = await concatChunks((await cluster.bootstrap(1)).backup())
   cluster.crash(1)
   await restore(cluster, 2, backup)
   await cluster.start(2, { name: 'restored' })
@@ -110,7 +110,7 @@ clusterTest('terms and indexes keep increasing if a backup is restored again', a
 clusterTest(
   'a backup that is restored on a second member does not start a second cluster',
   async (cluster) => {
-    const backup = await concatChunks((await cluster.found(1)).backup())
+    const backup = await concatChunks((await cluster.bootstrap(1)).backup())
     cluster.crash(1)
     for (const host of [2, 3]) await restore(cluster, host, backup)
     await cluster.start(2, { name: 'restored', join: ['host-3'] })
@@ -123,7 +123,7 @@ clusterTest(
 clusterTest(
   'members that are restored from one backup and start together form at most one cluster',
   async (cluster) => {
-    const backup = await concatChunks((await cluster.found(1)).backup())
+    const backup = await concatChunks((await cluster.bootstrap(1)).backup())
     cluster.crash(1)
     const hosts = [2, 3, 4]
     for (const host of hosts) await restore(cluster, host, backup)

@@ -11,7 +11,10 @@ class CheckedMachine extends ListMachine {
 clusterTest(
   'equal replicas raise no alarm, and a diverged one is reported on both sides',
   async (cluster) => {
-    const leader = await cluster.found(3, { machine: () => new CheckedMachine(), checksumIntervalMs: 100 })
+    const leader = await cluster.bootstrap(3, {
+      machine: () => new CheckedMachine(),
+      checksumIntervalMs: 100,
+    })
     for (let i = 0; i < 30; i++) await Promise.all([leader.propose(i), cluster.sleep(20)])
     expect(cluster.ids.map((id) => cluster.node(id).metrics().stateMismatches)).toEqual([0, 0, 0])
     cluster.host(3).machine.items[0] = 'corrupt'
@@ -32,7 +35,7 @@ clusterTest(
 
 clusterTest('a failing checksum is only a warning', async (cluster) => {
   const machine = () => Object.assign(new ListMachine(), { checksum: () => 5 })
-  const leader = await cluster.found(1, { machine, checksumIntervalMs: 100 })
+  const leader = await cluster.bootstrap(1, { machine, checksumIntervalMs: 100 })
   await cluster.sleep(200)
   await fill(leader, 2)
   expect(cluster.host(1).warnings).toEqual([expect.stringContaining('expected a string')])
@@ -41,18 +44,18 @@ clusterTest('a failing checksum is only a warning', async (cluster) => {
 describe('initial states', () => {
   const machine = ({ id }: Host) => Object.assign(new ListMachine(), { items: id === 1 ? ['existing'] : [] })
 
-  clusterTest('founders with different states do not found a cluster', async (cluster) => {
-    cluster.founders = [1, 2, 3]
-    await Promise.all(cluster.founders.map((id) => cluster.start(id, { machine })))
-    for (const id of cluster.founders)
+  clusterTest('initial members with different states do not bootstrap a cluster', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
+    await Promise.all(cluster.initialMembers.map((id) => cluster.start(id, { machine })))
+    for (const id of cluster.initialMembers)
       await expect(cluster.node(id).barrier()).rejects.toThrow('the initial state of node')
   })
 
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
     clusterTest(
-      `a late founder with a different state stays out (bootstrap: ${bootstrap !== undefined})`,
+      `a late initial member with a different state stays out (bootstrap: ${bootstrap !== undefined})`,
       async (cluster) => {
-        cluster.founders = [1, 2, 3]
+        cluster.initialMembers = [1, 2, 3]
         await Promise.all([2, 3].map((id) => cluster.start(id, { machine })))
         await cluster.node(2).propose('a')
         const late = await cluster.start(1, { machine, bootstrap })
@@ -62,9 +65,9 @@ describe('initial states', () => {
     )
 
   clusterTest(
-    'a founder that restarts with another state before it has stored its first does not start',
+    'an initial member that restarts with another state before it has stored its first does not start',
     async (cluster) => {
-      cluster.founders = [1, 2]
+      cluster.initialMembers = [1, 2]
       await cluster.start(1)
       cluster.host(1).machine.snapshot = () => new Promise(() => {})
       await cluster.start(2)
@@ -76,7 +79,7 @@ describe('initial states', () => {
   )
 
   clusterTest('a checksum method overrides the bytes of the snapshot', async (cluster) => {
-    await cluster.found(3, {
+    await cluster.bootstrap(3, {
       machine: ({ id }) =>
         Object.assign(new CheckedMachine(), { snapshot: () => Buffer.from(`[${' '.repeat(id)}]`) }),
     })

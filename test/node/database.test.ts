@@ -71,11 +71,11 @@ class DiskMachine extends ListMachine implements DurableStateMachine<unknown, un
   }
 }
 
-/** Founds a cluster of on-disk state machines, and returns their disks. */
-async function foundOnDisk(cluster: TestCluster, size: number, everyEntries = 1000) {
+/** Bootstraps a cluster of on-disk state machines, and returns their disks. */
+async function bootstrapOnDisk(cluster: TestCluster, size: number, everyEntries = 1000) {
   const disks = range(5).map((): { synced: Contents } => ({ synced: { items: [], records: new Map() } }))
   const disk = (id: number) => disks[id] as { synced: Contents }
-  const leader = await cluster.found(size, {
+  const leader = await cluster.bootstrap(size, {
     machine: ({ id }: Host) => new DiskMachine(disk(id)),
     snapshots: { everyEntries, trailingEntries: 0 },
   })
@@ -83,7 +83,7 @@ async function foundOnDisk(cluster: TestCluster, size: number, everyEntries = 10
 }
 
 clusterTest('resumes from its applied index, with its sessions and membership', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
   await leader.propose('a', { requestId })
   await leader.propose('b', { idempotencyKey: 'b' })
@@ -99,7 +99,7 @@ clusterTest('resumes from its applied index, with its sessions and membership', 
 })
 
 clusterTest('the log is compacted up to the synced index, without snapshots', async (cluster) => {
-  const { leader, disk, machine } = await foundOnDisk(cluster, 3, 10)
+  const { leader, disk, machine } = await bootstrapOnDisk(cluster, 3, 10)
   for (const i of range(35)) await leader.propose(i)
   await cluster.converged()
   for (const id of cluster.ids) {
@@ -113,7 +113,7 @@ clusterTest('the log is compacted up to the synced index, without snapshots', as
 })
 
 clusterTest('commands that commit during a slow transaction share the next one', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   const commit = machine(1).commit.bind(machine(1))
   machine(1).commit = (records) => cluster.sleep(100).then(() => commit(records))
   machine(1).calls.length = 0
@@ -122,7 +122,7 @@ clusterTest('commands that commit during a slow transaction share the next one',
 })
 
 clusterTest('a failed batch is rolled back', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   machine(1).commit = () => Promise.reject(new Error('disk full'))
   await expect(fill(leader, 3)).rejects.toThrow('disk full')
   expect((await cluster.failure(1)).message).toContain('failed in commit: disk full')
@@ -130,7 +130,7 @@ clusterTest('a failed batch is rolled back', async (cluster) => {
 })
 
 clusterTest('a failed sync stops the node before the log is compacted', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   await leader.propose('a')
   machine(1).sync = () => BigInt('EIO') as never
   await expect(leader.snapshot()).rejects.toThrow('EIO')
@@ -140,7 +140,7 @@ clusterTest('a failed sync stops the node before the log is compacted', async (c
 })
 
 clusterTest('a new member receives a snapshot made on demand, which is then deleted', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1, 10)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1, 10)
   await leader.propose('a', { idempotencyKey: 'a' })
   await fill(leader, 20)
   await cluster.join(2)
@@ -153,7 +153,7 @@ clusterTest('a new member receives a snapshot made on demand, which is then dele
 })
 
 clusterTest('a restore that a crash interrupts is repeated', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 1)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 1)
   await fill(leader, 5)
   await cluster.start(2)
   const joiner = machine(2)
@@ -171,7 +171,7 @@ clusterTest('a restore that a crash interrupts is repeated', async (cluster) => 
 })
 
 clusterTest('a restore waits until an open view has been released', async (cluster) => {
-  const { leader, machine } = await foundOnDisk(cluster, 3)
+  const { leader, machine } = await bootstrapOnDisk(cluster, 3)
   const gate = deferred<Uint8Array>()
   const bytes = machine(3).snapshot()
   Object.assign(machine(3), { snapshot: () => ({ serialize: () => gate.promise }) })
@@ -197,7 +197,7 @@ describe('start refuses a database that', () => {
   }
 
   clusterTest('is behind the compacted log, or missing', async (cluster) => {
-    const { leader, disk } = await foundOnDisk(cluster, 1)
+    const { leader, disk } = await bootstrapOnDisk(cluster, 1)
     const old = disk(1).synced
     await fill(leader, 5)
     await leader.snapshot()
@@ -213,14 +213,14 @@ describe('start refuses a database that', () => {
   })
 
   clusterTest('is ahead of its log', async (cluster) => {
-    const { leader, disk } = await foundOnDisk(cluster, 1)
+    const { leader, disk } = await bootstrapOnDisk(cluster, 1)
     await leader.snapshot()
     disk(1).synced.records.set('applied', Uint8Array.of(100, 2, 0))
     await expectMismatch(cluster, 1, 'entry 100 of term 2, which is not in the log')
   })
 
   clusterTest('belongs to another node, or has lost its log', async (cluster) => {
-    const { leader, disk } = await foundOnDisk(cluster, 2)
+    const { leader, disk } = await bootstrapOnDisk(cluster, 2)
     await leader.propose('a')
     await leader.snapshot()
     disk(2).synced = disk(1).synced

@@ -22,7 +22,7 @@ describe('backlogs', () => {
     clusterTest(
       `a backlog of slow ${kind} calls blocks neither heartbeats nor the event loop`,
       async (cluster) => {
-        const leader = await cluster.found(3, { machine: (host) => new SlowMachine(host, 10) })
+        const leader = await cluster.bootstrap(3, { machine: (host) => new SlowMachine(host, 10) })
         const { term } = leader.status()
         const burst = Promise.all(range(200).map((i) => leader[kind](i)))
         expect(await longestBlock(cluster, 1, burst)).toBeLessThan(50)
@@ -32,13 +32,13 @@ describe('backlogs', () => {
     )
 
   clusterTest('replaying a long log after a restart does not block the event loop', async (cluster) => {
-    await fill(await cluster.found(1), 500)
+    await fill(await cluster.bootstrap(1), 500)
     const node = await cluster.restart(1, { machine: (host) => new SlowMachine(host, 1) })
     expect(await longestBlock(cluster, 1, node.barrier())).toBeLessThan(20)
   })
 
   clusterTest('serializing a snapshot does not block the event loop', async (cluster) => {
-    const node = await cluster.found(1, { storage: new MemStorage() })
+    const node = await cluster.bootstrap(1, { storage: new MemStorage() })
     const { clock, machine } = cluster.host(1)
     machine.snapshot = function* () {
       for (const _ of range(500)) {
@@ -51,7 +51,7 @@ describe('backlogs', () => {
   })
 
   clusterTest('a mass timeout does not block the event loop', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const { clock } = cluster.host(1)
     const waits = range(5000).map(() =>
       node.waitForApplied(99, { timeoutMs: 50 }).catch(() => clock.advance(0.02)),
@@ -60,7 +60,7 @@ describe('backlogs', () => {
   })
 
   clusterTest('thousands of requests that wait for a leader complete after the election', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.crash(1)
     const node = cluster.node(2)
     await Promise.all([fill(node, 3000), ...range(3000).map(() => node.barrier())])
@@ -68,7 +68,7 @@ describe('backlogs', () => {
   })
 
   clusterTest('a lagging follower has at most 4 MiB of entries in flight', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     let bytes = 0
     cluster.filter = (message) => {
       if (message.type === 'MsgApp' && message.to === 3) bytes += 500_000 * message.entries.length
@@ -81,7 +81,7 @@ describe('backlogs', () => {
 
 describe('a follower that is restoring a snapshot', () => {
   clusterTest('votes and acknowledges entries, but serves no read', async (cluster) => {
-    await cluster.found(3, { snapshots: false })
+    await cluster.bootstrap(3, { snapshots: false })
     const finish = await holdInRestore(cluster, 3)
     const read = cluster.node(3).read(null, { consistency: 'local' })
     cluster.crash(1)
@@ -92,7 +92,7 @@ describe('a follower that is restoring a snapshot', () => {
   })
 
   clusterTest('is waited for by stop()', async (cluster) => {
-    await cluster.found(3, { snapshots: false })
+    await cluster.bootstrap(3, { snapshots: false })
     const finish = await holdInRestore(cluster, 3)
     const stopping = track(cluster.node(3).stop())
     await cluster.sleep(2000)
@@ -102,7 +102,7 @@ describe('a follower that is restoring a snapshot', () => {
   })
 
   clusterTest('accepts a bounded number of entries, and a later snapshot afterwards', async (cluster) => {
-    const leader = await cluster.found(3, {
+    const leader = await cluster.bootstrap(3, {
       snapshots: { trailingEntries: 0, maxRetainedBytes: 0 },
       maxPendingEntries: 20,
     })
@@ -120,7 +120,7 @@ describe('a follower that is restoring a snapshot', () => {
 })
 
 clusterTest('a follower that was paused reads its heartbeats before it campaigns', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const host = cluster.host(2)
   host.events.length = 0
   host.clock.pause(2000)
@@ -130,7 +130,7 @@ clusterTest('a follower that was paused reads its heartbeats before it campaigns
 
 for (const method of ['lastIndex', 'firstIndex', 'term'])
   clusterTest(`a node stops if storage.${method}() throws`, async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     Object.assign(cluster.host(1).storage, { [method]: () => BigInt('unreadable') })
     const proposal = outcomeOf(node.propose('a'))
     expect((await cluster.failure(1)).message).toContain('unreadable')

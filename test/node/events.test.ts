@@ -32,7 +32,7 @@ clusterTest('a stream delivers every event in order, and ends when the node stop
 })
 
 clusterTest('a stream ends with the fatal event', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const collected = collect(node.events())
   cluster.host(1).disk.fault = () => 'EIO'
   await node.propose('a').catch(() => {})
@@ -40,7 +40,7 @@ clusterTest('a stream ends with the fatal event', async (cluster) => {
 })
 
 clusterTest('a slow reader loses the oldest events', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const streams = [node.events({ buffer: 2 }), node.events({ buffer: Infinity })]
   for (const i of range(5)) await node.propose(i)
   await node.stop()
@@ -49,7 +49,7 @@ clusterTest('a slow reader loses the oldest events', async (cluster) => {
 })
 
 clusterTest('return() and an aborted signal end a pending next()', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const controller = new AbortController()
   const streams = [
     node.events(),
@@ -63,7 +63,7 @@ clusterTest('return() and an aborted signal end a pending next()', async (cluste
 })
 
 clusterTest('on, once and off manage listeners', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const [always, once, never] = [vi.fn(), vi.fn(), vi.fn()]
   node.on('applied', always).once('applied', once).on('applied', never).off('applied', never)
   for (const i of range(2)) await node.propose(i)
@@ -71,7 +71,7 @@ clusterTest('on, once and off manage listeners', async (cluster) => {
 })
 
 clusterTest('a listener that throws or rejects is logged, and affects nothing else', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const last = vi.fn()
   node.on('applied', () => BigInt('thrown'))
   node.on('applied', (): unknown => Promise.reject(new Error('rejected')))

@@ -7,7 +7,7 @@ import { emptyMembership } from '../../src/node/state/membership.ts'
 import { resolveNodeOptions } from '../../src/node/api/options.ts'
 
 test.each(['before', 'after'])(
-  'a named founder rejoins if a peer reports its removal just %s it founds',
+  'a named initial member rejoins if a peer reports its removal just %s it bootstraps',
   async (order) => {
     const options = resolveNodeOptions({
       name: 'b',
@@ -18,8 +18,10 @@ test.each(['before', 'after'])(
     })
     const identity = await Identity.open({ ...options, id: 2 })
     const { storageId, bootstrap } = identity.hello(1, emptyMembership)
-    const founders = (bootstrap ?? []).map((founder) => Object.assign({ storageId }, founder))
-    const cluster: Cluster = { id: 1, founders, initialState: null }
+    const initialMembers = (bootstrap ?? []).map((initialMember) =>
+      Object.assign({ storageId }, initialMember),
+    )
+    const cluster: Cluster = { id: 1, initialMembers, initialState: null }
     const recipient = { storageId: null, isRemoved: true }
     const hello = { storageId: 1, cluster, bootstrap, initialState: null, lastTerm: 2, recipient }
 

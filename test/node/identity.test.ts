@@ -40,18 +40,18 @@ async function crashWhileStarting(cluster: TestCluster, id: NodeId, step: number
   return true
 }
 
-describe('founding', () => {
-  clusterTest('each founding gets a unique id, which survives a restart', async (cluster) => {
-    const { clusterId } = (await cluster.found(3)).status()
+describe('bootstrapping', () => {
+  clusterTest('each bootstrapping gets a unique id, which survives a restart', async (cluster) => {
+    const { clusterId } = (await cluster.bootstrap(3)).status()
     expect(clusterId).toMatch(/^[\da-f]{13}$/)
     expect((await cluster.restart(2, { bootstrap: undefined })).status().clusterId).toBe(clusterId)
     await expectOneCluster(cluster)
     for (const id of [1, 2, 3]) cluster.wipe(id)
-    expect((await cluster.found(3)).status().clusterId).not.toBe(clusterId)
+    expect((await cluster.bootstrap(3)).status().clusterId).not.toBe(clusterId)
   })
 
-  clusterTest('a minority of the founders waits, and timeouts say why', async (cluster) => {
-    cluster.founders = [1, 2, 3, 4]
+  clusterTest('a minority of the initial members waits, and timeouts say why', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3, 4]
     await startAll(cluster, [1, 2])
     await expect(cluster.node(1).propose('a', { timeoutMs: 1000 })).rejects.toThrow(
       'has not bootstrapped or joined',
@@ -62,15 +62,15 @@ describe('founding', () => {
   })
 
   for (const [name, size, early] of [
-    ['a sole founder', 1, []],
-    ['one of three founders', 3, [2, 3]],
+    ['a sole initial member', 1, []],
+    ['one of three initial members', 3, [2, 3]],
     ['one of a bare majority', 3, [2]],
   ] as const)
     test(`${name} may lose power at any step`, async () => {
       const progress = { step: 0, hasCrashed: true }
       while (progress.hasCrashed)
         await new TestCluster(++progress.step).run(async (cluster) => {
-          cluster.founders = range(size).map((i) => i + 1)
+          cluster.initialMembers = range(size).map((i) => i + 1)
           await startAll(cluster, early)
           progress.hasCrashed = await crashWhileStarting(cluster, 1, progress.step)
           await expectOneCluster(cluster)
@@ -78,26 +78,26 @@ describe('founding', () => {
       expect(progress.step).toBeGreaterThan(10)
     })
 
-  test('founders converge after founding under any combination of one-way link failures', async () => {
+  test('initial members converge after bootstrapping under any combination of one-way link failures', async () => {
     const links = [1, 2, 3].flatMap((from) =>
       [1, 2, 3].filter((to) => to !== from).map((to) => [from, to] as const),
     )
     for (const cuts of range(2 ** links.length))
       await new TestCluster(cuts).run(async (cluster) => {
-        cluster.founders = [1, 2, 3]
+        cluster.initialMembers = [1, 2, 3]
         for (const [i, [from, to]] of links.entries())
           if ((cuts >> i) % 2 === 1) cluster.network.cut(from, to)
-        await startAll(cluster, cluster.founders)
+        await startAll(cluster, cluster.initialMembers)
         await cluster.sleep(700)
         cluster.network.heal()
         await expectOneCluster(cluster)
       })
   })
 
-  clusterTest('overlapping majorities that found concurrently become one cluster', async (cluster) => {
-    cluster.founders = [1, 2, 3, 4, 5]
+  clusterTest('overlapping majorities that bootstrap concurrently become one cluster', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3, 4, 5]
     cluster.partition([1, 2], [4, 5])
-    await startAll(cluster, cluster.founders)
+    await startAll(cluster, cluster.initialMembers)
     await cluster.sleep(1500)
     cluster.network.heal()
     await expectOneCluster(cluster)
@@ -105,9 +105,9 @@ describe('founding', () => {
 
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
     clusterTest(
-      `a late founder joins ${bootstrap ? 'with' : 'without'} bootstrap, and the cluster id stays`,
+      `a late initial member joins ${bootstrap ? 'with' : 'without'} bootstrap, and the cluster id stays`,
       async (cluster) => {
-        cluster.founders = [1, 2, 3]
+        cluster.initialMembers = [1, 2, 3]
         cluster.options = { snapshots: false }
         await startAll(cluster, [1, 2])
         const leader = await cluster.elect(1)
@@ -120,8 +120,8 @@ describe('founding', () => {
       },
     )
 
-  clusterTest('a late founder forms a quorum with one surviving founder', async (cluster) => {
-    cluster.founders = [1, 2, 3]
+  clusterTest('a late initial member forms a quorum with one surviving initial member', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
     await startAll(cluster, [1, 2])
     await cluster.node(1).propose('a')
     cluster.crash(2)
@@ -131,27 +131,30 @@ describe('founding', () => {
     await expectOneCluster(cluster)
   })
 
-  clusterTest('founders with different voters report it and never form two histories', async (cluster) => {
-    for (const id of [1, 2, 3])
-      await cluster.start(id, { bootstrap: { voters: id < 3 ? [1, 2, 3] : [1, 2, 3, 4, 5] } })
-    await cluster.sleep(1000)
-    for (const id of [4, 5]) await cluster.start(id, { bootstrap: { voters: [1, 2, 3, 4, 5] } })
-    const errors = await Promise.all(
-      [1, 3].map((id) => rejectionOf(cluster.node(id).propose(id, { timeoutMs: 2000 }))),
-    )
-    for (const { message } of errors)
-      expect(message).toContain('`bootstrap` must be the same on all founders')
-    expect([1, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([
-      [3, 4, 5],
-      [1, 2],
-    ])
-    for (const id of [4, 5]) cluster.crash(id)
-    await cluster.restart(3, { bootstrap: { voters: [1, 2, 3] } })
-    await cluster.node(3).propose('corrected')
-    expect(await cluster.converged()).toEqual(['corrected'])
-  })
+  clusterTest(
+    'initial members with different voters report it and never form two histories',
+    async (cluster) => {
+      for (const id of [1, 2, 3])
+        await cluster.start(id, { bootstrap: { voters: id < 3 ? [1, 2, 3] : [1, 2, 3, 4, 5] } })
+      await cluster.sleep(1000)
+      for (const id of [4, 5]) await cluster.start(id, { bootstrap: { voters: [1, 2, 3, 4, 5] } })
+      const errors = await Promise.all(
+        [1, 3].map((id) => rejectionOf(cluster.node(id).propose(id, { timeoutMs: 2000 }))),
+      )
+      for (const { message } of errors)
+        expect(message).toContain('`bootstrap` must be the same on all initial members')
+      expect([1, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([
+        [3, 4, 5],
+        [1, 2],
+      ])
+      for (const id of [4, 5]) cluster.crash(id)
+      await cluster.restart(3, { bootstrap: { voters: [1, 2, 3] } })
+      await cluster.node(3).propose('corrected')
+      expect(await cluster.converged()).toEqual(['corrected'])
+    },
+  )
 
-  clusterTest('founders with different addresses report it', async (cluster) => {
+  clusterTest('initial members with different addresses report it', async (cluster) => {
     for (const id of [1, 2])
       await cluster.start(id, { bootstrap: { voters: [1, 2], addresses: { 1: `host${id}` } } })
     await cluster.sleep(1000)
@@ -161,22 +164,25 @@ describe('founding', () => {
     expect(cluster.node(2).status().state).toBe('starting')
   })
 
-  clusterTest('a misconfigured founder no longer blocks the others once it is stopped', async (cluster) => {
-    cluster.founders = [1, 2, 3]
-    await cluster.start(3, { bootstrap: { voters: [1, 2, 3, 4] } })
-    await startAll(cluster, [1, 2])
-    expect(await outcomeOf(cluster.node(1).waitForLeader({ timeoutMs: 1000 }))).toBe('timeout')
-    cluster.crash(3)
-    await cluster.node(1).propose('a')
-  })
+  clusterTest(
+    'a misconfigured initial member no longer blocks the others once it is stopped',
+    async (cluster) => {
+      cluster.initialMembers = [1, 2, 3]
+      await cluster.start(3, { bootstrap: { voters: [1, 2, 3, 4] } })
+      await startAll(cluster, [1, 2])
+      expect(await outcomeOf(cluster.node(1).waitForLeader({ timeoutMs: 1000 }))).toBe('timeout')
+      cluster.crash(3)
+      await cluster.node(1).propose('a')
+    },
+  )
 })
 
 describe('wiped storage', () => {
   for (const bootstrap of [{ voters: [1, 2, 3] }, undefined])
     clusterTest(
-      `a wiped founder stops ${bootstrap ? 'with' : 'without'} bootstrap, even if there is no leader`,
+      `a wiped initial member stops ${bootstrap ? 'with' : 'without'} bootstrap, even if there is no leader`,
       async (cluster) => {
-        await cluster.found(3)
+        await cluster.bootstrap(3)
         cluster.crash(1)
         cluster.wipe(3)
         await cluster.restart(2)
@@ -186,19 +192,22 @@ describe('wiped storage', () => {
       },
     )
 
-  clusterTest('founders that were found wiped cannot start while the third is down', async (cluster) => {
-    await cluster.found(3)
-    for (const id of [2, 3]) {
-      cluster.wipe(id)
-      await cluster.start(id)
-      await cluster.failure(id)
-    }
-    cluster.crash(1)
-    for (const id of [2, 3]) await expect(cluster.restart(id)).rejects.toThrow(WipedNodeError)
-  })
+  clusterTest(
+    'initial members that were found wiped cannot start while the third is down',
+    async (cluster) => {
+      await cluster.bootstrap(3)
+      for (const id of [2, 3]) {
+        cluster.wipe(id)
+        await cluster.start(id)
+        await cluster.failure(id)
+      }
+      cluster.crash(1)
+      for (const id of [2, 3]) await expect(cluster.restart(id)).rejects.toThrow(WipedNodeError)
+    },
+  )
 
-  clusterTest('a wiped founder waits for the slower peer that knows its storage', async (cluster) => {
-    cluster.founders = [1, 2, 3]
+  clusterTest('a wiped initial member waits for the slower peer that knows its storage', async (cluster) => {
+    cluster.initialMembers = [1, 2, 3]
     await startAll(cluster, [1, 2])
     await cluster.node(1).propose('a')
     cluster.wipe(2)
@@ -210,9 +219,9 @@ describe('wiped storage', () => {
   })
 
   clusterTest(
-    'a late founder is recognized when it is wiped, by peers that have restarted',
+    'a late initial member is recognized when it is wiped, by peers that have restarted',
     async (cluster) => {
-      cluster.founders = [1, 2, 3]
+      cluster.initialMembers = [1, 2, 3]
       await startAll(cluster, [1, 2])
       await cluster.leader()
       await cluster.start(3)
@@ -225,7 +234,7 @@ describe('wiped storage', () => {
 
   for (const source of ['log', 'snapshot'])
     clusterTest(`a wiped joiner is recognized from the ${source}, and can be replaced`, async (cluster) => {
-      await cluster.found(3, { snapshots: false })
+      await cluster.bootstrap(3, { snapshots: false })
       await cluster.join(4)
       await cluster.converged()
       if (source === 'snapshot') for (const id of [1, 2, 3]) await cluster.node(id).snapshot()
@@ -237,9 +246,9 @@ describe('wiped storage', () => {
     })
 
   clusterTest(
-    'a wiped late founder that reaches only an uninformed member cannot merge the histories',
+    'a wiped late initial member that reaches only an uninformed member cannot merge the histories',
     async (cluster) => {
-      cluster.founders = [1, 2, 3]
+      cluster.initialMembers = [1, 2, 3]
       await startAll(cluster, [1, 2])
       await cluster.node(2).propose('common')
       await cluster.converged()
@@ -258,8 +267,8 @@ describe('wiped storage', () => {
     },
   )
 
-  clusterTest('two wiped founders wait for a third that is slow to connect', async (cluster) => {
-    await (await cluster.found(3)).propose('old')
+  clusterTest('two wiped initial members wait for a third that is slow to connect', async (cluster) => {
+    await (await cluster.bootstrap(3)).propose('old')
     await cluster.converged()
     for (const id of [1, 2]) cluster.wipe(id)
     cluster.partition([1, 2], [3])
@@ -269,19 +278,22 @@ describe('wiped storage', () => {
     for (const id of [1, 2]) expect(await cluster.failure(id)).toMatchObject({ code: 'ERR_LOG_LOST' })
   })
 
-  clusterTest('two wiped founders that start a new history never merge with the third', async (cluster) => {
-    await (await cluster.found(3)).propose('old')
-    await cluster.converged()
-    cluster.crash(3)
-    for (const id of [1, 2]) cluster.wipe(id)
-    await startAll(cluster, [1, 2])
-    await fill(cluster.node(1), 5)
-    const old = await cluster.start(3)
-    await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
-    expect(await cluster.converged([1, 2])).toEqual(range(5))
-    expect(cluster.host(3).machine.items).not.toContain(1)
-    expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[3], [3], [1, 2]])
-  })
+  clusterTest(
+    'two wiped initial members that start a new history never merge with the third',
+    async (cluster) => {
+      await (await cluster.bootstrap(3)).propose('old')
+      await cluster.converged()
+      cluster.crash(3)
+      for (const id of [1, 2]) cluster.wipe(id)
+      await startAll(cluster, [1, 2])
+      await fill(cluster.node(1), 5)
+      const old = await cluster.start(3)
+      await expect(old.read(null, { timeoutMs: 2000 })).rejects.toThrow('separate histories')
+      expect(await cluster.converged([1, 2])).toEqual(range(5))
+      expect(cluster.host(3).machine.items).not.toContain(1)
+      expect([1, 2, 3].map((id) => mismatchedPeers(cluster, id))).toEqual([[3], [3], [1, 2]])
+    },
+  )
 })
 
 describe('joining', () => {
@@ -289,7 +301,7 @@ describe('joining', () => {
     const progress = { step: 0, hasCrashed: true }
     while (progress.hasCrashed)
       await new TestCluster(++progress.step).run(async (cluster) => {
-        const change = (await cluster.found(1)).changeMembership({ add: 2 }, { timeoutMs: 20_000 })
+        const change = (await cluster.bootstrap(1)).changeMembership({ add: 2 }, { timeoutMs: 20_000 })
         progress.hasCrashed = await crashWhileStarting(cluster, 2, progress.step)
         await change
         await expectOneCluster(cluster)
@@ -297,8 +309,8 @@ describe('joining', () => {
     expect(progress.step).toBeGreaterThan(10)
   })
 
-  clusterTest('a node that has founded its own cluster cannot be added to another', async (cluster) => {
-    const leader = await cluster.found(3)
+  clusterTest('a node that has bootstrapped its own cluster cannot be added to another', async (cluster) => {
+    const leader = await cluster.bootstrap(3)
     await fill(leader, 3)
     const other = await cluster.start(4, { bootstrap: { voters: [4] } })
     await other.propose('other')
@@ -310,7 +322,7 @@ describe('joining', () => {
   })
 
   clusterTest('nodes with equal identities exchange no hello requests', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     await cluster.join(4)
     const hellos = recordRequests(cluster, 'hello')
     await cluster.sleep(1000)

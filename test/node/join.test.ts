@@ -12,7 +12,7 @@ function ready(cluster: TestCluster): Promise<void> {
   return cluster.until(() => cluster.ids.every((host) => cluster.node(host).health() === 'ready'))
 }
 
-async function foundNamed(cluster: TestCluster) {
+async function bootstrapNamed(cluster: TestCluster) {
   for (const host of [1, 2, 3]) await start(cluster, host)
   await ready(cluster)
   const leader = await cluster.elect(1)
@@ -48,16 +48,16 @@ clusterTest('a lone node with existing data grows as others join through any mem
 })
 
 clusterTest(
-  'a node that is not among the founders joins through them, even without forwarding',
+  'a node that is not among the initial members joins through them, even without forwarding',
   async (cluster) => {
-    await foundNamed(cluster)
+    await bootstrapNamed(cluster)
     await start(cluster, 4, { members, forward: false })
     await ready(cluster)
     expect(await roles(cluster)).toContain('n4 voter host-4')
   },
 )
 
-clusterTest('a late founder takes its own place', async (cluster) => {
+clusterTest('a late initial member takes its own place', async (cluster) => {
   await Promise.all([start(cluster, 1), start(cluster, 2)])
   await cluster.node(1).propose('a')
   expect((await start(cluster, 3)).id).toBe(3)
@@ -65,7 +65,7 @@ clusterTest('a late founder takes its own place', async (cluster) => {
 })
 
 clusterTest('each node in turn loses its storage and returns under its name', async (cluster) => {
-  await foundNamed(cluster)
+  await bootstrapNamed(cluster)
   const ids = new Set([1, 2, 3])
   for (const host of [1, 2, 3, 1]) {
     cluster.wipe(host)
@@ -77,24 +77,27 @@ clusterTest('each node in turn loses its storage and returns under its name', as
   expect(await cluster.converged()).toEqual(['a'])
 })
 
-clusterTest('a wiped founder that starts before its peers rejoins at its next start', async (cluster) => {
-  await foundNamed(cluster)
-  // The second time, the id of the founder has been removed.
-  for (const _ of range(2)) {
-    for (const host of [1, 2]) cluster.crash(host)
-    cluster.wipe(3)
-    await start(cluster, 3)
-    await Promise.all([start(cluster, 1), start(cluster, 2)])
-    expect((await cluster.failure(3)).message).toContain('it will rejoin')
-    cluster.crash(3)
-    await start(cluster, 3)
-    await ready(cluster)
-  }
-  expect(await cluster.converged()).toEqual(['a'])
-})
+clusterTest(
+  'a wiped initial member that starts before its peers rejoins at its next start',
+  async (cluster) => {
+    await bootstrapNamed(cluster)
+    // The second time, the id of the initial member has been removed.
+    for (const _ of range(2)) {
+      for (const host of [1, 2]) cluster.crash(host)
+      cluster.wipe(3)
+      await start(cluster, 3)
+      await Promise.all([start(cluster, 1), start(cluster, 2)])
+      expect((await cluster.failure(3)).message).toContain('it will rejoin')
+      cluster.crash(3)
+      await start(cluster, 3)
+      await ready(cluster)
+    }
+    expect(await cluster.converged()).toEqual(['a'])
+  },
+)
 
-clusterTest('a wiped majority neither joins nor founds another cluster', async (cluster) => {
-  await foundNamed(cluster)
+clusterTest('a wiped majority neither joins nor bootstraps another cluster', async (cluster) => {
+  await bootstrapNamed(cluster)
   for (const host of [2, 3]) cluster.wipe(host)
   await cluster.sleep(1000)
   const attempt = () =>
@@ -105,7 +108,7 @@ clusterTest('a wiped majority neither joins nor founds another cluster', async (
 })
 
 clusterTest('the name of a running member is refused', async (cluster) => {
-  const leader = await foundNamed(cluster)
+  const leader = await bootstrapNamed(cluster)
   for (const name of ['n1', 'n2']) {
     const error = await rejectionOf(start(cluster, 4, { name, join: ['host-3'] }))
     expect(error).toMatchObject({ code: 'ERR_JOIN', reason: 'name-in-use' })
@@ -123,7 +126,7 @@ clusterTest('an unreachable address is reported, and the node can be started aga
 })
 
 clusterTest('a node records its new address, and a learner stays a learner', async (cluster) => {
-  await foundNamed(cluster)
+  await bootstrapNamed(cluster)
   await start(cluster, 4, { members, role: 'learner' })
   cluster.crash(4)
   await start(cluster, 4, { members, role: 'learner', address: 'moved' })
@@ -132,7 +135,7 @@ clusterTest('a node records its new address, and a learner stays a learner', asy
 })
 
 clusterTest('members are given by name', async (cluster) => {
-  const leader = await foundNamed(cluster)
+  const leader = await bootstrapNamed(cluster)
   await start(cluster, 4, { members, role: 'learner' })
   await cluster.node(2).changeMembership({ promote: 'n4' })
   expect(await leader.transferLeadership('n4')).toBe(cluster.node(4).id)
@@ -149,18 +152,23 @@ clusterTest('the storage of another member is refused', async (cluster) => {
   expect(await cluster.converged()).toEqual(range(2))
 })
 
-clusterTest('a wiped member that founds a cluster by mistake is reported on both sides', async (cluster) => {
-  await foundNamed(cluster)
-  cluster.wipe(3)
-  await start(cluster, 3, { join: [] })
-  expect(cluster.host(3).warnings).toEqual([expect.stringContaining('created a cluster alone')])
-  await cluster.sleep(2000)
-  await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({ reason: 'other-cluster' })
-  expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('belong to different clusters'))
-})
+clusterTest(
+  'a wiped member that bootstraps a cluster by mistake is reported on both sides',
+  async (cluster) => {
+    await bootstrapNamed(cluster)
+    cluster.wipe(3)
+    await start(cluster, 3, { join: [] })
+    expect(cluster.host(3).warnings).toEqual([expect.stringContaining('created a cluster alone')])
+    await cluster.sleep(2000)
+    await expect(cluster.restart(3, { name: 'n3', members })).rejects.toMatchObject({
+      reason: 'other-cluster',
+    })
+    expect(cluster.host(1).warnings).toContainEqual(expect.stringContaining('belong to different clusters'))
+  },
+)
 
 clusterTest(
-  'a founder says what it waits for, and joins a cluster that a peer starts meanwhile',
+  'an initial member says what it waits for, and joins a cluster that a peer starts meanwhile',
   async (cluster) => {
     await start(cluster, 2)
     await cluster.sleep(1000)
@@ -175,7 +183,7 @@ clusterTest(
 )
 
 clusterTest('errors and logs give members by name', async (cluster) => {
-  await foundNamed(cluster)
+  await bootstrapNamed(cluster)
   const joiner = await start(cluster, 4)
   await ready(cluster)
   expect(cluster.host(4).logs.map(({ message }) => message)).toContainEqual(

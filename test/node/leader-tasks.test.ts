@@ -16,7 +16,7 @@ function recordRuns(cluster: TestCluster) {
 clusterTest(
   'a task starts after all earlier entries, and is aborted when its leader is cut off',
   async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     for (const id of [2, 3]) await cluster.restart(id, { machine: (host) => new SlowMachine(host, 10) })
     const runs = recordRuns(cluster)
     await fill(leader, 200)
@@ -31,7 +31,7 @@ clusterTest(
 )
 
 clusterTest('stop aborts a task and waits for it before another node takes over', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   const steps: string[] = []
   for (const id of cluster.ids)
     cluster.node(id).whileLeader(async ({ signal }) => {
@@ -48,7 +48,7 @@ clusterTest('stop aborts a task and waits for it before another node takes over'
 })
 
 clusterTest('a fatal error and cancellation abort a task', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const signals: AbortSignal[] = []
   const [cancel] = [1, 2].map(() => node.whileLeader(({ signal }) => signals.push(signal)))
   await cluster.sleep(10)
@@ -61,7 +61,7 @@ clusterTest('a fatal error and cancellation abort a task', async (cluster) => {
 })
 
 clusterTest('a failed task is logged and restarted', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   let runs = 0
   node.whileLeader(() => (++runs < 3 ? Promise.reject(new Error('injected')) : undefined))
   await cluster.sleep(2000)
@@ -70,7 +70,7 @@ clusterTest('a failed task is logged and restarted', async (cluster) => {
 })
 
 clusterTest('runs of one task do not overlap', async (cluster) => {
-  const leader = await cluster.found(2)
+  const leader = await cluster.bootstrap(2)
   const terms: number[] = []
   leader.whileLeader(({ term }) => terms.push(term) && cluster.sleep(3000))
   await cluster.sleep(10)

@@ -3,7 +3,7 @@ import { clusterTest } from '../support/driver-cluster.ts'
 import { fill, holdInRestore, SlowMachine, stallDisk } from './helpers.ts'
 
 clusterTest('health follows a node through its life', async (cluster) => {
-  cluster.founders = [1, 2, 3]
+  cluster.initialMembers = [1, 2, 3]
   const node = await cluster.start(1)
   const states: string[] = []
   const reach = (state: string) =>
@@ -25,7 +25,7 @@ clusterTest('health follows a node through its life', async (cluster) => {
 })
 
 clusterTest('a node is starting until it has caught up', async (cluster) => {
-  const leader = await cluster.found(3, { snapshots: false })
+  const leader = await cluster.bootstrap(3, { snapshots: false })
   cluster.crash(3)
   await fill(leader, 100)
   const node = await cluster.start(3, { machine: (host) => new SlowMachine(host, 20) })
@@ -38,7 +38,7 @@ clusterTest('a node is starting until it has caught up', async (cluster) => {
 })
 
 clusterTest('a learner without a leader has no quorum', async (cluster) => {
-  await cluster.found(1)
+  await cluster.bootstrap(1)
   const learner = await cluster.join(2, 'learner')
   cluster.crash(1)
   await cluster.until(() => learner.health() === 'no-quorum')
@@ -47,7 +47,7 @@ clusterTest('a learner without a leader has no quorum', async (cluster) => {
 clusterTest(
   'elections, membership changes, snapshots and lost peers are logged with fields',
   async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     await leader.snapshot()
     await cluster.join(4)
     cluster.crash(2)
@@ -71,7 +71,7 @@ clusterTest(
 )
 
 clusterTest('metrics report latencies, queues, lag and leader changes', async (cluster) => {
-  const leader = await cluster.found(3, { machine: (host) => new SlowMachine(host, 2) })
+  const leader = await cluster.bootstrap(3, { machine: (host) => new SlowMachine(host, 2) })
   const before = leader.metrics()
   cluster.crash(3)
   cluster.latencyMs = 10

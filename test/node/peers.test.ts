@@ -73,7 +73,7 @@ describe('forged input', () => {
     ['a member without a fingerprint', 3, null],
   ] as const)
     clusterTest(`no message from ${sender} reaches the core`, async (cluster) => {
-      await (await cluster.found(4)).changeMembership({ remove: 4 })
+      await (await cluster.bootstrap(4)).changeMembership({ remove: 4 })
       await expectNoEffect(cluster, async () => {
         for (const to of [1, 2]) {
           const { node, handler, fingerprint } = cluster.host(to)
@@ -91,7 +91,7 @@ describe('forged input', () => {
     })
 
   clusterTest('a removed node cannot pose as a member in relayed messages', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const { handler, fingerprint } = cluster.host(1)
     const { MsgProp, MsgTransferLeader } = messagesOf(cluster, 2, 1)
     const change = {
@@ -114,7 +114,7 @@ describe('forged input', () => {
   clusterTest(
     'every request from a removed node is refused, also after a restart from a snapshot',
     async (cluster) => {
-      await (await cluster.found(4, { snapshots: false })).changeMembership({ remove: 4 })
+      await (await cluster.bootstrap(4, { snapshots: false })).changeMembership({ remove: 4 })
       cluster.crash(4)
       await cluster.node(1).snapshot()
       await cluster.restart(1)
@@ -144,7 +144,7 @@ describe('forged input', () => {
 
   clusterTest('a removed node cannot convince a member that the member was removed', async (cluster) => {
     const hellos = recordRequests(cluster, 'hello')
-    await (await cluster.found(4)).changeMembership({ remove: 4 })
+    await (await cluster.bootstrap(4)).changeMembership({ remove: 4 })
     await cluster.until(() => hellos.at(-1)?.from === 4 && cluster.node(4).status().state === 'removed')
     const { hello } = hellos.at(-1)!
     const forged = {
@@ -153,11 +153,13 @@ describe('forged input', () => {
       cluster: { ...hello.cluster!, id: 1 },
       recipient: { storageId: 1, isRemoved: true },
     }
-    await expectNoEffect(cluster, () => forgeRequest(cluster.host(1), 4, { type: 'hello', hello: forged }))
+    await expectNoEffect(cluster, () =>
+      forgeRequest(cluster.host(1), 4, { type: 'hello', kind: 'RaftNode', hello: forged }),
+    )
   })
 
   clusterTest('a node that was never a member cannot propose or change membership', async (cluster) => {
-    const { term } = (await cluster.found(3)).status()
+    const { term } = (await cluster.bootstrap(3)).status()
     await expectNoEffect(cluster, async () => {
       const change = {
         type: 'changeMembership',
@@ -176,7 +178,7 @@ describe('a removed node', () => {
   for (const role of ['voter', 'learner'] as const) {
     for (const situation of ['running', 'down', 'partitioned', 'wiped'])
       clusterTest(`learns of its removal if it was a ${situation} ${role}`, async (cluster) => {
-        const leader = await cluster.found(3)
+        const leader = await cluster.bootstrap(3)
         await cluster.join(4, role)
         if (situation === 'down') cluster.crash(4)
         else if (situation === 'wiped') cluster.wipe(4)
@@ -200,7 +202,7 @@ describe('a removed node', () => {
   }
 
   clusterTest('cannot be added again', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     await leader.changeMembership({ remove: 3 })
     await expect(leader.changeMembership({ add: 3 })).rejects.toThrow('its id cannot be reused')
   })
@@ -209,7 +211,7 @@ describe('a removed node', () => {
 describe('addresses', () => {
   clusterTest('are replicated, survive snapshots, and reach the transport', async (cluster) => {
     const bootstrap = { voters: [1], addresses: { 1: 'one' } }
-    const leader = await cluster.found(1, { bootstrap, snapshots: false })
+    const leader = await cluster.bootstrap(1, { bootstrap, snapshots: false })
     await leader.changeMembership({ add: 3, as: 'learner', address: 'three' })
     await leader.snapshot()
     const joiner = await cluster.start(2, { bootstrap: undefined })
@@ -228,7 +230,7 @@ describe('addresses', () => {
   })
 
   clusterTest('an address that the transport rejects causes only a warning', async (cluster) => {
-    const leader = await cluster.found(1)
+    const leader = await cluster.bootstrap(1)
     cluster.host(1).peers.set = () => BigInt('invalid') as never
     await leader.changeMembership({ add: 2, as: 'learner', address: '::' })
     expect(cluster.host(1).warnings).toEqual([expect.stringContaining('node 2 has an invalid address "::"')])

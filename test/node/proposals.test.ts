@@ -1,7 +1,7 @@
-import { RefusedError } from 'quorate'
+import { jsonCodec, RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
+import { encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
 import { decodeEnvelope } from '../../src/node/state/envelope.ts'
-import { encodeErrorResponse } from '../../src/node/cluster/rpc.ts'
 import { clusterTest } from '../support/driver-cluster.ts'
 import {
   fill,
@@ -17,16 +17,53 @@ import {
 } from './helpers.ts'
 
 clusterTest('concurrent proposals on all nodes are applied once, in one order', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const applied = await Promise.all(range(1500).map((i) => cluster.node(1 + (i % 3)).propose(i)))
   const items = (await cluster.converged()) as number[]
   expect(items).toHaveLength(1500)
   expect(applied.map(({ result }) => items[(result as number) - 1])).toEqual(range(1500))
 })
 
+describe('a command that the codec cannot decode', () => {
+  const json = jsonCodec()
+  const decode = (bytes: Uint8Array): unknown => {
+    const value = json.decode(bytes)
+    if (typeof value !== 'number') throw new TypeError('expected a number')
+    return value
+  }
+  const codecs = { command: { ...json, decode } }
+
+  for (const [role, id] of [
+    ['the leader', 1],
+    ['a follower', 2],
+  ] as const)
+    clusterTest(`is refused alone on ${role}`, async (cluster) => {
+      await cluster.bootstrap(3, { codecs })
+      const node = cluster.node(id)
+      const session = await node.openSession()
+      const outcomes = await Promise.allSettled([
+        node.propose(1),
+        node.propose('a'),
+        session.propose('b'),
+        node.propose(2),
+      ])
+      const refused = { reason: { code: 'ERR_INVALID_ARGUMENT', cause: new TypeError('expected a number') } }
+      expect(outcomes).toMatchObject([{ status: 'fulfilled' }, refused, refused, { status: 'fulfilled' }])
+      expect(await cluster.converged()).toEqual([1, 2])
+    })
+
+  clusterTest("is refused alone if only the leader's codec rejects it", async (cluster) => {
+    await cluster.bootstrap(3, { codecs })
+    const follower = await cluster.restart(2, { codecs: {} })
+    const outcomes = await Promise.all([1, 'a', 2].map((command) => outcomeOf(follower.propose(command))))
+    expect(outcomes).toEqual(['ok', 'undecodable-command', 'ok'])
+    expect(await cluster.converged()).toEqual([1, 2])
+  })
+})
+
 describe('forwarding', () => {
   clusterTest('a local read on a follower sees its completed proposal', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const follower = cluster.node(2)
     cluster.host(2).diskLatencyMs = 20
     for (const i of range(5)) {
@@ -36,7 +73,7 @@ describe('forwarding', () => {
   })
 
   clusterTest('proposals of one turn share a request, up to a size limit', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const requests = recordRequests(cluster, 'propose')
     await fill(cluster.node(2), 100)
     expect(requests).toHaveLength(1)
@@ -45,14 +82,14 @@ describe('forwarding', () => {
   })
 
   clusterTest('with forward: false, a follower refuses and names the leader', async (cluster) => {
-    await cluster.found(3, { forward: false })
+    await cluster.bootstrap(3, { forward: false })
     const node = cluster.node(2)
     for (const call of [() => node.propose('a'), () => node.changeMembership({ remove: 3 })])
       await expect(call()).rejects.toMatchObject({ reason: 'not-leader', leader: 1, applied: 'no' })
   })
 
   clusterTest('a proposal succeeds although the response is lost', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     loseResponses(cluster, 'propose')
     cluster.host(2).diskLatencyMs = 50
     expect(await cluster.node(2).propose('a')).toMatchObject({ result: 1 })
@@ -61,7 +98,7 @@ describe('forwarding', () => {
   })
 
   clusterTest('a proposal may take longer than the default timeout', async (cluster) => {
-    await cluster.found(3, { timeoutMs: 1000 })
+    await cluster.bootstrap(3, { timeoutMs: 1000 })
     recordMessages(cluster, 'MsgAppResp', false)
     const proposal = cluster.node(2).propose('a', { timeoutMs: 5000 })
     await cluster.sleep(2000)
@@ -73,7 +110,7 @@ describe('forwarding', () => {
   clusterTest(
     'tags differ after a restart, so a replayed entry completes no new proposal',
     async (cluster) => {
-      const first = await (await cluster.found(1)).propose('before')
+      const first = await (await cluster.bootstrap(1)).propose('before')
       const second = await (await cluster.restart(1)).propose('after')
       expect(second.result).toBe(2)
       const [before, after] = [first, second].map(({ index }) => {
@@ -88,7 +125,7 @@ describe('forwarding', () => {
 
 describe('leader changes', () => {
   clusterTest('an overwritten proposal is submitted again', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     cluster.network.isolate(1)
     const proposal = leader.propose('old')
     await (await cluster.leader([2, 3])).propose('new')
@@ -98,7 +135,7 @@ describe('leader changes', () => {
   })
 
   clusterTest('a proposal that the next leader commits is not submitted again', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     recordMessages(cluster, 'MsgAppResp', false)
     const proposal = cluster.node(2).propose('a')
     await cluster.sleep(20)
@@ -110,7 +147,7 @@ describe('leader changes', () => {
   })
 
   clusterTest('a delayed request is refused in a later term of the same leader', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const delayed: (() => Promise<Uint8Array>)[] = []
     cluster.intercept = (request, send) =>
       request.type === 'propose' && delayed.push(send) === 1 ? new Promise(() => {}) : send()
@@ -125,7 +162,7 @@ describe('leader changes', () => {
 
   for (const kind of ['with', 'without'])
     clusterTest(`a proposal ${kind} a request id follows a new leader at once`, async (cluster) => {
-      await cluster.found(3)
+      await cluster.bootstrap(3)
       const follower = cluster.node(2)
       const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
       cluster.network.isolate(1)
@@ -137,7 +174,7 @@ describe('leader changes', () => {
     })
 
   clusterTest('a proposal with a request id is repeated after a failed request', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
     let failures = 2
     cluster.intercept = (_, send) => (failures-- > 0 ? Promise.reject(new Error('connection reset')) : send())
@@ -149,7 +186,7 @@ describe('leader changes', () => {
     clusterTest(
       `a snapshot that includes a proposal never causes a duplicate if the response ${response}`,
       async (cluster) => {
-        const leader = await cluster.found(3, { snapshots: false })
+        const leader = await cluster.bootstrap(3, { snapshots: false })
         const follower = cluster.node(3)
         const requestId = { session: (await follower.openSession()).id, sequence: 1, acknowledged: 0 }
         if (response === 'is lost') loseResponses(cluster, 'propose')
@@ -173,7 +210,7 @@ describe('leader changes', () => {
 
 describe('timeouts and aborts', () => {
   clusterTest('the outcome stays unknown if a retry is refused', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const requestId = { session: (await cluster.node(2).openSession()).id, sequence: 1, acknowledged: 0 }
     cluster.host(2).diskLatencyMs = 100
     const refusal = encodeErrorResponse(new RefusedError('overloaded', 'Full'))
@@ -189,7 +226,7 @@ describe('timeouts and aborts', () => {
   clusterTest(
     'the outcome is unknown after submission, and the command may still commit',
     async (cluster) => {
-      const leader = await cluster.found(3)
+      const leader = await cluster.bootstrap(3)
       recordMessages(cluster, 'MsgAppResp', false)
       const controller = new AbortController()
       const aborted = rejectionOf(leader.propose('a', { signal: controller.signal }))
@@ -207,7 +244,7 @@ describe('timeouts and aborts', () => {
   )
 
   clusterTest('a proposal without a leader is refused and never applied', async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     for (const id of [2, 3]) cluster.crash(id)
     await cluster.until(() => node.leader === null)
     const controller = new AbortController()
@@ -225,7 +262,7 @@ describe('backpressure', () => {
     clusterTest(
       `refuses proposals beyond ${Object.keys(limit).join()} until earlier ones complete`,
       async (cluster) => {
-        const node = await cluster.found(1, limit)
+        const node = await cluster.bootstrap(1, limit)
         const burst = () => Promise.all(range(5).map(() => outcomeOf(node.propose('x'.repeat(1000)))))
         for (const _ of range(2))
           expect(await burst()).toEqual(['ok', 'ok', 'ok', 'overloaded', 'overloaded'])
@@ -236,7 +273,7 @@ describe('backpressure', () => {
   clusterTest(
     'the leader counts uncommitted entries, including abandoned and forwarded ones',
     async (cluster) => {
-      const leader = await cluster.found(3, { maxPendingEntries: 4 })
+      const leader = await cluster.bootstrap(3, { maxPendingEntries: 4 })
       const resumes = [2, 3].map((id) => stallDisk(cluster.host(id)))
       await Promise.all(range(4).map((i) => outcomeOf(leader.propose(i, { timeoutMs: 20 }))))
       for (const id of [1, 2]) expect(await outcomeOf(cluster.node(id).propose('refused'))).toBe('overloaded')
@@ -248,7 +285,7 @@ describe('backpressure', () => {
   )
 
   clusterTest('a follower that applies slowly stops accepting entries', async (cluster) => {
-    const leader = await cluster.found(3, {
+    const leader = await cluster.bootstrap(3, {
       maxPendingEntries: 20,
       raft: { maxSizePerMsg: 100, maxInflightMsgs: 4 },
     })

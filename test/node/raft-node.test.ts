@@ -26,14 +26,14 @@ describe('start', () => {
   })
 
   clusterTest('acknowledged commands survive a power loss on all nodes', async (cluster) => {
-    await fill(await cluster.found(3), 3)
+    await fill(await cluster.bootstrap(3), 3)
     await Promise.all([1, 2, 3].map((id) => cluster.restart(id)))
     expect(await cluster.converged()).toEqual([0, 1, 2])
   })
 
   clusterTest('accepts a synchronous storage without a snapshot store', async (cluster) => {
     const storage = new MemStorage()
-    const node = await cluster.found(1, { storage })
+    const node = await cluster.bootstrap(1, { storage })
     await node.propose('a')
     await node.snapshot()
     await node.propose('b')
@@ -45,7 +45,7 @@ describe('start', () => {
 describe('validation', () => {
   for (const [name, call] of Object.entries(calls))
     clusterTest(`${name} rejects unknown options and invalid values by name`, async (cluster) => {
-      const node = await cluster.found(1)
+      const node = await cluster.bootstrap(1)
       const { lastIndex } = node.status()
       const invalid = [
         { timeout: 1 },
@@ -65,7 +65,7 @@ describe('validation', () => {
     })
 
   clusterTest('rejects invalid values of method-specific options', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
     const propose = (fields: object) => node.propose('a', { requestId: { ...requestId, ...fields } })
     const attempts: [string, () => unknown][] = [
@@ -92,7 +92,7 @@ describe('validation', () => {
   })
 
   clusterTest('rejects invalid arguments locally, and names the mistake', async (cluster) => {
-    await cluster.found(3, { maxCommandBytes: 100 })
+    await cluster.bootstrap(3, { maxCommandBytes: 100 })
     const node = cluster.node(2)
     const attempts: [RegExp, () => unknown][] = [
       [/`command` to be a value, got undefined/, () => node.propose(undefined)],
@@ -114,12 +114,14 @@ describe('validation', () => {
   })
 
   clusterTest('rejects a command codec that does not return bytes', async (cluster) => {
-    const node = await cluster.found(1, { codecs: { command: { encode: String as never, decode: String } } })
+    const node = await cluster.bootstrap(1, {
+      codecs: { command: { encode: String as never, decode: String } },
+    })
     await expect(node.propose('a')).rejects.toThrow('`codecs.command.encode()` to be a Uint8Array')
   })
 
   clusterTest('refuses every call whose signal is already aborted', async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     const before = node.status().lastIndex
     for (const call of Object.values(calls))
       expect(await outcomeOf(call(node, { signal: AbortSignal.abort() }))).toBe('aborted')
@@ -130,7 +132,7 @@ describe('validation', () => {
 
 describe('stop', () => {
   clusterTest('refuses every later call, and can be repeated', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     await Promise.all([node.stop(), node.stop(), node.stopped])
     await node.stop()
     for (const call of Object.values(calls)) expect(await outcomeOf(call(node, {}))).toBe('stopped')
@@ -138,7 +140,7 @@ describe('stop', () => {
 
   for (const cause of ['stop()', 'a fatal error'])
     clusterTest(`a leader reports itself as a follower after ${cause}`, async (cluster) => {
-      const node = await cluster.found(3)
+      const node = await cluster.bootstrap(3)
       const host = cluster.host(1)
       if (cause === 'stop()') await cluster.stop(1)
       else {
@@ -152,7 +154,7 @@ describe('stop', () => {
     })
 
   clusterTest('transfers leadership, so that there is no election timeout', async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     const start = cluster.time.now
     await node.stop()
     await cluster.leader([2, 3])
@@ -160,7 +162,7 @@ describe('stop', () => {
   })
 
   clusterTest('lets pending requests complete', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const node = cluster.node(2)
     const pending = [track(node.propose('a')), track(node.read(null))]
     await node.stop()
@@ -168,7 +170,7 @@ describe('stop', () => {
   })
 
   clusterTest('with timeoutMs 0, settles pending requests at once', async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     cluster.network.isolate(1)
     const submitted = node.propose('a')
     await cluster.sleep(5)
@@ -180,7 +182,7 @@ describe('stop', () => {
   })
 
   clusterTest('waits for a write in flight, up to writeTimeoutMs', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const resume = stallDisk(cluster.host(1))
     track(node.propose('a'))
     await cluster.sleep(5)
@@ -194,7 +196,7 @@ describe('stop', () => {
   })
 
   clusterTest('stops the node even if the transport fails to stop', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     cluster.host(1).transport.stop = () => Promise.reject(new Error('socket error'))
     await expect(node.stop()).rejects.toThrow('socket error')
     await node.stopped

@@ -3,7 +3,7 @@ import { clusterTest } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, recordMessages, track } from './helpers.ts'
 
 clusterTest('a read on any node sees every completed write', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   for (const i of range(9)) {
     const { index } = await cluster.node(1 + (i % 3)).propose(i)
     const reader = cluster.node(1 + Math.floor(i / 3))
@@ -12,7 +12,7 @@ clusterTest('a read on any node sees every completed write', async (cluster) => 
 })
 
 clusterTest('a lagging follower waits for the read index, except for a local read', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   cluster.filter = ({ type, to }) => type !== 'MsgApp' || to !== 3
   await leader.propose('a')
   expect(await cluster.node(3).read(null, { consistency: 'local' })).toEqual([])
@@ -23,7 +23,7 @@ clusterTest('a lagging follower waits for the read index, except for a local rea
 })
 
 clusterTest('a deposed leader serves no read until it has caught up', async (cluster) => {
-  const old = await cluster.found(3, { raft: { checkQuorum: false } })
+  const old = await cluster.bootstrap(3, { raft: { checkQuorum: false } })
   cluster.network.isolate(1)
   await (await cluster.leader([2, 3])).propose('a')
   expect(old.status().role).toBe('leader')
@@ -34,7 +34,7 @@ clusterTest('a deposed leader serves no read until it has caught up', async (clu
 })
 
 clusterTest('reads of one turn share a request, which is repeated only while they wait', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const requests = recordMessages(cluster, 'MsgReadIndex', false)
   await Promise.all(range(50).map(() => outcomeOf(cluster.node(2).read(null, { timeoutMs: 200 }))))
   await cluster.sleep(1000)
@@ -42,7 +42,7 @@ clusterTest('reads of one turn share a request, which is repeated only while the
 })
 
 clusterTest('a response that takes longer than the retry interval confirms the read', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   cluster.filter = (message) => {
     if (message.type !== 'MsgReadIndexResp') return true
     void cluster.sleep(400).then(() => cluster.host(2).handler.receive(message))
@@ -52,7 +52,7 @@ clusterTest('a response that takes longer than the retry interval confirms the r
 })
 
 clusterTest('contexts differ after a restart, so an old response confirms no new read', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const responses = recordMessages(cluster, 'MsgReadIndexResp', false)
   const readAfterRestart = async () => {
     const count = responses.length
@@ -72,7 +72,7 @@ clusterTest('contexts differ after a restart, so an old response confirms no new
 })
 
 clusterTest('waitForApplied resolves at its index, and not before', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const { applied } = node.status()
   const waits = [0, 50, 51].map((offset) => track(node.waitForApplied(applied + offset)))
   await fill(node, 50)
@@ -81,7 +81,7 @@ clusterTest('waitForApplied resolves at its index, and not before', async (clust
 })
 
 clusterTest('a failing or missing query rejects only the read', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const { machine } = cluster.host(1)
   machine.query = () => BigInt('not a number')
   await expect(node.read(null)).rejects.toThrow(SyntaxError)
@@ -99,7 +99,7 @@ describe('leases', () => {
     clusterTest(
       `with leases: ${leases}, a ${consistency} read without a quorum ends with ${outcome}`,
       async (cluster) => {
-        const leader = await cluster.found(3, { leases })
+        const leader = await cluster.bootstrap(3, { leases })
         await cluster.sleep(500)
         cluster.network.isolate(1)
         expect(await outcomeOf(leader.read(null, { consistency, timeoutMs: 30 }))).toBe(outcome)
@@ -107,7 +107,7 @@ describe('leases', () => {
     )
 
   clusterTest('a leader that was paused does not use its expired lease', async (cluster) => {
-    const old = await cluster.found(3, { leases: true })
+    const old = await cluster.bootstrap(3, { leases: true })
     await cluster.sleep(500)
     cluster.network.isolate(1)
     const { clock } = cluster.host(1)
@@ -121,7 +121,7 @@ describe('leases', () => {
   })
 
   clusterTest('followers with slow disks keep following their leader', async (cluster) => {
-    const leader = await cluster.found(3, { leases: true })
+    const leader = await cluster.bootstrap(3, { leases: true })
     const { term } = leader.status()
     for (const id of [2, 3]) cluster.host(id).diskLatencyMs = 400
     for (const i of range(4)) await leader.propose(i)

@@ -13,7 +13,7 @@ import { freePorts } from '../support/tcp-network.ts'
 import { temporaryDirectory } from '../support/temporary.ts'
 import { fill } from './helpers.ts'
 
-test('nodes on TCP and the WAL found a cluster, send a snapshot to a joiner and restart', async () => {
+test('nodes on TCP and the WAL bootstrap a cluster, send a snapshot to a joiner and restart', async () => {
   const root = temporaryDirectory()
   const ports = await freePorts(3)
   const addressOf = (id: NodeId): string => `127.0.0.1:${ports[id - 1]}`
@@ -46,16 +46,16 @@ test('nodes on TCP and the WAL found a cluster, send a snapshot to a joiner and 
     onTestFinished(close)
     return { node, close }
   }
-  const founders = await Promise.all([1, 2].map(start))
-  await Promise.all(founders.map(({ node }) => fill(node, 10, 10_000)))
-  for (const { node } of founders) await node.barrier().then(() => node.snapshot())
+  const initialMembers = await Promise.all([1, 2].map(start))
+  await Promise.all(initialMembers.map(({ node }) => fill(node, 10, 10_000)))
+  for (const { node } of initialMembers) await node.barrier().then(() => node.snapshot())
   const joiner = await start(3)
-  await expect(founders[0]!.node.changeMembership({ add: 3, address: 'no-port' })).rejects.toThrow(
+  await expect(initialMembers[0]!.node.changeMembership({ add: 3, address: 'no-port' })).rejects.toThrow(
     'host:port',
   )
-  await founders[0]!.node.changeMembership({ add: 3, address: addressOf(3) })
+  await initialMembers[0]!.node.changeMembership({ add: 3, address: addressOf(3) })
   expect(await joiner.node.read(null)).toHaveLength(20)
-  await Promise.all([...founders, joiner].map(({ close }) => close()))
+  await Promise.all([...initialMembers, joiner].map(({ close }) => close()))
   expect(readdirSync(join(root, '3', 'snapshots'))).toHaveLength(1)
 
   // Node 2 knows the address of node 3 only from its log.

@@ -9,7 +9,8 @@ import {
 } from 'quorate'
 import { describe, expect, test } from 'vitest'
 import { ByteWriter } from '../../src/codec/bytes.ts'
-import { decodeRequest, encodeErrorResponse, RpcClient, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import { decodeRequest, encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
+import { nodeRequests, RpcClient, type RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { clusterTest, type TestCluster } from '../support/driver-cluster.ts'
 import { confState } from '../support/entries.ts'
 import { commandEntry, forgeRequest, outcomeOf, recordRequests, rejectionOf } from './helpers.ts'
@@ -50,22 +51,21 @@ describe('errors', () => {
   })
 
   clusterTest(
-    'a forwarded batch is rejected as a whole if an entry or its command cannot be decoded',
+    'a forwarded batch is not appended if an entry or its command cannot be decoded',
     async (cluster) => {
-      const { term, lastIndex } = (await cluster.found(3)).status()
-      for (const malformed of [Uint8Array.of(9), commandEntry('not JSON')]) {
-        const response = await forgeRequest(cluster.host(1), 2, { type: 'propose', term }, [
-          commandEntry('1'),
-          malformed,
-        ])
-        expect(response).toEqual({ error: { message: 'malformed propose request' } })
-      }
+      const { term, lastIndex } = (await cluster.bootstrap(3)).status()
+      const forward = (entry: Uint8Array) =>
+        forgeRequest(cluster.host(1), 2, { type: 'propose', term }, [commandEntry('1'), entry])
+      expect(await forward(Uint8Array.of(9))).toHaveProperty('error')
+      expect(await forward(commandEntry('not JSON'))).toEqual({
+        value: { undecodable: [[1, expect.stringContaining('JSON')]] },
+      })
       expect(cluster.node(1).status().lastIndex).toBe(lastIndex)
     },
   )
 
   clusterTest('a request of an unknown type gets an error response', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     for (const type of ['future', 'constructor'])
       expect(await forgeRequest(cluster.host(1), 2, { type } as never)).toEqual({
         error: { message: 'unknown request type' },
@@ -107,10 +107,10 @@ const seed = Number(process.env['FUZZ_SEED'] ?? 1)
 describe('fuzzing', () => {
   const entry = commandEntry('{"a":1}')
 
-  /** Founds a cluster of the voters 1 to 3 and the removed node 4, and returns a valid request of each type. */
+  /** Bootstraps a cluster of the voters 1 to 3 and the removed node 4, and returns a valid request of each type. */
   async function prepare(cluster: TestCluster): Promise<RpcRequest[]> {
     const hellos = recordRequests(cluster, 'hello')
-    const leader = await cluster.found(4)
+    const leader = await cluster.bootstrap(4)
     await leader.changeMembership({ remove: 4 })
     cluster.crash(4)
     await cluster.converged()
@@ -138,7 +138,7 @@ describe('fuzzing', () => {
         offset: 0,
         last: { session: null, index: 1, term: 1, confState: current },
       },
-      { type: 'hello', hello: hello as never },
+      { type: 'hello', kind: 'RaftNode', hello: hello as never },
     ]
   }
 
@@ -148,7 +148,7 @@ describe('fuzzing', () => {
    */
   function isAuthoritative(bytes: Uint8Array): boolean {
     try {
-      const { request } = decodeRequest(bytes)
+      const { request } = decodeRequest<RpcRequest>(bytes, nodeRequests)
       if (request.type === 'hello') return request.hello.recipient.isRemoved
       return request.type === 'snapshot' && ((request.last?.index ?? 0) > 1 || request.term === 2 ** 53 - 1)
     } catch {
@@ -209,7 +209,7 @@ describe('fuzzing', () => {
     ))
 
   clusterTest('no response stops a node or leaves a call pending', async (cluster) => {
-    await cluster.found(3, { timeoutMs: 50 })
+    await cluster.bootstrap(3, { timeoutMs: 50 })
     const random = seededRandom(seed)
     const encode = (json: unknown) => Buffer.from(JSON.stringify(json ?? null))
     const refusal = { error: { message: 'Refused', reason: 'overloaded', leader: 1 } }

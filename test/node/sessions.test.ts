@@ -26,7 +26,7 @@ function stored(changes: RecordChanges): StateRecord[] {
 clusterTest(
   'a request is applied once on any node, also after a restart from a snapshot',
   async (cluster) => {
-    const leader = await cluster.found(3, { snapshots: false })
+    const leader = await cluster.bootstrap(3, { snapshots: false })
     const requestId = { session: (await leader.openSession()).id, sequence: 1, acknowledged: 0 }
     const results = () =>
       Promise.all(cluster.ids.map(async (id) => (await cluster.node(id).propose('a', { requestId })).result))
@@ -39,7 +39,7 @@ clusterTest(
 )
 
 clusterTest('an acknowledged request is not applied again', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const requestId = { session: (await node.openSession()).id, sequence: 1, acknowledged: 0 }
   await node.propose('a', { requestId })
   await node.propose('b', { requestId: { ...requestId, sequence: 2, acknowledged: 1 } })
@@ -47,8 +47,20 @@ clusterTest('an acknowledged request is not applied again', async (cluster) => {
   expect(await cluster.converged()).toEqual(['a', 'b'])
 })
 
+clusterTest('closing a session again after an abort closes it', async (cluster) => {
+  const node = await cluster.bootstrap(1)
+  const session = await node.openSession()
+  const controller = new AbortController()
+  const aborted = outcomeOf(session.close({ signal: controller.signal }))
+  controller.abort()
+  expect(await aborted).toBe('aborted')
+  await session.close()
+  const requestId = { session: session.id, sequence: 1, acknowledged: 0 }
+  await expect(node.propose('a', { requestId })).rejects.toMatchObject(expired)
+})
+
 clusterTest('a request in a closed or unknown session is not applied', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const closed = (await node.openSession()).id
   await node.closeSession(closed)
   for (const session of [closed, 999]) {
@@ -85,7 +97,7 @@ describe('Session', () => {
   clusterTest(
     'applies each command once through lost responses, overload and a long outage',
     async (cluster) => {
-      await cluster.found(3, { maxPendingEntries: 900 })
+      await cluster.bootstrap(3, { maxPendingEntries: 900 })
       const session = await cluster.node(2).openSession()
       let requests = 0
       cluster.intercept = async (request, send) => {
@@ -107,7 +119,7 @@ describe('Session', () => {
   )
 
   clusterTest('continues after a timeout, and refuses commands once closed', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const session = await cluster.node(2).openSession()
     cluster.partition([2], [1, 3])
     const outcomes = await Promise.all(
@@ -125,7 +137,7 @@ describe('Session', () => {
 
 describe('idempotency keys', () => {
   clusterTest('deduplicate across nodes and restarts, for 24 hours', async (cluster) => {
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     const propose = async (id: number, command = 'a') =>
       (await cluster.node(id).propose(command, { idempotencyKey: 'key' })).result
     expect(await Promise.all([1, 2, 3].map((id) => propose(id)))).toEqual([1, 1, 1])
@@ -140,7 +152,7 @@ describe('idempotency keys', () => {
   })
 
   clusterTest('the node does not repeat a command whose key may have been evicted', async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const gate = deferred()
     const { machine } = cluster.host(2)
     machine.apply = (command) => gate.promise.then(() => machine.items.push(command))

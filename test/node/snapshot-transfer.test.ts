@@ -5,7 +5,7 @@ import { fill, forgeRequest, holdInRestore, leaveBehind, range, recordRequests }
 
 /** Starts node 3 behind a snapshot of 100 kB, and resolves during the transfer, which takes about a second. */
 async function startTransfer(cluster: TestCluster) {
-  await cluster.found(3, { snapshots: false, maxSnapshotRate: 100_000 })
+  await cluster.bootstrap(3, { snapshots: false, maxSnapshotRate: 100_000 })
   await leaveBehind(cluster, 3, 10, 10_000)
   const requests = recordRequests(cluster, 'snapshot')
   await cluster.start(3)
@@ -27,7 +27,7 @@ for (const id of [1, 3])
     `a snapshot is transferred if only the ${id === 1 ? 'follower' : 'leader'} has a snapshot store`,
     async (cluster) => {
       const storage = new MemStorage()
-      cluster.founders = [1, 2, 3]
+      cluster.initialMembers = [1, 2, 3]
       cluster.options = { snapshots: false }
       const start = (node: number) => cluster.start(node, node === id ? { storage } : {})
       await Promise.all([1, 2, 3].map(start))
@@ -39,7 +39,7 @@ for (const id of [1, 3])
   )
 
 clusterTest('a new member catches up from a snapshot that predates it', async (cluster) => {
-  const leader = await cluster.found(1, { snapshots: false })
+  const leader = await cluster.bootstrap(1, { snapshots: false })
   await fill(leader, 5)
   await leader.snapshot()
   await cluster.join(2)
@@ -70,7 +70,7 @@ clusterTest('a leader cancels a transfer when it steps down', async (cluster) =>
 })
 
 clusterTest('a follower refuses another snapshot while it is restoring one', async (cluster) => {
-  const { term } = (await cluster.found(3, { snapshots: false })).status()
+  const { term } = (await cluster.bootstrap(3, { snapshots: false })).status()
   await holdInRestore(cluster, 3)
   const request = { type: 'snapshot', transfer: 1, term, offset: 0, last: null } as const
   expect(await forgeRequest(cluster.host(3), 1, request)).toHaveProperty('error.reason', 'overloaded')
@@ -138,7 +138,7 @@ clusterTest('crashes during transfers and restores leak no files', async (cluste
 clusterTest(
   'a leader sends its live state if its snapshot is corrupt and the quorum needs the follower',
   async (cluster) => {
-    await cluster.found(3, { snapshots: false })
+    await cluster.bootstrap(3, { snapshots: false })
     await leaveBehind(cluster, 3)
     const host = cluster.host(1)
     host.disk.flipBit(host.snapshotFiles[0]!)
@@ -154,7 +154,7 @@ clusterTest(
 
 for (const damage of ['corrupt', 'missing'])
   clusterTest(`a leader replaces its ${damage} snapshot from live state`, async (cluster) => {
-    await cluster.found(3, { snapshots: false })
+    await cluster.bootstrap(3, { snapshots: false })
     await leaveBehind(cluster, 3)
     const host = cluster.host(1)
     const [path = ''] = host.snapshotFiles

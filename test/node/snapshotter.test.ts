@@ -17,7 +17,7 @@ function failSnapshotFiles(cluster: TestCluster, id: number, op: string, code: s
 
 describe('policy', () => {
   clusterTest('everyEntries triggers snapshots, and trailingEntries remain in the log', async (cluster) => {
-    const node = await cluster.found(1, { snapshots: { everyEntries: 20, trailingEntries: 5 } })
+    const node = await cluster.bootstrap(1, { snapshots: { everyEntries: 20, trailingEntries: 5 } })
     expect(await write(cluster, 70)).toBe(3)
     const host = cluster.host(1)
     expect(node.status().firstIndex).toBe(host.eventsOf('snapshotTaken').at(-1)!.index - 4)
@@ -27,14 +27,14 @@ describe('policy', () => {
   clusterTest(
     'everyBytes triggers snapshots, and limits the size of the trailing entries',
     async (cluster) => {
-      const node = await cluster.found(1, { snapshots: { everyBytes: 20_000, minRatio: 0 } })
+      const node = await cluster.bootstrap(1, { snapshots: { everyBytes: 20_000, minRatio: 0 } })
       expect(await write(cluster, 61, 1000)).toBe(3)
       expect(node.status().lastIndex - node.status().firstIndex).toBeLessThan(8)
     },
   )
 
   clusterTest('minRatio postpones snapshots of a large state', async (cluster) => {
-    const node = await cluster.found(1, { snapshots: { everyEntries: 5 } })
+    const node = await cluster.bootstrap(1, { snapshots: { everyEntries: 5 } })
     await fill(node, 1, 100_000)
     await node.snapshot()
     expect(await write(cluster, 20, 1000)).toBe(1)
@@ -44,7 +44,7 @@ describe('policy', () => {
   clusterTest(
     'with snapshots: false, only snapshot() takes one, and only if it is needed',
     async (cluster) => {
-      const node = await cluster.found(1, { snapshots: false })
+      const node = await cluster.bootstrap(1, { snapshots: false })
       await fill(node, 10_001)
       const position = { index: node.status().applied, term: node.status().term }
       expect(cluster.host(1).eventsOf('snapshotTaken')).toEqual([])
@@ -54,7 +54,7 @@ describe('policy', () => {
   )
 
   clusterTest('a snapshot completes after its caller has timed out', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     cluster.host(1).diskLatencyMs = 50
     expect(await outcomeOf(node.snapshot({ timeoutMs: 20 }))).toBe('OutcomeUnknownError')
     await cluster.until(() => cluster.host(1).eventsOf('snapshotTaken').length === 1)
@@ -68,7 +68,7 @@ describe('log retention', () => {
     const machine = () =>
       Object.assign(new ListMachine(), { snapshot: () => Buffer.from('[]'.padEnd(50_000)) })
     const snapshots = { everyEntries: 10, trailingEntries: 0, minRatio: 0, maxRetainedBytes }
-    await cluster.found(3, { machine, snapshots, maxSnapshotRate: 50_000 })
+    await cluster.bootstrap(3, { machine, snapshots, maxSnapshotRate: 50_000 })
     await leaveBehind(cluster, 3)
     await cluster.start(3)
     for (const _ of range(100)) await Promise.all([fill(cluster.node(1), 1, 1000), cluster.sleep(30)])
@@ -102,7 +102,7 @@ describe('transient store errors', () => {
     clusterTest(
       `a snapshot is retried after ${code} from ${op}, and the node keeps serving`,
       async (cluster) => {
-        await cluster.found(1, { snapshots: { everyEntries: 10 } })
+        await cluster.bootstrap(1, { snapshots: { everyEntries: 10 } })
         const host = cluster.host(1)
         failSnapshotFiles(cluster, 1, op, code)
         expect(await write(cluster, 30)).toBe(0)
@@ -116,15 +116,15 @@ describe('transient store errors', () => {
     )
 
   clusterTest('a failure to record a snapshot in the log is fatal', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     cluster.host(1).disk.fault = ({ op }, path) =>
       op === 'write' && path.endsWith('.wal') ? 'EIO' : undefined
     track(node.snapshot())
     expect(await cluster.failure(1)).toMatchObject({ code: 'ERR_WAL_FAILED' })
   })
 
-  clusterTest('a founder retries its initial snapshot', async (cluster) => {
-    cluster.founders = [1, 2]
+  clusterTest('an initial member retries its initial snapshot', async (cluster) => {
+    cluster.initialMembers = [1, 2]
     failSnapshotFiles(cluster, 1, 'open', 'EMFILE')
     for (const id of [1, 2]) await cluster.start(id)
     await cluster.until(() => cluster.host(1).warnings.length > 0)
@@ -139,7 +139,7 @@ describe('transient store errors', () => {
     clusterTest(
       `a follower that cannot ${action} the snapshot of its leader catches up later`,
       async (cluster) => {
-        await cluster.found(3, { snapshots: false })
+        await cluster.bootstrap(3, { snapshots: false })
         await leaveBehind(cluster, 3)
         await cluster.start(3)
         cluster.host(3).disk.fault = (call, path) =>
@@ -152,7 +152,7 @@ describe('transient store errors', () => {
     )
 
   clusterTest('a file that cannot be deleted is reported, and deleted at the next start', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const host = cluster.host(1)
     failSnapshotFiles(cluster, 1, 'remove', 'EIO')
     await node.snapshot()
@@ -176,7 +176,7 @@ describe('a snapshot in progress', () => {
   }
 
   clusterTest('is discarded if a later one arrives from the leader', async (cluster) => {
-    const leader = await cluster.found(3, { snapshots: false })
+    const leader = await cluster.bootstrap(3, { snapshots: false })
     const finish = await holdSnapshot(cluster, 3)
     cluster.network.isolate(3)
     await cluster.sleep(400)
@@ -192,7 +192,7 @@ describe('a snapshot in progress', () => {
   })
 
   clusterTest('is abandoned when the node stops', async (cluster) => {
-    const node = await cluster.found(1)
+    const node = await cluster.bootstrap(1)
     const { storage, snapshotFiles } = cluster.host(1)
     void cluster.sleep(100).then(await holdSnapshot(cluster, 1))
     await node.stop({ timeoutMs: 0 })

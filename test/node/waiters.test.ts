@@ -4,7 +4,7 @@ import { clusterTest } from '../support/driver-cluster.ts'
 import { outcomeOf, range, rejectionOf, track } from './helpers.ts'
 
 clusterTest('requests that share a signal share one listener, and are all aborted', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   const controller = new AbortController()
   const waits = range(50).map(() => outcomeOf(node.waitForApplied(99, { signal: controller.signal })))
   const unrelated = track(node.waitForApplied(99))
@@ -15,7 +15,7 @@ clusterTest('requests that share a signal share one listener, and are all aborte
 })
 
 clusterTest('completed requests leave no listener on their signal', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const node = cluster.node(2)
   const { signal } = new AbortController()
   await Promise.all([node.propose('a', { signal }), node.read(null, { signal }), node.snapshot({ signal })])
@@ -25,7 +25,7 @@ clusterTest('completed requests leave no listener on their signal', async (clust
 })
 
 clusterTest('each request times out within a tick of its own deadline', async (cluster) => {
-  const node = await cluster.found(1, { timeoutMs: 300 })
+  const node = await cluster.bootstrap(1, { timeoutMs: 300 })
   const start = cluster.time.now
   const elapsed = (timeoutMs?: number) =>
     node.waitForApplied(99, { timeoutMs }).catch(() => cluster.time.now - start)
@@ -36,12 +36,12 @@ clusterTest('each request times out within a tick of its own deadline', async (c
 })
 
 clusterTest('a timeout is reported in whole milliseconds', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   await expect(node.waitForApplied(99, { timeoutMs: 99.7295 })).rejects.toThrow('timed out after 100 ms')
 })
 
 clusterTest('a mass timeout is not delayed by a long tick', async (cluster) => {
-  const node = await cluster.found(1, { heartbeatIntervalMs: 500, electionTimeoutMs: 1500 })
+  const node = await cluster.bootstrap(1, { heartbeatIntervalMs: 500, electionTimeoutMs: 1500 })
   const start = cluster.time.now
   await Promise.allSettled(range(3000).map(() => node.waitForApplied(99, { timeoutMs: 1000 })))
   expect(cluster.time.now - start).toBeLessThan(1200)
@@ -49,7 +49,7 @@ clusterTest('a mass timeout is not delayed by a long tick', async (cluster) => {
 
 for (const cause of ['abort', 'stop'])
   clusterTest(`one ${cause} creates one error for each outcome, not for each request`, async (cluster) => {
-    const node = await cluster.found(3)
+    const node = await cluster.bootstrap(3)
     const controller = new AbortController()
     const { signal } = controller
     cluster.network.isolate(1)

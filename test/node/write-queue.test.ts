@@ -3,7 +3,7 @@ import { clusterTest } from '../support/driver-cluster.ts'
 import { fill, outcomeOf, range, recordMessages, stallDisk, track } from './helpers.ts'
 
 clusterTest('a command is acknowledged only when it is durable on a majority', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   const [resumeLeader, resumeFollower] = [1, 2, 3].map((id) => stallDisk(cluster.host(id)))
   const proposal = track(leader.propose('a'))
   resumeLeader?.()
@@ -14,7 +14,7 @@ clusterTest('a command is acknowledged only when it is durable on a majority', a
 })
 
 clusterTest('a vote is sent only when it is durable', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   const resume = stallDisk(cluster.host(3))
   const votes = recordMessages(cluster, 'MsgVoteResp')
   const transfer = cluster.node(1).transferLeadership(2)
@@ -28,7 +28,7 @@ clusterTest('a vote is sent only when it is durable', async (cluster) => {
 clusterTest(
   'followers commit while the write of the leader is in flight (thesis §10.2.1)',
   async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     stallDisk(cluster.host(1))
     for (const i of range(2)) await cluster.node(2).propose(i, { timeoutMs: 100 })
     expect(leader.status().role).toBe('leader')
@@ -36,7 +36,7 @@ clusterTest(
 )
 
 clusterTest('proposals that arrive during a write share the next one', async (cluster) => {
-  const node = await cluster.found(1)
+  const node = await cluster.bootstrap(1)
   cluster.host(1).diskLatencyMs = 8
   const write = vi.spyOn(cluster.host(1).storage, 'write')
   await Promise.all(range(6).map((i) => cluster.sleep(i).then(() => node.propose(i))))
@@ -44,7 +44,7 @@ clusterTest('proposals that arrive during a write share the next one', async (cl
 })
 
 clusterTest('a failed write stops the node, and the others continue', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   cluster.host(1).disk.fault = ({ op }) => (op === 'write' || op === 'sync' ? 'EIO' : undefined)
   expect(await outcomeOf(leader.propose('a'))).toBe('OutcomeUnknownError')
   expect(await cluster.failure(1)).toMatchObject({ code: 'ERR_WAL_FAILED' })
@@ -52,7 +52,7 @@ clusterTest('a failed write stops the node, and the others continue', async (clu
 })
 
 clusterTest('a storage that drops a write stops the node before it acknowledges', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   const acknowledgments = recordMessages(cluster, 'MsgAppResp')
   cluster.host(3).storage.write = () => Promise.resolve()
   const { index } = await leader.propose('a')
@@ -61,7 +61,7 @@ clusterTest('a storage that drops a write stops the node before it acknowledges'
 })
 
 clusterTest('a leader with a stalled disk transfers leadership', async (cluster) => {
-  const leader = await cluster.found(3, { diskStallTimeoutMs: 1000 })
+  const leader = await cluster.bootstrap(3, { diskStallTimeoutMs: 1000 })
   stallDisk(cluster.host(1))
   track(leader.propose('a'))
   await cluster.sleep(950)
@@ -71,7 +71,7 @@ clusterTest('a leader with a stalled disk transfers leadership', async (cluster)
 })
 
 clusterTest('a leader with a stalled disk falls silent if no transfer is possible', async (cluster) => {
-  const leader = await cluster.found(3, { diskStallTimeoutMs: 500, leases: true })
+  const leader = await cluster.bootstrap(3, { diskStallTimeoutMs: 500, leases: true })
   cluster.intercept = () => Promise.reject(new Error('connection reset'))
   stallDisk(cluster.host(1))
   track(leader.propose('a'))

@@ -19,7 +19,7 @@ async function recover(cluster: TestCluster, id: NodeId): Promise<TestNode> {
 clusterTest(
   'the survivor keeps its whole log, gets a new identity and accepts new members',
   async (cluster) => {
-    const leader = await cluster.found(3)
+    const leader = await cluster.bootstrap(3)
     const { clusterId } = leader.status()
     await leader.propose('committed')
     cluster.network.isolate(1)
@@ -34,7 +34,7 @@ clusterTest(
 )
 
 clusterTest('old members that return stay separate, and both sides report it', async (cluster) => {
-  await (await cluster.found(3)).propose('common')
+  await (await cluster.bootstrap(3)).propose('common')
   const survivor = await recover(cluster, 1)
   for (const id of [4, 5]) await cluster.join(id)
   await survivor.propose('recovered')
@@ -52,7 +52,7 @@ clusterTest('old members that return stay separate, and both sides report it', a
 })
 
 clusterTest('two survivors that are both recovered form separate clusters', async (cluster) => {
-  await cluster.found(3)
+  await cluster.bootstrap(3)
   await cluster.stop(2)
   const storage = await cluster.openStorage(2)
   await recoverCluster(storage, { id: 2, acceptDataLoss: true })
@@ -63,7 +63,7 @@ clusterTest('two survivors that are both recovered form separate clusters', asyn
 })
 
 clusterTest('a learner that joined later can be the survivor', async (cluster) => {
-  await (await cluster.found(1)).propose('a')
+  await (await cluster.bootstrap(1)).propose('a')
   await cluster.join(2, 'learner')
   await recover(cluster, 2)
   await cluster.join(3)
@@ -71,7 +71,7 @@ clusterTest('a learner that joined later can be the survivor', async (cluster) =
 })
 
 clusterTest('recovers from the middle of a joint change', async (cluster) => {
-  const leader = await cluster.found(3)
+  const leader = await cluster.bootstrap(3)
   leader.once('logAppended', () => cluster.network.isolate(1))
   track(leader.changeMembership({ replace: { voters: [1] } }))
   await cluster.sleep(50)
@@ -86,7 +86,7 @@ clusterTest('recovers from the middle of a joint change', async (cluster) => {
 })
 
 clusterTest('an interrupted recovery can be repeated', async (cluster) => {
-  await (await cluster.found(3)).propose('a')
+  await (await cluster.bootstrap(3)).propose('a')
   await cluster.stop(1)
   const storage = await cluster.openStorage(1)
   storage.write = () => Promise.reject(new Error('interrupted'))

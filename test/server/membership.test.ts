@@ -1,9 +1,9 @@
-/** Founding, joining and returning to a cluster through `openNode`. */
+/** Bootstrapping, joining and returning to a cluster through `openNode`. */
 
 import { readdirSync, rmSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import { until } from '../support/recorder.ts'
-import { foundCluster, freeAddress, Member, untilMembers } from './nodes.ts'
+import { bootstrapCluster, freeAddress, Member, untilMembers } from './nodes.ts'
 
 test('a single node without addresses is durable, and can grow', async () => {
   const a = await Member.create('a', { listen: undefined })
@@ -23,8 +23,8 @@ test('a single node without addresses is durable, and can grow', async () => {
   expect([a.logs.warn, b.logs.warn]).toEqual([[], []])
 })
 
-test('founders start one after another, and resume after all have stopped', async () => {
-  const { members, nodes } = await foundCluster()
+test('initial members start one after another, and resume after all have stopped', async () => {
+  const { members, nodes } = await bootstrapCluster()
   await nodes[2].propose(5)
   expect(nodes[0].members()).toEqual(
     members.map(({ name, address }, index) => ({ id: index + 1, name, address, role: 'voter' })),
@@ -36,7 +36,7 @@ test('founders start one after another, and resume after all have stopped', asyn
 })
 
 test('a node joins through a follower, after the log was compacted', async () => {
-  const { members, nodes } = await foundCluster({ snapshots: false })
+  const { members, nodes } = await bootstrapCluster({ snapshots: false })
   await nodes[0].propose(5)
   for (const node of nodes) await node.barrier().then(() => node.snapshot())
   const follower = members[nodes.findIndex(({ id, leader }) => id !== leader)]!
@@ -46,8 +46,8 @@ test('a node joins through a follower, after the log was compacted', async () =>
   expect(joiner.metrics().snapshotsInstalled).toBe(1)
 })
 
-test('a wiped founder returns under its name with a new id', async () => {
-  const { members, nodes } = await foundCluster()
+test('a wiped initial member returns under its name with a new id', async () => {
+  const { members, nodes } = await bootstrapCluster()
   await nodes[0].propose(5)
   await nodes[0].stop()
   rmSync(members[0].directory, { recursive: true })
@@ -61,7 +61,7 @@ test('a wiped founder returns under its name with a new id', async () => {
 })
 
 test('a wiped joiner returns under its name with a new id', async () => {
-  const { members, nodes } = await foundCluster()
+  const { members, nodes } = await bootstrapCluster()
   const d = await Member.create('d', { join: [members[0].address] })
   const first = await d.open()
   await untilMembers(first, 'a:voter b:voter c:voter d:voter')
@@ -95,8 +95,8 @@ test.each(['voter', 'learner'] as const)(
   },
 )
 
-test('all founders restart at other addresses', async () => {
-  const { members, nodes } = await foundCluster()
+test('all initial members restart at other addresses', async () => {
+  const { members, nodes } = await bootstrapCluster()
   await nodes[0].propose(5)
   await Promise.all(nodes.map((node) => node.stop({ transfer: false })))
   const addresses = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
@@ -111,12 +111,12 @@ test('all founders restart at other addresses', async () => {
 })
 
 test('errors refer to members by name, not by their generated ids', async () => {
-  const founder = await Member.create('founder')
-  const leader = await founder.open()
+  const initialMember = await Member.create('initial member')
+  const leader = await initialMember.open()
   const learner = await (
     await Member.create('joiner')
-  ).open({ join: [founder.address], role: 'learner', forward: false })
-  await untilMembers(learner, 'founder:voter joiner:learner')
+  ).open({ join: [initialMember.address], role: 'learner', forward: false })
+  await untilMembers(learner, 'initial member:voter joiner:learner')
   await expect(leader.transferLeadership('joiner')).rejects.toThrow('Node joiner is not a voter')
   await expect(learner.propose(1)).rejects.toThrow('Node joiner is not the leader')
 })

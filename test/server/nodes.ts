@@ -72,8 +72,8 @@ export class Member {
   }
 }
 
-/** Creates the founders `a`, `b` and `c`, and opens them one after another. */
-export async function foundCluster(options: Partial<Options> = {}) {
+/** Creates the initial members `a`, `b` and `c`, and opens them one after another. */
+export async function bootstrapCluster(options: Partial<Options> = {}) {
   const addresses = { a: await freeAddress(), b: await freeAddress(), c: await freeAddress() }
   const members: Member[] = []
   const nodes: Node[] = []

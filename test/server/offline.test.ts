@@ -8,14 +8,14 @@ import { MemStorage } from 'quorate'
 import { inspectLog, recoverCluster, restoreBackup, verifyBackup } from 'quorate/node'
 import { expect, test } from 'vitest'
 import { temporaryDirectory } from '../support/temporary.ts'
-import { foundCluster, Member, untilMembers } from './nodes.ts'
+import { bootstrapCluster, Member, untilMembers } from './nodes.ts'
 
 function locate({ name, directory }: Member): { readonly name: string; readonly directory: string } {
   return { name, directory }
 }
 
 test('a backup of a follower becomes a new cluster with other members', async () => {
-  const { nodes } = await foundCluster()
+  const { nodes } = await bootstrapCluster()
   await nodes[0].propose(5)
   const file = join(temporaryDirectory(), 'backup')
   await pipeline(nodes.find(({ id, leader }) => id !== leader)!.backup(), createWriteStream(file))
@@ -62,7 +62,7 @@ test('a restore from a missing file rejects instead of crashing the process', as
 })
 
 test('a survivor recovers the cluster, and the others rejoin with empty directories', async () => {
-  const { members, nodes } = await foundCluster()
+  const { members, nodes } = await bootstrapCluster()
   const { index } = await nodes[0].propose(5)
   await Promise.all(nodes.map((node) => node.stop({ transfer: false })))
   const survivor = locate(members[0])

@@ -7,7 +7,7 @@ import { inspect } from 'node:util'
 import { TcpTransport } from 'quorate/tcp'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { until } from '../support/recorder.ts'
-import { counter, foundCluster, freeAddress, Member, secret, untilMembers } from './nodes.ts'
+import { counter, bootstrapCluster, freeAddress, Member, secret, untilMembers } from './nodes.ts'
 
 /** Starts an HTTP server at the address, and returns a function that stops it. */
 async function occupy(address: string): Promise<() => Promise<unknown>> {
@@ -167,7 +167,7 @@ test('releases the port and the directory when the node fails, then calls `onSto
 })
 
 describe('a failed join', () => {
-  test('reports an unreachable address, and does not found a cluster', async () => {
+  test('reports an unreachable address, and does not bootstrap a cluster', async () => {
     const a = await Member.create('a')
     const b = await Member.create('b', { join: [a.address] })
     const error: unknown = await b.open({ joinTimeoutMs: 100 }).catch((caught: unknown) => caught)
@@ -199,7 +199,7 @@ describe('a failed join', () => {
   })
 
   test('reports the name of a live member, and leaves the directory usable under another', async () => {
-    const { members, nodes } = await foundCluster()
+    const { members, nodes } = await bootstrapCluster()
     const before = nodes[0].members()
     const duplicate = await Member.create('a', { join: [members[1].address] })
     for (const { name } of members)
@@ -214,7 +214,7 @@ describe('a failed join', () => {
 })
 
 test('a member with peers is not moved to a free port, and a port that peers do not dial is reported', async () => {
-  const { members, nodes } = await foundCluster()
+  const { members, nodes } = await bootstrapCluster()
   const [a] = members
   await nodes[0].stop()
   await expect(a.open({ members: undefined })).rejects.toThrow('`listen` to be set on a member of a cluster')

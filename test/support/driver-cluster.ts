@@ -17,7 +17,8 @@ import {
 import { invariants, MemNetwork, MemTransport } from 'quorate/testing'
 import { type FileSystem, WalStorage } from 'quorate/wal'
 import { test } from 'vitest'
-import { decodeRequest, type RpcRequest } from '../../src/node/cluster/rpc.ts'
+import { decodeRequest } from '../../src/node/cluster/request-envelope.ts'
+import { nodeRequests, type RpcRequest } from '../../src/node/cluster/rpc.ts'
 import { SimulatedFileSystem } from '../../src/sim/env/file-system.ts'
 import { type VirtualClock, VirtualTime } from '../../src/sim/env/virtual-clock.ts'
 
@@ -110,7 +111,7 @@ export class Host {
  * @example
  * ```ts
  * clusterTest('applies a command', async (cluster) => {
- *   await cluster.found(3)
+ *   await cluster.bootstrap(3)
  *   await cluster.node(2).propose('a')
  *   expect(await cluster.converged()).toEqual(['a'])
  * })
@@ -128,7 +129,7 @@ export class TestCluster {
   /** The one-way delay of the network. */
   latencyMs = 1
   /** The `bootstrap` option of these nodes lists them. Other nodes wait to be added. */
-  founders: readonly NodeId[] = []
+  initialMembers: readonly NodeId[] = []
   /** The options of every later start. */
   options: NodeOptions = {}
   /** Sees each message as it is sent, and returns false to drop it. */
@@ -160,11 +161,11 @@ export class TestCluster {
     await done
   }
 
-  /** Founds a cluster of the nodes 1 to `size`, and returns node 1 once it is the leader and all nodes are current. */
-  async found(size: number, options: NodeOptions = {}): Promise<TestNode> {
-    this.founders = Array.from({ length: size }, (_, i) => i + 1)
+  /** Bootstraps a cluster of the nodes 1 to `size`, and returns node 1 once it is the leader and all nodes are current. */
+  async bootstrap(size: number, options: NodeOptions = {}): Promise<TestNode> {
+    this.initialMembers = Array.from({ length: size }, (_, i) => i + 1)
     this.options = options
-    await Promise.all(this.founders.map((id) => this.start(id)))
+    await Promise.all(this.initialMembers.map((id) => this.start(id)))
     return this.elect(1)
   }
 
@@ -183,7 +184,10 @@ export class TestCluster {
     host.machine = machine(host)
     host.storage = await this.openStorage(id)
     host.node = await RaftNode.start({
-      ...(!isNamed && { id, bootstrap: this.founders.includes(id) ? { voters: this.founders } : undefined }),
+      ...(!isNamed && {
+        id,
+        bootstrap: this.initialMembers.includes(id) ? { voters: this.initialMembers } : undefined,
+      }),
       stateMachine: host.machine,
       storage: host.storage,
       transport: this.#connect(host),
@@ -355,7 +359,7 @@ export class TestCluster {
         transport.send(messages.filter((message) => this.filter(message)))
       },
       request: async (to, bytes, signal) => {
-        const request = { ...decodeRequest(bytes).request, from, to }
+        const request = { ...decodeRequest<RpcRequest>(bytes, nodeRequests).request, from, to }
         try {
           return await this.intercept(request, () => transport.request(to, bytes, signal))
         } finally {

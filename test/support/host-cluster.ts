@@ -53,8 +53,8 @@ export class HostCluster {
     )
   }
 
-  /** Starts the founders a, b and c, and creates groups on them. */
-  async found(groups: readonly string[] = []): Promise<[TestHost, TestHost, TestHost]> {
+  /** Starts the initial members a, b and c, and creates groups on them. */
+  async bootstrap(groups: readonly string[] = []): Promise<[TestHost, TestHost, TestHost]> {
     const hosts = await Promise.all([this.start('a'), this.start('b'), this.start('c')])
     await Promise.all(groups.map((group) => hosts[0].createGroup(group)))
     await this.until(() => hosts.every((host) => host.health() === 'ready'))

@@ -37,17 +37,23 @@ export const bytesCodec: Codec<Uint8Array> = {
  * ```
  */
 export function jsonCodec<T>(): Codec<T> {
-  return {
-    encode(value) {
-      if (value === undefined) return noBytes
-      return encodeText(isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`)
-    },
-    decode(bytes) {
-      if (bytes.length === 0) return undefined as T
-      const text = decodeText(bytes)
-      return (text.startsWith('!') ? untag(JSON.parse(text.slice(1))) : JSON.parse(text)) as T
-    },
-  }
+  return { encode: encodeJson, decode: decodeJson as (bytes: Uint8Array) => T }
+}
+
+/** Returns whether a codec is known to decode whatever it encodes. */
+export function isBuiltIn(codec: Readonly<Record<keyof Codec<unknown>, unknown>>): boolean {
+  return codec === bytesCodec || (codec.encode === encodeJson && codec.decode === decodeJson)
+}
+
+function encodeJson(value: unknown): Uint8Array {
+  if (value === undefined) return noBytes
+  return encodeText(isJson(value, 0) ? JSON.stringify(value) : `!${JSON.stringify(tag(value, []))}`)
+}
+
+function decodeJson(bytes: Uint8Array): unknown {
+  if (bytes.length === 0) return undefined
+  const text = decodeText(bytes)
+  return text.startsWith('!') ? untag(JSON.parse(text.slice(1))) : JSON.parse(text)
 }
 
 const noBytes = new Uint8Array()

@@ -35,6 +35,8 @@ export type RefusalReason =
   | 'name-in-use'
   /** The idempotency key was used with a different command. */
   | 'idempotency-key-reused'
+  /** The leader's codec cannot decode the command, although this node's can. */
+  | 'undecodable-command'
   /** The request timed out before submission. */
   | 'timeout'
   /** The signal was aborted before submission. */
@@ -54,6 +56,7 @@ const fixes: Readonly<Partial<Record<RefusalReason, string>>> = {
   'name-in-use': 'Choose another name, or stop that member first',
   'idempotency-key-reused':
     'Use a new key for each distinct command. A retry must encode to the same bytes, with its properties in the same order',
+  'undecodable-command': 'Check the command, and that all nodes use the same codec',
   timeout: 'The request is safe to retry. If timeouts persist, check that a quorum of voters is running',
   overloaded: 'Retry after pending proposals have completed',
   stopped: 'Send the request to another node',

@@ -44,7 +44,7 @@ export interface NodeEvents {
   /** The node learned that it was removed from the cluster. It refuses all further requests. */
   removed: { readonly term: Term }
   /**
-   * `peer` belongs to another cluster or was configured with other founders or another initial state, so the two nodes ignore each other. Emitted
+   * `peer` belongs to another cluster or was configured with other initial members or another initial state, so the two nodes ignore each other. Emitted
    * about once a minute while the conflict lasts.
    */
   clusterMismatch: { readonly peer: NodeId; readonly message: string }

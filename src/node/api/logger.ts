@@ -1,6 +1,7 @@
 /** Diagnostic output. */
 
 import { OptionsError } from '../../core/errors.ts'
+import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import type { Clock } from './clock.ts'
 
@@ -60,7 +61,7 @@ export function createLog(
       loggedAt.set(key, now)
     }
     // A failing logger must not stop the node, and there is nowhere to report its failure.
-    promiseTry(() => write(level, message, fields)).catch(() => {})
+    detached(() => promiseTry(() => write(level, message, fields))).catch(() => {})
     return true
   }
 }

@@ -14,7 +14,7 @@ export interface Member {
 }
 
 /** One of the members that bootstrap a cluster, as configured by the `members` or `bootstrap` option. */
-export interface InitialVoter {
+export interface InitialMember {
   readonly id: NodeId
   readonly name?: string | undefined
   readonly address: string | null

@@ -20,7 +20,7 @@ import { promiseTry } from '../util/async.ts'
 import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from './clock.ts'
 import { jsonCodec } from './codecs.ts'
 import { createLog, type Log, type Logger } from './logger.ts'
-import { type InitialVoter, isAddresses, isMemberName } from './members.ts'
+import { type InitialMember, isAddresses, isMemberName } from './members.ts'
 import {
   type AnyStateMachine,
   type Codec,
@@ -40,9 +40,9 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
-/** The initial configuration of a new cluster. The founders verify that theirs are identical. */
+/** The initial configuration of a new cluster. The initial members verify that theirs are identical. */
 export interface BootstrapOptions {
-  /** The ids of the founders, which are the initial voters. */
+  /** The ids of the initial members, which are the initial voters. */
   readonly voters: readonly NodeId[]
   /** Transport addresses by node id, for transports that implement `setPeer`. */
   readonly addresses?: Readonly<Record<number, string>> | undefined
@@ -94,9 +94,9 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    */
   readonly name?: string | undefined
   /**
-   * With `name`: the founders' addresses by name, the same on all founders. They found the cluster once a majority of them
+   * With `name`: the initial members' addresses by name, the same on all initial members. They bootstrap the cluster once a majority of them
    * is running. A node that is not listed, or has lost its storage, joins through them. Without `members` and `join`, a new
-   * node founds a cluster alone.
+   * node bootstraps a cluster alone.
    */
   readonly members?: Readonly<Record<string, string>> | undefined
   /** With `name`: the addresses of one or more running members, through which a new node joins. */
@@ -125,7 +125,7 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /** Connects the node to its peers. It must implement `request`. */
   readonly transport: Transport
   /**
-   * With `id`: founds a new cluster, once a majority of the founders is running and none of the reachable ones disagrees. Ignored if
+   * With `id`: bootstraps a new cluster, once a majority of the initial members is running and none of the reachable ones disagrees. Ignored if
    * the storage already belongs to a cluster. Without this option, a new node waits until an existing cluster adds it.
    */
   readonly bootstrap?: BootstrapOptions | undefined
@@ -263,7 +263,7 @@ export interface ResolvedNodeOptions extends Defined<
   readonly stateMachine: AnyStateMachine
   readonly storage: AsyncStorage
   /** The `bootstrap` or `members` option, sorted by id. */
-  readonly founders: readonly InitialVoter[] | null
+  readonly initialMembers: readonly InitialMember[] | null
   readonly codecs: Codecs<unknown, unknown>
   readonly snapshots: Defined<SnapshotPolicy>
   readonly raft: Omit<RaftOptions, 'id' | 'storage'> & {
@@ -407,7 +407,7 @@ export function assertStateMachine(machine: AnyStateMachine): void {
     assertMethods('stateMachine', machine, ['load', 'begin', 'commit', 'rollback', 'sync'])
 }
 
-type Placement = Pick<ResolvedNodeOptions, 'id' | 'founders' | 'seeds'>
+type Placement = Pick<ResolvedNodeOptions, 'id' | 'initialMembers' | 'seeds'>
 
 function resolveId(input: AnyOptions): Placement {
   const { id, bootstrap, transport } = input
@@ -418,7 +418,7 @@ function resolveId(input: AnyOptions): Placement {
   return {
     id,
     seeds: [],
-    founders: bootstrap === undefined ? null : resolveFounders(bootstrap, id, transport),
+    initialMembers: bootstrap === undefined ? null : resolveInitialMembers(bootstrap, id, transport),
   }
 }
 
@@ -438,29 +438,29 @@ function resolveName(name: string, input: AnyOptions): Placement {
     throw new OptionsError('members', 'an object with a different address for each name', members)
   if (!Array.isArray(join) || !join.every((address) => typeof address === 'string'))
     throw new OptionsError('join', 'an array of addresses', join)
-  const founders: InitialVoter[] = Object.keys(members)
+  const initialMembers: InitialMember[] = Object.keys(members)
     .sort()
     .map((member, i) => ({ id: i + 1, name: member, address: members[member] as string }))
   const addresses = new Set([...join, ...Object.values(members)])
   for (const address of addresses) transport.validateAddress?.(1, address)
-  if (addresses.size === 0) founders.push({ id: 1, name, address: null })
+  if (addresses.size === 0) initialMembers.push({ id: 1, name, address: null })
   if (Object.hasOwn(members, name)) addresses.delete(members[name] as string)
   if (addresses.size > 0) assertMethods('transport', transport, ['discover', 'setPeer'])
-  if (role === 'learner' && founders.some((founder) => founder.name === name))
+  if (role === 'learner' && initialMembers.some((initial) => initial.name === name))
     throw new OptionsError(
       'role',
-      '"voter" for a founder',
+      '"voter" for an initial member',
       role,
       'Omit the node from `members`, and pass `join`',
     )
-  return { id: 0, founders: founders.length > 0 ? founders : null, seeds: [...addresses] }
+  return { id: 0, initialMembers: initialMembers.length > 0 ? initialMembers : null, seeds: [...addresses] }
 }
 
-function resolveFounders(
+function resolveInitialMembers(
   bootstrap: BootstrapOptions,
   id: NodeId,
   transport: Transport,
-): readonly InitialVoter[] {
+): readonly InitialMember[] {
   assertKnownOptions('bootstrap', bootstrap, ['voters', 'addresses'])
   const { voters, addresses = {} } = bootstrap
   if (validateConfState({ ...emptyConfState, voters }) !== null || !voters.includes(id))

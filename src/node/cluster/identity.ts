@@ -1,9 +1,12 @@
 /**
  * Cluster identity, which keeps separate histories from merging (docs/internals/adr/0016-cluster-identity.md).
  *
- * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its founders, and
- * starts once a majority of them is known. Any two majorities share a founder, so two clusters with the same founders
- * but separate histories disagree about a storage id. Members that are added later record theirs in the log.
+ * Each storage gets a random id when it is first used. A cluster is identified by the storage ids of its initial members,
+ * and starts once a majority of them is known. Any two majorities share a member, so two clusters with the same initial
+ * members but separate histories disagree about a storage id. Members that are added later record theirs in the log.
+ *
+ * Raft cannot detect this by itself. Two such clusters both write entries at the same indexes and terms, so their logs
+ * would appear to match (§5.3), and nodes with different states would replicate to each other without any error.
  */
 
 import { decodeText, encodeText } from '../../codec/bytes.ts'
@@ -15,22 +18,24 @@ import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
 import { idRange, randomId } from '../api/clock.ts'
 import { WipedNodeError } from '../api/errors.ts'
-import { type InitialVoter, isMemberName } from '../api/members.ts'
+import { type InitialMember, isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
 
-type Options = Config<'id' | 'name' | 'choosesId' | 'founders' | 'storage' | 'random' | 'electionTimeoutMs'>
+type Options = Config<
+  'id' | 'name' | 'choosesId' | 'initialMembers' | 'storage' | 'random' | 'electionTimeoutMs'
+>
 
-interface Founder extends InitialVoter {
-  /** `null` until the founder has started. */
+interface InitialMemberRecord extends InitialMember {
+  /** `null` until the initial member has started. */
   readonly storageId: number | null
 }
 
 export interface Cluster {
   readonly id: number
   /** Sorted by id. */
-  readonly founders: readonly Founder[]
-  /** The checksum of the founders' initial state, or `null` if there is only one founder. */
+  readonly initialMembers: readonly InitialMemberRecord[]
+  /** The checksum of the initial members' initial state, or `null` if there is only one initial member. */
   readonly initialState: string | null
 }
 
@@ -55,10 +60,10 @@ interface Metadata {
 /** The message by which two nodes compare their identities. The request and the response have the same form. */
 export interface Hello {
   readonly storageId: number
-  /** `null` if the sender has not founded or joined a cluster. */
+  /** `null` if the sender has not bootstrapped or joined a cluster. */
   readonly cluster: Cluster | null
-  /** The founders in the sender's options. */
-  readonly bootstrap: readonly InitialVoter[] | null
+  /** The initial members in the sender's options. */
+  readonly bootstrap: readonly InitialMember[] | null
   /** The checksum of the sender's state, if it is waiting to create a cluster. */
   readonly initialState: string | null
   /** The term of the sender's last entry. */
@@ -79,7 +84,7 @@ export type Verdict =
   | { readonly type: 'removed' }
 
 /** Allows for name resolution and connection setup, which can take much longer than an election timeout. */
-const minFoundingDelayMs = 2000
+const minBootstrapDelayMs = 2000
 
 const compatible: Verdict = { type: 'compatible' }
 
@@ -94,7 +99,7 @@ export class Identity {
   #updates: Promise<void> = Promise.resolve()
   /** Until this node has a cluster: the latest hello of each reachable peer. */
   readonly #hellos = new Map<NodeId, Hello>()
-  /** The time since which this node could have started without the remaining founders. */
+  /** The time since which this node could have started without the remaining initial members. */
   #readySince: number | null = null
 
   private constructor(options: Options, metadata: Metadata) {
@@ -175,10 +180,10 @@ export class Identity {
     return this.#fingerprint
   }
 
-  /** The voters of the initial snapshot, if this node is a founder and has yet to write that snapshot. */
-  get initialVoters(): readonly InitialVoter[] | null {
+  /** The voters of the initial snapshot, if this node is an initial member and has yet to write that snapshot. */
+  get membersToBootstrap(): readonly InitialMember[] | null {
     const { id } = this.#options
-    const voters = this.cluster?.founders ?? null
+    const voters = this.cluster?.initialMembers ?? null
     return voters?.some((voter) => voter.id === id) === true && isEmpty(this.#storage) ? voters : null
   }
 
@@ -186,19 +191,20 @@ export class Identity {
     return {
       storageId: this.#metadata.storageId,
       cluster: this.cluster,
-      bootstrap: this.#options.founders,
+      bootstrap: this.#options.initialMembers,
       initialState: this.#initialState,
       lastTerm: this.#lastTerm(),
       recipient: { storageId: this.#storageIdOf(peer, membership), isRemoved: membership.removed.has(peer) },
     }
   }
 
-  /** Compares a peer's identity with this node's, and durably merges what the peer knows about late founders. */
+  /** Compares a peer's identity with this node's, and durably merges what the peer knows about late initial members. */
   async receive(peer: NodeId, hello: Hello, membership: Membership): Promise<Verdict> {
     const cluster = this.cluster
     if (cluster === null) {
       const verdict = this.#receiveAsNewNode(peer, hello)
-      // Otherwise, wiped founders that a supervisor keeps restarting would found a cluster as soon as the peer is down.
+      // The report is stored. Suppose that two of three initial members are wiped, and that a supervisor keeps restarting
+      // them. As soon as the third is down, nobody would contradict them, and they would bootstrap an empty cluster.
       if (verdict.type === 'wiped') await this.#write(() => ({ wipeReportedBy: peer }))
       return verdict
     }
@@ -213,8 +219,9 @@ export class Identity {
             : `node ${peer} has lost its storage; remove it and add it under a new id`,
         )
       if (hello.bootstrap !== null)
-        return compareOrigins(peer, cluster, { ...hello, founders: hello.bootstrap })
-      const needsAdmission = isMember(membership.confState, peer) && founderOf(cluster, peer) === undefined
+        return compareOrigins(peer, cluster, { ...hello, initialMembers: hello.bootstrap })
+      const needsAdmission =
+        isMember(membership.confState, peer) && initialMemberOf(cluster, peer) === undefined
       return needsAdmission ? { type: 'peer-needs-admission' } : compatible
     }
     const theirs = hello.cluster
@@ -229,18 +236,18 @@ export class Identity {
     return hello.recipient.isRemoved ? { type: 'removed' } : compatible
   }
 
-  /** Forgets the hello of a peer that no longer responds, so that its configuration does not block founding. */
+  /** Forgets the hello of a peer that no longer responds, so that its configuration does not block bootstrapping. */
   unreachable(peer: NodeId): void {
     this.#hellos.delete(peer)
   }
 
   /** Returns the peers that a node without a cluster should contact. */
   contacts(): readonly NodeId[] {
-    const founders = this.#options.founders ?? this.#clusterWithVacancy()?.founders ?? []
-    return founders.map(({ id }) => id).filter((id) => id !== this.#options.id)
+    const initialMembers = this.#options.initialMembers ?? this.#clusterWithVacancy()?.initialMembers ?? []
+    return initialMembers.map(({ id }) => id).filter((id) => id !== this.#options.id)
   }
 
-  /** Returns the cluster that this new node may found or join now, or `null` if it must keep waiting. */
+  /** Returns the cluster that this new node may bootstrap or join now, or `null` if it must keep waiting. */
   decide(now: number): Cluster | null {
     for (const { cluster, recipient } of this.#hellos.values())
       if (cluster !== null && recipient.storageId === this.#metadata.storageId) return cluster
@@ -249,16 +256,17 @@ export class Identity {
       this.#readySince = null
       return null
     }
-    // A founder that has not responded yet may be the one that knows this node's earlier storage.
+    // This node may have been wiped, and only a member that has not responded yet may know its earlier storage. Starting
+    // as soon as a majority agrees would bootstrap an empty cluster beside that member, so the node waits a little for it.
     this.#readySince ??= now
     const hasWaited =
-      now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minFoundingDelayMs)
+      now - this.#readySince >= Math.max(2 * this.#options.electionTimeoutMs, minBootstrapDelayMs)
     if (!hasWaited && !this.contacts().every((id) => this.#hellos.has(id))) return null
     const storageId = this.#metadata.storageId
-    const founders = cluster.founders.map((founder) =>
-      founder.id === this.#options.id ? { ...founder, storageId } : founder,
+    const initialMembers = cluster.initialMembers.map((initial) =>
+      initial.id === this.#options.id ? { ...initial, storageId } : initial,
     )
-    return { ...cluster, founders }
+    return { ...cluster, initialMembers }
   }
 
   /**
@@ -276,7 +284,7 @@ export class Identity {
 
   #receiveAsNewNode(peer: NodeId, hello: Hello): Verdict {
     const { storageId, isRemoved } = hello.recipient
-    // A named node that chose its own id has taken that of a founder that was replaced, and must join under another.
+    // The node has derived its id from `members`, but that member was replaced. It must join under another id.
     if (isRemoved) return { type: this.#options.choosesId ? 'wiped' : 'removed' }
     if (storageId !== null && storageId !== this.#metadata.storageId) return { type: 'wiped' }
     this.#hellos.set(peer, hello)
@@ -284,49 +292,49 @@ export class Identity {
   }
 
   #compareOrigin(peer: NodeId, { cluster, bootstrap, initialState }: Hello): Verdict {
-    const { id, founders } = this.#options
-    const theirs = cluster ?? (bootstrap && { founders: bootstrap, initialState })
+    const { id, initialMembers } = this.#options
+    const theirs = cluster ?? (bootstrap && { initialMembers: bootstrap, initialState })
     if (theirs === null) return compatible
-    // A founder that was started without the list of founders learns it from its peers, but still has its own state.
-    const ours = founders ?? (cluster && founderOf(cluster, id) && cluster.founders)
+    // An initial member that was started without the list of initial members learns it from its peers, but still has its own state.
+    const ours = initialMembers ?? (cluster && initialMemberOf(cluster, id) && cluster.initialMembers)
     return ours
-      ? compareOrigins(peer, { founders: ours, initialState: this.#initialState }, theirs)
+      ? compareOrigins(peer, { initialMembers: ours, initialState: this.#initialState }, theirs)
       : compatible
   }
 
-  /** Returns a running cluster of which this node is a founder that has never started. */
+  /** Returns a running cluster of which this node is an initial member that has never started. */
   #clusterWithVacancy(): Cluster | null {
     const { id } = this.#options
     for (const [peer, hello] of this.#hellos) {
       const { cluster } = hello
-      if (cluster === null || founderOf(cluster, id)?.storageId !== null) continue
+      if (cluster === null || initialMemberOf(cluster, id)?.storageId !== null) continue
       if (this.#compareOrigin(peer, hello).type === 'compatible') return cluster
     }
     return null
   }
 
-  /** Returns a new cluster if a majority of the founders is new and agrees, and no reachable founder disagrees. */
+  /** Returns a new cluster if a majority of the initial members is new and agrees, and no reachable initial member disagrees. */
   #newCluster(): Cluster | null {
-    const { id: self, founders: configured } = this.#options
+    const { id: self, initialMembers: configured } = this.#options
     if (configured === null) return null
-    const founders: Founder[] = []
-    for (const founder of configured) {
-      const hello = this.#hellos.get(founder.id)
+    const initialMembers: InitialMemberRecord[] = []
+    for (const initial of configured) {
+      const hello = this.#hellos.get(initial.id)
       const { cluster = null, bootstrap = null, storageId = null } = hello ?? {}
-      if (cluster !== null || (hello && this.#compareOrigin(founder.id, hello).type === 'mismatch'))
+      if (cluster !== null || (hello && this.#compareOrigin(initial.id, hello).type === 'mismatch'))
         return null
-      if (founder.id === self) founders.push({ storageId: this.#metadata.storageId, ...founder })
-      else founders.push({ storageId: bootstrap === null ? null : storageId, ...founder })
+      if (initial.id === self) initialMembers.push({ storageId: this.#metadata.storageId, ...initial })
+      else initialMembers.push({ storageId: bootstrap === null ? null : storageId, ...initial })
     }
-    const started = founders.filter(({ storageId }) => storageId !== null)
-    return 2 * started.length > founders.length
-      ? { id: digest(0, founders), founders, initialState: this.#initialState }
+    const started = initialMembers.filter(({ storageId }) => storageId !== null)
+    return 2 * started.length > initialMembers.length
+      ? { id: digest(0, initialMembers), initialMembers, initialState: this.#initialState }
       : null
   }
 
   #storageIdOf(peer: NodeId, membership: Membership): number | null {
-    const founder = this.cluster === null ? undefined : founderOf(this.cluster, peer)
-    return founder?.storageId ?? membership.storageIds.get(peer) ?? null
+    const initial = this.cluster === null ? undefined : initialMemberOf(this.cluster, peer)
+    return initial?.storageId ?? membership.storageIds.get(peer) ?? null
   }
 
   #lastTerm(): Term {
@@ -340,7 +348,10 @@ export class Identity {
     })
   }
 
-  /** Writes a change before using it, because a peer that sees the fingerprint relies on this node's record. */
+  /**
+   * Writes a change before using it. A peer that sees the new fingerprint relies on this node to remember the storage ids
+   * behind it. If a crash erased one of them, that member could be wiped and be accepted again as one that never started.
+   */
   #write(change: () => Partial<Metadata> | null): Promise<void> {
     const write = async (): Promise<void> => {
       const changed = change()
@@ -355,15 +366,15 @@ export class Identity {
   }
 }
 
-/** Gives a stopped node's storage the identity of a new cluster, of which the node is the only founder. */
+/** Gives a stopped node's storage the identity of a new cluster, of which the node is the only initial member. */
 export async function renewIdentity(
   storage: AsyncStorage,
   owner: Pick<Metadata, 'node' | 'name'> & Partial<Metadata>,
   random: Random,
 ): Promise<void> {
   const storageId = randomId(random)
-  const founders = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
-  const cluster = { id: randomId(random), founders, initialState: null }
+  const initialMembers = [{ id: owner.node, name: owner.name ?? undefined, address: null, storageId }]
+  const cluster = { id: randomId(random), initialMembers, initialState: null }
   await writeMetadata(storage, { stateId: storageId, ...owner, storageId, cluster })
 }
 
@@ -409,30 +420,30 @@ export function formatClusterId({ id }: Cluster): string {
   return id.toString(16).padStart(13, '0')
 }
 
-function founderOf({ founders }: Cluster, node: NodeId): Founder | undefined {
-  return founders.find(({ id }) => id === node)
+function initialMemberOf({ initialMembers }: Cluster, node: NodeId): InitialMemberRecord | undefined {
+  return initialMembers.find(({ id }) => id === node)
 }
 
 function fingerprintOf(cluster: Cluster | null): number | null {
-  return cluster && digest(cluster.id, cluster.founders)
+  return cluster && digest(cluster.id, cluster.initialMembers)
 }
 
 /** The ids are random, so their sum is as good as a hash. */
-function digest(seed: number, founders: readonly Founder[]): number {
-  return founders.reduce((sum, { storageId }) => (sum + (storageId ?? 0)) % idRange, seed)
+function digest(seed: number, initialMembers: readonly InitialMemberRecord[]): number {
+  return initialMembers.reduce((sum, { storageId }) => (sum + (storageId ?? 0)) % idRange, seed)
 }
 
 /**
- * Merges two views of one cluster. Founders that started it concurrently may have chosen different ids. The id of the node
+ * Merges two views of one cluster. Initial members that started it concurrently may have chosen different ids. The id of the node
  * with the later log wins, so the id is final once an entry has been committed (§5.4.1).
  */
 function merge(ours: Cluster, theirs: Cluster, theirTermLead: number): Cluster {
   const takesTheirs = theirTermLead > 0 || (theirTermLead === 0 && theirs.id < ours.id)
-  const founders = ours.founders.map((founder) => ({
-    ...founder,
-    storageId: founder.storageId ?? founderOf(theirs, founder.id)?.storageId ?? null,
+  const initialMembers = ours.initialMembers.map((initial) => ({
+    ...initial,
+    storageId: initial.storageId ?? initialMemberOf(theirs, initial.id)?.storageId ?? null,
   }))
-  return { ...ours, id: takesTheirs ? theirs.id : ours.id, founders }
+  return { ...ours, id: takesTheirs ? theirs.id : ours.id, initialMembers }
 }
 
 export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
@@ -440,36 +451,36 @@ export function isSameCluster(ours: Cluster, theirs: Cluster): boolean {
 }
 
 function compareClusters(peer: NodeId, ours: Cluster, theirs: Cluster): Verdict {
-  const replaced = ours.founders.find(({ id, storageId }) => {
-    const other = founderOf(theirs, id)?.storageId ?? null
+  const replaced = ours.initialMembers.find(({ id, storageId }) => {
+    const other = initialMemberOf(theirs, id)?.storageId ?? null
     return storageId !== null && other !== null && storageId !== other
   })
-  if (replaced === undefined && haveSameMembers(ours.founders, theirs.founders)) return compatible
+  if (replaced === undefined && haveSameMembers(ours.initialMembers, theirs.initialMembers)) return compatible
   const cause =
     replaced === undefined
-      ? `their founders are ${formatFounders(theirs.founders)} and ${formatFounders(ours.founders)}`
+      ? `their initial members are ${formatInitialMembers(theirs.initialMembers)} and ${formatInitialMembers(ours.initialMembers)}`
       : `the storage of node ${replaced.id} was wiped or recovered`
   return mismatch(
     `node ${peer} (cluster ${formatClusterId(theirs)}) and this node (cluster ${formatClusterId(ours)}) have separate histories: ${cause}`,
   )
 }
 
-type Origin = Pick<Cluster, 'initialState'> & { readonly founders: readonly InitialVoter[] }
+type Origin = Pick<Cluster, 'initialState'> & { readonly initialMembers: readonly InitialMember[] }
 
-/** Each founder starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
+/** Each initial member starts from its own state, so equal logs lead to equal replicas only if those states are equal (§2). */
 function compareOrigins(peer: NodeId, ours: Origin, theirs: Origin): Verdict {
-  const name = [...theirs.founders, ...ours.founders].find(({ id }) => id === peer)?.name
-  if (!haveSameMembers(ours.founders, theirs.founders))
+  const name = [...theirs.initialMembers, ...ours.initialMembers].find(({ id }) => id === peer)?.name
+  if (!haveSameMembers(ours.initialMembers, theirs.initialMembers))
     return mismatch(
-      `node ${name ?? peer} has the founders ${formatFounders(theirs.founders)}, but this node has ${formatFounders(ours.founders)}; ` +
-        (ours.founders[0]?.name === undefined
-          ? '`bootstrap` must be the same on all founders, and omitted on nodes that are added later'
-          : '`members` must be the same on all founders'),
+      `node ${name ?? peer} has the initial members ${formatInitialMembers(theirs.initialMembers)}, but this node has ${formatInitialMembers(ours.initialMembers)}; ` +
+        (ours.initialMembers[0]?.name === undefined
+          ? '`bootstrap` must be the same on all initial members, and omitted on nodes that are added later'
+          : '`members` must be the same on all initial members'),
     )
   if (ours.initialState === theirs.initialState) return compatible
   return mismatch(
     `the initial state of node ${name ?? peer} (checksum ${theirs.initialState}) differs from that of this node (${ours.initialState}); ` +
-      'start a node with `join` instead of as a founder to replace its state with that of the cluster, ' +
+      'start a node with `join` instead of as an initial member to replace its state with that of the cluster, ' +
       'or implement `checksum` if equal states have different snapshots',
   )
 }
@@ -478,12 +489,12 @@ function mismatch(message: string): Verdict {
   return { type: 'mismatch', message }
 }
 
-export function haveSameMembers(a: readonly InitialVoter[], b: readonly InitialVoter[]): boolean {
-  return formatFounders(a) === formatFounders(b)
+export function haveSameMembers(a: readonly InitialMember[], b: readonly InitialMember[]): boolean {
+  return formatInitialMembers(a) === formatInitialMembers(b)
 }
 
-function formatFounders(founders: readonly InitialVoter[]): string {
-  return `[${founders.map(({ id, name = id, address }) => (address === null ? name : `${name} at ${address}`)).join(', ')}]`
+function formatInitialMembers(initialMembers: readonly InitialMember[]): string {
+  return `[${initialMembers.map(({ id, name = id, address }) => (address === null ? name : `${name} at ${address}`)).join(', ')}]`
 }
 
 /** Validates a hello from the network. */
@@ -497,7 +508,7 @@ export function isHello(value: unknown): value is Hello {
   const known = recipient as Record<keyof Hello['recipient'], unknown>
   return (
     (cluster === null || isCluster(cluster)) &&
-    (bootstrap === null || isInitialVoters(bootstrap)) &&
+    (bootstrap === null || isInitialMembers(bootstrap)) &&
     (initialState === null || typeof initialState === 'string') &&
     (known.storageId === null || isId(known.storageId)) &&
     typeof known.isRemoved === 'boolean'
@@ -505,20 +516,20 @@ export function isHello(value: unknown): value is Hello {
 }
 
 export function isCluster(value: unknown): boolean {
-  const { id, founders, initialState } = (value ?? {}) as Cluster
+  const { id, initialMembers, initialState } = (value ?? {}) as Cluster
   return (
     isId(id) &&
     (initialState === null || typeof initialState === 'string') &&
-    isInitialVoters(founders) &&
-    founders.every(({ storageId }) => storageId === null || isId(storageId))
+    isInitialMembers(initialMembers) &&
+    initialMembers.every(({ storageId }) => storageId === null || isId(storageId))
   )
 }
 
-function isInitialVoters(value: unknown): boolean {
+function isInitialMembers(value: unknown): boolean {
   if (!Array.isArray(value) || value.length === 0) return false
   let previous = 0
-  return value.every((founder: unknown) => {
-    const { id, name, address } = (founder ?? {}) as Record<keyof InitialVoter, unknown>
+  return value.every((initial: unknown) => {
+    const { id, name, address } = (initial ?? {}) as Record<keyof InitialMember, unknown>
     if (!isNodeId(id) || id <= previous) return false
     previous = id
     if (name !== undefined && !isMemberName(name)) return false

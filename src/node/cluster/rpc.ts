@@ -1,27 +1,25 @@
-/**
- * Requests between nodes outside the Raft protocol, sent with `Transport.request` (docs/reference/interop.md).
- *
- * A request is a length-prefixed JSON header followed by length-prefixed payloads. A response is JSON: `{ value }` or `{ error }`.
- */
+/** The requests between nodes outside the Raft protocol, and the client that sends them. */
 
-import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { ConfState, LogIndex, NodeId, Term } from '../../core/types.ts'
-import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
-import {
-  IncompleteChangeError,
-  OutcomeUnknownError,
-  type RefusalReason,
-  RefusedError,
-  withoutFix,
-} from '../api/errors.ts'
+import { isNodeId, isUint } from '../../core/validate.ts'
+import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
 import { isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import { unknownOutcomeError } from '../runtime/waiters.ts'
 import { hasName, type MembershipChange, validateChange } from '../state/membership.ts'
+import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Hello, type Identity, isHello } from './identity.ts'
 import type { Peers } from './peers.ts'
+import {
+  decodeResponse,
+  encodeRequest,
+  type Fields,
+  isConfAtIndex,
+  isTimeout,
+  type RequestTable,
+} from './request-envelope.ts'
 
 /** A part of a snapshot transfer. The payloads are the data at `offset`. */
 export interface SnapshotRequest {
@@ -41,9 +39,15 @@ export interface SnapshotRequest {
 }
 
 export type RpcRequest =
-  | { readonly type: 'hello'; readonly hello: Hello }
+  | { readonly type: 'hello'; readonly kind: string; readonly hello: Hello }
   /** Asks the leader to add the sender as a learner, in place of any dead member with the same name. */
-  | { readonly type: 'join'; readonly name: string; readonly address: string; readonly timeoutMs: number }
+  | {
+      readonly type: 'join'
+      readonly kind: string
+      readonly name: string
+      readonly address: string
+      readonly timeoutMs: number
+    }
   /** Appends the payloads as entries, if the recipient is the leader of `term`. */
   | { readonly type: 'propose'; readonly term: Term }
   | SnapshotRequest
@@ -61,8 +65,10 @@ export type RpcRequest =
 export interface RpcResponses {
   hello: Hello
   join: null
-  /** The index of the first entry. */
-  propose: LogIndex
+  /** The index of the first entry, or else the position and the error of each command that the leader cannot decode. */
+  propose:
+    | { readonly index: LogIndex }
+    | { readonly undecodable: readonly (readonly [position: number, problem: string])[] }
   snapshot: null
   readyToLead: null
   /** The new leader. */
@@ -71,28 +77,26 @@ export interface RpcResponses {
   changeMembership: { readonly confState: ConfState; readonly index: LogIndex }
 }
 
-type Fields = Readonly<Record<string, unknown>>
-
 const isNull = (value: unknown): boolean => value === null
-const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
-const isConfAtIndex = (value: unknown): boolean =>
-  isObject(value) &&
-  isUint((value as Fields)['index']) &&
-  validateConfState((value as Fields)['confState']) === null
+const isUndecodable = (item: unknown): boolean =>
+  Array.isArray(item) && isUint(item[0]) && typeof item[1] === 'string'
 
-const validators: {
-  readonly [Type in RpcRequest['type']]: {
-    readonly request: (fields: Fields) => boolean
-    readonly response: (value: unknown) => boolean
-  }
-} = {
-  hello: { request: ({ hello }) => isHello(hello), response: isHello },
+export const nodeRequests: RequestTable<RpcRequest> = {
+  hello: { request: ({ kind, hello }) => typeof kind === 'string' && isHello(hello), response: isHello },
   join: {
-    request: ({ name, address, timeoutMs }) =>
-      isMemberName(name) && typeof address === 'string' && isTimeout(timeoutMs),
+    request: ({ kind, name, address, timeoutMs }) =>
+      typeof kind === 'string' && isMemberName(name) && typeof address === 'string' && isTimeout(timeoutMs),
     response: isNull,
   },
-  propose: { request: ({ term }) => isUint(term), response: isUint },
+  propose: {
+    request: ({ term }) => isUint(term),
+    response(value) {
+      const { index, undecodable } = (value ?? {}) as Fields
+      return index === undefined
+        ? Array.isArray(undecodable) && undecodable.every(isUndecodable)
+        : isUint(index)
+    },
+  },
   snapshot: {
     // The core validates the MsgSnap that is built from `last`.
     request: ({ transfer, term, offset, last }) =>
@@ -112,72 +116,6 @@ const validators: {
       isTimeout(timeoutMs),
     response: isConfAtIndex,
   },
-}
-
-export interface DecodedRequest {
-  readonly request: RpcRequest
-  /** The sender's fingerprint, not validated. */
-  readonly fingerprint: unknown
-  readonly payloads: readonly Uint8Array[]
-}
-
-export function encodeRequest({ request, fingerprint, payloads }: DecodedRequest): Uint8Array {
-  let size = 128
-  for (const payload of payloads) size += payload.length + 4
-  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint }))
-  for (const payload of payloads) writer.bytes(payload)
-  return writer.view()
-}
-
-/** Throws if the request is malformed or of an unknown type. */
-export function decodeRequest(bytes: Uint8Array): DecodedRequest {
-  const reader = new ByteReader(bytes, RangeError)
-  const fields = (JSON.parse(reader.text()) ?? {}) as Fields
-  const { type, fingerprint } = fields
-  if (typeof type !== 'string' || !Object.hasOwn(validators, type))
-    throw new RangeError('unknown request type')
-  if (!validators[type as RpcRequest['type']].request(fields))
-    throw new RangeError(`malformed ${type} request`)
-  const payloads: Uint8Array[] = []
-  while (!reader.isAtEnd) payloads.push(reader.bytes())
-  return { request: fields as unknown as RpcRequest, fingerprint, payloads }
-}
-
-export function encodeResponse(value: RpcResponses[RpcRequest['type']]): Uint8Array {
-  return encodeText(JSON.stringify({ value }))
-}
-
-/** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has a `confState`. */
-export function encodeErrorResponse(error: unknown): Uint8Array {
-  const message = withoutFix(error)
-  let details = {}
-  if (error instanceof RefusedError) details = { reason: error.reason, leader: error.leader }
-  else if (error instanceof IncompleteChangeError)
-    details = { reason: error.reason, confState: error.confState, index: error.confIndex }
-  return encodeText(JSON.stringify({ error: { message, ...details } }))
-}
-
-function decodeResponse(peer: string, type: RpcRequest['type'], bytes: Uint8Array): unknown {
-  let response: Fields = {}
-  try {
-    response = (JSON.parse(decodeText(bytes)) ?? {}) as Fields
-  } catch {
-    // Reported below.
-  }
-  const { value, error } = response
-  if (error === undefined && validators[type].response(value)) return value
-  const { message, reason, leader, confState, index } = (error ?? {}) as Fields
-  if (typeof message !== 'string')
-    throw new OutcomeUnknownError(`Node ${peer} sent a malformed ${type} response`)
-  if (typeof reason !== 'string') throw new OutcomeUnknownError(`Node ${peer} responded: ${message}`)
-  if (!isConfAtIndex(error))
-    throw new RefusedError(
-      reason as RefusalReason,
-      `Node ${peer} refused: ${message}`,
-      isNodeId(leader) ? leader : null,
-    )
-  const progress = { confState: confState as ConfState, confIndex: index as LogIndex }
-  throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, progress)
 }
 
 interface Parts {
@@ -211,9 +149,10 @@ export class RpcClient {
     const { tasks, identity, peers } = this.#parts
     const bytes = encodeRequest({ request, fingerprint: identity.fingerprint, payloads })
     const controller = new AbortController()
-    const delivery = promiseTry(
-      () => this.#options.transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>,
-    ).catch((error: unknown) => {
+    // A connection that this request opens outlives the caller.
+    const send = () =>
+      this.#options.transport.request?.(peer, bytes, controller.signal) as Promise<Uint8Array>
+    const delivery = promiseTry(() => detached(send)).catch((error: unknown) => {
       const problem = `The request to node ${peers.nameOf(peer)} failed: ${withoutFix(error)}`
       const { mayHaveArrived } = (error ?? {}) as { readonly mayHaveArrived?: unknown }
       throw mayHaveArrived === false
@@ -224,6 +163,10 @@ export class RpcClient {
       controller.abort()
       return unknownOutcomeError(`The request was sent to node ${peers.nameOf(peer)}`, cancellation)
     })
-    return decodeResponse(peers.nameOf(peer), request.type, response) as RpcResponses[Request['type']]
+    return decodeResponse(
+      response,
+      peers.nameOf(peer),
+      nodeRequests[request.type].response,
+    ) as RpcResponses[Request['type']]
   }
 }

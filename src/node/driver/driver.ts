@@ -14,6 +14,7 @@ import { RawNode } from '../../core/raw-node.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { LogIndex, NodeId, Term } from '../../core/types.ts'
 import type { TransportMessage } from '../../transport/transport.ts'
+import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { PendingWork } from '../runtime/ticker.ts'
 import type { AppliedBatch } from '../state/applier.ts'
@@ -47,7 +48,6 @@ export class Driver {
     this.#parts = parts
     parts.lifecycle.onActive(() => this.#createCore())
     parts.loop.attach(this.#pass, this.#onTimer)
-    parts.snapshots.passNow = this.#pass // PHASE1
   }
 
   /** Resolves when all storage writes so far have ended. */
@@ -78,14 +78,11 @@ export class Driver {
     this.#pass()
   }
 
-  /**
-   * Appends a follower's proposals, and returns the index of the first.
-   * @throws RefusedError if nothing was appended
-   */
-  receiveProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): LogIndex {
-    const index = this.#parts.proposer.appendForwarded(entries, term)
-    this.#outbox.expedite(peer, index + entries.length - 1)
-    return index
+  /** Appends a follower's proposals. See {@link Proposer.appendForwarded}. */
+  receiveProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): RpcResponses['propose'] {
+    const result = this.#parts.proposer.appendForwarded(entries, term)
+    if ('index' in result) this.#outbox.expedite(peer, result.index + entries.length - 1)
+    return result
   }
 
   /** Sends the delayed messages, so that the followers learn the commit index before this node stops. */
@@ -226,14 +223,14 @@ export class Driver {
     const { clock, scheduler } = this.#options
     const { applier, reader, proposals, writes, tasks, loop } = this.#parts
     if (!applier.hasBacklog && tasks.requests.size === 0) return
-    if (scheduler.budgetMs <= 0) return loop.wake()
+    if (!scheduler.hasBudget) return loop.wake()
     const start = clock.now()
     const batch = applier.applyBatch()
     if (batch instanceof Promise) void tasks.spawn(batch.then(this.#pass))
     else if (batch !== null) this.#applied(batch)
     const isWriterWaiting = applier.hasBacklog || writes.snapshotToRestore !== null
     const hasServedReads = reader.execute(isWriterWaiting)
-    scheduler.budgetMs -= clock.now() - start
+    scheduler.spend(clock.now() - start)
     const isUnblocked = batch !== null && (proposals.queued > 0 || isWriterWaiting)
     if ((applier.isWritable && (applier.hasBacklog || isUnblocked)) || !hasServedReads) loop.wake()
   }

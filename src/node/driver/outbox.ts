@@ -1,4 +1,4 @@
-/** Sends Raft messages. */
+/** Delays messages that only announce a commit index, and drops redundant heartbeats. */
 
 import type { MsgApp, MsgHeartbeat, PeerMessage } from '../../core/messages.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'

@@ -70,7 +70,8 @@ export function createParts(
     log('error', `a listener threw: ${describeCause(err)}`, { err }),
   )
   const loop = new Loop(config, lifecycle)
-  const initial = new RawNode({ ...config.raft, id, storage: config.storage }).status() // PHASE1
+  // This temporary core also validates the `raft` option and the log, before anything is restored or deleted.
+  const initial = new RawNode({ ...config.raft, id, storage: config.storage }).status()
   const core = new CoreHandle(initial, lifecycle, loop, events)
   const tasks = new Tasks(config, lifecycle, loop)
   const writes = new WriteQueue(config)

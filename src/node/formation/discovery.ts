@@ -1,6 +1,5 @@
 /** Finds out which cluster runs at the configured addresses. Unlike a hello, this needs no node ids. */
 
-import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { describeCause } from '../../core/errors.ts'
 import type { NodeId } from '../../core/types.ts'
 import { isNodeId } from '../../core/validate.ts'
@@ -8,6 +7,7 @@ import { JoinError, withoutFix } from '../api/errors.ts'
 import { isMemberList, type Member } from '../api/members.ts'
 import { type Cluster, type Identity, isCluster } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
+import { decodeResponse, encodeResponse, type Fields } from '../cluster/request-envelope.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Applier } from '../state/applier.ts'
@@ -55,7 +55,7 @@ export function describeCluster({ id, transport }: Config<'id' | 'transport'>, p
     isRunning && cluster !== null && members.length > 0
       ? { id, leader: peers.activeLeader, cluster, members }
       : null
-  return encodeText(JSON.stringify(description satisfies Description | null))
+  return encodeResponse(description satisfies Description | null)
 }
 
 /** @throws JoinError if a peer rejects this node permanently, and no other peer responds */
@@ -78,7 +78,7 @@ export async function discover({
       const bytes = await promiseTry(
         () => transport.discover?.(address, controller.signal) as Promise<Uint8Array>,
       )
-      const description = parseDescription(bytes)
+      const description = decodeResponse(bytes, address, isDescription) as Description | null
       const isSelf = description === null && address === transport.advertisedAddress
       if (description !== null) responses.push({ ...description, address })
       else if (!isSelf) problems.push(`${address} is not a member of a running cluster`)
@@ -109,11 +109,8 @@ export async function discover({
   }
 }
 
-function parseDescription(bytes: Uint8Array): Description | null {
-  const description = JSON.parse(decodeText(bytes)) as Description | null
-  if (description === null) return null
-  const { id, leader, cluster, members } = description
-  if (isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members))
-    return description
-  throw new RangeError('the description of the cluster is malformed')
+function isDescription(value: unknown): boolean {
+  if (value === null) return true
+  const { id, leader, cluster, members } = (value ?? {}) as Fields
+  return isNodeId(id) && (leader === null || isNodeId(leader)) && isCluster(cluster) && isMemberList(members)
 }

@@ -10,7 +10,7 @@ import { memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { RefusedError, StateMismatchError, WipedNodeError } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
-import type { InitialVoter } from '../api/members.ts'
+import type { InitialMember } from '../api/members.ts'
 import type { Cluster, Hello, Identity } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
@@ -27,11 +27,12 @@ import { promiseTry } from '../util/async.ts'
 type Options = Config<
   | 'id'
   | 'name'
+  | 'kind'
   | 'clock'
   | 'log'
   | 'phrases'
   | 'storage'
-  | 'founders'
+  | 'initialMembers'
   | 'watchesPeers'
   | 'electionTimeoutMs'
   | 'heartbeatIntervalMs'
@@ -74,17 +75,17 @@ export class Formation {
 
   /** Activates a node that has a cluster, or that can bootstrap one alone. Any other waits for its peers. */
   async open(): Promise<void> {
-    const { name, clock, storage, founders } = this.#options
+    const { name, clock, storage, initialMembers } = this.#options
     const { applier, identity, peers } = this.#parts
     const stored = identity.isRestoring ? null : await applier.database?.load(storage)
     if (stored !== null && stored !== undefined) applier.resume(stored)
     if (identity.cluster !== null) return this.#activate(null)
     // A named node that joins gets its state from the leader, so its initial state does not matter.
-    const mayBootstrapWithPeers = founders === null ? name === null : founders.length > 1
+    const mayBootstrapWithPeers = initialMembers === null ? name === null : initialMembers.length > 1
     if (mayBootstrapWithPeers) identity.setInitialState(await applier.checksum())
     const cluster = identity.decide(clock.now())
     if (cluster !== null) return this.#activate(cluster)
-    peers.update(initialMembership(founders ?? []))
+    peers.update(initialMembership(initialMembers ?? []))
   }
 
   /** Activates the node if the hellos so far allow it, and otherwise sends more. Part of each pass until the node is active. */
@@ -163,10 +164,10 @@ export class Formation {
   }
 
   async #exchangeHellos(peer: NodeId): Promise<void> {
-    const { clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
+    const { kind, clock, electionTimeoutMs, heartbeatIntervalMs } = this.#options
     const { lifecycle, applier, identity, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
-    const request = { type: 'hello', hello: identity.hello(peer, applier.membership) } as const
+    const request = { type: 'hello', kind, hello: identity.hello(peer, applier.membership) } as const
     const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch(() => null)
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
     if (hello === null) identity.unreachable(peer)
@@ -195,7 +196,7 @@ export class Formation {
     const { lifecycle, tasks, applier, identity, peers, snapshots } = this.#parts
     this.#isWaiting = false
     if (cluster !== null) await identity.join(cluster)
-    const voters = identity.initialVoters
+    const voters = identity.membersToBootstrap
     if (voters !== null) await this.#bootstrap(voters)
     await snapshots.load()
     if (lifecycle.hasStopped()) return
@@ -206,7 +207,7 @@ export class Formation {
   }
 
   /** Starts the log with a snapshot at index 1, which holds the initial voters and the state machine's current state. */
-  async #bootstrap(voters: readonly InitialVoter[]): Promise<void> {
+  async #bootstrap(voters: readonly InitialMember[]): Promise<void> {
     const { log, phrases, storage } = this.#options
     const { applier, identity, snapshots } = this.#parts
     await this.#verifyInitialState()

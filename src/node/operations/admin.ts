@@ -67,7 +67,8 @@ export class Admin {
     const { rpc } = this.#parts
     let partial: IncompleteChangeError | null = null
     for (;;) {
-      // A resumed change must not override one that another caller has made in the meantime.
+      // Another caller may have changed the membership in the meantime, for example removed the learner that the first step
+      // added. Resuming the change regardless could undo that.
       const expected = partial?.confIndex ?? expectedConfIndex
       try {
         const result = await this.#onLeader(context, {
@@ -159,7 +160,9 @@ export class Admin {
       )
     this.#isChanging = true
     try {
-      // A new leader may not have applied earlier changes yet, and a deposed one may not know of later ones (§8).
+      // The plan is based on the applied membership. A new leader may not have applied the changes of its predecessor, and
+      // a deposed one does not know those of its successor (§8). Either could find that there is nothing to do, and report
+      // a removal as complete although the node is a member.
       await reader.barrier('linearizable', context).catch((error: unknown) => {
         // A peer must not take this node's removal for its own.
         this.#assertLeader()
@@ -326,7 +329,8 @@ export class Admin {
       context,
       (cancellation) => unknownOutcomeError(appended, cancellation),
     )
-    // An applied entry of this term at or after the index implies the change, even if the log has been compacted (§5.3).
+    // Only this node appends entries in this term. If one of them is applied at or after the index, the log matches this
+    // node's up to there (§5.3), so it includes the change, even if that entry has been compacted.
     const { index: applied, term: appliedTerm } = applier
     const committedTerm = applied >= index ? this.#options.storage.term(index) : null
     if (appliedTerm === term || committedTerm === term) return index

@@ -1,8 +1,9 @@
 /**
  * How a named node gets its id and its place in the membership (docs/internals/adr/0017-named-members.md).
  *
- * A founder's id follows from the `members` option. Any other node, and a founder that has lost its storage, draws a random
- * id and asks the leader to add it. A name may therefore be reused while an id never is (thesis §3.8).
+ * The id of an initial member follows from the `members` option. Any other node, and an initial member that has lost its
+ * storage, draws a random id and asks the leader to add it. A name may be reused, but an id never is: a node that returned
+ * under its old id without its storage could vote twice in one term, and two leaders could be elected (thesis §3.8).
  */
 
 import { memberIds } from '../../core/conf-state.ts'
@@ -21,46 +22,47 @@ import {
 } from '../cluster/identity.ts'
 import type { Parts } from '../driver/parts.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
+import type { NodeConfig } from '../runtime/config.ts'
 import { membersOf } from '../state/membership.ts'
 import type { Admin } from './admin.ts'
 
-// The ids of founders are lower. The range is small enough for ids to be readable; the leader refuses a duplicate.
+// The ids of initial members are lower. The range is small enough for ids to be readable; the leader refuses a duplicate.
 const minRandomId = 1e6
 const maxRandomId = 1e9
 
 /**
- * Returns the id of a node, and no `founders` if the node must join.
+ * Returns the id of a node, and no `initialMembers` if the node must join.
  * @throws JoinError if a peer rejects this node
  */
 export async function assignId(
   options: ResolvedNodeOptions,
-): Promise<Pick<ResolvedNodeOptions, 'id' | 'founders'>> {
-  const { name, storage, founders, seeds, random } = options
-  if (name === null) return { id: options.id, founders }
+): Promise<Pick<ResolvedNodeOptions, 'id' | 'initialMembers'>> {
+  const { name, storage, initialMembers, seeds, random } = options
+  if (name === null) return { id: options.id, initialMembers }
   const metadata = readMetadata(storage, { name })
   if (metadata !== null && metadata.cluster !== null && metadata.wipeReportedBy === undefined)
-    return { founders, id: metadata.node }
-  const founder = founders?.find((candidate) => candidate.name === name)
-  // Once a node has seen a running cluster, it must not found another while that one is unreachable.
+    return { initialMembers, id: metadata.node }
+  const initial = initialMembers?.find((candidate) => candidate.name === name)
+  // Once a node has seen a running cluster, it must not bootstrap another while that one is unreachable.
   const mustJoin =
     seeds.length > 0 &&
     metadata !== null &&
     (metadata.wipeReportedBy !== undefined || metadata.node >= minRandomId)
-  if (founder !== undefined && !mustJoin) {
+  if (initial !== undefined && !mustJoin) {
     const isExpected = ({ cluster, members }: Description): boolean =>
-      members.some((member) => member.id === founder.id && member.name === name) &&
-      cluster.founders.some(
-        ({ id, storageId }) => id === founder.id && (storageId === null || storageId === metadata?.storageId),
+      members.some((member) => member.id === initial.id && member.name === name) &&
+      cluster.initialMembers.some(
+        ({ id, storageId }) => id === initial.id && (storageId === null || storageId === metadata?.storageId),
       )
-    if ((await discover(options)).responses.every(isExpected)) return { founders, id: founder.id }
+    if ((await discover(options)).responses.every(isExpected)) return { initialMembers, id: initial.id }
   }
-  return { founders: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
+  return { initialMembers: null, id: minRandomId + Math.floor(random() * (maxRandomId - minRandomId)) }
 }
 
 /** Returns the cluster in the storage if this node is its only member although the options name peers, or else `null`. */
 export function soleMemberCluster({ id, name, storage, seeds }: ResolvedNodeOptions): Cluster | null {
   const metadata = name === null || seeds.length === 0 ? null : readMetadata(storage, { name })
-  if (metadata?.node !== id || metadata.cluster?.founders.length !== 1) return null
+  if (metadata?.node !== id || metadata.cluster?.initialMembers.length !== 1) return null
   return memberIds(finalConfState(storage)).every((member) => member === id) ? metadata.cluster : null
 }
 
@@ -87,9 +89,9 @@ export function finalConfState(storage: LogReader): ConfState {
  * Asks the leader to add this node as a learner, and waits until the node is admitted.
  * @throws JoinError if that fails
  */
-export async function joinCluster(options: ResolvedNodeOptions, parts: Parts): Promise<void> {
+export async function joinCluster(options: NodeConfig, parts: Parts): Promise<void> {
   const { tasks, peers, rpc, lifecycle, identity } = parts
-  const { name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
+  const { kind, name, transport, clock, joinTimeoutMs, electionTimeoutMs } = options
   const address = transport.advertisedAddress ?? null
   if (name === null || address === null)
     throw new OptionsError('transport', 'a transport with an `advertisedAddress`', transport)
@@ -111,7 +113,7 @@ export async function joinCluster(options: ResolvedNodeOptions, parts: Parts): P
       )
       const timeoutMs = Math.max(1, Math.min(context.deadline - clock.now(), 10 * electionTimeoutMs))
       try {
-        const request = { type: 'join', name, address, timeoutMs } as const
+        const request = { type: 'join', kind, name, address, timeoutMs } as const
         await rpc.request(response.leader, request, timeoutMs + electionTimeoutMs)
         break
       } catch (error) {
@@ -214,9 +216,9 @@ function handleDiscovery(
   const { cluster } = identity
   if (cluster === null) {
     const running = responses.find(
-      (response) => !haveSameMembers(response.cluster.founders, options.founders ?? []),
+      (response) => !haveSameMembers(response.cluster.initialMembers, options.initialMembers ?? []),
     )
-    // The transport has been started with a founder's id, and joining needs another.
+    // The transport has been started with an initial member's id, and joining needs another.
     if (running !== undefined)
       lifecycle.fail(
         new JoinError(
@@ -225,7 +227,7 @@ function handleDiscovery(
         ),
       )
     else if (!isFirst && responses.length === 0)
-      options.log('warn', `waiting for a majority of the founders: ${problems}`)
+      options.log('warn', `waiting for a majority of the initial members: ${problems}`)
     return
   }
   for (const { id, address, leader, members, cluster: theirs } of responses) {

@@ -86,8 +86,8 @@ export async function recoverCluster(
   const entries = changesTo(id, before, { term, index: storage.lastIndex() })
   const hardState = { term, vote: null, commit: storage.lastIndex() + entries.length }
   const writer = toAsyncStorage(storage)
-  // The identity changes first, so that a crash cannot leave the rewritten log in the old cluster. The storage of a RawNode
-  // has no identity.
+  // The identity changes first. After a crash in the opposite order, the node would be the only voter in its log but still
+  // be accepted by the old members, and could overwrite their committed entries. The storage of a RawNode has no identity.
   if (metadata !== null && metadata.cluster !== null) await renewIdentity(writer, metadata, random)
   await writer.write({ hardState, entries, snapshot: null, mustSync: true })
   return before

@@ -35,8 +35,10 @@ export interface RestoreOptions {
   readonly clock?: Clock | undefined
 }
 
-// The old cluster, or one restored earlier, kept running after the backup. Skipping further ahead than it can have come keeps
-// its session ids and fencing tokens from being reused. The margin covers clock errors.
+// The new cluster starts above any index or term that the old one can have reached. The old cluster kept running after the
+// backup, and handed out its indexes as session ids and its terms as fencing tokens. If the new one continued from the backup,
+// it would hand out the same numbers again, and a resource would accept writes from a holder of an old token. The margin
+// covers clock errors.
 const marginMs = 1e6
 const maxEntriesPerMs = 1e3
 const maxTermsPerMs = 1

@@ -4,19 +4,18 @@ import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
 import {
-  type DecodedRequest,
   decodeRequest,
   encodeErrorResponse,
   encodeResponse,
-  type RpcRequest,
-  type RpcResponses,
-} from '../cluster/rpc.ts'
+  type RequestEnvelope,
+} from '../cluster/request-envelope.ts'
+import { nodeRequests, type RpcRequest, type RpcResponses } from '../cluster/rpc.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Admin } from './admin.ts'
 
-type Options = Config<'id'>
+type Options = Config<'id' | 'kind'>
 type Parts = Pick<
   AllParts,
   'lifecycle' | 'tasks' | 'applier' | 'peers' | 'formation' | 'snapshots' | 'succession'
@@ -38,10 +37,7 @@ export class RpcServer {
   /** Returns the response to a request. Never rejects. */
   async serve(peer: NodeId, bytes: Uint8Array, peerName?: string): Promise<Uint8Array> {
     try {
-      // PHASE1
-      if (bytes[0] === 0)
-        throw new RefusedError('invalid-conf-change', 'A RaftHost cannot join a cluster of single nodes')
-      return encodeResponse(await this.#dispatch(peer, decodeRequest(bytes), peerName))
+      return encodeResponse(await this.#dispatch(peer, decodeRequest(bytes, nodeRequests), peerName))
     } catch (error) {
       return encodeErrorResponse(error)
     }
@@ -49,11 +45,14 @@ export class RpcServer {
 
   async #dispatch(
     peer: NodeId,
-    { request, fingerprint, payloads }: DecodedRequest,
+    { request, fingerprint, payloads }: RequestEnvelope<RpcRequest>,
     peerName: string | undefined,
   ): Promise<RpcResponses[RpcRequest['type']]> {
     const { lifecycle, tasks, applier, peers, formation, snapshots, succession } = this.#parts
+    const { kind } = this.#options
     // These requests come from nodes that are not part of the cluster yet.
+    if ((request.type === 'hello' || request.type === 'join') && request.kind !== kind)
+      throw new RefusedError('invalid-conf-change', `A ${request.kind} cannot join a cluster of ${kind}s`)
     if (request.type === 'hello') return formation.handleHello(peer, request.hello)
     if (request.type === 'join') {
       const { name, address, timeoutMs } = request

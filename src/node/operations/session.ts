@@ -31,7 +31,10 @@ export interface Session<Command, Result> extends AsyncDisposable {
    * @throws UsageError if the session is closed
    */
   propose(command: Command, options?: CallOptions): Promise<Applied<Result>>
-  /** Closes the session and discards its cached results. Call it after all proposals have completed. */
+  /**
+   * Closes the session and discards its cached results. Call it after all proposals have completed. If it rejects, the
+   * session accepts no further commands, and the call may be repeated.
+   */
   close(options?: CallOptions): Promise<void>
 }
 
@@ -46,7 +49,8 @@ export class SessionClient {
   /** The sequence numbers of the pending commands, in ascending order. */
   readonly #pending = new Set<number>()
   #nextSequence = 1
-  #isClosed = false
+  /** A session stays `closing` if the request fails, because the cluster may have closed it nevertheless. */
+  #state: 'open' | 'closing' | 'closed' = 'open'
   /** The commands that wait for a sequence number, in order of arrival. */
   readonly #waiting = new Set<(sequence: number) => void>()
 
@@ -57,7 +61,7 @@ export class SessionClient {
   }
 
   async propose(command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
-    if (this.#isClosed)
+    if (this.#state !== 'open')
       throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
     const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
     try {
@@ -68,9 +72,10 @@ export class SessionClient {
   }
 
   async close(context: RequestContext): Promise<void> {
-    if (this.#isClosed) return
-    this.#isClosed = true
+    if (this.#state === 'closed') return
+    this.#state = 'closing'
     await this.#parts.proposer.propose({ type: 'closeSession', session: this.#id }, context)
+    this.#state = 'closed'
   }
 
   /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */

@@ -4,6 +4,7 @@ import { ShutdownTimeoutError } from '../api/errors.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
+import { detached } from '../util/async-context.ts'
 import { deferred, settlesWithin } from '../util/async.ts'
 
 type Options = Config<'id' | 'clock' | 'transport' | 'onStopped'>
@@ -67,7 +68,7 @@ export class Shutdown {
     const { id, clock, onStopped } = this.#options
     const { tasks, peers } = this.#parts
     const idle = Promise.allSettled([this.#driver.lastWrite, ...tasks.spawned])
-    this.#released ??= idle.then(() => this.#disconnected.catch(() => {})).then(() => onStopped())
+    this.#released ??= idle.then(() => this.#disconnected.catch(() => {})).then(() => detached(onStopped))
     this.#released.catch(() => {})
     const isIdle = await settlesWithin(clock, timeoutMs, idle)
     await this.#disconnected

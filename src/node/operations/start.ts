@@ -6,6 +6,7 @@ import { Driver } from '../driver/driver.ts'
 import { createParts, type CreateTicker, type Parts } from '../driver/parts.ts'
 import { describeCluster } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
+import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
 import {
   assertNoOtherCluster,
@@ -33,12 +34,13 @@ export async function startNode(config: NodeConfig, createTicker?: CreateTicker)
   const shutdown = new Shutdown(config, parts, driver)
   const server = new RpcServer(config, parts, driver, admin)
   await parts.formation.open()
+  // A transport may deliver in the context of the call that opened a connection, or in that of an HTTP request.
   await config.transport.start(config.id, {
-    receive: (message) => driver.receive(message),
-    unreachable: (peer) => driver.reportUnreachable(peer),
+    receive: (message) => detached(() => driver.receive(message)),
+    unreachable: (peer) => detached(() => driver.reportUnreachable(peer)),
     // Snapshots travel in requests, so the transport never sees a MsgSnap.
     snapshotSent() {},
-    handleRequest: (peer, request, peerName) => server.serve(peer, request, peerName),
+    handleRequest: (peer, request, peerName) => detached(() => server.serve(peer, request, peerName)),
     describe: () => describeCluster(config, parts),
   })
   driver.start()
@@ -62,7 +64,7 @@ export async function startMember(
     // Two such nodes that start at the same time both pass the first check. Now that this one listens, at least one of them
     // finds the other before either accepts a request.
     if (clusterOfOne !== null) await assertNoOtherCluster(config, clusterOfOne)
-    else if (config.name !== null && config.founders === null && node.identity.cluster === null)
+    else if (config.name !== null && config.initialMembers === null && node.identity.cluster === null)
       await joinCluster(config, node)
   } catch (error) {
     await node.shutdown.stop(0, defaultWriteTimeoutMs)

@@ -97,8 +97,9 @@ export class Proposals {
       const proposal: Proposal = {
         id,
         data,
-        // Opening a session twice only leaves an unused one, which is eventually evicted. An idempotency key does not
-        // qualify: once evicted it counts as new, whereas an evicted session is an error.
+        // Opening a session twice only leaves an unused one, which is eventually evicted. A command with an idempotency key
+        // does not qualify. If the key were evicted between two copies of the command, the second would count as new and be
+        // applied again. The second copy of a session command is refused instead, because its session is gone.
         isIdempotent: operation.type !== 'command' || operation.requestId !== null,
         submission: null,
         isInDoubt: false,
@@ -148,12 +149,22 @@ export class Proposals {
     for (const proposal of currentProposals(submission)) this.#refuse(proposal, error)
   }
 
+  /** Rejects the proposal at one position of a submission that the leader did not append. */
+  refuseOne(submission: Submission, position: number, error: RefusedError): void {
+    const proposal = submission.proposals[position]
+    if (proposal?.submission === submission) this.#refuse(proposal, error)
+  }
+
   /** Rejects all queued proposals. */
   refuseQueued(error: RefusedError): void {
     for (const proposal of this.#queue) this.#refuse(proposal, error)
   }
 
-  /** Handles a submission that received no response. A proposal that is not idempotent waits for the log to decide. */
+  /**
+   * Handles a submission that received no response. The leader may have appended it, and only the response may be lost, so
+   * submitting it again could apply a command twice. A proposal that is not idempotent therefore waits until this node
+   * applies either its entry or an entry of a later term.
+   */
   unanswered(submission: Submission): void {
     for (const proposal of currentProposals(submission)) if (proposal.isIdempotent) this.#resubmit(proposal)
   }
@@ -180,7 +191,11 @@ export class Proposals {
     }
   }
 
-  /** Handles a restored snapshot, which may include entries that this node will therefore never apply. */
+  /**
+   * Handles a restored snapshot. This node never applies the entries that the snapshot includes, so it would not see its
+   * own proposals among them. At the next term it would take them for lost and submit them again, and they would be applied
+   * twice. Their outcome is reported as unknown instead.
+   */
   restored({ index, term }: EntryId): void {
     for (const submission of new Set([...this.#pending.values()].map((proposal) => proposal.submission))) {
       if (submission === null || submission.term > term) continue

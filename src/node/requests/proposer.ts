@@ -1,10 +1,11 @@
 /** Gets proposals into the log: appends them on the leader, and forwards them from a follower. */
 
+import { describeCause } from '../../core/errors.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
 import { isRetryable, RefusedError } from '../api/errors.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
-import type { RpcClient } from '../cluster/rpc.ts'
+import type { RpcClient, RpcResponses } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
@@ -13,7 +14,7 @@ import type { Ticker } from '../runtime/ticker.ts'
 import type { RequestContext } from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applied, Applier } from '../state/applier.ts'
-import { isValidEnvelope, type Operation, setTimestamp } from '../state/envelope.ts'
+import { decodeEnvelope, type Operation, setTimestamp } from '../state/envelope.ts'
 import type { Proposals, Submission } from './proposals.ts'
 
 type Options = Config<
@@ -41,6 +42,8 @@ interface Parts {
 }
 
 const maxBatchBytes = 4 * 1024 * 1024
+/** Keeps the response small if every command of a batch is undecodable. */
+const maxProblemLength = 200
 
 export class Proposer {
   readonly #options: Options
@@ -98,14 +101,24 @@ export class Proposer {
   }
 
   /**
-   * Appends a follower's proposals, and returns the index of the first.
-   * @throws RefusedError if nothing was appended
+   * Appends a follower's proposals, or none of them if a command cannot be decoded. The follower has checked that with its
+   * own codec, but during an upgrade the leader's may differ.
+   * @throws RefusedError if the node cannot append entries now
+   * @throws RangeError if the request is malformed
    */
-  appendForwarded(entries: readonly Uint8Array[], term: Term): LogIndex {
-    const { codecs } = this.#options
-    if (entries.length === 0 || !entries.every((data) => isValidEnvelope(data, codecs.command)))
-      throw new RangeError('malformed propose request')
-    return this.#parts.core.request((raw) => this.#append(raw, entries, term))
+  appendForwarded(entries: readonly Uint8Array[], term: Term): RpcResponses['propose'] {
+    if (entries.length === 0) throw new RangeError('malformed propose request')
+    const undecodable: [number, string][] = []
+    for (const [position, data] of entries.entries()) {
+      const { operation } = decodeEnvelope(data)
+      try {
+        if (operation.type === 'command') this.#options.codecs.command.decode(operation.command)
+      } catch (error) {
+        undecodable.push([position, describeCause(error).slice(0, maxProblemLength)])
+      }
+    }
+    if (undecodable.length > 0) return { undecodable }
+    return { index: this.#parts.core.request((raw) => this.#append(raw, entries, term)) }
   }
 
   committed(index: LogIndex): void {
@@ -127,11 +140,18 @@ export class Proposer {
   }
 
   async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
-    const { rpc, proposals } = this.#parts
+    const { tasks, peers, rpc, proposals } = this.#parts
     const { leader, term } = submission
     const timeoutMs = 4 * this.#options.electionTimeoutMs
     try {
-      proposals.appended(submission, await rpc.request(leader, { type: 'propose', term }, timeoutMs, entries))
+      const response = await rpc.request(leader, { type: 'propose', term }, timeoutMs, entries)
+      if ('index' in response) return proposals.appended(submission, response.index)
+      for (const [position, problem] of response.undecodable) {
+        const what = `The leader, node ${peers.nameOf(leader)}, cannot decode the command: ${problem}`
+        proposals.refuseOne(submission, position, new RefusedError('undecodable-command', what, leader))
+      }
+      proposals.retry(submission)
+      tasks.wake()
     } catch (error) {
       this.#submissionFailed(submission, error)
     }

@@ -94,13 +94,17 @@ export class Reads {
   /**
    * Returns the requests to pass to `RawNode.readIndex`: new ones, and those unanswered for `retryMs`. A retry keeps its
    * context, because the first response is valid for reads that began before the first request.
+   *
+   * A read never joins a request that is in flight. The leader may have chosen that read index already, and a write that
+   * completed between that moment and the start of the read would be missing from the result.
    */
   takeRequests(retryMs: number): readonly ReadIndexRequest[] {
     for (const kind of ['linearizable', 'lease'] as const) {
       const reads = this.#queued[kind]
       if (reads.size === 0) continue
       this.#queued[kind] = new Set()
-      // A response for a repeated context, whether delayed across a restart or forged in advance, would be stale.
+      // The context is random because a counter alone restarts with the node. A response to a request from before the
+      // restart could then arrive late, match a new read, and confirm it with an index that misses later writes.
       const context = new ByteWriter(16)
         .uvarint(randomId(this.#random))
         .uvarint(this.#nextRound++)

@@ -9,6 +9,8 @@ import { createSnapshotSlots, type SnapshotSlots } from './slots.ts'
 
 /** The resources that a node may share with others in its process, and the decisions that are left to their owner. */
 export interface Environment {
+  /** The name of the class that runs the node. Nodes of different kinds refuse to form a cluster. */
+  readonly kind: string
   readonly scheduler: Scheduler
   readonly latencies: Latencies
   readonly snapshotSlots: SnapshotSlots
@@ -53,6 +55,7 @@ export type Config<Name extends keyof NodeConfig> = Pick<NodeConfig, Name>
 export function standalone(options: ResolvedNodeOptions): NodeConfig {
   return {
     ...options,
+    kind: 'RaftNode',
     scheduler: new Scheduler(options.clock, options.tickMs),
     latencies: createLatencies(),
     snapshotSlots: createSnapshotSlots(Infinity),

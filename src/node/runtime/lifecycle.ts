@@ -2,6 +2,7 @@
 
 import { describeCause, invariant, isRaftError } from '../../core/errors.ts'
 import { RefusedError, withoutFix } from '../api/errors.ts'
+import { detached } from '../util/async-context.ts'
 import type { Config } from './config.ts'
 import type { Cancellation } from './waiters.ts'
 
@@ -129,7 +130,7 @@ export class Lifecycle {
   stop(cancellation: Cancellation): void {
     if (this.hasStopped()) return
     this.#phase = 'stopped'
-    for (const listener of this.#onStopped) listener(cancellation)
+    for (const listener of this.#onStopped) detached(() => listener(cancellation))
   }
 
   /** Stops the node because of an error. */

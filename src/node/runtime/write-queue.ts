@@ -47,7 +47,10 @@ export class WriteQueue {
     return this.#backlog
   }
 
-  /** The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called. */
+  /**
+   * The durable snapshot that blocks all further acknowledgments until {@link WriteQueue.restored} is called. Once the core
+   * learns that the snapshot is stored, it hands out the entries that follow it, which would be applied to the old state.
+   */
   get snapshotToRestore(): Snapshot | null {
     return this.#durable[0]?.snapshot ?? null
   }

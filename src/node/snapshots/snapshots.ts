@@ -56,7 +56,6 @@ const incomplete = (cancellation: Cancellation): Error =>
   refusalError('The snapshot is not complete', cancellation)
 
 export class Snapshots {
-  passNow = (): void => {} // PHASE1
   readonly #options: Options
   readonly #parts: Parts
   readonly #snapshotter: Snapshotter
@@ -218,7 +217,7 @@ export class Snapshots {
       return result
     })
     // An error that `take` does not return is fatal.
-    void tasks.spawn(taken.then(() => this.passNow())) // PHASE1
+    void tasks.spawn(taken)
     return taken
   }
 
@@ -264,10 +263,7 @@ export class Snapshots {
       await tasks.sleep(electionTimeoutMs)
     }
     if (isNeeded())
-      (core.timing as never as import('../runtime/core-handle.ts').CoreRequests).reportSnapshot(
-        to,
-        result.type === 'sent' ? 'finish' : 'failure',
-      ) // PHASE1
+      core.request((raw) => raw.reportSnapshot(to, result.type === 'sent' ? 'finish' : 'failure'))
     if (this.#outgoing.get(to) === message) this.#outgoing.delete(to)
     // After a failure, the copy is kept for the next attempt.
     if (this.#outgoing.size === 0 && !('error' in result)) await this.#snapshotter.setCopy(null)
@@ -288,8 +284,7 @@ export class Snapshots {
     if (!isDamaged) return void log(error instanceof RefusedError ? 'info' : 'warn', problem, fields)
     log('warn', `${problem}; replacing it with a new snapshot`, fields)
     // The snapshot in the log can only be replaced at a later index, which an idle cluster would never reach.
-    if (core.status().lastIndex === index)
-      (core.timing as never as import('../runtime/core-handle.ts').CoreRequests).propose(new Uint8Array()) // PHASE1
+    if (core.status().lastIndex === index) core.request((raw) => raw.propose(new Uint8Array()))
     await this.#snapshotter.markUnreadable(snapshot)
   }
 
@@ -359,7 +354,7 @@ export class Snapshots {
   }
 
   async #install(snapshot: Snapshot): Promise<void> {
-    const { lifecycle, events, writes, applier, peers, proposals } = this.#parts
+    const { lifecycle, events, tasks, writes, applier, peers, proposals } = this.#parts
     const { index, term } = snapshot
     const startedAt = this.#options.clock.now()
     await this.#restore(snapshot)
@@ -372,7 +367,7 @@ export class Snapshots {
     this.#installed++
     this.#logCompletion(`restored the leader's snapshot at index ${index}`, { index, term }, startedAt)
     events.enqueue('snapshotInstalled', { index, term })
-    this.passNow() // PHASE1
+    tasks.wake()
     await this.#snapshotter.deleteObsolete()
   }
 

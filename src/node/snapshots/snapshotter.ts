@@ -254,6 +254,8 @@ export class Snapshotter {
 
   async #saveForLog(): Promise<SnapshotRef> {
     if (this.#applier.database === null) return this.#save()
+    // The log is compacted after this. If a power loss then undid commits of the database, the entries that it would need
+    // to catch up would be gone.
     await this.#applier.sync()
     return markerData
   }

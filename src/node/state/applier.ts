@@ -213,6 +213,8 @@ export class Applier {
    */
   async snapshot<T>(save: (chunks: AsyncIterable<Uint8Array>) => Promise<T>): Promise<T> {
     this.#assertIdle()
+    // Commands may be applied while a view is serialized. A header that was encoded later would list sessions and keys for
+    // commands that the view lacks, and a node that restores it would skip those commands as duplicates.
     const header = encodeHeader(this.#state)
     let isCapturing = true
     const resume = (): void => {

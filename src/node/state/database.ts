@@ -39,7 +39,7 @@ export class Database {
     this.isInitialized = true
     const state = new SystemState(records, true)
     const { index, term } = state
-    // A founder stores its initial state before it writes the log.
+    // An initial member stores its initial state before it writes the log.
     if (index < log.firstIndex() - 1 || (index === 1 && log.lastIndex() === 0)) return null
     if (log.term(index) === term) return state
     throw new StateMismatchError(

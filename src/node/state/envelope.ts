@@ -2,7 +2,6 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex, NodeId } from '../../core/types.ts'
-import type { Codec } from '../api/state-machine.ts'
 import { createAllocator } from '../util/slab.ts'
 
 /** Identifies a client session. It is the log index of the entry that opened the session. */
@@ -154,16 +153,5 @@ function readOperation(reader: ByteReader): Operation {
       }
     default:
       throw new RangeError(`unknown entry kind ${kind}`)
-  }
-}
-
-/** Returns whether a peer's entry data can be decoded. Once in the log, a malformed entry would stop every node. */
-export function isValidEnvelope(data: Uint8Array, commandCodec: Codec<unknown>): boolean {
-  try {
-    const { operation } = decodeEnvelope(data)
-    if (operation.type === 'command') commandCodec.decode(operation.command)
-    return true
-  } catch {
-    return false
   }
 }

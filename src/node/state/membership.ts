@@ -13,7 +13,7 @@ import type {
 } from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
 import { RefusedError } from '../api/errors.ts'
-import { type Addresses, type InitialVoter, isAddresses, isMemberName, type Member } from '../api/members.ts'
+import { type Addresses, type InitialMember, isAddresses, isMemberName, type Member } from '../api/members.ts'
 
 /** The argument of {@link RaftNode.changeMembership}. An existing member is given by its name or its id. */
 export type MembershipChange<Reference = NodeId | string> =
@@ -60,7 +60,7 @@ export interface Membership {
   readonly confIndex: LogIndex
   readonly addresses: ReadonlyMap<NodeId, string>
   readonly names: ReadonlyMap<NodeId, string>
-  /** The storage ids of the members that were admitted after the cluster was founded. */
+  /** The storage ids of the members that were admitted after the cluster was bootstrapped. */
   readonly storageIds: ReadonlyMap<NodeId, number>
   /** All former members. Absence from `confState` is not enough, since a node may have been added after this index. */
   readonly removed: ReadonlySet<NodeId>
@@ -76,7 +76,7 @@ export const emptyMembership: Membership = {
 }
 
 /** Returns the membership at index 1. */
-export function initialMembership(voters: readonly InitialVoter[]): Membership {
+export function initialMembership(voters: readonly InitialMember[]): Membership {
   return {
     ...emptyMembership,
     confState: { ...emptyConfState, voters: voters.map(({ id }) => id) },

@@ -44,7 +44,7 @@ export type FaultKind =
   | 'snapshot'
   | 'backup'
   | 'newAddress'
-  | 'lateFounder'
+  | 'lateInitialMember'
   | 'wrongBootstrap'
   | 'wipe'
   | 'recovery'
@@ -113,9 +113,9 @@ const nodeSpecs = {
   backup: frequent,
   newAddress: frequent,
 
-  /** Mean milliseconds by which some founders start late. */
-  lateFounder: { unit: 'degree', rates: [100, 1_000, 5_000] },
-  /** Probability per founder. */
+  /** Mean milliseconds by which some initial members start late. */
+  lateInitialMember: { unit: 'degree', rates: [100, 1_000, 5_000] },
+  /** Probability per initial member. */
   wrongBootstrap: { unit: 'ppm', rates: [50_000, 200_000] },
   wipe: { unit: 'interval', rates: [40_000, 20_000, 8_000] },
   recovery: { unit: 'interval', rates: [60_000, 30_000, 10_000] },

@@ -51,7 +51,9 @@ export class History {
 
   /** The latest configuration that any member has applied. */
   get members(): readonly NodeId[] {
-    return this.#confState === null ? this.cluster.founders.map(({ id }) => id) : memberIds(this.#confState)
+    return this.#confState === null
+      ? this.cluster.initialMembers.map(({ id }) => id)
+      : memberIds(this.#confState)
   }
 
   /** Returns whether a node is a voter in the latest configuration. */
@@ -103,7 +105,7 @@ export class History {
     for (const id of memberIds(confState))
       if (this.removedAt.has(id))
         this.#world.violated('RemovedNodeIsolation', `removed node ${id} is a member again at index ${index}`)
-    // The founder of a recovered cluster may be absent from the earlier configurations that its log replays.
+    // The initial member of a recovered cluster may be absent from the earlier configurations that its log replays.
     const previous = this.#confState === null && this.#isRecovered ? [] : this.members
     for (const id of previous) if (!isMember(confState, id)) this.removedAt.set(id, index)
     this.configurations.set(index, confState)
@@ -132,12 +134,12 @@ export function followNode(
   node.on('snapshotInstalled', () => world.cover('snapshot installed'))
 }
 
-/** Returns whether two identities have the same founders, and no founder has different storages in them. */
+/** Returns whether two identities have the same initial members, and no initial member has different storages in them. */
 export function haveSameOrigin(a: Cluster, b: Cluster): boolean {
   return (
-    a.founders.length === b.founders.length &&
-    a.founders.every(({ id, storageId }, i) => {
-      const other = b.founders[i]
+    a.initialMembers.length === b.initialMembers.length &&
+    a.initialMembers.every(({ id, storageId }, i) => {
+      const other = b.initialMembers[i]
       return other?.id === id && (storageId === null || (other.storageId ?? storageId) === storageId)
     })
   )

@@ -37,7 +37,7 @@ export interface RunOptions {
    */
   readonly durationMs?: number | undefined
   /**
-   * The number of founders, from 1 to 7.
+   * The number of initial members, from 1 to 7.
    * @defaultValue 1 to 5, chosen by the seed
    */
   readonly voters?: number | undefined

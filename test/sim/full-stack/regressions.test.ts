@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest'
 import type { SimulatedNode } from '../../../src/sim/full-stack/clients.ts'
-import { randomConfig } from '../../../src/sim/full-stack/config.ts'
+import { type MachineKind, randomConfig } from '../../../src/sim/full-stack/config.ts'
 import { builtInApplication } from '../../../src/sim/full-stack/counters.ts'
 import { type NodeComputer, NodeDeployment } from '../../../src/sim/full-stack/nodes/deployment.ts'
 import { Operator } from '../../../src/sim/full-stack/nodes/operator.ts'
@@ -15,27 +15,31 @@ interface Scenario {
   readonly ready: (...computers: NodeComputer[]) => Promise<void>
 }
 
-/** Runs a script on three named founders, without random faults and with all checks of the simulator. */
+/** Runs a script on three named initial members, without random faults and with all checks of the simulator. */
 async function runScript(
-  script: (scenario: Scenario, ...founders: [NodeComputer, NodeComputer, NodeComputer]) => Promise<void>,
+  script: (
+    scenario: Scenario,
+    ...initialMembers: [NodeComputer, NodeComputer, NodeComputer]
+  ) => Promise<void>,
+  machine: MachineKind = 'sync',
 ): Promise<void> {
   const node = { electionTimeoutMs: 300 }
-  const config = { ...randomConfig(1, []), isNamed: true, machine: 'sync', node } as const
+  const config = { ...randomConfig(1, []), isNamed: true, machine, node } as const
   const world = new World(config, new Set(), null)
   const deployment = new NodeDeployment(world, builtInApplication(config))
   const until = async (condition: () => boolean): Promise<void> =>
     expect(await world.waitFor(condition, 10_000), String(condition)).toBe(true)
   const ready = (...some: NodeComputer[]): Promise<void> =>
     until(() => some.every(({ running }) => running?.node.health() === 'ready'))
-  const founders = [1, 2, 3].map((_, __, numbers) => deployment.add(numbers)) as [
+  const initialMembers = [1, 2, 3].map((_, __, numbers) => deployment.add(numbers)) as [
     NodeComputer,
     NodeComputer,
     NodeComputer,
   ]
   await world.run(async () => {
-    for (const computer of founders) computer.start()
-    await ready(...founders)
-    await script({ deployment, until, ready }, ...founders)
+    for (const computer of initialMembers) computer.start()
+    await ready(...initialMembers)
+    await script({ deployment, until, ready }, ...initialMembers)
   })
   expect(world.failure).toBeNull()
 }
@@ -81,15 +85,29 @@ test('a cluster is recovered from a node that was added after the latest snapsho
   }))
 
 test('a leader that has joined and restarted admits another node', () =>
-  runScript(async ({ deployment, until, ready }, founder) => {
+  runScript(async ({ deployment, until, ready }, initialMember) => {
     const leader = deployment.add(null)
     leader.start()
-    await until(() => nodeOf(founder).status().confState.voters.length === 4)
+    await until(() => nodeOf(initialMember).status().confState.voters.length === 4)
     leader.kill('crash')
     await ready(leader)
-    await nodeOf(founder).transferLeadership(leader.name)
+    await nodeOf(initialMember).transferLeadership(leader.name)
 
     const joiner = deployment.add(null)
     joiner.start()
     await ready(joiner)
   }))
+
+test('the checkers follow a node whose database is ahead of its stored commit index while it starts', () =>
+  runScript(async ({ deployment, ready }, first, second, third) => {
+    turnOff(second)
+    turnOff(third)
+    expect(await new Operator(deployment).recover(first)).toBe(true)
+    await ready(first)
+    for (let i = 0; i < 5; i++) {
+      await nodeOf(first).openSession()
+      // The node takes part while `start` waits for its unreachable peers to describe their cluster.
+      first.kill('crash')
+      await ready(first)
+    }
+  }, 'disk'))

@@ -45,7 +45,7 @@ export class HostDeployment {
     return this.groups.active.flatMap(({ leaders }) => leaders)
   }
 
-  /** Adds a computer with an empty disk. The first `config.voters` ones are the founders. */
+  /** Adds a computer with an empty disk. The first `config.voters` ones are the initial members. */
   add(): HostComputer {
     const computer = new HostComputer(this, this.all.length + 1)
     this.all.push(computer)
@@ -99,7 +99,7 @@ export class HostProcess extends Process {
   async start(): Promise<void> {
     const { world, computer, clock, transport, logger } = this
     const { all, app, groups } = this.#deployment
-    const founders = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
+    const initialMembers = this.number <= world.config.voters ? all.slice(0, world.config.voters) : []
     try {
       const wal = await computer.disk.open(this)
       for (const [name, log] of computer.disk.logs) {
@@ -110,7 +110,7 @@ export class HostProcess extends Process {
         ...world.config.node,
         ...world.config.host,
         name: this.name,
-        members: Object.fromEntries(founders.map(({ name, address }) => [name, address])),
+        members: Object.fromEntries(initialMembers.map(({ name, address }) => [name, address])),
         join: all.filter((other) => other !== computer).map(({ address }) => address),
         clock,
         transport,

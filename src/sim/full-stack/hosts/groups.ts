@@ -49,8 +49,10 @@ export class Groups {
   of(name: string, log: AsyncStorage): Group | null {
     const cluster = readMetadata(log, {})?.cluster ?? null
     if (cluster === null) return null
-    // Replica ids are never reused, so the founders identify a group.
-    const known = this.all.find(({ history }) => history.cluster.founders[0]?.id === cluster.founders[0]?.id)
+    // Replica ids are never reused, so the initial members identify a group.
+    const known = this.all.find(
+      ({ history }) => history.cluster.initialMembers[0]?.id === cluster.initialMembers[0]?.id,
+    )
     if (known === undefined) {
       if (this.all.some((group) => group.name === name)) this.world.cover('group recreated')
       const group = new Group(this.world, this.app, name, cluster)
@@ -60,7 +62,7 @@ export class Groups {
     if (known.name !== name || !haveSameOrigin(known.history.cluster, cluster))
       this.world.violated(
         'ClusterIsolation',
-        `the group ${name} has a founder of another history of ${known.name}`,
+        `the group ${name} has an initial member of another history of ${known.name}`,
       )
     return known
   }

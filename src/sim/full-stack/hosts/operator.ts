@@ -43,8 +43,8 @@ export class Operator {
 
   start(): void {
     const world = this.#world
-    const founders = Array.from({ length: world.config.voters }, () => this.#deployment.add())
-    for (const computer of founders) computer.start()
+    const initialMembers = Array.from({ length: world.config.voters }, () => this.#deployment.add())
+    for (const computer of initialMembers) computer.start()
     for (const name of [...this.names.keys()].slice(0, world.config.groups))
       world.spawn(this.#createInitialGroup(name, world.rng.fork(name)))
     const onAnyHost = (action: (process: RunningHost, rng: Rng) => Promise<unknown>) => (rng: Rng) => {
@@ -259,13 +259,14 @@ export class Operator {
   /** Wipes one disk per run, which leaves the catalog and each group a quorum. */
   #wipe(rng: Rng): void {
     const { all } = this.#deployment
-    const founders = all.map(({ disk }) => {
+    const initialMembers = all.map(({ disk }) => {
       const log = disk.logs.get(catalogLog)
-      return log && readMetadata(log, {})?.cluster?.founders
+      return log && readMetadata(log, {})?.cluster?.initialMembers
     })
-    // A founder's loss cannot be detected by a host that has never heard of its storage.
+    // An initial member's loss cannot be detected by a host that has never heard of its storage.
     const isAgreed =
-      founders[0] !== undefined && founders.every((one) => describe(one) === describe(founders[0]))
+      initialMembers[0] !== undefined &&
+      initialMembers.every((one) => describe(one) === describe(initialMembers[0]))
     if (!this.#mayWipe || !isAgreed || all.some(({ wasWiped }) => wasWiped)) return
     const computer = rng.pick(all)
     this.#world.note(`the operator wipes the disk of host ${computer.number}`)

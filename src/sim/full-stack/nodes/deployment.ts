@@ -61,8 +61,8 @@ export class NodeDeployment {
   }
 
   /** Adds a computer with an empty disk. */
-  add(founders: readonly number[] | null): NodeComputer {
-    const computer = new NodeComputer(this, this.all.length + 1, founders)
+  add(initialMembers: readonly number[] | null): NodeComputer {
+    const computer = new NodeComputer(this, this.all.length + 1, initialMembers)
     this.all.push(computer)
     return computer
   }
@@ -72,7 +72,7 @@ export class NodeDeployment {
     let history = this.histories.findLast((known) => haveSameOrigin(known.cluster, cluster))
     if (history === undefined) {
       history = new History(this.world, this.app, cluster)
-      if (this.histories.push(history) > 1) this.world.cover('separate cluster founded')
+      if (this.histories.push(history) > 1) this.world.cover('separate cluster bootstrapped')
     }
     return history
   }
@@ -85,7 +85,7 @@ export class NodeComputer extends Computer<NodeProcess> {
   id: NodeId | null
   role: 'voter' | 'learner' = 'voter'
   /** The computers in the `bootstrap` or `members` option. */
-  founders: readonly number[] | null
+  initialMembers: readonly number[] | null
   /** The computers in the `join` option, or `null` for all. */
   contacts: readonly NodeComputer[] | null = null
   /** The latest failure to join, until the node has started. */
@@ -94,12 +94,12 @@ export class NodeComputer extends Computer<NodeProcess> {
   readonly readContexts: Map<string, NodeProcess> = new Map()
   #history: History | null = null
 
-  constructor(deployment: NodeDeployment, number: number, founders: readonly number[] | null) {
+  constructor(deployment: NodeDeployment, number: number, initialMembers: readonly number[] | null) {
     const { world } = deployment
     const { isNamed } = world.config
     super(world, number, isNamed ? `node-${number}` : undefined)
     this.id = isNamed ? null : number
-    this.founders = founders
+    this.initialMembers = initialMembers
     this.disk = new NodeDisk(world, number)
     world.observers.add(this.disk.checkCompaction)
     this.#deployment = deployment
@@ -110,13 +110,13 @@ export class NodeComputer extends Computer<NodeProcess> {
     RaftNodeOptions<never, never, never, never>,
     'id' | 'bootstrap' | 'name' | 'members' | 'join' | 'role'
   > {
-    const { name, role, founders, contacts } = this
+    const { name, role, initialMembers, contacts } = this
     const { all } = this.#deployment
     if (name === undefined)
-      return { id: this.number, bootstrap: founders === null ? undefined : { voters: founders } }
+      return { id: this.number, bootstrap: initialMembers === null ? undefined : { voters: initialMembers } }
     // The only member of a cluster refuses to start beside another cluster, so the operator starts it without peers.
     if (this.joinError?.reason === 'other-cluster' && this.history !== null) return { name }
-    const members = all.filter(({ number }) => founders?.includes(number))
+    const members = all.filter(({ number }) => initialMembers?.includes(number))
     return {
       name,
       role,

@@ -93,11 +93,11 @@ export class Healing {
     for (const computer of this.#deployment.all) {
       if (
         computer.history === null &&
-        computer.founders !== null &&
-        computer.founders !== this.#operator.founders
+        computer.initialMembers !== null &&
+        computer.initialMembers !== this.#operator.initialMembers
       ) {
-        this.#world.note(`the operator corrects the founders of node ${computer.number}`)
-        computer.founders = this.#operator.founders
+        this.#world.note(`the operator corrects the initial members of node ${computer.number}`)
+        computer.initialMembers = this.#operator.initialMembers
         computer.kill('crash')
       }
       computer.start()
@@ -135,7 +135,7 @@ export class Healing {
       conf.voters,
       conf.votersOutgoing,
     ])
-    return [history.cluster.founders.map(({ id }) => id), ...voterSets].every(
+    return [history.cluster.initialMembers.map(({ id }) => id), ...voterSets].every(
       (ids) => ids.length === 0 || 2 * ids.filter((id) => this.#isLost(id, history)).length < ids.length,
     )
   }
@@ -149,7 +149,7 @@ export class Healing {
     if (cluster === null)
       return (
         this.#deployment.histories.length > 1 ||
-        history.cluster.founders.length !== this.#operator.founders.length
+        history.cluster.initialMembers.length !== this.#operator.initialMembers.length
       )
     return (
       computer.history !== history ||
@@ -216,7 +216,7 @@ export class Healing {
     const joining = all.filter((computer) => !computer.isOff && !hasJoined(computer))
     for (const computer of joining.filter(({ contacts }) => histories.length > 1 && contacts === null)) {
       this.#world.note(`the operator points node ${computer.number} at the working cluster`)
-      Object.assign(computer, { founders: null, contacts: this.#membersOf(history) })
+      Object.assign(computer, { initialMembers: null, contacts: this.#membersOf(history) })
       computer.kill('crash')
     }
     if (!(await this.#world.waitFor(() => joining.every(hasJoined), limitMs)))

@@ -1,24 +1,25 @@
 /** The operator's actions and mistakes during the fault phase. */
 
+import { decodeText } from '../../../codec/bytes.ts'
 import { isMember, memberIds } from '../../../core/conf-state.ts'
 import { describeCause, isRaftError } from '../../../core/errors.ts'
 import type { PeerMessage } from '../../../core/messages.ts'
 import type { NodeId } from '../../../core/types.ts'
-import { decodeText } from '../../../codec/bytes.ts'
-import { encodeEnvelope } from '../../../node/state/envelope.ts'
 import { IncompleteChangeError, RefusedError } from '../../../node/api/errors.ts'
-import type { MembershipChange } from '../../../node/state/membership.ts'
-import { encodeRequest, type RpcRequest } from '../../../node/cluster/rpc.ts'
+import { encodeRequest } from '../../../node/cluster/request-envelope.ts'
+import type { RpcRequest } from '../../../node/cluster/rpc.ts'
 import { recoverCluster } from '../../../node/operations/recover.ts'
+import { encodeEnvelope } from '../../../node/state/envelope.ts'
+import type { MembershipChange } from '../../../node/state/membership.ts'
 import type { LogImage } from '../../checkers/context.ts'
 import type { Rng } from '../../env/rng.ts'
-import { checkBackup } from './backups.ts'
 import { isCallFailure } from '../clients.ts'
 import { describe } from '../describe.ts'
 import type { History } from '../history.ts'
-import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 import { injectRepeatedly } from '../nemesis.ts'
 import { toRandom, type World } from '../world.ts'
+import { checkBackup } from './backups.ts'
+import type { NodeComputer, NodeDeployment, RunningProcess } from './deployment.ts'
 
 /** The operator adds no further computers during the fault phase. */
 const maxComputers = 8
@@ -29,19 +30,19 @@ export class Operator {
   readonly #world: World
   /** The ids whose addition was refused, which must therefore never become members. */
   readonly #refusedIds = new Map<NodeId, History>()
-  /** The founders as the operator intends them. */
-  readonly founders: readonly number[]
+  /** The initial members as the operator intends them. */
+  readonly initialMembers: readonly number[]
   /** The number of calls that have not settled. */
   pendingCalls = 0
 
   constructor(deployment: NodeDeployment) {
     this.#deployment = deployment
     this.#world = deployment.world
-    this.founders = Array.from({ length: deployment.world.config.voters }, (_, i) => i + 1)
+    this.initialMembers = Array.from({ length: deployment.world.config.voters }, (_, i) => i + 1)
   }
 
   start(): void {
-    this.#startFounders()
+    this.#startInitialMembers()
     injectRepeatedly(this.#world, {
       membership: (rng) => this.#onAnyNode(rng, (process) => this.#changeMembership(process, rng)),
       transfer: (rng) => this.#onAnyNode(rng, (process) => this.#transfer(process, rng)),
@@ -92,24 +93,26 @@ export class Operator {
     return true
   }
 
-  #startFounders(): void {
+  #startInitialMembers(): void {
     const world = this.#world
-    const { founders } = this
-    for (const number of founders) {
-      const rng = world.rng.fork('founder', number)
-      const computer = this.#deployment.add(founders)
-      // Named founders that disagree would derive the same id for different computers.
+    const { initialMembers } = this
+    for (const number of initialMembers) {
+      const rng = world.rng.fork('initial member', number)
+      const computer = this.#deployment.add(initialMembers)
+      // Named initial members that disagree would derive the same id for different computers.
       if (
-        founders.length > 1 &&
+        initialMembers.length > 1 &&
         !world.config.isNamed &&
         world.faults.shouldInject('wrongBootstrap', rng, number)
       ) {
-        const omitted = rng.pick(founders.filter((other) => other !== number))
-        computer.founders = founders.filter((other) => other !== omitted)
-        world.note(`node ${number} is configured with the founders ${computer.founders.join(', ')}`)
+        const omitted = rng.pick(initialMembers.filter((other) => other !== number))
+        computer.initialMembers = initialMembers.filter((other) => other !== omitted)
+        world.note(
+          `node ${number} is configured with the initial members ${computer.initialMembers.join(', ')}`,
+        )
         this.#deployment.hasOperatorMistake = true
       }
-      const meanMs = world.faults.rate('lateFounder')
+      const meanMs = world.faults.rate('lateInitialMember')
       const delay = meanMs > 0 && rng.below(3) === 0 ? rng.exponential(meanMs) : 0
       if (delay > 0) world.note(`node ${number} starts ${delay} ms late`)
       world.after(delay, () => computer.start())
@@ -119,10 +122,10 @@ export class Operator {
   /** Restarts one named node or all of them at new addresses. */
   #changeAddresses(rng: Rng): void {
     const { all } = this.#deployment
-    // The addresses of the founders are part of the `members` option, on which they must agree.
+    // The addresses of the initial members are part of the `members` option, on which they must agree.
     if (
       !this.#world.config.isNamed ||
-      all.some(({ founders, history }) => founders !== null && history === null)
+      all.some(({ initialMembers, history }) => initialMembers !== null && history === null)
     )
       return
     for (const computer of rng.below(8) === 0 ? all : [rng.pick(all)]) {
@@ -216,8 +219,8 @@ export class Operator {
     const { all } = this.#deployment
     const { history } = rng.pick(all)
     const peers = all.filter((computer) => computer.history === history)
-    // A founder's loss cannot be detected by a node that has never heard of its storage.
-    if (history === null || new Set(peers.map(({ disk }) => describe(disk.cluster?.founders))).size > 1)
+    // An initial member's loss cannot be detected by a node that has never heard of its storage.
+    if (history === null || new Set(peers.map(({ disk }) => describe(disk.cluster?.initialMembers))).size > 1)
       return
     const count = rng.below(2) === 0 ? 1 : (peers.length >> 1) + 1
     const first = rng.below(peers.length)
@@ -231,7 +234,7 @@ export class Operator {
       computer.wasWiped = true
     }
     if (rng.below(3) === 0) return
-    // Without the survivors, a wiped majority founds a new cluster.
+    // Without the survivors, a wiped majority bootstraps a new cluster.
     const { network } = this.#deployment.wire
     const survivors = peers.filter((computer) => computer.history !== null).map(({ number }) => number)
     const ms = rng.between(1_000, 4_000)

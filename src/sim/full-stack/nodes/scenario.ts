@@ -34,7 +34,7 @@ export const requiredCoverage: readonly string[] = [
   'node learned of its removal',
   'rejection repeated for a retry',
   'retry after an unknown outcome',
-  'separate cluster founded',
+  'separate cluster bootstrapped',
   'snapshot installed',
   'torn write dropped',
   'wiped node is a member under its name',

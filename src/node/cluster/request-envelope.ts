@@ -1,0 +1,108 @@
+/**
+ * The encoding of everything that is sent with `Transport.request`, and of the responses (docs/reference/wire-format.md).
+ *
+ * A request is a length-prefixed JSON header followed by length-prefixed payloads. The header's `type` selects the row of a
+ * {@link RequestTable} that validates it. A response is JSON: `{ value }` or `{ error }`.
+ */
+
+import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
+import type { ConfState, LogIndex } from '../../core/types.ts'
+import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
+import {
+  IncompleteChangeError,
+  OutcomeUnknownError,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../api/errors.ts'
+
+export type Fields = Readonly<Record<string, unknown>>
+
+/** The validators of each type of request, and of the value of its response. */
+export type RequestTable<Request extends { readonly type: string }> = Readonly<
+  Record<
+    Request['type'],
+    { readonly request: (fields: Fields) => boolean; readonly response: (value: unknown) => boolean }
+  >
+>
+
+export const isTimeout = (value: unknown): boolean => typeof value === 'number' && value > 0
+export const isConfAtIndex = (value: unknown): boolean =>
+  isObject(value) &&
+  isUint((value as Fields)['index']) &&
+  validateConfState((value as Fields)['confState']) === null
+
+export interface RequestEnvelope<Request> {
+  readonly request: Request
+  /** Identifies the sender's cluster. It is not validated. */
+  readonly fingerprint: unknown
+  readonly payloads: readonly Uint8Array[]
+}
+
+export function encodeRequest({ request, fingerprint, payloads }: RequestEnvelope<object>): Uint8Array {
+  let size = 128
+  for (const payload of payloads) size += payload.length + 4
+  const writer = new ByteWriter(size).text(JSON.stringify({ ...request, fingerprint }))
+  for (const payload of payloads) writer.bytes(payload)
+  return writer.view()
+}
+
+/** Throws if the request is malformed or of an unknown type. */
+export function decodeRequest<Request extends { readonly type: string }>(
+  bytes: Uint8Array,
+  table: RequestTable<Request>,
+): RequestEnvelope<Request> {
+  const reader = new ByteReader(bytes, RangeError)
+  const fields = (JSON.parse(reader.text()) ?? {}) as Fields
+  const { type, fingerprint } = fields
+  if (typeof type !== 'string' || !Object.hasOwn(table, type)) throw new RangeError('unknown request type')
+  if (!table[type as Request['type']].request(fields)) throw new RangeError(`malformed ${type} request`)
+  const payloads: Uint8Array[] = []
+  while (!reader.isAtEnd) payloads.push(reader.bytes())
+  return { request: fields as unknown as Request, fingerprint, payloads }
+}
+
+export function encodeResponse(value: unknown): Uint8Array {
+  return encodeText(JSON.stringify({ value }))
+}
+
+/** Encodes a failure. An error with a `reason` is a refusal, or an incomplete change if it also has a `confState`. */
+export function encodeErrorResponse(error: unknown): Uint8Array {
+  const message = withoutFix(error)
+  let details = {}
+  if (error instanceof RefusedError) details = { reason: error.reason, leader: error.leader }
+  else if (error instanceof IncompleteChangeError)
+    details = { reason: error.reason, confState: error.confState, index: error.confIndex }
+  return encodeText(JSON.stringify({ error: { message, ...details } }))
+}
+
+/**
+ * Returns the value of a response from the node named `peer`.
+ * @throws RefusedError or IncompleteChangeError if the peer responded with one
+ * @throws OutcomeUnknownError for any other error, or if the response is malformed
+ */
+export function decodeResponse(
+  bytes: Uint8Array,
+  peer: string,
+  isValid: (value: unknown) => boolean,
+): unknown {
+  let response: Fields = {}
+  try {
+    response = (JSON.parse(decodeText(bytes)) ?? {}) as Fields
+  } catch {
+    // Reported below.
+  }
+  const { value, error } = response
+  if (error === undefined && isValid(value)) return value
+  const { message, reason, leader, confState, index } = (error ?? {}) as Fields
+  if (typeof message !== 'string') throw new OutcomeUnknownError(`Node ${peer} sent a malformed response`)
+  if (typeof reason !== 'string') throw new OutcomeUnknownError(`Node ${peer} responded: ${message}`)
+  if (!isConfAtIndex(error))
+    throw new RefusedError(
+      reason as RefusalReason,
+      `Node ${peer} refused: ${message}`,
+      isNodeId(leader) ? leader : null,
+    )
+  const progress = { confState: confState as ConfState, confIndex: index as LogIndex }
+  throw new IncompleteChangeError(reason as RefusalReason, `Node ${peer} responded: ${message}`, progress)
+}

@@ -1,0 +1,37 @@
+/** Encodes a command, and refuses one that would harm the cluster once it is in the log. */
+
+import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
+import { isBytes } from '../../core/validate.ts'
+import { isBuiltIn } from '../api/codecs.ts'
+import type { Config } from '../runtime/config.ts'
+
+/** @throws UsageError if the command is `undefined`, is too large, or does not survive the codec */
+export function encodeCommand(
+  { codecs, maxCommandBytes }: Config<'codecs' | 'maxCommandBytes'>,
+  command: unknown,
+): Uint8Array {
+  // A state machine that throws on a missing command would stop every node, again after each restart.
+  if (command === undefined)
+    throw unexpectedArgumentError('command', 'a value', 'Pass the command to apply', command)
+  const codec = codecs.command
+  const advice = 'Check the command and the codec'
+  const bytes: unknown = codec.encode(command)
+  if (!isBytes(bytes)) throw unexpectedArgumentError('codecs.command.encode()', 'a Uint8Array', advice, bytes)
+  if (bytes.length > maxCommandBytes) {
+    const problem = `The encoded command has ${bytes.length} bytes, and the limit is ${maxCommandBytes}`
+    throw argumentError(problem, 'Split the command, or raise `maxCommandBytes`', bytes.length)
+  }
+  // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node can skip it
+  // without risking a different state, so every node would stop when it applies the entry.
+  try {
+    if (!isBuiltIn(codec)) codec.decode(bytes)
+  } catch (cause) {
+    throw argumentError(
+      `Cannot propose the command, because the codec cannot decode it: ${describeCause(cause)}`,
+      advice,
+      command,
+      cause,
+    )
+  }
+  return bytes
+}

@@ -1,0 +1,32 @@
+/**
+ * Keeps the `AsyncLocalStorage` context of one caller out of work that is done for others.
+ *
+ * Node.js passes the context on to every timer, promise and socket that a call creates. The first proposal in a turn of
+ * the event loop schedules the pass that handles all of them. Without this module, `apply` would run in that request's
+ * context for every command in the batch, and logs and traces would name the wrong tenant.
+ */
+
+interface Scope {
+  runInAsyncScope<T>(callback: () => T): T
+}
+
+interface Runtime {
+  readonly process?: {
+    getBuiltinModule?(id: string): { AsyncResource: new (type: string) => Scope } | undefined
+  }
+}
+
+type Detached = <T>(callback: () => T) => T
+
+function captureContext(): Detached {
+  // An import would fail in browsers, which have no async context.
+  const hooks = (globalThis as Runtime).process?.getBuiltinModule?.('node:async_hooks')
+  if (hooks === undefined) return (callback) => callback()
+  const { AsyncResource } = hooks
+  const root = new AsyncResource('quorate')
+  // `enterWith` modifies the current scope, so each call gets one of its own.
+  return (callback) => root.runInAsyncScope(() => new AsyncResource('quorate')).runInAsyncScope(callback)
+}
+
+/** Calls `callback` in the context in which this module was loaded, which is empty for a static import. */
+export const detached: Detached = /* @__PURE__ */ captureContext()
