@@ -94,7 +94,7 @@ export type { SessionId, RequestId } from './node/state/envelope.ts'
 export type { Member } from './node/api/members.ts'
 export type { MembershipChange } from './node/state/membership.ts'
 export type { EventStream, Listener, NodeEvent, NodeEvents } from './node/api/events.ts'
-export type { Clock } from './node/api/clock.ts'
+export type { Clock } from './node/util/clock.ts'
 export {
   BackupError,
   CommandRejectedError,

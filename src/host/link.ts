@@ -6,7 +6,7 @@
  * the queues take turns within a window, so that a busy group cannot delay the others by more than that window.
  */
 
-import { ByteReader, ByteWriter } from '../codec/bytes.ts'
+import { type ByteReader, ByteWriter } from '../codec/bytes.ts'
 import type { NodeId } from '../core/types.ts'
 import { Budget } from './budget.ts'
 

@@ -9,20 +9,14 @@ import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { MessageCodec } from '../codec/message-codec.ts'
 import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
-import { randomId } from '../node/api/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import {
-  decodeRequest,
-  decodeResponse,
-  encodeErrorResponse,
-  encodeRequest,
-  encodeResponse,
-} from '../node/cluster/request-envelope.ts'
+import { decodeRequest, decodeResponse, encodeErrorResponse, encodeRequest, encodeResponse } from '../node/cluster/request-envelope.ts'
 import { nodeRequests, type RpcRequest } from '../node/cluster/rpc.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import { type Membership, membersOf } from '../node/state/membership.ts'
 import { detached } from '../node/util/async-context.ts'
 import { promiseTry } from '../node/util/async.ts'
+import { randomId } from '../node/util/clock.ts'
 import type { Transport, TransportHandler } from '../transport/transport.ts'
 import type { HostConfig } from './config.ts'
 import { type HostPeerMetrics, itemType, Link } from './link.ts'

@@ -1,7 +1,7 @@
 import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, isObject } from '../core/validate.ts'
-import { systemClock } from '../node/api/clock.ts'
+import { systemClock } from '../node/util/clock.ts'
 import { RefusedError } from '../node/api/errors.ts'
 import type { RaftNodeOptions } from '../node/api/options.ts'
 import { RaftNode } from '../node/raft-node.ts'

@@ -71,7 +71,8 @@ await a.stop()
 rmSync(join(folder, 'second-node'), { recursive: true })
 
 const encode = (chunks: Buffer[]): string => Buffer.concat(chunks).toString('base64')
-const wire = connections.map<Connection>(({ dialer, listener }) => ({
+// A connection that was opened while a node stopped has no handshake.
+const wire = connections.filter(({ listener }) => listener.length > 0).map<Connection>(({ dialer, listener }) => ({
   dialer: encode(dialer),
   listener: encode(listener),
 }))

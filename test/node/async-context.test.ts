@@ -61,7 +61,10 @@ hostTest('no callback of a host runs in the context of the call that starts a re
   const { seen, record, Machine, logger } = createRecorder()
   cluster.options = {
     logger,
-    stateMachine: () => (record('stateMachine'), new Machine()),
+    stateMachine: () => {
+record('stateMachine')
+return new Machine()
+},
     onReplicaStarted: () => record('onReplicaStarted'),
     onReplicaStopped: () => record('onReplicaStopped'),
     onReplicaDeleted: () => record('onReplicaDeleted'),

@@ -1,7 +1,7 @@
 import { MemStorage, RaftNode } from 'quorate'
 import { MemNetwork, MemTransport } from 'quorate/testing'
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/node/api/clock.ts'
+import { systemClock } from '../../src/node/util/clock.ts'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { fill } from './helpers.ts'
 

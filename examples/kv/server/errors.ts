@@ -27,6 +27,7 @@ const refusalStatus: Partial<Record<RefusalReason, number>> = {
   'quorum-at-risk': 409,
   'invalid-transferee': 409,
   'idempotency-key-reused': 422,
+  'undecodable-command': 422,
 }
 
 const healthMessages: Record<Health, string> = {

@@ -6,7 +6,7 @@ import type { PeerMessage } from '../../core/messages.ts'
 import type { TraceEvent } from '../../core/trace.ts'
 import type { ConfState, Entry, LogIndex, NodeId, RoleName, Term } from '../../core/types.ts'
 import { deferred, promiseTry } from '../util/async.ts'
-import type { Clock } from './clock.ts'
+import type { Clock } from '../util/clock.ts'
 
 /** Maps each event name to its payload. */
 export interface NodeEvents {

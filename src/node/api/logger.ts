@@ -3,7 +3,7 @@
 import { OptionsError } from '../../core/errors.ts'
 import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
-import type { Clock } from './clock.ts'
+import type { Clock } from '../util/clock.ts'
 
 /** The structured data of a log message. `node` is the name of the node or host. `group` and `err` are set where they apply. */
 export type LogFields = Readonly<Record<string, unknown>>

@@ -16,11 +16,11 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import { isNodeId, isObject, isUint } from '../../core/validate.ts'
 import type { AsyncStorage } from '../../storage/storage.ts'
-import { idRange, randomId } from '../api/clock.ts'
 import { WipedNodeError } from '../api/errors.ts'
 import { type InitialMember, isMemberName } from '../api/members.ts'
 import type { Config } from '../runtime/config.ts'
 import type { Membership } from '../state/membership.ts'
+import { idRange, randomId } from '../util/clock.ts'
 
 type Options = Config<
   'id' | 'name' | 'choosesId' | 'initialMembers' | 'storage' | 'random' | 'electionTimeoutMs'

@@ -2,7 +2,6 @@
 
 import { describeCause } from '../../core/errors.ts'
 import { RawNode } from '../../core/raw-node.ts'
-import { randomId } from '../api/clock.ts'
 import { EventQueue } from '../api/events.ts'
 import type { Identity } from '../cluster/identity.ts'
 import { Monitor } from '../cluster/monitor.ts'
@@ -25,6 +24,7 @@ import { Ticker, type TickerParts } from '../runtime/ticker.ts'
 import { WriteQueue } from '../runtime/write-queue.ts'
 import { Snapshots } from '../snapshots/snapshots.ts'
 import { Applier } from '../state/applier.ts'
+import { randomId } from '../util/clock.ts'
 
 export interface Parts {
   readonly lifecycle: Lifecycle

@@ -4,9 +4,9 @@ import type { Random } from '../../core/random.ts'
 import type { ConfChangeSingle, ConfState, Entry, EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { assertNodeId, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
-import { systemRandom } from '../api/clock.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { readMetadata, renewIdentity } from '../cluster/identity.ts'
+import { systemRandom } from '../util/clock.ts'
 import { finalConfState } from './join.ts'
 
 /** Summary of a stopped node's log. Recover from the node with the highest `lastTerm`, then `lastIndex` (§5.4.1). */

@@ -3,7 +3,6 @@ import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
 import { assertNodeId, isBytes, isObject, withDefaults } from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
-import { type Clock, systemClock, systemRandom } from '../api/clock.ts'
 import { isMemberName } from '../api/members.ts'
 import { toAsyncStorage } from '../api/options.ts'
 import { isEmpty, renewIdentity } from '../cluster/identity.ts'
@@ -11,6 +10,7 @@ import { type BackupInfo, decodeBackup } from '../snapshots/backup-format.ts'
 import { initialMembership } from '../state/membership.ts'
 import { encodeHeader, readHeader } from '../state/snapshot-format.ts'
 import { ChunkReader, type Chunks, concatChunks } from '../util/chunks.ts'
+import { type Clock, systemClock, systemRandom } from '../util/clock.ts'
 
 /** Options of {@link restoreBackup}. */
 export interface RestoreOptions {

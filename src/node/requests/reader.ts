@@ -1,7 +1,6 @@
 /** Serves reads: obtains a read index from the core, and runs the query once that index is applied (thesis §6.4). */
 
 import type { LogIndex } from '../../core/types.ts'
-import { timeSliceMs } from '../api/clock.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
 import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
@@ -9,6 +8,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Ticker } from '../runtime/ticker.ts'
 import { refusalError, type RequestContext } from '../runtime/waiters.ts'
 import type { Applier } from '../state/applier.ts'
+import { timeSliceMs } from '../util/clock.ts'
 import type { Reads, ReadTarget } from './reads.ts'
 
 type Options = Config<'clock' | 'electionTimeoutMs'>

@@ -3,15 +3,9 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { Random } from '../../core/random.ts'
 import type { LogIndex } from '../../core/types.ts'
-import { type Clock, randomId } from '../api/clock.ts'
-import {
-  type Cancellation,
-  refusalError,
-  type RequestContext,
-  type Waiter,
-  type Waiters,
-} from '../runtime/waiters.ts'
+import { type Cancellation, refusalError, type RequestContext, type Waiter, type Waiters } from '../runtime/waiters.ts'
 import { promiseTry } from '../util/async.ts'
+import { type Clock, randomId } from '../util/clock.ts'
 
 /** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
 export type ReadTarget = LogIndex | 'linearizable' | 'lease'

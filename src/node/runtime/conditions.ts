@@ -1,7 +1,7 @@
 /** Lets asynchronous code wait for a state of the node. */
 
-import type { Clock } from '../api/clock.ts'
 import { deferred } from '../util/async.ts'
+import type { Clock } from '../util/clock.ts'
 
 /** Pending conditions, which the driver evaluates after each pass and therefore at least once per tick. */
 export class Conditions {

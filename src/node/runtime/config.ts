@@ -8,7 +8,7 @@ import { Scheduler } from './scheduler.ts'
 import { createSnapshotSlots, type SnapshotSlots } from './slots.ts'
 
 /** The resources that a node may share with others in its process, and the decisions that are left to their owner. */
-export interface Environment {
+interface Environment {
   /** The name of the class that runs the node. Nodes of different kinds refuse to form a cluster. */
   readonly kind: string
   readonly scheduler: Scheduler
@@ -36,7 +36,7 @@ export interface Environment {
 }
 
 /** The parts of log and error messages that depend on what the node is used for. */
-export interface Phrases {
+interface Phrases {
   readonly bootstrapping: string
   readonly removed: readonly [level: keyof Logger, message: string]
   readonly failed: string

@@ -1,7 +1,7 @@
 /** Runs the passes and the timers of any number of nodes on one deferred callback and one timer. */
 
-import { type Clock, ticksPerHeartbeat, timeSliceMs } from '../api/clock.ts'
 import { detached } from '../util/async-context.ts'
+import { type Clock, ticksPerHeartbeat, timeSliceMs } from '../util/clock.ts'
 
 /** Added to the budget for each further node. With a fixed budget, the heartbeats of many nodes would starve their commands. */
 const extraBudgetMs = 0.05

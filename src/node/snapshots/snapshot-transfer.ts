@@ -3,11 +3,11 @@
 import type { MsgSnap } from '../../core/messages.ts'
 import type { NodeId, Term } from '../../core/types.ts'
 import type { SnapshotRef, SnapshotStore } from '../../storage/snapshot-store.ts'
-import { randomId } from '../api/clock.ts'
 import { RefusedError } from '../api/errors.ts'
 import type { RpcClient, SnapshotRequest } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
 import { type Deferred, deferred } from '../util/async.ts'
+import { randomId } from '../util/clock.ts'
 
 export type TransferOptions = Config<
   | 'clock'

@@ -1,6 +1,6 @@
 /** Promise utilities. */
 
-import type { Clock } from '../api/clock.ts'
+import type { Clock } from './clock.ts'
 
 export interface Deferred<T> {
   readonly promise: Promise<T>

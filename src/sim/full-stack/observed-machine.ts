@@ -5,7 +5,7 @@ import { describeCause } from '../../core/errors.ts'
 import type { LogIndex } from '../../core/types.ts'
 import { isBytes } from '../../core/validate.ts'
 import { isThenable } from '../../node/util/async.ts'
-import { timeSliceMs } from '../../node/api/clock.ts'
+import { timeSliceMs } from '../../node/util/clock.ts'
 import { CommandRejectedError } from '../../node/api/errors.ts'
 import { concatChunks } from '../../node/util/chunks.ts'
 import {

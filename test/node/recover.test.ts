@@ -1,7 +1,7 @@
 import { MemStorage, type NodeId } from 'quorate'
 import { inspectLog, recoverCluster } from '../../src/node/operations/recover.ts'
 import { expect, test } from 'vitest'
-import { fill, outcomeOf, range, track } from '../node/helpers.ts'
+import { fill, outcomeOf, range, track } from './helpers.ts'
 import { clusterTest, type TestCluster, type TestNode } from '../support/driver-cluster.ts'
 
 /** Crashes all nodes, and restarts `id` as the only voter. */
