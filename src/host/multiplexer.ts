@@ -10,7 +10,13 @@ import { MessageCodec } from '../codec/message-codec.ts'
 import type { TransportMessage } from '../core/messages.ts'
 import type { NodeId } from '../core/types.ts'
 import { RefusedError } from '../node/api/errors.ts'
-import { decodeRequest, decodeResponse, encodeErrorResponse, encodeRequest, encodeResponse } from '../node/cluster/request-envelope.ts'
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeErrorResponse,
+  encodeRequest,
+  encodeResponse,
+} from '../node/cluster/request-envelope.ts'
 import { nodeRequests, type RpcRequest } from '../node/cluster/rpc.ts'
 import type { StartedNode } from '../node/operations/start.ts'
 import { type Membership, membersOf } from '../node/state/membership.ts'

@@ -5,7 +5,12 @@ import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
 import { createLog } from '../node/api/logger.ts'
-import { assertKnownOptions, nodeOptionNames, type RaftNodeOptions, resolveNodeOptions } from '../node/api/options.ts'
+import {
+  assertKnownOptions,
+  nodeOptionNames,
+  type RaftNodeOptions,
+  resolveNodeOptions,
+} from '../node/api/options.ts'
 import type { Awaitable, DurableStateMachine, StateMachine } from '../node/api/state-machine.ts'
 import type { RaftNode } from '../node/raft-node.ts'
 import type { NodeConfig } from '../node/runtime/config.ts'

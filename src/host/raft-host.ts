@@ -8,15 +8,33 @@ import { OutcomeUnknownError, ShutdownTimeoutError, withoutFix } from '../node/a
 import type { Member } from '../node/api/members.ts'
 import type { Latency } from '../node/api/metrics.ts'
 import type { CallOptions } from '../node/api/options.ts'
-import { beginRequest, callOptionNames, resolveStopOptions, type StopOptions } from '../node/operations/call-options.ts'
+import {
+  beginRequest,
+  callOptionNames,
+  resolveStopOptions,
+  type StopOptions,
+} from '../node/operations/call-options.ts'
 import { type StartedNode, startMember } from '../node/operations/start.ts'
 import { type Health, healthOf } from '../node/operations/status.ts'
 import type { RaftNode } from '../node/raft-node.ts'
-import { type Cancellation, refusalError, type RequestContext, unknownOutcomeError } from '../node/runtime/waiters.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
 import { Balancer } from './balancer.ts'
-import { activeHosts, Catalog, type CatalogCommand, type Group, type HostRef, type Refusal, refusalToError } from './catalog.ts'
+import {
+  activeHosts,
+  Catalog,
+  type CatalogCommand,
+  type Group,
+  type HostRef,
+  type Refusal,
+  refusalToError,
+} from './catalog.ts'
 import type { HostConfig } from './config.ts'
 import { GroupError } from './errors.ts'
 import { HostTicker } from './host-ticker.ts'

@@ -8,8 +8,19 @@ import { assertInteger, checkId, checkInteger } from '../core/validate.ts'
 import type { EventStream, Listener, NodeEvents } from './api/events.ts'
 import type { Member } from './api/members.ts'
 import type { Metrics } from './api/metrics.ts'
-import { assertKnownOptions, type CallOptions, type RaftNodeOptions, resolveNodeOptions } from './api/options.ts'
-import { beginRequest, callOptionNames, checkSignal, resolveStopOptions, type StopOptions } from './operations/call-options.ts'
+import {
+  assertKnownOptions,
+  type CallOptions,
+  type RaftNodeOptions,
+  resolveNodeOptions,
+} from './api/options.ts'
+import {
+  beginRequest,
+  callOptionNames,
+  checkSignal,
+  resolveStopOptions,
+  type StopOptions,
+} from './operations/call-options.ts'
 import { encodeCommand } from './operations/encode-command.ts'
 import { type Session, SessionClient } from './operations/session.ts'
 import { type StartedNode, startMember } from './operations/start.ts'
@@ -21,7 +32,15 @@ import type { RequestContext } from './runtime/waiters.ts'
 import { encodeBackup } from './snapshots/backup-format.ts'
 import type { Applied } from './state/applier.ts'
 import type { RequestId, SessionId } from './state/envelope.ts'
-import { addressesOf, hasName, type MembershipChange, membersOf, resolveChange, resolveMember, validateChange } from './state/membership.ts'
+import {
+  addressesOf,
+  hasName,
+  type MembershipChange,
+  membersOf,
+  resolveChange,
+  resolveMember,
+  validateChange,
+} from './state/membership.ts'
 
 /** The consistency level of a read. */
 export type Consistency =

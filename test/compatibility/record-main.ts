@@ -72,10 +72,12 @@ rmSync(join(folder, 'second-node'), { recursive: true })
 
 const encode = (chunks: Buffer[]): string => Buffer.concat(chunks).toString('base64')
 // A connection that was opened while a node stopped has no handshake.
-const wire = connections.filter(({ listener }) => listener.length > 0).map<Connection>(({ dialer, listener }) => ({
-  dialer: encode(dialer),
-  listener: encode(listener),
-}))
+const wire = connections
+  .filter(({ listener }) => listener.length > 0)
+  .map<Connection>(({ dialer, listener }) => ({
+    dialer: encode(dialer),
+    listener: encode(listener),
+  }))
 writeFileSync(join(folder, 'connections.json'), `${JSON.stringify(wire, null, 2)}\n`)
 
 const host = await openHost({

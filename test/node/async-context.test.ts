@@ -62,9 +62,9 @@ hostTest('no callback of a host runs in the context of the call that starts a re
   cluster.options = {
     logger,
     stateMachine: () => {
-record('stateMachine')
-return new Machine()
-},
+      record('stateMachine')
+      return new Machine()
+    },
     onReplicaStarted: () => record('onReplicaStarted'),
     onReplicaStopped: () => record('onReplicaStopped'),
     onReplicaDeleted: () => record('onReplicaDeleted'),

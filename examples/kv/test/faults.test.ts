@@ -93,7 +93,8 @@ test('logs a conflict between initial members whose --members differ, and starts
   await eventually(async () => (await errorCode(1)) === 'ERR_NOT_READY')
 
   cluster.startNode(2, cluster.membersArg([1, 2, 3]))
-  for (const id of [1, 2]) await eventually(() => cluster.process(id).output.includes('has the initial members'))
+  for (const id of [1, 2])
+    await eventually(() => cluster.process(id).output.includes('has the initial members'))
   const status = await run('status', '--timeout=1', '--endpoints', cluster.endpoints)
   expectExit(status, 1, /^n1 .* none$/m)
 

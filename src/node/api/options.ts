@@ -5,7 +5,15 @@ import { OptionsError, unknownOptionError } from '../../core/errors.ts'
 import { type RaftOptions, storageMethods } from '../../core/options.ts'
 import type { Random } from '../../core/random.ts'
 import type { NodeId } from '../../core/types.ts'
-import { assertInteger, assertMethods, assertNodeId, assertPositive, isObject, validateConfState, withDefaults } from '../../core/validate.ts'
+import {
+  assertInteger,
+  assertMethods,
+  assertNodeId,
+  assertPositive,
+  isObject,
+  validateConfState,
+  withDefaults,
+} from '../../core/validate.ts'
 import type { AsyncStorage, Storage } from '../../storage/storage.ts'
 import type { Transport } from '../../transport/transport.ts'
 import { promiseTry } from '../util/async.ts'
@@ -13,7 +21,13 @@ import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../uti
 import { jsonCodec } from './codecs.ts'
 import { createLog, type Log, type Logger } from './logger.ts'
 import { type InitialMember, isAddresses, isMemberName } from './members.ts'
-import { type AnyStateMachine, type Codec, type DurableStateMachine, isDurable, type StateMachine } from './state-machine.ts'
+import {
+  type AnyStateMachine,
+  type Codec,
+  type DurableStateMachine,
+  isDurable,
+  type StateMachine,
+} from './state-machine.ts'
 
 /** Limits how long a request waits. */
 export interface CallOptions {

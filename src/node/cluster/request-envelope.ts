@@ -8,7 +8,13 @@
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { ConfState, LogIndex } from '../../core/types.ts'
 import { isNodeId, isObject, isUint, validateConfState } from '../../core/validate.ts'
-import { IncompleteChangeError, OutcomeUnknownError, type RefusalReason, RefusedError, withoutFix } from '../api/errors.ts'
+import {
+  IncompleteChangeError,
+  OutcomeUnknownError,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../api/errors.ts'
 
 export type Fields = Readonly<Record<string, unknown>>
 

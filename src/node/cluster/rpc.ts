@@ -12,7 +12,14 @@ import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Hello, type Identity, isHello } from './identity.ts'
 import type { Peers } from './peers.ts'
-import { decodeResponse, encodeRequest, type Fields, isConfAtIndex, isTimeout, type RequestTable } from './request-envelope.ts'
+import {
+  decodeResponse,
+  encodeRequest,
+  type Fields,
+  isConfAtIndex,
+  isTimeout,
+  type RequestTable,
+} from './request-envelope.ts'
 
 /** A part of a snapshot transfer. The payloads are the data at `offset`. */
 export interface SnapshotRequest {

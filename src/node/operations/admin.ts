@@ -2,12 +2,26 @@
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
 import type { ConfState, LogIndex, NodeId } from '../../core/types.ts'
-import { IncompleteChangeError, isRetryable, OutcomeUnknownError, type RefusalReason, RefusedError, withoutFix } from '../api/errors.ts'
+import {
+  IncompleteChangeError,
+  isRetryable,
+  OutcomeUnknownError,
+  type RefusalReason,
+  RefusedError,
+  withoutFix,
+} from '../api/errors.ts'
 import type { RpcResponses } from '../cluster/rpc.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'
 import type { Config } from '../runtime/config.ts'
 import { refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
-import { findMember, type Membership, type MembershipChange, planChange, type ResolvedChange, type Step } from '../state/membership.ts'
+import {
+  findMember,
+  type Membership,
+  type MembershipChange,
+  planChange,
+  type ResolvedChange,
+  type Step,
+} from '../state/membership.ts'
 import { stateOf } from './status.ts'
 
 type Options = Config<

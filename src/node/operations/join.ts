@@ -13,7 +13,13 @@ import { RawNode } from '../../core/raw-node.ts'
 import type { ConfState } from '../../core/types.ts'
 import { JoinError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { ResolvedNodeOptions } from '../api/options.ts'
-import { type Cluster, formatClusterId, haveSameMembers, isSameCluster, readMetadata } from '../cluster/identity.ts'
+import {
+  type Cluster,
+  formatClusterId,
+  haveSameMembers,
+  isSameCluster,
+  readMetadata,
+} from '../cluster/identity.ts'
 import type { Parts } from '../driver/parts.ts'
 import { type Description, discover, type Discovery } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'

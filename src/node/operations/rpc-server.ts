@@ -3,7 +3,12 @@
 import { isMember } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
 import { RefusedError } from '../api/errors.ts'
-import { decodeRequest, encodeErrorResponse, encodeResponse, type RequestEnvelope } from '../cluster/request-envelope.ts'
+import {
+  decodeRequest,
+  encodeErrorResponse,
+  encodeResponse,
+  type RequestEnvelope,
+} from '../cluster/request-envelope.ts'
 import { nodeRequests, type RpcRequest, type RpcResponses } from '../cluster/rpc.ts'
 import type { Driver } from '../driver/driver.ts'
 import type { Parts as AllParts } from '../driver/parts.ts'

@@ -8,7 +8,14 @@ import { describeCluster } from '../formation/discovery.ts'
 import type { NodeConfig } from '../runtime/config.ts'
 import { detached } from '../util/async-context.ts'
 import { Admin } from './admin.ts'
-import { assertNoOtherCluster, assignId, completeStartup, joinCluster, soleMemberCluster, watchPeers } from './join.ts'
+import {
+  assertNoOtherCluster,
+  assignId,
+  completeStartup,
+  joinCluster,
+  soleMemberCluster,
+  watchPeers,
+} from './join.ts'
 import { RpcServer } from './rpc-server.ts'
 import { defaultWriteTimeoutMs, Shutdown } from './shutdown.ts'
 

@@ -10,7 +10,14 @@ import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
 import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { Config } from '../runtime/config.ts'
-import { type Cancellation, refusalError, type RequestContext, unknownOutcomeError, type Waiter, type Waiters } from '../runtime/waiters.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+  type Waiter,
+  type Waiters,
+} from '../runtime/waiters.ts'
 import type { Applied, Completion } from '../state/applier.ts'
 import { encodeEnvelope, type Operation } from '../state/envelope.ts'
 

@@ -3,7 +3,13 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { Random } from '../../core/random.ts'
 import type { LogIndex } from '../../core/types.ts'
-import { type Cancellation, refusalError, type RequestContext, type Waiter, type Waiters } from '../runtime/waiters.ts'
+import {
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  type Waiter,
+  type Waiters,
+} from '../runtime/waiters.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Clock, randomId } from '../util/clock.ts'
 

@@ -17,10 +17,21 @@ import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
-import { abortCancellation, type Cancellation, refusalError, type RequestContext, unknownOutcomeError } from '../runtime/waiters.ts'
+import {
+  abortCancellation,
+  type Cancellation,
+  refusalError,
+  type RequestContext,
+  unknownOutcomeError,
+} from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
-import { type SendResult, SnapshotReceiver, SnapshotSender, type TransferOptions } from './snapshot-transfer.ts'
+import {
+  type SendResult,
+  SnapshotReceiver,
+  SnapshotSender,
+  type TransferOptions,
+} from './snapshot-transfer.ts'
 import { isMarker, type SnapshotResult, Snapshotter, type SnapshotterOptions } from './snapshotter.ts'
 
 type Options = SnapshotterOptions & TransferOptions & Config<'id' | 'clock' | 'log' | 'snapshotSlots'>

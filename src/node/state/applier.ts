@@ -5,17 +5,41 @@ import { payloadSize } from '../../core/entry-size.ts'
 import { ConfChangeError, describeValue, invariant, UsageError } from '../../core/errors.ts'
 import type { ConfChangeEntry, Entry, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { isBytes, isObject } from '../../core/validate.ts'
-import { callStateMachine, CommandRejectedError, OutcomeUnknownError, RefusedError, StateMachineError } from '../api/errors.ts'
+import {
+  callStateMachine,
+  CommandRejectedError,
+  OutcomeUnknownError,
+  RefusedError,
+  StateMachineError,
+} from '../api/errors.ts'
 import type { Codecs } from '../api/options.ts'
-import { type AnyStateMachine, isDurable, type SnapshotBytes, type SnapshotView } from '../api/state-machine.ts'
+import {
+  type AnyStateMachine,
+  isDurable,
+  type SnapshotBytes,
+  type SnapshotView,
+} from '../api/state-machine.ts'
 import type { Config } from '../runtime/config.ts'
 import { isThenable, runSteps, type Steps } from '../util/async.ts'
 import { ChunkReader, concatChunks } from '../util/chunks.ts'
 import { type Clock, timeSliceMs } from '../util/clock.ts'
 import { Database } from './database.ts'
-import { type ChecksumReport, type CommandOperation, decodeEnvelope, type Envelope, timestampOf } from './envelope.ts'
+import {
+  type ChecksumReport,
+  type CommandOperation,
+  decodeEnvelope,
+  type Envelope,
+  timestampOf,
+} from './envelope.ts'
 import { applyAdmission, applyConfChange, type Membership } from './membership.ts'
-import { decodeResult, type EncodedResult, encodeRejection, encodeValue, packResult, unpackResult } from './results.ts'
+import {
+  decodeResult,
+  type EncodedResult,
+  encodeRejection,
+  encodeValue,
+  packResult,
+  unpackResult,
+} from './results.ts'
 import { encodeHeader, readHeader } from './snapshot-format.ts'
 import { SystemState } from './system-state.ts'
 

@@ -3,7 +3,14 @@
 import { decodeText, encodeText } from '../../codec/bytes.ts'
 import { emptyConfState, isMember, memberIds } from '../../core/conf-state.ts'
 import { changeConfig } from '../../core/confchange/changer.ts'
-import type { ConfChangeEntry, ConfChangeSingle, ConfChangeV2, ConfState, LogIndex, NodeId } from '../../core/types.ts'
+import type {
+  ConfChangeEntry,
+  ConfChangeSingle,
+  ConfChangeV2,
+  ConfState,
+  LogIndex,
+  NodeId,
+} from '../../core/types.ts'
 import { isNodeId, isObject, validateConfState } from '../../core/validate.ts'
 import { RefusedError } from '../api/errors.ts'
 import { type Addresses, type InitialMember, isAddresses, isMemberName, type Member } from '../api/members.ts'
