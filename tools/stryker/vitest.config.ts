@@ -8,5 +8,6 @@ export default defineConfig({
     exclude: ['test/core/model/**'],
     isolate: false,
     testTimeout: 60_000,
+    hookTimeout: 60_000,
   },
 })

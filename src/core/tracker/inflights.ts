@@ -44,7 +44,8 @@ export class Inflights {
 
   /** Frees the messages whose last entry is at or before `index`. */
   freeTo(index: LogIndex): void {
-    while (this.#start < this.#end && (this.#indexes[this.#start] as LogIndex) <= index)
+    // The cast stands on the right because Stryker drops its parentheses, and `as LogIndex < index` does not parse.
+    while (this.#start < this.#end && index >= (this.#indexes[this.#start] as LogIndex))
       this.#bytes -= this.#sizes[this.#start++] as ByteCount
     const { count } = this
     // Shift only once the freed prefix is as long as the remainder, which amortizes the cost.
