@@ -52,7 +52,6 @@ export type RaftErrorCode =
   | 'ERR_WAL_FULL'
   | 'ERR_WAL_FAILED'
   | 'ERR_WAL_CLOSED'
-  | 'ERR_WAL_BUSY'
 
 /** Stands in for a value that may be a secret. */
 export const redacted: unique symbol = Symbol('redacted')

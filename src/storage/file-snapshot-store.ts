@@ -15,7 +15,7 @@ import {
   openFile,
   removeIncrementally,
   runAsync,
-  type Steps,
+  type FileSteps,
   syncDirectory,
   withLockCheck,
   writeAll,
@@ -53,7 +53,7 @@ export const defaultChunkSize: ByteCount = 256 * 1024
 const filePattern = /^(\d+-)?([0-9a-f]{32}\.snapshot)(\.tmp)?$/
 
 /** Deletes the unfinished files in a directory, and returns the names of the snapshots, without their prefix, by prefix. */
-export function* listSnapshots(directory: string): Steps<Map<string, string[]>> {
+export function* listSnapshots(directory: string): FileSteps<Map<string, string[]>> {
   const snapshots = new Map<string, string[]>()
   for (const file of yield* listDirectory(directory)) {
     const [, prefix = '', name, suffix] = filePattern.exec(file) ?? []
@@ -246,17 +246,17 @@ export class FileSnapshotStore implements SnapshotStore {
     return `${this.#options.directory}/${this.#prefix}${name}`
   }
 
-  *#open(name: string, mode: OpenMode): Steps<FileHandle> {
+  *#open(name: string, mode: OpenMode): FileSteps<FileHandle> {
     const file = yield* openFile(this.#path(name), mode)
     this.#openFiles.add(file)
     return file
   }
 
-  *#closeFile(file: FileHandle | null): Steps {
+  *#closeFile(file: FileHandle | null): FileSteps {
     if (file !== null && this.#openFiles.delete(file)) yield* ignoreFailure({ op: 'close', file })
   }
 
-  *#commit(file: FileHandle, name: string): Steps {
+  *#commit(file: FileHandle, name: string): FileSteps {
     const { directory } = this.#options
     yield { op: 'sync', file }
     yield* this.#closeFile(file)
@@ -267,7 +267,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   /** Deletes the obsolete files that have no readers, and then throws the first error, if any. */
-  *#removeObsolete(): Steps {
+  *#removeObsolete(): FileSteps {
     const errors: unknown[] = []
     // Iterate over a copy, because a failed name is added again.
     for (const name of new Set(this.#obsolete)) {
@@ -282,7 +282,7 @@ export class FileSnapshotStore implements SnapshotStore {
     if (errors.length > 0) throw errors[0]
   }
 
-  *#release(files: readonly (FileHandle | null)[]): Steps {
+  *#release(files: readonly (FileHandle | null)[]): FileSteps {
     for (const file of files) yield* this.#closeFile(file)
     try {
       yield* this.#removeObsolete()
@@ -309,7 +309,7 @@ export class FileSnapshotStore implements SnapshotStore {
   async #run<Result>(
     action: 'read' | 'write' | 'delete',
     name: string,
-    steps: Steps<Result>,
+    steps: FileSteps<Result>,
   ): Promise<Result> {
     this.#checkOpen()
     const result = runAsync(this.#options.fileSystem, steps)
@@ -360,7 +360,7 @@ function* appendChunk(
   file: FileHandle,
   chunk: Uint8Array,
   written: { size: number; checksum: number },
-): Steps {
+): FileSteps {
   for (let offset = 0; offset < chunk.length;) {
     const part = chunk.subarray(offset, offset + bytesPerSync - (written.size % bytesPerSync))
     yield* writeAll(file, part, written.size)
@@ -371,7 +371,7 @@ function* appendChunk(
   }
 }
 
-function* readChunk(file: FileHandle, position: number, length: number): Steps<Uint8Array> {
+function* readChunk(file: FileHandle, position: number, length: number): FileSteps<Uint8Array> {
   const buffer = new Uint8Array(length)
   return buffer.subarray(0, (yield { op: 'read', file, buffer, position }) as number)
 }

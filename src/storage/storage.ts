@@ -55,7 +55,7 @@ export interface Storage extends LogReader {
 }
 
 /**
- * Asynchronous storage, for nodes with `asyncStorageWrites`. The guarantees of {@link Storage} apply when a promise resolves.
+ * Storage with asynchronous writes. The guarantees of {@link Storage} apply when a promise resolves.
  *
  * - Writes may overlap. They take effect and resolve in call order, and may share one fsync.
  * - A write becomes visible to reads when it resolves, and not before.

@@ -1117,7 +1117,7 @@ export const suiteMutants: readonly SuiteMutant[] = [
     file: `${tcp}stream.ts`,
     find: 'this.#rpc.failAll(error, wasOpen)',
     replace: 'this.#rpc.failAll(error, false)',
-    suites: ['test/transport/tcp/rpc-client.test.ts'],
+    suites: ['test/transport/tcp/requests.test.ts'],
   },
   {
     id: 'T46h',

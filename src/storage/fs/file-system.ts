@@ -44,7 +44,7 @@ export type FileCall =
 
 /** The file system used by the WAL and the snapshot store. Implement it to inject faults or to replace the lock. */
 export interface FileSystem {
-  /** Executes a call synchronously and returns its result. */
+  /** Executes a call synchronously and returns its result. The WAL uses it only to open, read and close segments. */
   callSync(call: FileCall): unknown
   /** Executes a call asynchronously. Invokes `done` exactly once, and never before returning. */
   call(call: FileCall, done: (error: unknown, result: unknown) => void): void

@@ -1,6 +1,6 @@
 /**
  * Storage code is written as generators that yield file system calls, so the same code runs synchronously or
- * asynchronously. This file has the two runners and the common sequences of calls.
+ * asynchronously. Writes are always asynchronous, and reads of entries are synchronous. This file has the two runners and the common sequences of calls.
  */
 
 import { dirname, resolve as resolvePath } from 'node:path'
@@ -9,9 +9,9 @@ import type { DirectoryLock, FileCall, FileHandle, FileSystem, OpenMode } from '
 import { errorCode, isTransient, WalError } from './wal-error.ts'
 
 /** A generator that yields file system calls and is resumed with their results. */
-export type Steps<Result = void> = Generator<FileCall, Result, unknown>
+export type FileSteps<Result = void> = Generator<FileCall, Result, unknown>
 
-export function runSync<Result>(fileSystem: FileSystem, steps: Steps<Result>): Result {
+export function runSync<Result>(fileSystem: FileSystem, steps: FileSteps<Result>): Result {
   let next = steps.next()
   while (next.done !== true) {
     let result: unknown
@@ -26,7 +26,7 @@ export function runSync<Result>(fileSystem: FileSystem, steps: Steps<Result>): R
   return next.value
 }
 
-export function runAsync<Result>(fileSystem: FileSystem, steps: Steps<Result>): Promise<Result> {
+export function runAsync<Result>(fileSystem: FileSystem, steps: FileSteps<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     const dispatch = (next: IteratorResult<FileCall, Result>): void => {
       if (next.done === true) {
@@ -49,16 +49,16 @@ export function runAsync<Result>(fileSystem: FileSystem, steps: Steps<Result>): 
   })
 }
 
-export function* readFile(path: string): Steps<Uint8Array> {
+export function* readFile(path: string): FileSteps<Uint8Array> {
   return (yield { op: 'readFile', path }) as Uint8Array
 }
 
-export function* listDirectory(path: string): Steps<readonly string[]> {
+export function* listDirectory(path: string): FileSteps<readonly string[]> {
   return (yield { op: 'list', path }) as readonly string[]
 }
 
 /** Creates a directory and its parents, and syncs each new directory entry so that it survives power loss. */
-export function* makeDirectory(path: string): Steps {
+export function* makeDirectory(path: string): FileSteps {
   const first = (yield { op: 'makeDirectory', path }) as string | undefined
   const top = dirname(resolvePath(first ?? path))
   for (let current = resolvePath(path); current !== top;) {
@@ -67,12 +67,12 @@ export function* makeDirectory(path: string): Steps {
   }
 }
 
-export function* openFile(path: string, mode: OpenMode): Steps<FileHandle> {
+export function* openFile(path: string, mode: OpenMode): FileSteps<FileHandle> {
   return (yield { op: 'open', path, mode }) as FileHandle
 }
 
 /** Makes a cleanup call and ignores its failure. A failed close is not retried, because the descriptor may be reused. */
-export function* ignoreFailure(call: FileCall): Steps {
+export function* ignoreFailure(call: FileCall): FileSteps {
   try {
     yield call
   } catch {
@@ -81,7 +81,10 @@ export function* ignoreFailure(call: FileCall): Steps {
 }
 
 /** Opens a file for reading, runs `use` and closes the file. */
-export function* withFile<Result>(path: string, use: (file: FileHandle) => Steps<Result>): Steps<Result> {
+export function* withFile<Result>(
+  path: string,
+  use: (file: FileHandle) => FileSteps<Result>,
+): FileSteps<Result> {
   const file = yield* openFile(path, 'read')
   try {
     return yield* use(file)
@@ -91,11 +94,11 @@ export function* withFile<Result>(path: string, use: (file: FileHandle) => Steps
 }
 
 /** Returns the number of bytes read, which is less than the size of `buffer` only at the end of the file. */
-export function* readInto(file: FileHandle, buffer: Uint8Array, position: number): Steps<number> {
+export function* readInto(file: FileHandle, buffer: Uint8Array, position: number): FileSteps<number> {
   return (yield { op: 'read', file, buffer, position }) as number
 }
 
-export function* syncDirectory(path: string): Steps {
+export function* syncDirectory(path: string): FileSteps {
   yield* withFile(path, function* (file) {
     yield { op: 'syncDirectory', file }
   })
@@ -107,7 +110,7 @@ export function* writeAll(
   bytes: Uint8Array,
   position: number,
   required: number = bytes.length,
-): Steps<number> {
+): FileSteps<number> {
   let written = 0
   while (written < required) {
     const rest = written === 0 ? bytes : bytes.subarray(written)
@@ -124,7 +127,7 @@ export const bytesPerSync: number = 256 * 1024
 const bytesPerTruncate = 2 ** 20
 
 /** Deletes a file if it exists, and frees its space in steps. Freeing a large file at once can stall the disk for 100 ms. */
-export function* removeIncrementally(directory: string, name: string): Steps {
+export function* removeIncrementally(directory: string, name: string): FileSteps {
   const path = `${directory}/${name}`
   try {
     const size = (yield { op: 'size', path }) as number
@@ -142,7 +145,7 @@ export function* removeIncrementally(directory: string, name: string): Steps {
   }
 }
 
-function* unlinkAndTruncate(directory: string, path: string, size: number): Steps {
+function* unlinkAndTruncate(directory: string, path: string, size: number): FileSteps {
   const file = yield* openFile(path, 'write')
   try {
     yield { op: 'remove', path }
@@ -161,7 +164,7 @@ function* unlinkAndTruncate(directory: string, path: string, size: number): Step
  * Creates or replaces a file atomically and durably.
  * @throws WalError `ERR_WAL_FAILED` if it is unknown which contents are durable. After a transient error the file is unchanged
  */
-export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Array): Steps {
+export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Array): FileSteps {
   const path = `${directory}/${name}`
   const tempPath = `${path}.tmp`
   const outcomeUnknown = (error: unknown): WalError =>
@@ -185,7 +188,7 @@ export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Ar
   }
 }
 
-function* writeFile(path: string, bytes: Uint8Array): Steps {
+function* writeFile(path: string, bytes: Uint8Array): FileSteps {
   const file = yield* openFile(path, 'create')
   try {
     yield* writeAll(file, bytes, 0)
@@ -196,7 +199,7 @@ function* writeFile(path: string, bytes: Uint8Array): Steps {
 }
 
 /** Closes and deletes an unfinished file, ignoring errors. */
-export function* discardFile(file: FileHandle, path: string): Steps {
+export function* discardFile(file: FileHandle, path: string): FileSteps {
   yield* ignoreFailure({ op: 'close', file })
   yield* ignoreFailure({ op: 'remove', path })
 }

@@ -2,7 +2,7 @@ import { describeCause, RaftError, type RaftErrorCode } from '../../core/errors.
 import type { LogIndex } from '../../core/types.ts'
 
 /** The codes of a {@link WalError}. */
-export type WalErrorCode = Exclude<Extract<RaftErrorCode, `ERR_WAL_${string}`>, 'ERR_WAL_BUSY'>
+export type WalErrorCode = Extract<RaftErrorCode, `ERR_WAL_${string}`>
 
 /** The location of a {@link WalError}. */
 export interface WalErrorLocation {

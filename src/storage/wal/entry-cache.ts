@@ -6,7 +6,7 @@
 import { invariant } from '../../core/errors.ts'
 import type { ByteCount, Entry, LogIndex } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
-import { runSync, type Steps } from '../fs/steps.ts'
+import { runSync, type FileSteps } from '../fs/steps.ts'
 import { toWalError } from '../fs/wal-error.ts'
 import type { Extent, ExtentList } from './extent-list.ts'
 import { type SegmentReader, wrapReadError } from './segment-reader.ts'
@@ -212,7 +212,7 @@ export class ReadCache {
     return { log, first, entries, size: buffer.length + (entries.length + 1) * entryOverhead }
   }
 
-  #run(path: string, read: Steps): void {
+  #run(path: string, read: FileSteps): void {
     try {
       runSync(this.#fileSystem, wrapReadError(path, read))
     } catch (error) {

@@ -17,7 +17,7 @@
  */
 
 import { crc32 } from 'node:zlib'
-import { type Steps, writeFileAtomic } from '../fs/steps.ts'
+import { type FileSteps, writeFileAtomic } from '../fs/steps.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { type ChecksummedRange, combinedChecksum } from './checksum.ts'
 import { WalError } from '../fs/wal-error.ts'
@@ -328,13 +328,18 @@ export interface ListedSegment {
 }
 
 /**
+ * Whether a WAL holds the `single` log of a node or the `named` logs of a host. Both are written and recovered alike. Without
+ * this field, a node that is given the directory of a host would take the log of some group for its own.
+ */
+export type WalKind = 'single' | 'named'
+
+/**
  * Lists the segments, so that recovery detects a missing one and ignores a deleted one that reappears after a crash.
  * It is rewritten only when a segment is added. Segments and logs that were deleted since are named in the newest segment.
  */
 export interface Manifest {
   readonly identity: WalIdentity
-  /** Whether the WAL holds named logs. */
-  readonly isShared: boolean
+  readonly kind: WalKind
   /** Oldest first. */
   readonly segments: readonly ListedSegment[]
   /** The numbers of the deleted logs that still have operations in a listed segment. */
@@ -342,15 +347,15 @@ export interface Manifest {
 }
 
 /** Replaces the manifest atomically. */
-export function* writeManifest(directory: string, manifest: Manifest): Steps {
+export function* writeManifest(directory: string, manifest: Manifest): FileSteps {
   yield* writeFileAtomic(directory, manifestFile, encodeManifest(manifest))
 }
 
-function encodeManifest({ identity, isShared, segments, tombstones }: Manifest): Uint8Array {
+function encodeManifest({ identity, kind, segments, tombstones }: Manifest): Uint8Array {
   const writer = new ByteWriter()
   beginHeader(writer, manifestMagic)
   writeIdentity(writer, identity)
-  writer.byte(isShared ? 1 : 0)
+  writer.byte(kind === 'named' ? 1 : 0)
   writer.uvarint(segments.length)
   for (const { sequence, seed, end } of segments) {
     writer.uvarint(sequence).uvarint(seed)
@@ -366,7 +371,7 @@ function encodeManifest({ identity, isShared, segments, tombstones }: Manifest):
 export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
   return readHeader(bytes, manifestMagic, file, (reader) => {
     const identity = readIdentity(reader)
-    const isShared = reader.bool()
+    const kind = reader.bool() ? 'named' : 'single'
     const segments: ListedSegment[] = []
     for (let count = reader.uvarint(); count > 0; count--) {
       const [sequence, seed] = [reader.uvarint(), reader.uvarint()]
@@ -374,6 +379,6 @@ export function decodeManifest(bytes: Uint8Array, file: string): Manifest {
       segments.push({ sequence, seed, end })
     }
     const tombstones = Array.from({ length: reader.uvarint() }, () => reader.uvarint())
-    return { identity, isShared, segments, tombstones }
+    return { identity, kind, segments, tombstones }
   })
 }

@@ -1,12 +1,9 @@
-/**
- * Group commit. Async writes that arrive during a flush share the next record and fsync, whatever their log. Synchronous
- * writes are flushed inline.
- */
+/** Group commit. Writes that arrive during a flush share the next record and fsync, whatever their log. */
 
-import { describeCause, UsageError } from '../../core/errors.ts'
+import { describeCause } from '../../core/errors.ts'
 import type { EntryId } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
-import { runAsync, runSync, type Steps } from '../fs/steps.ts'
+import { runAsync, type FileSteps } from '../fs/steps.ts'
 import { isDiskFull, WalError } from '../fs/wal-error.ts'
 import type { TailCache } from './entry-cache.ts'
 import { segmentFileName } from './format.ts'
@@ -14,7 +11,7 @@ import { stateAfter } from './operations.ts'
 import type { SegmentWriter } from './segment-writer.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { RecordLocation, Segment, WalIndex } from './wal-index.ts'
-import { type Change, WriteGroup, WriteQueue } from './write-queue.ts'
+import { type Change, WriteGroup, CommitQueue } from './commit-queue.ts'
 
 /** Changes that need no fsync stay buffered until the next record, up to these limits. */
 const maxUnsyncedBytes = 2 ** 20
@@ -26,17 +23,14 @@ export interface CommitContext {
   readonly index: WalIndex
   readonly tailCache: TailCache
   readonly directory: string
-  /** Whether a record may be written only to drop segments. It would make a synchronous write fail while it is in flight. */
-  readonly dropsInBackground: boolean
 }
 
 /** Orders the writes of all logs, and deletes segments in the background. */
 export class GroupCommitter {
   readonly #context: CommitContext
-  readonly #queue = new WriteQueue()
+  readonly #queue = new CommitQueue()
   /** The number of changes that have neither completed nor been rejected. */
   #waiting = 0
-  #isWriting = false
   #flushing: Promise<void> | null = null
   /** The logs with a compaction that is not durable. It depends only on a durable snapshot, so the next record holds it. */
   #compacted: Set<StoredLog> | null = null
@@ -47,7 +41,7 @@ export class GroupCommitter {
   #removing: Promise<void> | null = null
   #failure: WalError | null = null
   #closing: Promise<void> | null = null
-  /** Called after each asynchronous record, and after a compaction. */
+  /** Called after each record, and after a compaction. */
   onWritten: (() => void) | null = null
 
   constructor(context: CommitContext) {
@@ -60,27 +54,9 @@ export class GroupCommitter {
 
   /** @throws WalError if the WAL has failed or is closed */
   checkOpen(): void {
-    if (this.#failure !== null) throw this.#failure
+    this.#checkNotFailed()
     if (this.#closing !== null)
       throw new WalError('ERR_WAL_CLOSED', 'The log is closed', { file: this.#context.directory })
-  }
-
-  /** Like `checkOpen`, but also throws a UsageError while asynchronous writes are in flight. */
-  checkIdle(): void {
-    this.checkOpen()
-    if (this.#waiting === 0 && !this.#isWriting) return
-    throw new UsageError(
-      'ERR_WAL_BUSY',
-      'Cannot write synchronously while asynchronous writes are in flight',
-      'Wait for the pending writes, or use only the asynchronous methods',
-    )
-  }
-
-  /** Writes and applies a change. One that needs no fsync may only be buffered. */
-  writeSync(change: Change): void {
-    if (!this.#add(change)) return
-    while (this.#waiting > 0) this.#commitSync()
-    this.#dropSync()
   }
 
   /** Queues a change and resolves when it has been applied. */
@@ -108,8 +84,7 @@ export class GroupCommitter {
     this.#context.index.compact(log.indexed, upTo)
     this.#compacted ??= new Set()
     this.#compacted.add(log)
-    if (!this.#context.dropsInBackground) return
-    // An idle host may not write another record for a long time.
+    // An idle node may not write another record for a long time.
     this.flush()
     this.onWritten?.()
   }
@@ -119,7 +94,7 @@ export class GroupCommitter {
     if (this.#flushing === null && this.#hasWork()) this.#flushing = this.#flush()
   }
 
-  /** Flushes pending changes and waits for deletions. */
+  /** Writes the pending changes and compactions, and deletes the segments that they free. */
   close(): Promise<void> {
     this.#closing ??= this.#close()
     return this.#closing
@@ -129,8 +104,22 @@ export class GroupCommitter {
     if (this.#flushing !== null) await this.#flushing
     await this.#removing
     if (this.#failure !== null) return
-    while (!this.#queue.isEmpty || this.#compacted !== null) this.#commitSync()
-    this.#dropSync()
+    try {
+      while (!this.#queue.isEmpty || this.#compacted !== null) {
+        const group = this.#queue.take()
+        this.#finish(group, await this.#write(group))
+        await this.#removing
+        this.#checkNotFailed()
+      }
+    } catch (error) {
+      throw isDiskFull(error) ? error : this.#fail(error)
+    }
+    while (await this.#dropAlone()) await this.#removing
+    this.#checkNotFailed()
+  }
+
+  #checkNotFailed(): void {
+    if (this.#failure !== null) throw this.#failure
   }
 
   /** Queues a change. Returns false if it has completed, because it needs no fsync and follows no waiting change of its log. */
@@ -159,59 +148,36 @@ export class GroupCommitter {
     change.resolve?.()
   }
 
-  /** Writes the oldest group. */
-  #commitSync(): void {
-    const { fileSystem, segments } = this.#context
-    const group = this.#queue.take()
-    try {
-      this.#finish(group, runSync(fileSystem, this.#commit(group)))
-      if (this.#pendingDelete.length > 0) runSync(fileSystem, segments.remove(this.#pendingDelete.splice(0)))
-    } catch (error) {
-      if (!isDiskFull(error)) throw this.#fail(error)
-      this.#requeue(group, error, () => true)
-      throw error
-    }
-  }
-
-  /** Drops the segments that the latest record has freed. */
-  #dropSync(): void {
-    try {
-      while (this.#canDrop()) this.#commitSync()
-    } catch (error) {
-      // The next record drops them.
-      if (!isDiskFull(error)) throw error
-    }
-  }
-
   #canDrop(): boolean {
     return !this.#isDropBlocked && this.#context.index.obsoleteSegments().length > 0
   }
 
   #hasWork(): boolean {
     if (this.#failure !== null) return false
-    return this.#waiting > 0 || (this.#context.dropsInBackground && this.#closing === null && this.#canDrop())
+    return this.#waiting > 0 || (this.#closing === null && this.#canDrop())
   }
 
   async #flush(): Promise<void> {
     do {
       const group = this.#queue.take()
       const wasRemoving = this.#removing !== null
-      this.#isWriting = true
       try {
-        this.#finish(group, await runAsync(this.#context.fileSystem, this.#commit(group)))
-        this.#startRemoving()
+        this.#finish(group, await this.#write(group))
       } catch (error) {
         if (isDiskFull(error)) await this.#handleFullDisk(group, error, wasRemoving)
         else this.#reject(group.changes, this.#fail(error))
       }
-      this.#isWriting = false
       this.onWritten?.()
     } while (this.#hasWork())
     this.#flushing = null
   }
 
-  /** Writes a group atomically. Returns its record, or `null` if there is nothing to write. */
-  *#commit(group: WriteGroup): Steps<RecordLocation | null> {
+  /** Writes a group atomically. Resolves to its record, or `null` if there is nothing to write. */
+  #write(group: WriteGroup): Promise<RecordLocation | null> {
+    return runAsync(this.#context.fileSystem, this.#commit(group))
+  }
+
+  *#commit(group: WriteGroup): FileSteps<RecordLocation | null> {
     const { index, segments } = this.#context
     group.seal(index.active as Segment, this.#compacted, index.obsoleteSegments())
     this.#compacted = null
@@ -242,6 +208,7 @@ export class GroupCommitter {
     if (this.#failure === null) for (const { log } of group.changes) this.#completeUnsynced(log)
     tailCache.evict()
     this.#queue.reuse(group)
+    if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
   }
 
   /** Completes the changes that need no fsync and only waited for earlier changes of their log. */
@@ -251,10 +218,6 @@ export class GroupCommitter {
       if (change.mustSync) return
       this.#complete(change)
     }
-  }
-
-  #startRemoving(): void {
-    if (this.#pendingDelete.length > 0) this.#removing ??= this.#removePending()
   }
 
   async #removePending(): Promise<void> {
@@ -285,8 +248,7 @@ export class GroupCommitter {
     if (this.#failure !== null || !this.#canDrop()) return false
     const group = new WriteGroup()
     try {
-      this.#finish(group, await runAsync(this.#context.fileSystem, this.#commit(group)))
-      this.#startRemoving()
+      this.#finish(group, await this.#write(group))
       return true
     } catch (error) {
       if (isDiskFull(error)) this.#isDropBlocked = true

@@ -1,9 +1,9 @@
 /** A read-only report on a log, for operators. It covers everything readable, even in a damaged log. */
 
 import { describeCause } from '../../core/errors.ts'
-import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
+import { listDirectory, readFile, type FileSteps, withFile } from '../fs/steps.ts'
 import { decodeManifest, segmentFileName, type Manifest, manifestFile, parseSequence } from './format.ts'
-import { type LogState, type Operation, readOperations } from './operations.ts'
+import { type LogState, type WalOperation, readOperations } from './operations.ts'
 import { recover } from './recovery.ts'
 import { readOutline, SegmentScanner, type ValidRecord } from './segment-scanner.ts'
 import type { IndexedLog, WalIndex } from './wal-index.ts'
@@ -27,7 +27,7 @@ export interface InspectOptions {
 const maxListedLogs = 50
 
 /** Inspects the WAL in `directory`, which may be in use. */
-export function* inspect(directory: string, options: InspectOptions = {}): Steps<Inspection> {
+export function* inspect(directory: string, options: InspectOptions = {}): FileSteps<Inspection> {
   for (let triesLeft = 20; ; triesLeft--) {
     const before = yield* fingerprint(directory)
     const result = yield* inspectOnce(directory, options)
@@ -38,7 +38,7 @@ export function* inspect(directory: string, options: InspectOptions = {}): Steps
 }
 
 /** Returns a string that changes whenever the file list or the manifest does. */
-function* fingerprint(directory: string): Steps<string> {
+function* fingerprint(directory: string): FileSteps<string> {
   const names = yield* listDirectory(directory)
   try {
     return `${names.toSorted().join()} ${Buffer.from(yield* readFile(`${directory}/${manifestFile}`)).toString('hex')}`
@@ -47,7 +47,7 @@ function* fingerprint(directory: string): Steps<string> {
   }
 }
 
-function* inspectOnce(directory: string, options: InspectOptions): Steps<Inspection> {
+function* inspectOnce(directory: string, options: InspectOptions): FileSteps<Inspection> {
   const lines: string[] = []
   const names = yield* listDirectory(directory)
   if (!names.includes(manifestFile) && !names.some((name) => name.endsWith('.wal')))
@@ -68,13 +68,13 @@ function* inspectManifest(
   directory: string,
   names: readonly string[],
   lines: string[],
-): Steps<Manifest | null> {
+): FileSteps<Manifest | null> {
   try {
     const file = `${directory}/${manifestFile}`
     const manifest = decodeManifest(yield* readFile(file), file)
     const { cluster, node, walId } = manifest.identity
     lines.push(
-      `${manifest.isShared ? 'shared log' : 'log'} ${walId}, node ${node}, cluster ${JSON.stringify(cluster)}`,
+      `${manifest.kind === 'named' ? 'shared log' : 'log'} ${walId}, node ${node}, cluster ${JSON.stringify(cluster)}`,
     )
     const known = new Set(manifest.segments.map(({ sequence }) => segmentFileName(sequence)))
     for (const name of names)
@@ -100,7 +100,7 @@ function* inspectSegment(
   file: string,
   printer: RecordPrinter | null,
   lines: string[],
-): Steps {
+): FileSteps {
   try {
     const { span } = yield* readOutline(`${directory}/${file}`)
     const records: string[] = []
@@ -153,7 +153,7 @@ class RecordPrinter {
   }
 }
 
-function describeOperation(operation: Operation): string {
+function describeOperation(operation: WalOperation): string {
   switch (operation.type) {
     case 'state':
       return `state: last index ${operation.state.lastIndex}, compacted to ${operation.state.compacted.index}`
@@ -227,20 +227,20 @@ function describeLogs(index: WalIndex, { log: filter, all }: InspectOptions, lin
 /** Runs recovery as `open` would, and returns whether it succeeds. */
 function* tryRecovery(
   directory: string,
-  { identity, isShared }: Manifest,
+  { identity, kind }: Manifest,
   options: InspectOptions,
   lines: string[],
-): Steps<boolean> {
+): FileSteps<boolean> {
   try {
     const { index, torn } = yield* recover({
       directory,
       identity,
-      isShared,
+      kind,
       tornTail: 'strict',
       isLocked: false,
       maxMergeBytes: 0,
     })
-    if (isShared) describeLogs(index, options, lines)
+    if (kind === 'named') describeLogs(index, options, lines)
     else {
       const [{ state } = index.createLog('')] = index.logs.values()
       lines.push(describeState(state), describeMetadata(state.metadata))

@@ -37,7 +37,7 @@ export interface EntryRun {
   readonly entries: readonly Entry[]
 }
 
-export type Operation =
+export type WalOperation =
   /** Replaces the state of a log, except its snapshot, so that the state does not depend on earlier segments. */
   | { readonly type: 'state'; readonly name: string; readonly state: LogState }
   | { readonly type: 'hardState'; readonly hardState: HardState }
@@ -58,7 +58,7 @@ export type Operation =
 export interface PlacedOperation {
   /** The number of the log, or 0 for `drop`. */
   readonly log: number
-  readonly operation: Operation
+  readonly operation: WalOperation
   readonly offset: number
   readonly length: ByteCount
   /** The CRC-32 of an encoded {@link EntryRun}, which is read back without the rest of its record. Otherwise 0. */
@@ -79,7 +79,7 @@ const opcodes = {
   drop: 11,
 } as const
 
-export function isEntryRun(operation: Operation): operation is EntryRun {
+export function isEntryRun(operation: WalOperation): operation is EntryRun {
   return operation.type === 'entries' || operation.type === 'copy'
 }
 
@@ -92,7 +92,7 @@ export function encodedSize(entry: Entry): ByteCount {
 }
 
 /** Splits consecutive entries into runs, and adds them to `operations`. */
-export function addRuns(operations: Operation[], type: EntryRun['type'], entries: readonly Entry[]): void {
+export function addRuns(operations: WalOperation[], type: EntryRun['type'], entries: readonly Entry[]): void {
   for (let start = 0; start < entries.length;) {
     const { index: first, term } = entries[start] as Entry
     let end = start
@@ -113,7 +113,7 @@ export function writeOperation(
   writer: ByteWriter,
   payloadStart: number,
   log: number,
-  operation: Operation,
+  operation: WalOperation,
 ): PlacedOperation {
   const start = writer.length
   writer.byte(opcodes[operation.type]).uvarint(log)
@@ -122,7 +122,7 @@ export function writeOperation(
   return { log, operation, offset: start - payloadStart, length: writer.length - start, checksum }
 }
 
-function writeFields(writer: ByteWriter, operation: Operation): void {
+function writeFields(writer: ByteWriter, operation: WalOperation): void {
   switch (operation.type) {
     case 'state':
       writer.text(operation.name)
@@ -185,7 +185,7 @@ export function decodeEntries(entries: Entry[], bytes: Uint8Array, lo: LogIndex,
 
 const noEntries: readonly Entry[] = []
 
-function readFields(reader: ByteReader, code: number): Operation {
+function readFields(reader: ByteReader, code: number): WalOperation {
   switch (code) {
     case opcodes.state:
       return { type: 'state', name: reader.text(), state: readState(reader) }
@@ -394,7 +394,7 @@ function readSingle(reader: ByteReader): ConfChangeSingle {
 /** Everything in a log except its entries. */
 export interface LogState {
   readonly hardState: HardState | null
-  /** Set by `saveConfState`. */
+  /** Set by `writeConfState`. */
   readonly confState: StoredConfState | null
   /** The last compacted entry. */
   readonly compacted: EntryId
@@ -418,7 +418,7 @@ export function liveEntries(entries: readonly Entry[], firstIndex: LogIndex): re
   return skipped > 0 ? entries.slice(skipped) : entries
 }
 
-export function stateAfter(state: LogState, operation: Operation): LogState {
+export function stateAfter(state: LogState, operation: WalOperation): LogState {
   // Every write passes through here several times, and spreading an object is much slower than a literal.
   let { hardState, confState, compacted, lastIndex, snapshot, metadata } = state
   switch (operation.type) {
@@ -462,7 +462,7 @@ export function stateAfter(state: LogState, operation: Operation): LogState {
 }
 
 /** Returns whether a segment with this operation must also have a `state` operation for the log. */
-export function changesState({ type }: Operation): boolean {
+export function changesState({ type }: WalOperation): boolean {
   // A snapshot is not part of that state, because it may be larger than a segment.
   return type !== 'snapshot' && type !== 'copy' && type !== 'delete' && type !== 'drop'
 }

@@ -6,7 +6,7 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import type { ByteCount } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
-import { listDirectory, readFile, type Steps, withFile } from '../fs/steps.ts'
+import { listDirectory, readFile, type FileSteps, withFile } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
 import {
   type ChainPosition,
@@ -18,6 +18,7 @@ import {
   parseSequence,
   segmentFileName,
   type WalIdentity,
+  type WalKind,
 } from './format.ts'
 import { changesState, MalformedError, readOperations, writeOperation } from './operations.ts'
 import { wrapReadError } from './segment-reader.ts'
@@ -28,8 +29,8 @@ export interface RecoveryOptions {
   readonly directory: string
   /** The expected cluster and node. The id is used only if there is no WAL yet. */
   readonly identity: WalIdentity
-  /** Whether named logs are expected. */
-  readonly isShared: boolean
+  /** The expected kind. */
+  readonly kind: WalKind
   /** See `WalOptions.tornTail`. */
   readonly tornTail: 'strict' | 'lenient'
   /** Trailing segments with at most this many payload bytes in total are merged into one record. */
@@ -66,7 +67,7 @@ export interface Recovered {
  * Reads the WAL in an existing directory.
  * @throws WalError if it is damaged, has an unsupported version or belongs to another node
  */
-export function* recover(options: RecoveryOptions): Steps<Recovered> {
+export function* recover(options: RecoveryOptions): FileSteps<Recovered> {
   const { directory } = options
   const names = new Set(yield* listDirectory(directory))
   const manifest = yield* readManifest(options, names)
@@ -101,7 +102,7 @@ class Recovery {
     this.#rewriter = new TailRewriter(options.maxMergeBytes)
   }
 
-  *replaySegment(handle: FileHandle, { sequence, end }: ListedSegment, span: RecordSpan): Steps {
+  *replaySegment(handle: FileHandle, { sequence, end }: ListedSegment, span: RecordSpan): FileSteps {
     const file = span.segment.path
     const scanner = new SegmentScanner(handle, span)
     const segment = new Segment(sequence, span.segment, scanner.next)
@@ -178,7 +179,7 @@ class Recovery {
     this.#rewriter.add(record, number === segment.start.number)
   }
 
-  *#checkTail(scanner: SegmentScanner, file: string): Steps {
+  *#checkTail(scanner: SegmentScanner, file: string): FileSteps {
     const { offset } = scanner
     const kind = yield* scanner.classifyTail()
     if (kind === 'clean' || (kind === 'growing' && !this.#options.isLocked)) return
@@ -192,7 +193,8 @@ class Recovery {
   #corrupt(message: string, file: string, offset: number, cause?: unknown): WalError {
     const [log] = this.#index.logs.values()
     // A damaged record does not tell which named logs it belongs to.
-    const indexes = this.#manifest.isShared ? undefined : { from: (log?.state.lastIndex ?? 0) + 1, to: null }
+    const indexes =
+      this.#manifest.kind === 'named' ? undefined : { from: (log?.state.lastIndex ?? 0) + 1, to: null }
     return new WalError('ERR_WAL_CORRUPT', message, { file, offset, indexes }, cause)
   }
 }
@@ -210,21 +212,22 @@ function checkComplete({ number, name, state, extents, statePlacement }: Indexed
   throw new WalError('ERR_WAL_CORRUPT', `Entries of ${subject} are missing`, { file, indexes })
 }
 
-function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): Steps<Manifest> {
-  const { directory, identity, isShared } = options
+function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): FileSteps<Manifest> {
+  const { directory, identity, kind } = options
   const file = `${directory}/${manifestFile}`
   if (!names.has(manifestFile)) {
     const stray = [...names].find((name) => name.endsWith('.wal'))
-    if (stray === undefined) return { identity, isShared, segments: [], tombstones: [] }
+    if (stray === undefined) return { identity, kind, segments: [], tombstones: [] }
     throw new WalError('ERR_WAL_CORRUPT', `Found ${stray}, but ${manifestFile} is missing`, {
       file,
     })
   }
   const manifest = decodeManifest(yield* wrapReadError(file, readFile(file)), file)
-  if (manifest.isShared !== isShared) {
-    const message = isShared
-      ? 'Expected the logs of a host, found the log of a single node, which openNode or WalStorage opens'
-      : 'Expected the log of a single node, found the logs of a host, which openHost or SharedWal opens'
+  if (manifest.kind !== kind) {
+    const message =
+      kind === 'named'
+        ? 'Expected the logs of a host, found the log of a single node, which openNode or WalStorage opens'
+        : 'Expected the log of a single node, found the logs of a host, which openHost or SharedWal opens'
     throw new WalError(
       'ERR_WAL_ID_MISMATCH',
       message,
@@ -243,7 +246,7 @@ function* readManifest(options: RecoveryOptions, names: ReadonlySet<string>): St
 }
 
 /** Verifies a segment's header and size, and returns the span of its records. */
-function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment): Steps<RecordSpan> {
+function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment): FileSteps<RecordSpan> {
   const { header, span } = yield* wrapReadError(file, readOutline(file))
   if (!isSameWal(header.identity, manifest.identity) || span.segment.seed !== listed.seed)
     throw new WalError('ERR_WAL_CORRUPT', 'The segment was renamed or belongs to another log', {
@@ -261,7 +264,7 @@ function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment):
  * Throws if the manifest was rolled back, which shows as a newer, unlisted segment that has been used.
  * Other unlisted segments are harmless: a crash interrupted their creation or deletion.
  */
-function* checkOrphanSegments(directory: string, manifest: Manifest, names: ReadonlySet<string>): Steps {
+function* checkOrphanSegments(directory: string, manifest: Manifest, names: ReadonlySet<string>): FileSteps {
   const newest = manifest.segments.at(-1)?.sequence ?? 0
   for (const name of names) {
     const file = `${directory}/${name}`
@@ -275,7 +278,7 @@ function* checkOrphanSegments(directory: string, manifest: Manifest, names: Read
 }
 
 /** Checks for a second record, which is written only after the manifest lists the segment. */
-function* isInUse(file: string, { identity }: Manifest): Steps<boolean> {
+function* isInUse(file: string, { identity }: Manifest): FileSteps<boolean> {
   try {
     const { header, span } = yield* readOutline(file)
     if (!isSameWal(header.identity, identity)) return false

@@ -5,7 +5,7 @@
 
 import type { ByteCount, Entry } from '../../core/types.ts'
 import type { FileSystem } from '../fs/file-system.ts'
-import { ignoreFailure, openFile, runAsync, type Steps } from '../fs/steps.ts'
+import { ignoreFailure, openFile, runAsync, type FileSteps } from '../fs/steps.ts'
 import { toWalError, WalError } from '../fs/wal-error.ts'
 import type { Extent } from './extent-list.ts'
 import { recordHeaderSize, segmentHeaderSize } from './format.ts'
@@ -16,13 +16,13 @@ import {
   encodedSize,
   type EntryRun,
   isEntryRun,
-  type Operation,
+  type WalOperation,
   readOperations,
 } from './operations.ts'
 import { SegmentScanner } from './segment-scanner.ts'
 import type { StoredLog } from './stored-log.ts'
 import type { Segment, WalIndex } from './wal-index.ts'
-import { Change } from './write-queue.ts'
+import { Change } from './commit-queue.ts'
 
 /** A step reads and writes about this much at a time, which bounds the delay of other writes. */
 const maxStepSize = 2 ** 20
@@ -141,7 +141,7 @@ export class Relocator {
   }
 
   /** Reads records until it has found one step of live runs, or all of them. */
-  *#scan(scanner: SegmentScanner, segment: Segment): Steps<readonly ScannedRun[]> {
+  *#scan(scanner: SegmentScanner, segment: Segment): FileSteps<readonly ScannedRun[]> {
     const runs: ScannedRun[] = []
     for (
       let size = 0;
@@ -175,7 +175,7 @@ export class Relocator {
   }
 }
 
-function relocation(log: StoredLog, operations: readonly Operation[], size: ByteCount): Change {
+function relocation(log: StoredLog, operations: readonly WalOperation[], size: ByteCount): Change {
   const change = new Change(log, operations, size, true)
   change.isRelocation = true
   return change
@@ -190,7 +190,7 @@ function relocateState(log: StoredLog, segment: Segment): Change | null {
   const isCurrent = snapshot !== null && snapshot === log.pending.snapshot
   const snapshotSize = isCurrent && snapshotPlacement?.segment === segment ? snapshotPlacement.length : 0
   if (stateSize + snapshotSize === 0) return null
-  const operations: Operation[] = isCurrent && snapshotSize > 0 ? [{ type: 'snapshot', snapshot }] : []
+  const operations: WalOperation[] = isCurrent && snapshotSize > 0 ? [{ type: 'snapshot', snapshot }] : []
   const change = relocation(log, operations, stateSize + snapshotSize)
   change.needsState = stateSize > 0
   return change
@@ -221,7 +221,7 @@ function copyRuns(runs: readonly ScannedRun[], segment: Segment): readonly Chang
     decodeEntries(copy.ranges.at(-1) as Entry[], bytes, extent.first, next)
   }
   return Array.from(copies, ([log, { ranges }]) => {
-    const operations: Operation[] = []
+    const operations: WalOperation[] = []
     let size = 0
     for (const entries of ranges) {
       addRuns(operations, 'copy', entries)

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib'
 import { describeCause } from '../../core/errors.ts'
 import type { Entry } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
-import { ignoreFailure, openFile, readInto, type Steps } from '../fs/steps.ts'
+import { ignoreFailure, openFile, readInto, type FileSteps } from '../fs/steps.ts'
 import { errorCode, isOutOfDescriptors, WalError } from '../fs/wal-error.ts'
 import type { Extent } from './extent-list.ts'
 import { applyMask } from './format.ts'
@@ -25,12 +25,12 @@ export class SegmentReader {
   #isClosed = false;
 
   /** Opens the last of the given segments, up to the limit. */
-  *open(paths: readonly string[]): Steps {
+  *open(paths: readonly string[]): FileSteps {
     for (const path of paths.slice(1 - maxOpenSegments)) yield* this.#use(path)
   }
 
   /** Takes ownership of a new segment's descriptor, and keeps it open at least until the next call. */
-  *addActive(path: string, file: FileHandle): Steps {
+  *addActive(path: string, file: FileHandle): FileSteps {
     this.#files.set(path, file)
     this.#active = file
     if (this.#files.size > maxOpenSegments) yield* this.#closeOldest()
@@ -42,7 +42,7 @@ export class SegmentReader {
    * @param buffer - receives the bytes of the extents, without those between them. The entries refer to it
    * @throws WalError if an extent is damaged, or the WAL is closed
    */
-  *read(path: string, extents: readonly Extent[], buffer: Uint8Array, entries: Entry[]): Steps {
+  *read(path: string, extents: readonly Extent[], buffer: Uint8Array, entries: Entry[]): FileSteps {
     if (this.#isClosed) throw new WalError('ERR_WAL_CLOSED', 'The log is closed', { file: path })
     const start = (extents[0] as Extent).offset
     const last = extents.at(-1) as Extent
@@ -63,26 +63,26 @@ export class SegmentReader {
   }
 
   /** Closes a segment if it is open. */
-  *release(path: string): Steps {
+  *release(path: string): FileSteps {
     const file = this.#files.get(path)
     if (file === undefined) return
     this.#files.delete(path)
     yield* ignoreFailure({ op: 'close', file })
   }
 
-  *close(): Steps {
+  *close(): FileSteps {
     this.#isClosed = true
     for (const path of this.#files.keys()) yield* this.release(path)
   }
 
-  *#use(path: string): Steps<FileHandle> {
+  *#use(path: string): FileSteps<FileHandle> {
     const file = this.#files.get(path) ?? (yield* this.#openSegment(path))
     this.#files.delete(path)
     this.#files.set(path, file)
     return file
   }
 
-  *#openSegment(path: string): Steps<FileHandle> {
+  *#openSegment(path: string): FileSteps<FileHandle> {
     if (this.#files.size >= maxOpenSegments) yield* this.#closeOldest()
     for (;;) {
       try {
@@ -95,7 +95,7 @@ export class SegmentReader {
   }
 
   /** Returns false if no segment can be closed. */
-  *#closeOldest(): Steps<boolean> {
+  *#closeOldest(): FileSteps<boolean> {
     for (const [path, file] of this.#files) {
       if (file === this.#active) continue
       yield* this.release(path)
@@ -106,7 +106,7 @@ export class SegmentReader {
 }
 
 /** Reports a missing or unreadable file as `ERR_WAL_CORRUPT`. Other errors, such as EMFILE or EACCES, do not indicate damage. */
-export function* wrapReadError<Result>(file: string, read: Steps<Result>): Steps<Result> {
+export function* wrapReadError<Result>(file: string, read: FileSteps<Result>): FileSteps<Result> {
   try {
     return yield* read
   } catch (error) {

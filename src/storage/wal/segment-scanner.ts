@@ -2,7 +2,7 @@
 
 import type { ByteCount } from '../../core/types.ts'
 import type { FileHandle } from '../fs/file-system.ts'
-import { readInto, type Steps, withFile } from '../fs/steps.ts'
+import { readInto, type FileSteps, withFile } from '../fs/steps.ts'
 import { WalError } from '../fs/wal-error.ts'
 import {
   type ChainPosition,
@@ -60,7 +60,7 @@ export interface SegmentOutline {
 }
 
 /** @throws WalError if the header is damaged or its version is unsupported */
-export function* readOutline(path: string): Steps<SegmentOutline> {
+export function* readOutline(path: string): FileSteps<SegmentOutline> {
   const end = (yield { op: 'size', path }) as number
   const bytes = new Uint8Array(segmentHeaderSize)
   const length = yield* withFile(path, (file) => readInto(file, bytes, 0))
@@ -98,7 +98,7 @@ export class SegmentScanner {
   }
 
   /** Returns the next record, or `null` if it is absent or invalid. */
-  *read(): Steps<ValidRecord | null> {
+  *read(): FileSteps<ValidRecord | null> {
     const { offset, next } = this
     if (!this.#covers(offset + recordHeaderSize)) yield* this.#load(offset + recordHeaderSize)
     const header = this.#headerAt(offset)
@@ -115,7 +115,7 @@ export class SegmentScanner {
   }
 
   /** Classifies the rest of the segment after `read` has returned `null`. This ends the scan. */
-  *classifyTail(): Steps<TailState> {
+  *classifyTail(): FileSteps<TailState> {
     const { offset, next } = this
     // The writer always leaves room for another header, so the file was truncated.
     if (offset + recordHeaderSize > this.#end) return 'corrupt'
@@ -153,7 +153,7 @@ export class SegmentScanner {
   }
 
   /** Returns the offset after the last nonzero byte. */
-  *#endOfContent(): Steps<number> {
+  *#endOfContent(): FileSteps<number> {
     const buffer = new Uint8Array(Math.min(this.#windowSize, this.#end - this.offset))
     for (let end = this.#end; end > this.offset; end -= buffer.length) {
       const start = Math.max(this.offset, end - buffer.length)
@@ -170,7 +170,7 @@ export class SegmentScanner {
   }
 
   /** Moves the window to the next record, and extends it at least to `end` if the span is that long. */
-  *#load(end: number): Steps {
+  *#load(end: number): FileSteps {
     const { offset } = this
     const kept = this.#window.subarray(offset - this.#windowOffset)
     const window = new Uint8Array(Math.min(this.#end, Math.max(end, offset + this.#windowSize)) - offset)
@@ -181,7 +181,7 @@ export class SegmentScanner {
     this.#windowOffset = offset
   }
 
-  *#fill(buffer: Uint8Array, position: number): Steps {
+  *#fill(buffer: Uint8Array, position: number): FileSteps {
     const length = yield* readInto(this.#file, buffer, position)
     if (length === buffer.length) return
     const location = { file: this.#segment.path, offset: position + length }

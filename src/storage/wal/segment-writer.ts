@@ -17,7 +17,7 @@ import {
   openFile,
   readInto,
   removeIncrementally,
-  type Steps,
+  type FileSteps,
   syncDirectory,
   writeAll,
 } from '../fs/steps.ts'
@@ -80,7 +80,7 @@ interface ActiveSegment {
 
 export class SegmentWriter {
   readonly #layout: SegmentLayout
-  readonly #manifest: Pick<Manifest, 'identity' | 'isShared'>
+  readonly #manifest: Pick<Manifest, 'identity' | 'kind'>
   readonly #index: WalIndex
   #active: ActiveSegment | null = null
   readonly #reader: SegmentReader
@@ -116,7 +116,7 @@ export class SegmentWriter {
   }
 
   /** Starts a segment with the rewritten record, and deletes unreferenced files. */
-  *begin({ rewritten, dropped: droppedSegments, leftovers }: Recovered): Steps {
+  *begin({ rewritten, dropped: droppedSegments, leftovers }: Recovered): FileSteps {
     const { directory, firstSegmentSize } = this.#layout
     const index = this.#index
     const unfinished = leftovers.filter((name) => name.endsWith('.tmp'))
@@ -131,7 +131,8 @@ export class SegmentWriter {
     // The original of the rewritten record may not be durable, so relocation must not read it.
     if (index.active !== null && !isObsolete(index.active)) index.resize(index.active, rewritten.offset)
     yield* this.#reader.open(kept.map(({ path }) => path))
-    const begin = (): Steps<RecordLocation> => this.#createSegment(rewritten.payload, kept, firstSegmentSize)
+    const begin = (): FileSteps<RecordLocation> =>
+      this.#createSegment(rewritten.payload, kept, firstSegmentSize)
     // Delete these only after the rewrite, because the record that made them obsolete may not be durable yet.
     const dropped = leftovers.filter((name) => !unfinished.includes(name))
     let record: RecordLocation
@@ -154,7 +155,7 @@ export class SegmentWriter {
    * Writes a record and makes it durable. This modifies `pending.bytes`.
    * @throws WalError `ERR_WAL_FULL` if there is no space for it; the WAL is unchanged
    */
-  *write(pending: PendingRecord): Steps<RecordLocation> {
+  *write(pending: PendingRecord): FileSteps<RecordLocation> {
     const length = pending.bytes.length
     const isLarge = length >= this.#maxZerosAhead / 4
     this.#zerosAhead = isLarge ? 0 : Math.min(this.#maxZerosAhead, this.#zerosAhead + length)
@@ -171,7 +172,7 @@ export class SegmentWriter {
   }
 
   /** Appends a record to the active segment, which must be allocated up to `minAllocated` afterwards. */
-  *#append({ bytes, placed }: PendingRecord, minAllocated: number): Steps<RecordLocation> {
+  *#append({ bytes, placed }: PendingRecord, minAllocated: number): FileSteps<RecordLocation> {
     const active = this.#activeSegment()
     const record = this.#finishRecord(bytes, active.segment, placed)
     if (minAllocated <= active.allocated) yield* writeAll(active.file, bytes.view(), record.offset)
@@ -189,7 +190,7 @@ export class SegmentWriter {
   }
 
   /** Writes a finished record and the zeros after it. On a nearly full disk, the zeros may end at `minAllocated`. */
-  *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): Steps {
+  *#writeWithZeros(bytes: ByteWriter, target: ActiveSegment, minAllocated: number): FileSteps {
     const { file, size } = target
     const offset = target.segment.size
     bytes.reserve(Math.min(this.#reserve + this.#zerosAhead, size - offset - bytes.length))
@@ -204,7 +205,7 @@ export class SegmentWriter {
   }
 
   /** Writes the record to a new segment, or else extends the active segment beyond `minSize` and returns `null`. */
-  *#rotateOrGrow(payload: Uint8Array, minSize: number): Steps<RecordLocation | null> {
+  *#rotateOrGrow(payload: Uint8Array, minSize: number): FileSteps<RecordLocation | null> {
     yield* this.remove([])
     try {
       return yield* this.#createSegment(payload, [...this.#index.segments.values()], this.#nextSize())
@@ -219,7 +220,7 @@ export class SegmentWriter {
   }
 
   /** Extends the active segment. This needs no new descriptor. */
-  *#grow(size: number): Steps {
+  *#grow(size: number): FileSteps {
     const active = this.#activeSegment()
     try {
       yield { op: 'truncate', file: active.file, size }
@@ -232,7 +233,7 @@ export class SegmentWriter {
   }
 
   /** Deletes unreferenced segments, including those that could not be deleted earlier. */
-  *remove(names: readonly string[]): Steps {
+  *remove(names: readonly string[]): FileSteps {
     for (const name of [...this.#undeleted.splice(0), ...names]) {
       // A new segment may have replaced a leftover of the same name.
       if (this.#active !== null && this.#index.segments.has(parseSequence(name) ?? 0)) continue
@@ -279,7 +280,11 @@ export class SegmentWriter {
   }
 
   /** Atomically creates a segment with its first record and adds it to the manifest. */
-  *#createSegment(payload: Uint8Array, kept: readonly Segment[], targetSize: number): Steps<RecordLocation> {
+  *#createSegment(
+    payload: Uint8Array,
+    kept: readonly Segment[],
+    targetSize: number,
+  ): FileSteps<RecordLocation> {
     const { directory } = this.#layout
     const bytes = newRecordBuffer(recordSize(payload.length)).raw(payload)
     const minAllocated = segmentHeaderSize + recordSize(payload.length) + this.#reserve
@@ -330,10 +335,10 @@ export class SegmentWriter {
     return this.#advance(record)
   }
 
-  *#writeManifest(segments: readonly ListedSegment[]): Steps {
-    const { identity, isShared } = this.#manifest
+  *#writeManifest(segments: readonly ListedSegment[]): FileSteps {
+    const { identity, kind } = this.#manifest
     const tombstones = this.#index.neededTombstones()
-    yield* writeManifest(this.#layout.directory, { identity, isShared, segments, tombstones })
+    yield* writeManifest(this.#layout.directory, { identity, kind, segments, tombstones })
   }
 }
 
@@ -349,7 +354,7 @@ export function newRecordBuffer(capacity = 1024): ByteWriter {
 }
 
 /** Restores the zeros after a write of `length` bytes ran out of space. A crash meanwhile leaves a torn record. */
-function* erase({ file, segment }: ActiveSegment, length: number): Steps {
+function* erase({ file, segment }: ActiveSegment, length: number): FileSteps {
   const offset = segment.size
   // A failed write does not report how much it wrote, and writing zeros beyond that part would need space.
   const bytes = new Uint8Array(length)

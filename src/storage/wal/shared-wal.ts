@@ -1,16 +1,15 @@
 import { unexpectedArgumentError } from '../../core/errors.ts'
 import type { ByteCount } from '../../core/types.ts'
-import { ignoreFailure, runAsync, type Steps } from '../fs/steps.ts'
+import { ignoreFailure, runAsync, type FileSteps } from '../fs/steps.ts'
 import type { AsyncStorage, SharedStorage } from '../storage.ts'
 import { LogSnapshotStore, type SnapshotOwner } from './log-snapshot-store.ts'
 import type { TornTail } from './recovery.ts'
-import { Relocator } from './relocator.ts'
-import { StoredLog } from './stored-log.ts'
-import { closeWal, openWal, type Wal } from './wal.ts'
+import type { StoredLog } from './stored-log.ts'
+import { addLog, closeWal, openWal, resumeReclamation, type Wal } from './wal.ts'
 import type { IndexedLog } from './wal-index.ts'
 import { checkNotDeleted, WalLog } from './wal-log.ts'
-import { type ResolvedWalOptions, resolveWalOptions, type WalOptions } from './wal-options.ts'
-import { Change } from './write-queue.ts'
+import { resolveWalOptions, type WalOptions } from './wal-options.ts'
+import { Change } from './commit-queue.ts'
 
 /** The result of {@link SharedWal.stats}. Snapshot files are not included. */
 export interface WalStats {
@@ -48,29 +47,17 @@ export interface WalStats {
  */
 export class SharedWal implements SharedStorage {
   readonly #wal: Wal
-  readonly #relocator: Relocator
   readonly #byName = new Map<string, NamedLog>()
-  readonly #byNumber = new Map<number, StoredLog>()
   /** The logs whose deletion has been requested and has not completed. */
   readonly #deleting = new Map<string, Set<NamedLog>>()
   #closing: Promise<void> | null = null
   /** The incomplete final record that was dropped at open, or `null`. */
   readonly torn: TornTail | null
 
-  private constructor(wal: Wal, { segmentSize, onWarning }: ResolvedWalOptions) {
-    const { fileSystem, index, committer } = wal
+  private constructor(wal: Wal) {
     this.#wal = wal
     this.torn = wal.torn
-    for (const log of index.logs.values()) this.#add(log)
-    this.#relocator = new Relocator({
-      fileSystem,
-      index,
-      committer,
-      logs: this.#byNumber,
-      segmentSize,
-      onWarning,
-    })
-    committer.onWritten = () => this.#relocator.check()
+    for (const log of wal.index.logs.values()) this.#add(log)
   }
 
   /**
@@ -81,12 +68,10 @@ export class SharedWal implements SharedStorage {
    */
   static async open(options: WalOptions): Promise<SharedWal> {
     const resolved = resolveWalOptions(options)
-    const wal = await runAsync(resolved.fileSystem, openWal(resolved, true))
-    const shared = new SharedWal(wal, resolved)
+    const wal = await runAsync(resolved.fileSystem, openWal(resolved, 'named'))
+    const shared = new SharedWal(wal)
     await runAsync(wal.fileSystem, removeOrphanSnapshots(wal))
-    // A crash may have interrupted reclamation.
-    wal.committer.flush()
-    shared.#relocator.check()
+    resumeReclamation(wal)
     return shared
   }
 
@@ -119,7 +104,7 @@ export class SharedWal implements SharedStorage {
     if (named !== undefined) {
       named.log.isDeleted = true
       this.#byName.delete(name)
-      this.#byNumber.delete(named.log.indexed.number)
+      this.#wal.logs.delete(named.log.indexed.number)
       this.#deleting.set(name, deleting.add(named))
     }
     await Promise.all(
@@ -132,13 +117,13 @@ export class SharedWal implements SharedStorage {
 
   /** Returns the current sizes and counters. */
   stats(): WalStats {
-    const { index, segments } = this.#wal
+    const { index, segments, relocator } = this.#wal
     return {
       segments: index.segments.size,
       diskBytes: index.size,
       liveBytes: index.liveBytes,
       fsyncs: segments.recordCount,
-      relocatedBytes: this.#relocator.relocatedBytes,
+      relocatedBytes: relocator.relocatedBytes,
     }
   }
 
@@ -150,7 +135,7 @@ export class SharedWal implements SharedStorage {
   close(): Promise<void> {
     this.#closing ??= closeWal(this.#wal, () => {
       const logs = [this.#byName, ...this.#deleting.values()].flatMap((some) => Array.from(some.values()))
-      return Promise.all([this.#relocator.stopped(), ...logs.map(({ snapshots }) => snapshots.close())])
+      return Promise.all(logs.map(({ snapshots }) => snapshots.close()))
     })
     return this.#closing
   }
@@ -158,7 +143,6 @@ export class SharedWal implements SharedStorage {
   #add(indexed: IndexedLog): NamedLog {
     const named = new NamedLog(this.#wal, indexed)
     this.#byName.set(indexed.name, named)
-    this.#byNumber.set(indexed.number, named.log)
     return named
   }
 }
@@ -172,7 +156,7 @@ class NamedLog implements SnapshotOwner {
 
   constructor(wal: Wal, indexed: IndexedLog) {
     this.#wal = wal
-    this.log = new StoredLog(indexed, wal.caches)
+    this.log = addLog(wal, indexed)
     this.snapshots = new LogSnapshotStore(
       wal.snapshotOptions,
       this,
@@ -210,7 +194,7 @@ class NamedLog implements SnapshotOwner {
 }
 
 /** Deletes the snapshot files that no log has claimed. A crash interrupted the deletion of their log. */
-function* removeOrphanSnapshots({ snapshotFiles, snapshotOptions }: Wal): Steps {
+function* removeOrphanSnapshots({ snapshotFiles, snapshotOptions }: Wal): FileSteps {
   for (const [prefix, names] of snapshotFiles)
     for (const name of names)
       yield* ignoreFailure({ op: 'remove', path: `${snapshotOptions.directory}/${prefix}${name}` })

@@ -10,7 +10,7 @@ import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log
 import type { ByteCount, Entry, EntryId, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import type { LogBounds } from '../validate.ts'
 import type { ReadCache, Tail, TailCache } from './entry-cache.ts'
-import { liveEntries, type LogState, type Operation, stateAfter } from './operations.ts'
+import { liveEntries, type LogState, type WalOperation, stateAfter } from './operations.ts'
 import type { IndexedLog } from './wal-index.ts'
 
 export interface Caches {
@@ -84,7 +84,7 @@ export class StoredLog implements LogBounds, Tail {
   }
 
   /** Makes operations visible. */
-  apply(operations: readonly Operation[]): void {
+  apply(operations: readonly WalOperation[]): void {
     this.exists = true
     for (const operation of operations) {
       this.state = stateAfter(this.state, operation)
@@ -141,7 +141,7 @@ export class StoredLog implements LogBounds, Tail {
 
 /** A queued change, as far as its log is concerned. */
 export interface QueuedChange {
-  readonly operations: readonly Operation[]
+  readonly operations: readonly WalOperation[]
 }
 
 /** A log as it will be after its queued changes. */
@@ -177,7 +177,7 @@ export class PendingLog implements LogBounds {
     for (let i = this.changes.length - 1; i >= this.visibleCount; i--) {
       const { operations } = this.changes[i] as QueuedChange
       for (let j = operations.length - 1; j >= 0; j--) {
-        const operation = operations[j] as Operation
+        const operation = operations[j] as WalOperation
         if (operation.type === 'entries' && operation.first <= index) return operation.term
       }
     }

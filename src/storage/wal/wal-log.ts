@@ -5,7 +5,7 @@ import type { Compacted, StoredConfState, Unavailable } from '../../core/log/log
 import type { ByteCount, ConfState, Entry, HardState, LogIndex, Snapshot, Term } from '../../core/types.ts'
 import { WalError } from '../fs/wal-error.ts'
 import type { SnapshotStore } from '../snapshot-store.ts'
-import type { AsyncStorage, Storage, WriteBatch } from '../storage.ts'
+import type { AsyncStorage, WriteBatch } from '../storage.ts'
 import {
   checkAtMost,
   checkBatch,
@@ -18,12 +18,12 @@ import {
 } from '../validate.ts'
 import { maxPayloadSize } from './format.ts'
 import type { GroupCommitter } from './group-commit.ts'
-import { addRuns, encodedSize, liveEntries, type Operation } from './operations.ts'
+import { addRuns, encodedSize, liveEntries, type WalOperation } from './operations.ts'
 import type { StoredLog } from './stored-log.ts'
-import { Change } from './write-queue.ts'
+import { Change } from './commit-queue.ts'
 
 /** One log of a WAL. */
-export class WalLog implements Storage, AsyncStorage {
+export class WalLog implements AsyncStorage {
   readonly #log: StoredLog
   readonly #committer: GroupCommitter
   /** Stores snapshot data in the subdirectory `snapshots`. It shares the log's lock and is closed with the log. */
@@ -77,17 +77,9 @@ export class WalLog implements Storage, AsyncStorage {
   }
 
   /**
-   * @throws UsageError if the batch is inconsistent with the log or exceeds 1 GiB, or asynchronous writes are in flight
+   * See {@link AsyncStorage.write}.
+   * @throws UsageError if the batch is inconsistent with the log and the pending writes, or exceeds 1 GiB
    * @throws WalError if the write fails
-   */
-  append(batch: WriteBatch): void {
-    this.#checkIdle()
-    this.#committer.writeSync(this.#batchChange(batch))
-  }
-
-  /**
-   * See {@link AsyncStorage.write}. Rejects with a UsageError if the batch is inconsistent with the log and the pending
-   * writes, and with a WalError if the write fails.
    */
   async write(batch: WriteBatch): Promise<void> {
     this.#checkOpen()
@@ -95,58 +87,46 @@ export class WalLog implements Storage, AsyncStorage {
   }
 
   /**
-   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, `data` exceeds
-   * 64 MiB, or asynchronous writes are in flight
+   * See {@link AsyncStorage.writeSnapshot}.
+   * @throws UsageError if `index` is not in the log or not after the last snapshot, `confState` is invalid, or `data`
+   * exceeds 64 MiB
    * @throws WalError if the write fails
    */
-  createSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    this.#checkIdle()
-    const snapshot = this.#localSnapshot(index, confState, data)
-    this.#committer.writeSync(this.#snapshotChange(snapshot))
-    return snapshot
-  }
-
-  /** See {@link AsyncStorage.writeSnapshot}. */
   async writeSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Promise<Snapshot> {
     this.#checkOpen()
-    const snapshot = this.#localSnapshot(index, confState, data)
-    await this.#committer.enqueue(this.#snapshotChange(snapshot))
+    const term = checkLocalSnapshot(this.#log.pending, index, confState, data)
+    checkSnapshotSize(data)
+    const snapshot = canonicalSnapshot({ index, term, confState, data })
+    await this.#writeDurably({ type: 'snapshot', snapshot }, data.length)
     return snapshot
   }
 
   /**
-   * @throws UsageError if `index` is beyond the log, `confState` is invalid, or asynchronous writes are in flight
+   * See {@link AsyncStorage.writeConfState}.
+   * @throws UsageError if `index` is beyond the log, or `confState` is invalid
    * @throws WalError if the write fails
    */
-  saveConfState(confState: ConfState, index: LogIndex): void {
-    this.#checkIdle()
-    this.#committer.writeSync(this.#confStateChange(confState, index))
-  }
-
-  /** See {@link AsyncStorage.writeConfState}. */
   async writeConfState(confState: ConfState, index: LogIndex): Promise<void> {
     this.#checkOpen()
-    await this.#committer.enqueue(this.#confStateChange(confState, index))
+    checkConfState(this.#log.pending, confState, index)
+    await this.#writeDurably({ type: 'confState', confState: canonicalConfState(confState), index })
   }
 
   /**
-   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB, or asynchronous writes are in flight
+   * See {@link AsyncStorage.writeMetadata}.
+   * @throws UsageError if `data` is not a Uint8Array of at most 32 KiB
    * @throws WalError if the write fails
    */
-  saveMetadata(data: Uint8Array): void {
-    this.#checkIdle()
-    this.#committer.writeSync(this.#metadataChange(data))
-  }
-
-  /** See {@link AsyncStorage.writeMetadata}. */
   async writeMetadata(data: Uint8Array): Promise<void> {
     this.#checkOpen()
-    await this.#committer.enqueue(this.#metadataChange(data))
+    checkMetadata(data)
+    // Later segments repeat the metadata, long after the caller may have reused its buffer.
+    await this.#writeDurably({ type: 'metadata', data: new Uint8Array(data) }, data.length)
   }
 
   /**
-   * Discards the entries up to and including `index`. The compaction is persisted, and segments are deleted, with the
-   * next write. A crash before then restores the entries.
+   * Discards the entries up to and including `index`. The compaction is persisted with the next write, or in the
+   * background if it frees a segment. A crash before then restores the entries.
    * @throws UsageError if `index` is already compacted or not covered by a durable snapshot
    * @throws WalError if the log has failed or is closed
    */
@@ -160,17 +140,12 @@ export class WalLog implements Storage, AsyncStorage {
     checkNotDeleted(this.#log)
   }
 
-  #checkIdle(): void {
-    this.#committer.checkIdle()
-    checkNotDeleted(this.#log)
-  }
-
   #batchChange(batch: WriteBatch): Change {
     const { pending } = this.#log
     checkBatch(pending, batch)
     const { hardState, entries, snapshot } = batch
     const size = checkedSize(entries) + (snapshot?.data.length ?? 0)
-    const operations: Operation[] = []
+    const operations: WalOperation[] = []
     if (snapshot !== null) {
       checkSnapshotSize(snapshot.data)
       operations.push({ type: 'install', snapshot: canonicalSnapshot(snapshot) })
@@ -180,29 +155,8 @@ export class WalLog implements Storage, AsyncStorage {
     return new Change(this.#log, operations, size + stateSize, batch.mustSync || snapshot !== null)
   }
 
-  #localSnapshot(index: LogIndex, confState: ConfState, data: Uint8Array): Snapshot {
-    const term = checkLocalSnapshot(this.#log.pending, index, confState, data)
-    checkSnapshotSize(data)
-    return canonicalSnapshot({ index, term, confState, data })
-  }
-
-  #snapshotChange(snapshot: Snapshot): Change {
-    return this.#durableChange({ type: 'snapshot', snapshot }, snapshot.data.length)
-  }
-
-  #confStateChange(confState: ConfState, index: LogIndex): Change {
-    checkConfState(this.#log.pending, confState, index)
-    return this.#durableChange({ type: 'confState', confState: canonicalConfState(confState), index })
-  }
-
-  #metadataChange(data: Uint8Array): Change {
-    checkMetadata(data)
-    // Later segments repeat the metadata, long after the caller may have reused its buffer.
-    return this.#durableChange({ type: 'metadata', data: new Uint8Array(data) }, data.length)
-  }
-
-  #durableChange(operation: Operation, dataSize = 0): Change {
-    return new Change(this.#log, [operation], dataSize + stateSize, true)
+  #writeDurably(operation: WalOperation, dataSize = 0): Promise<void> {
+    return this.#committer.enqueue(new Change(this.#log, [operation], dataSize + stateSize, true))
   }
 }
 

@@ -1,15 +1,14 @@
 import { FileSnapshotStore } from '../file-snapshot-store.ts'
-import { runAsync, runSync } from '../fs/steps.ts'
-import type { AsyncStorage, Storage } from '../storage.ts'
+import { runAsync } from '../fs/steps.ts'
+import type { AsyncStorage } from '../storage.ts'
 import type { TornTail } from './recovery.ts'
-import { StoredLog } from './stored-log.ts'
-import { closeWal, openWal, type Wal } from './wal.ts'
+import { addLog, closeWal, openWal, resumeReclamation, type Wal } from './wal.ts'
 import { WalLog } from './wal-log.ts'
 import { resolveWalOptions, type WalOptions } from './wal-options.ts'
 
 /**
- * A write-ahead log on disk (docs/reference/storage-format.md). It supports both synchronous and asynchronous writes, but
- * not at the same time. It keeps an index and a bounded cache in memory, and reads other entries from disk synchronously.
+ * A write-ahead log on disk (docs/reference/storage-format.md). Writes are asynchronous, and concurrent ones share one fsync.
+ * It keeps an index and a bounded cache in memory, and reads other entries from disk synchronously.
  *
  * After a failed write the state of the disk is unknown, so every later write fails with the same `ERR_WAL_FAILED`.
  * `ERR_WAL_FULL` is recoverable: the call had no effect. Running out of file descriptors does not affect reads or writes.
@@ -26,7 +25,7 @@ import { resolveWalOptions, type WalOptions } from './wal-options.ts'
  * await storage.close()
  * ```
  */
-export class WalStorage extends WalLog implements Storage, AsyncStorage {
+export class WalStorage extends WalLog implements AsyncStorage {
   readonly #wal: Wal
   readonly #snapshots: FileSnapshotStore
   #closing: Promise<void> | null = null
@@ -36,10 +35,11 @@ export class WalStorage extends WalLog implements Storage, AsyncStorage {
   private constructor(wal: Wal) {
     const [indexed = wal.index.createLog('')] = wal.index.logs.values()
     const snapshots = FileSnapshotStore.forLog(wal.snapshotOptions, '', wal.snapshotFiles.get('') ?? [])
-    super(new StoredLog(indexed, wal.caches), wal.committer, snapshots)
+    super(addLog(wal, indexed), wal.committer, snapshots)
     this.#wal = wal
     this.#snapshots = snapshots
     this.torn = wal.torn
+    resumeReclamation(wal)
   }
 
   /**
@@ -50,13 +50,7 @@ export class WalStorage extends WalLog implements Storage, AsyncStorage {
    */
   static async open(options: WalOptions): Promise<WalStorage> {
     const resolved = resolveWalOptions(options)
-    return new WalStorage(await runAsync(resolved.fileSystem, openWal(resolved, false)))
-  }
-
-  /** The synchronous version of {@link WalStorage.open}. */
-  static openSync(options: WalOptions): WalStorage {
-    const resolved = resolveWalOptions(options)
-    return new WalStorage(runSync(resolved.fileSystem, openWal(resolved, false)))
+    return new WalStorage(await runAsync(resolved.fileSystem, openWal(resolved, 'single')))
   }
 
   /**

@@ -1,17 +1,19 @@
-/** An open WAL: the parts that its logs share. `WalStorage` has one log in it, and `SharedWal` any number. */
+/** Opens and closes the parts that the logs of a WAL share. `WalStorage` has one log in a WAL, and `SharedWal` any number. */
 
 import { defaultChunkSize, listSnapshots, type ResolvedOptions } from '../file-snapshot-store.ts'
 import type { DirectoryLock, FileSystem } from '../fs/file-system.ts'
 import { randomHex } from '../fs/random-id.ts'
-import { makeDirectory, runSync, type Steps, withLockCheck } from '../fs/steps.ts'
+import { makeDirectory, runSync, type FileSteps, withLockCheck } from '../fs/steps.ts'
 import { toWalError } from '../fs/wal-error.ts'
 import { ReadCache, TailCache } from './entry-cache.ts'
+import type { WalKind } from './format.ts'
 import { GroupCommitter } from './group-commit.ts'
 import { recover, type TornTail } from './recovery.ts'
+import { Relocator } from './relocator.ts'
 import { SegmentReader } from './segment-reader.ts'
 import { SegmentWriter } from './segment-writer.ts'
-import type { Caches } from './stored-log.ts'
-import type { WalIndex } from './wal-index.ts'
+import { type Caches, StoredLog } from './stored-log.ts'
+import type { IndexedLog, WalIndex } from './wal-index.ts'
 import type { ResolvedWalOptions } from './wal-options.ts'
 
 export interface Wal {
@@ -20,6 +22,9 @@ export interface Wal {
   readonly index: WalIndex
   readonly segments: SegmentWriter
   readonly committer: GroupCommitter
+  readonly relocator: Relocator
+  /** By number, without those that are being deleted. */
+  readonly logs: Map<number, StoredLog>
   readonly caches: Caches
   readonly snapshotOptions: ResolvedOptions
   /** The snapshot files that were found at open. See `listSnapshots`. */
@@ -33,7 +38,7 @@ export interface Wal {
 const firstSegmentSize = 2 ** 20
 
 /** Locks the directory, recovers the logs and starts a new segment. */
-export function* openWal(options: ResolvedWalOptions, isShared: boolean): Steps<Wal> {
+export function* openWal(options: ResolvedWalOptions, kind: WalKind): FileSteps<Wal> {
   const { directory, cluster, node, tornTail, segmentSize, cacheSize, random, onWarning } = options
   const reader = new SegmentReader()
   let lock: DirectoryLock | undefined
@@ -51,7 +56,7 @@ export function* openWal(options: ResolvedWalOptions, isShared: boolean): Steps<
     const recovered = yield* recover({
       directory,
       identity,
-      isShared,
+      kind,
       tornTail,
       maxMergeBytes,
       isLocked: true,
@@ -71,24 +76,37 @@ export function* openWal(options: ResolvedWalOptions, isShared: boolean): Steps<
       tail: new TailCache(cacheSize / 2),
       read: new ReadCache(cacheSize / 2, fileSystem, reader, index),
     }
-    const committer = new GroupCommitter({
-      fileSystem,
-      segments,
-      index,
-      tailCache: caches.tail,
-      directory,
-      dropsInBackground: isShared,
-    })
-    return { fileSystem, index, segments, committer, caches, snapshotOptions, snapshotFiles, torn, release }
+    const committer = new GroupCommitter({ fileSystem, segments, index, tailCache: caches.tail, directory })
+    const logs = new Map<number, StoredLog>()
+    const relocator = new Relocator({ fileSystem, index, committer, logs, segmentSize, onWarning })
+    committer.onWritten = () => relocator.check()
+    const parts = { fileSystem, index, segments, committer, relocator, logs, caches }
+    return { ...parts, snapshotOptions, snapshotFiles, torn, release }
   } catch (error) {
     release()
     throw toWalError('Cannot open the log', error, directory)
   }
 }
 
+/** Makes a recovered or new log available for reads, writes and relocation. */
+export function addLog({ logs, caches }: Wal, indexed: IndexedLog): StoredLog {
+  const log = new StoredLog(indexed, caches)
+  logs.set(indexed.number, log)
+  return log
+}
+
+/** Frees the segments that a crash has left behind. Call it after adding the recovered logs. */
+export function resumeReclamation({ committer, relocator }: Wal): void {
+  committer.flush()
+  relocator.check()
+}
+
 /** Flushes pending writes, waits for `others` to stop using the directory, and releases it. */
-export async function closeWal({ committer, release }: Wal, others: () => Promise<unknown>): Promise<void> {
-  const [flushed] = await Promise.allSettled([committer.close(), others()])
+export async function closeWal(
+  { committer, relocator, release }: Wal,
+  others: () => Promise<unknown>,
+): Promise<void> {
+  const [flushed] = await Promise.allSettled([committer.close(), relocator.stopped(), others()])
   release()
   if (flushed.status === 'rejected') throw flushed.reason
 }

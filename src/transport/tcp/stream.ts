@@ -5,7 +5,7 @@ import { Backoff, dial, type DialResult } from './dial.ts'
 import { TransportError } from './errors.ts'
 import { FrameBatch, FrameType, headerSize, responseLimits } from './framing.ts'
 import type { StreamType } from './handshake.ts'
-import { RpcClient } from './rpc-client.ts'
+import { PendingRequests } from './pending-requests.ts'
 import type { PeerStats } from './status.ts'
 
 type StreamState =
@@ -33,7 +33,7 @@ export class Stream {
   readonly #stats: PeerStats
   readonly #onError: (error: TransportError) => void
   readonly #maxQueueBytes: number
-  readonly #rpc: RpcClient
+  readonly #rpc: PendingRequests
   readonly #backoff: Backoff
   #state: StreamState = idle
   /** Whether to keep the connection open even if there is nothing to send. */
@@ -56,7 +56,7 @@ export class Stream {
     this.#stats = stats
     this.#onError = onError
     this.#maxQueueBytes = type === 'snapshot' ? maxSnapshotBytes : maxQueueBytes
-    this.#rpc = new RpcClient(peer, requestTimeoutMs)
+    this.#rpc = new PendingRequests(peer, requestTimeoutMs)
     this.#backoff = new Backoff(backoff)
   }
 

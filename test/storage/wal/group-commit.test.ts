@@ -1,7 +1,7 @@
 import { MemStorage } from 'quorate'
 import type { WalStorage } from 'quorate/wal'
 import { describe, expect, test } from 'vitest'
-import { WriteQueue } from '../../../src/storage/wal/write-queue.ts'
+import { CommitQueue } from '../../../src/storage/wal/commit-queue.ts'
 import { confState, snapshotAt } from '../../support/entries.ts'
 import { SimulatedFileSystem } from '../../../src/sim/env/file-system.ts'
 import {
@@ -236,7 +236,7 @@ describe('writes', () => {
 
 /** Returns the buffers of three consecutive groups, the first of which holds `size` bytes. */
 function buffersAfter(size: number): readonly unknown[] {
-  const queue = new WriteQueue()
+  const queue = new CommitQueue()
   const groups = [size, 10].map((length) => {
     const group = queue.take()
     group.bytes.raw(new Uint8Array(length))
@@ -246,12 +246,12 @@ function buffersAfter(size: number): readonly unknown[] {
   return [...groups, queue.current].map(({ bytes }) => bytes)
 }
 
-test('WriteQueue reuses the buffer of a written group', () => {
+test('CommitQueue reuses the buffer of a written group', () => {
   const [first, , third] = buffersAfter(1000)
   expect(third).toBe(first)
 })
 
-test('WriteQueue releases a large buffer', () => {
+test('CommitQueue releases a large buffer', () => {
   const [first, , third] = buffersAfter(2 ** 23)
   expect(third).not.toBe(first)
 })

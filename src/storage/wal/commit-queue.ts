@@ -6,7 +6,7 @@ import { recordHeaderSize } from './format.ts'
 import {
   changesState,
   type LogState,
-  type Operation,
+  type WalOperation,
   type PlacedOperation,
   stateAfter,
   writeOperation,
@@ -24,7 +24,7 @@ const maxReusedCapacity = maxGroupBytes
 /** The effect of one write call on a log, or of one step of relocation. */
 export class Change implements QueuedChange {
   readonly log: StoredLog
-  readonly operations: readonly Operation[]
+  readonly operations: readonly WalOperation[]
   /** Estimated size of the encoded operations. */
   readonly size: ByteCount
   mustSync: boolean
@@ -39,7 +39,7 @@ export class Change implements QueuedChange {
   resolve: (() => void) | null = null
   reject: ((error: unknown) => void) | null = null
 
-  constructor(log: StoredLog, operations: readonly Operation[], size: ByteCount, mustSync: boolean) {
+  constructor(log: StoredLog, operations: readonly WalOperation[], size: ByteCount, mustSync: boolean) {
     this.log = log
     this.operations = operations
     this.size = size
@@ -60,7 +60,7 @@ export class Change implements QueuedChange {
 }
 
 /** A node with a full disk must be able to vote, and to free space by recording a snapshot reference or deleting a log. */
-function mayUseReserve(operation: Operation): boolean {
+function mayUseReserve(operation: WalOperation): boolean {
   if (operation.type === 'snapshot') return operation.snapshot.data.length <= 128
   return operation.type === 'hardState' || operation.type === 'delete'
 }
@@ -126,13 +126,13 @@ export class WriteGroup implements PendingRecord {
     })
   }
 
-  #write(log: number, operation: Operation): void {
+  #write(log: number, operation: WalOperation): void {
     this.placed.push(writeOperation(this.bytes, recordHeaderSize, log, operation))
   }
 }
 
 /** The groups that wait to be written. New changes go into the last one. */
-export class WriteQueue {
+export class CommitQueue {
   /** Groups that reached the size limit, oldest first. */
   #full: WriteGroup[] = []
   #current = new WriteGroup()

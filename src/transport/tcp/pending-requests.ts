@@ -8,7 +8,7 @@ interface PendingRequest {
 }
 
 /** Tracks the requests in flight to one peer and matches responses to them. */
-export class RpcClient {
+export class PendingRequests {
   readonly #peer: NodeId
   readonly #timeoutMs: number
   readonly #pending = new Map<number, PendingRequest>()
