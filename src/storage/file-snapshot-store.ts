@@ -291,7 +291,10 @@ export class FileSnapshotStore implements SnapshotStore {
     }
   }
 
-  /** Ends a read or a failed save. After `close` there is nothing left to do, and another store may own the directory. */
+  /**
+   * Ends a read or a failed save. It does nothing after `close`, which has released the lock. Another store may have
+   * opened the directory since, and a late deletion could remove one of its files.
+   */
   async #cleanUp(file: FileHandle | null): Promise<void> {
     if (this.#closing === null) await this.#run('delete', '', this.#release([file]))
   }

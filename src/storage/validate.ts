@@ -1,4 +1,4 @@
-/** Argument validation shared by `MemStorage` and `WalStorage`. It runs before any state changes. */
+/** Argument validation shared by `MemStorage` and the WAL. It runs before any state changes. */
 
 import { emptyConfState } from '../core/conf-state.ts'
 import { assertValid, unexpectedArgumentError, UsageError } from '../core/errors.ts'

@@ -71,7 +71,10 @@ function listLocks(directory: string): number[] {
   })
 }
 
-/** Creates the lock file atomically and durably. An empty file left by a crash would block every later open. */
+/**
+ * Creates the lock file atomically and durably. If the file were created first and written afterwards, a crash in
+ * between would leave it empty. It would name no holder that can be proved dead, and block every later open.
+ */
 function publish(directory: string, path: string, holder: Holder): void {
   const tempPath = `${directory}/LOCK-${holder.token}.tmp`
   try {

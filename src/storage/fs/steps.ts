@@ -1,6 +1,7 @@
 /**
- * Storage code is written as generators that yield file system calls, so the same code runs synchronously or
- * asynchronously. Writes are always asynchronous, and reads of entries are synchronous. This file has the two runners and the common sequences of calls.
+ * Storage code is written as generators that yield file system calls, so that a test can interrupt it between any two.
+ * This file has the common sequences of calls and two runners: `runAsync` for all writes, and `runSync` for the reads
+ * that the core makes synchronously, for closing segments and for the command line.
  */
 
 import { dirname, resolve as resolvePath } from 'node:path'
@@ -71,7 +72,10 @@ export function* openFile(path: string, mode: OpenMode): FileSteps<FileHandle> {
   return (yield { op: 'open', path, mode }) as FileHandle
 }
 
-/** Makes a cleanup call and ignores its failure. A failed close is not retried, because the descriptor may be reused. */
+/**
+ * Makes a cleanup call and ignores its failure. A failed close is not retried: Linux releases the descriptor anyway, so
+ * a second close could hit a file that another thread has opened since.
+ */
 export function* ignoreFailure(call: FileCall): FileSteps {
   try {
     yield call
@@ -149,7 +153,8 @@ function* unlinkAndTruncate(directory: string, path: string, size: number): File
   const file = yield* openFile(path, 'write')
   try {
     yield { op: 'remove', path }
-    // The unlink must be durable first, or a crash could bring back a truncated file.
+    // The unlink must be durable first. Otherwise a power loss can keep a truncation and undo the unlink. The manifest
+    // may still list the segment, and recovery would report the short file as corrupt.
     yield* syncDirectory(directory)
     // Do not truncate a file that a hard-link backup shares.
     if (((yield { op: 'links', file }) as number) > 0) return
@@ -169,7 +174,8 @@ export function* writeFileAtomic(directory: string, name: string, bytes: Uint8Ar
   const tempPath = `${path}.tmp`
   const outcomeUnknown = (error: unknown): WalError =>
     new WalError('ERR_WAL_FAILED', `Replacing a file failed: ${describeCause(error)}`, { file: path }, error)
-  // Open the directory first, so that running out of descriptors cannot prevent the sync after the rename.
+  // Open the directory first. If it were opened after the rename and that failed with EMFILE, the rename could not be
+  // synced, and a passing shortage of descriptors would fail the log.
   const parent = yield* openFile(directory, 'read')
   let step: 'write' | 'rename' | 'sync' = 'write'
   try {
@@ -205,8 +211,9 @@ export function* discardFile(file: FileHandle, path: string): FileSteps {
 }
 
 /**
- * Wraps a file system so that it creates, renames and removes files only while `lock` is held. If the directory is moved,
- * open descriptors follow it, but paths may now refer to a different log.
+ * Wraps a file system so that it creates, renames and removes files only while `lock` is held. Suppose that an operator
+ * moves the directory and starts another node at the old path. The open descriptors of the first node follow the move,
+ * but its next rotation would replace the manifest of the second.
  */
 export function withLockCheck(fileSystem: FileSystem, directory: string, lock: DirectoryLock): FileSystem {
   const check = (call: FileCall): void => {

@@ -118,7 +118,8 @@ export class WriteGroup implements PendingRecord {
     if (statePlacement?.segment === segment || this.#withState?.has(log) === true) return
     this.#withState ??= new Set()
     this.#withState.add(log)
-    // The log may have been compacted since the change was queued.
+    // Include the compactions made since the change was queued. This record may drop the segments that they freed, and
+    // a state without them would make recovery look for the entries in those segments.
     this.#write(number, {
       type: 'state',
       name,

@@ -193,7 +193,8 @@ export class GroupCommitter {
   #finish(group: WriteGroup, record: RecordLocation | null): void {
     const { index, tailCache } = this.#context
     if (record !== null) for (const placed of group.placed) index.apply(record, placed)
-    // A state in the record does not include the compactions made while it was in flight.
+    // Apply again the compactions that were made while the record was in flight. A `state` operation in the record was
+    // encoded before them, so applying it has just moved the compaction point of the index back.
     for (const log of this.#compacted ?? []) index.compact(log.indexed, log.compacted)
     for (const segment of group.dropped) {
       index.removeSegment(segment)
@@ -274,7 +275,8 @@ export class GroupCommitter {
       this.#reject([change], error)
       if (!isRelocation) blocked.add(log)
       if (!isDeletion) continue
-      // A new log may already have the same name, so the tombstone must precede its first record.
+      // A rejected deletion stays queued, because the caller may already have created a new log with the same name. If
+      // that log became durable without the tombstone, recovery would find two logs with one name.
       log.apply(change.operations)
       change.isApplied = true
       this.#queue.add(change)

@@ -18,7 +18,10 @@ export interface SnapshotOwner {
   readonly snapshotPrefix: string
   /** @throws if the log is closed or deleted */
   checkOpen(): void
-  /** Resolves when the log is durable. Opening deletes the files of unknown logs. */
+  /**
+   * Resolves when the log is durable. It must precede the first snapshot file: opening deletes the files of unknown
+   * logs, so a crash would otherwise lose a snapshot that `save` has reported as durable.
+   */
   persist(): Promise<void>
 }
 

@@ -50,7 +50,11 @@ export interface TornTail {
 export interface Recovered {
   readonly manifest: Manifest
   readonly index: WalIndex
-  /** The final record, which `open` writes again: after a failed fsync it may be readable from the page cache but not durable. */
+  /**
+   * The final record, which `open` writes again. After a failed fsync, Linux keeps the data readable in the page cache
+   * but does not write it later. The restarted node would acknowledge entries that it read from there, and lose them in
+   * a power loss.
+   */
   readonly rewritten: {
     readonly position: ChainPosition
     readonly offset: number
@@ -126,7 +130,8 @@ class Recovery {
   result(names: ReadonlySet<string>): Recovered {
     const { directory } = this.#options
     const [manifest, index, dropped] = [this.#manifest, this.#index, this.#dropped]
-    // Without the newest segment, the others may seem to be missing although it dropped them.
+    // Report the newest missing segment. It may hold the drop operations of older ones, which then only seem to be
+    // missing.
     const missing = manifest.segments.findLast(
       ({ sequence }) => !index.segments.has(sequence) && !dropped.has(sequence),
     )
@@ -261,8 +266,9 @@ function* checkSegment(file: string, manifest: Manifest, listed: ListedSegment):
 }
 
 /**
- * Throws if the manifest was rolled back, which shows as a newer, unlisted segment that has been used.
- * Other unlisted segments are harmless: a crash interrupted their creation or deletion.
+ * Throws if the manifest was replaced by an older copy. Recovery would otherwise delete the newer segments as
+ * leftovers, and with them acknowledged entries and votes. An unlisted segment that is older or was never used is
+ * harmless: a crash interrupted its deletion or creation.
  */
 function* checkOrphanSegments(directory: string, manifest: Manifest, names: ReadonlySet<string>): FileSteps {
   const newest = manifest.segments.at(-1)?.sequence ?? 0

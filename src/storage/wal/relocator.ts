@@ -165,7 +165,10 @@ export class Relocator {
     return runs
   }
 
-  /** The changes must have been made in this turn of the event loop, so that they match the queue. */
+  /**
+   * The caller must not await between creating the changes and this call. A write that is queued in between could
+   * replace the data that they copy, and the stale copy would follow it in the log.
+   */
   async #write(changes: readonly Change[]): Promise<void> {
     const { committer } = this.#context
     committer.checkOpen()
@@ -186,7 +189,8 @@ function relocateState(log: StoredLog, segment: Segment): Change | null {
   const { state, statePlacement, snapshotPlacement } = log.indexed
   const { snapshot } = state
   const stateSize = statePlacement?.segment === segment ? statePlacement.length : 0
-  // The copy must not follow a newer snapshot that is queued.
+  // Do not copy the snapshot if a newer one is queued. The copy would be written after it, and replay takes the last
+  // snapshot that it finds, so the log would return to the older one.
   const isCurrent = snapshot !== null && snapshot === log.pending.snapshot
   const snapshotSize = isCurrent && snapshotPlacement?.segment === segment ? snapshotPlacement.length : 0
   if (stateSize + snapshotSize === 0) return null
@@ -209,7 +213,8 @@ function copyRuns(runs: readonly ScannedRun[], segment: Segment): readonly Chang
   for (const { log, run, offset, bytes } of runs) {
     const extent = log.isDeleted ? null : liveExtent(log, run, segment, offset)
     if (extent === null) continue
-    // A copy must not follow a queued write that replaces the entry.
+    // Do not copy entries that a queued write replaces. The copy would be written after that write, and replay takes
+    // the last version of each entry, so the overwritten entries would return.
     const copy = copies.get(log) ?? {
       limit: log.pending.firstChanged(log.pending.changes.length),
       ranges: [],

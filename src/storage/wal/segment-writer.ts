@@ -128,12 +128,15 @@ export class SegmentWriter {
       segment.start.number >= this.#next.number || droppedSegments.has(segment.sequence)
     const obsolete = segments.filter(isObsolete)
     const kept = segments.filter((segment) => !isObsolete(segment))
-    // The original of the rewritten record may not be durable, so relocation must not read it.
+    // Relocation must not read the original of the rewritten record. If its sync failed, it is lost as soon as the page
+    // cache evicts it, and relocation would report the segment as corrupt.
     if (index.active !== null && !isObsolete(index.active)) index.resize(index.active, rewritten.offset)
     yield* this.#reader.open(kept.map(({ path }) => path))
     const begin = (): FileSteps<RecordLocation> =>
       this.#createSegment(rewritten.payload, kept, firstSegmentSize)
-    // Delete these only after the rewrite, because the record that made them obsolete may not be durable yet.
+    // Delete these only after the rewrite. The record that dropped them may be readable only from the page cache,
+    // because its sync failed. If they were deleted first, a power loss could lose that record, and the log would lack
+    // segments that it still needs.
     const dropped = leftovers.filter((name) => !unfinished.includes(name))
     let record: RecordLocation
     try {
@@ -159,7 +162,9 @@ export class SegmentWriter {
     const length = pending.bytes.length
     const isLarge = length >= this.#maxZerosAhead / 4
     this.#zerosAhead = isLarge ? 0 : Math.min(this.#maxZerosAhead, this.#zerosAhead + length)
-    // Room for one more header always remains, so that recovery can detect the truncation of a segment that has grown.
+    // Room for one more header always remains. A segment that has grown is larger than its header says, so the size
+    // does not reveal a truncation. Without the margin, a file that was cut at the end of a record would look like a
+    // full segment, and the later records would be lost silently.
     const margin = pending.mayUseReserve ? recordHeaderSize : this.#reserve
     const { segment, size } = this.#activeSegment()
     const end = (): number => segment.size + recordSize(pending.bytes.length - recordHeaderSize) + margin
@@ -224,7 +229,8 @@ export class SegmentWriter {
     const active = this.#activeSegment()
     try {
       yield { op: 'truncate', file: active.file, size }
-      // Otherwise a torn write could end beyond the end of the file, which looks like truncation.
+      // The new size must be durable before a record uses it. Otherwise a power loss can keep the start of that record
+      // and lose the extension. Recovery would find a record that ends beyond the file, and report a truncated segment.
       yield { op: 'sync', file: active.file }
     } catch (error) {
       throw mapNoSpace(error, this.#layout.directory)
@@ -235,7 +241,9 @@ export class SegmentWriter {
   /** Deletes unreferenced segments, including those that could not be deleted earlier. */
   *remove(names: readonly string[]): FileSteps {
     for (const name of [...this.#undeleted.splice(0), ...names]) {
-      // A new segment may have replaced a leftover of the same name.
+      // A name may be in use again. Suppose that a crash left an unlisted segment, and deleting it at open failed. A
+      // later rotation gives the same name to a new segment, and retrying the deletion would remove acknowledged
+      // records.
       if (this.#active !== null && this.#index.segments.has(parseSequence(name) ?? 0)) continue
       yield* this.#reader.release(`${this.#layout.directory}/${name}`)
       try {
@@ -353,7 +361,11 @@ export function newRecordBuffer(capacity = 1024): ByteWriter {
   return bytes
 }
 
-/** Restores the zeros after a write of `length` bytes ran out of space. A crash meanwhile leaves a torn record. */
+/**
+ * Restores the zeros after a write of `length` bytes ran out of space. Otherwise a shorter record could be written at
+ * the same offset, and recovery would take the rest of the rejected one for damage. A crash during the erasure leaves a
+ * torn record.
+ */
 function* erase({ file, segment }: ActiveSegment, length: number): FileSteps {
   const offset = segment.size
   // A failed write does not report how much it wrote, and writing zeros beyond that part would need space.

@@ -180,7 +180,10 @@ class NamedLog implements SnapshotOwner {
       await this.storage.write({ hardState: null, entries: [], snapshot: null, mustSync: true })
   }
 
-  /** Deletes the snapshots only after the tombstone is durable, because the log needs them until then. */
+  /**
+   * Deletes the snapshots only after the tombstone is durable. In the other order, a power loss could bring back the
+   * log without the snapshot file that it refers to.
+   */
   async delete(): Promise<void> {
     const { committer, index } = this.#wal
     if (index.logs.has(this.log.indexed.number)) {

@@ -130,7 +130,11 @@ export class WalIndex {
     return obsolete
   }
 
-  /** Returns the deleted logs that a segment could bring back, and forgets the others. */
+  /**
+   * Returns the deleted logs that still have operations in a segment, and forgets the others. The segment with the
+   * tombstone may be dropped before an older one with the log's data. Replay would then bring the log back, unless the
+   * manifest lists it.
+   */
   neededTombstones(): number[] {
     const segments = [...this.segments.values()]
     for (const number of this.#tombstones)

@@ -1,4 +1,4 @@
-/** Resolves node ids to addresses, and host names to IP addresses. */
+/** Parses addresses, and resolves node ids to addresses and host names to IP addresses. */
 
 import dns, { type LookupOptions } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
@@ -60,8 +60,9 @@ export class AddressBook {
     if (fromMembership === undefined) return this.#findConfigured(id) ?? advertised
     const failures = this.#dialFailures.get(id) ?? 0
     if (failures === 0) return fromMembership
-    // The membership comes from the local log, which may be stale and cannot catch up without a connection.
-    // Rotate through all sources.
+    // Rotate through all sources, because the membership comes from the local log. If the leader moved while this node
+    // was down, the log has its old address. This node could not respond to the leader, and so would never receive the
+    // entry with the new address.
     const candidates = [fromMembership, this.#tryFindConfigured(id), advertised].filter(
       (address) => address !== undefined,
     )

@@ -35,10 +35,9 @@ const maxPongBacklogBytes = 64 * 1024
 const maxIdleIntervals = 4
 
 /**
- * A socket after its handshake, with framing, write coalescing, keepalives and timeouts.
- *
- * Timeouts count timer ticks instead of elapsed time, so that after a process stall, buffered input is read
- * before the peer is declared dead.
+ * A socket after its handshake, with framing, write coalescing, keepalives and timeouts. Timeouts count timer ticks
+ * instead of elapsed time. After a long pause of this process, timers run before the input that arrived meanwhile is
+ * read, so elapsed time would close every healthy connection.
  */
 export class Connection {
   readonly #socket: Socket

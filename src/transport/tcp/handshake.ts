@@ -333,8 +333,8 @@ export function validateHello(
 
 /** Checks that the dialer has reached the node that it meant to, and that this is another node. */
 function validateRoute({ options, self, name }: TransportContext, hello: Hello): Rejection | null {
-  // Expected while a wiped member returns: its old id remains in the configuration until it is replaced. The
-  // dialer may be this node itself.
+  // This is routine while a wiped member returns under a new id. Its old id stays in the configuration with the same
+  // address until it is replaced, so the members keep dialing that id, and so may this node itself.
   if (hello.to !== self && hello.toName === name)
     return {
       status: 'replaced',

@@ -137,7 +137,9 @@ export class Peer {
         () => 'finish' as const,
         () => 'failure' as const,
       )
-    // The leader would mistake the outcome of a superseded snapshot for that of the current one.
+    // Report only the outcome of the latest term. This node may have lost the leadership, regained it and sent a new
+    // snapshot while the old one was in flight. It would take the old outcome for that of the new snapshot, and resume
+    // replication too early.
     if (message.term === this.#snapshotTerm) this.#context.snapshotSent(this.id, outcome)
   }
 

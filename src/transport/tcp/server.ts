@@ -156,7 +156,8 @@ export class Listener {
     const key = keyOf(socket)
     socket.once('close', () => {
       this.#sockets.delete(socket)
-      // A new connection may already have reused the remote port.
+      // The `close` event can arrive after a new connection from the same remote port. Removing that connection's entry
+      // would make `#readHello` drop it.
       if (this.#pendingHandshakes.get(key)?.socket === socket) this.#removePending(key)
     })
     // Without a listener, an immediate reset would crash the process.

@@ -33,7 +33,7 @@ export class Stream {
   readonly #stats: PeerStats
   readonly #onError: (error: TransportError) => void
   readonly #maxQueueBytes: number
-  readonly #rpc: PendingRequests
+  readonly #requests: PendingRequests
   readonly #backoff: Backoff
   #state: StreamState = idle
   /** Whether to keep the connection open even if there is nothing to send. */
@@ -56,12 +56,12 @@ export class Stream {
     this.#stats = stats
     this.#onError = onError
     this.#maxQueueBytes = type === 'snapshot' ? maxSnapshotBytes : maxQueueBytes
-    this.#rpc = new PendingRequests(peer, requestTimeoutMs)
+    this.#requests = new PendingRequests(peer, requestTimeoutMs)
     this.#backoff = new Backoff(backoff)
   }
 
   get pendingRequests(): number {
-    return this.#rpc.size
+    return this.#requests.size
   }
 
   get isOpen(): boolean {
@@ -105,7 +105,8 @@ export class Stream {
   send(type: FrameType, payload: Uint8Array): boolean {
     if (this.#state.name === 'idle') this.#dial()
     const state = this.#state
-    // An empty queue accepts any frame, because the limit may not leave room for the header of the largest.
+    // An empty queue accepts any frame. A payload may be as large as the limit of the queue, so with its header it
+    // would be dropped at every attempt.
     const { queuedBytes } = this
     const isFull = queuedBytes > 0 && queuedBytes + headerSize + payload.length > this.#maxQueueBytes
     if (state.name === 'backoff' || isFull) {
@@ -121,7 +122,7 @@ export class Stream {
 
   /** Sends a request and resolves with the response. Rejects if the connection fails first. */
   request(request: Uint8Array, signal: AbortSignal | undefined): Promise<Uint8Array> {
-    return this.#rpc.request(request, signal, (payload) => this.send(FrameType.request, payload))
+    return this.#requests.request(request, signal, (payload) => this.send(FrameType.request, payload))
   }
 
   /** Reports the peer as unreachable, once per run of dropped frames. */
@@ -153,14 +154,14 @@ export class Stream {
   stop(reason: TransportError): Promise<void> {
     this.#keepConnected = false
     const closing = this.#state.name === 'open' ? this.#state.connection.finish() : Promise.resolve()
-    this.#rpc.failAll(reason, this.#disconnect())
+    this.#requests.failAll(reason, this.#disconnect())
     return closing
   }
 
   /** If `wasOpen`, some frames may have been delivered. */
   #onFailure(error: TransportError, wasOpen: boolean): void {
     this.#onError(error)
-    this.#rpc.failAll(error, wasOpen)
+    this.#requests.failAll(error, wasOpen)
   }
 
   /** Returns whether a connection was open. */
@@ -194,7 +195,7 @@ export class Stream {
     const callbacks = {
       onFrame: (_: number, payload: Buffer) => {
         this.#stats.recordReceived(payload.length)
-        this.#rpc.handleResponse(payload)
+        this.#requests.handleResponse(payload)
       },
       onDrain: () => {
         this.#reportedUnreachable = false

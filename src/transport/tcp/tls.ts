@@ -106,7 +106,8 @@ export function dialerOptions(credentials: Credentials): ConnectionOptions {
     ...common,
     ...pskOptions,
     pskCallback: () => ({ psk: credentials.psk, identity: pskIdentity }),
-    // A server can ignore the key and present a certificate from a public CA. Node calls this only in that case.
+    // An impostor can ignore the key and present a certificate from a public CA. Node trusts those by default, so the
+    // handshake would succeed without the secret. Node calls this function only if the server presented a certificate.
     checkServerIdentity: () => new Error('The peer did not use the pre-shared key'),
   }
 }
@@ -178,7 +179,8 @@ export function peerAltNames(credentials: Credentials | null, socket: Socket): s
 
 /** Returns an error unless the dialer presented an unexpired certificate signed by the cluster's CA. */
 export function validateCertificateChain(socket: TLSSocket, host: string): TransportError | null {
-  // `authorized` is not enough: it is true for a resumed session that never had a certificate.
+  // `authorized` is not enough. A client without a certificate can complete a handshake, keep the session ticket and
+  // resume the session. Node reports the resumed connection as authorized.
   const hasCertificate = 'raw' in socket.getPeerCertificate()
   if (socket.authorized && hasCertificate) return null
   const problem = hasCertificate
