@@ -871,13 +871,6 @@ export const fullStackMutants: readonly Mutant[] = [
     replace: '',
   },
   {
-    id: 'W41b',
-    description: 'the directory is not synced after a segment is created',
-    file: `${wal}segment-writer.ts`,
-    find: '      yield* syncDirectory(directory)\n',
-    replace: '',
-  },
-  {
     id: 'W42',
     description: 'a failed sync is ignored',
     file: `${wal}segment-writer.ts`,
@@ -1007,6 +1000,15 @@ export const fullStackMutants: readonly Mutant[] = [
 ]
 
 export const suiteMutants: readonly SuiteMutant[] = [
+  {
+    id: 'W41b',
+    description: 'the directory is not synced after a segment is created',
+    file: `${wal}segment-writer.ts`,
+    find: '      yield* syncDirectory(directory)\n',
+    replace: '',
+    // The power must fail between two renames and keep only the second, which takes the simulator hundreds of seeds.
+    suites: walSuites,
+  },
   {
     id: 'W44',
     description: 'the checksum chain between records is not verified',
