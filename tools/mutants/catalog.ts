@@ -1117,8 +1117,8 @@ export const suiteMutants: readonly SuiteMutant[] = [
     id: 'T46g',
     description: 'a request on a broken connection is reported as never delivered',
     file: `${tcp}stream.ts`,
-    find: 'this.#rpc.failAll(error, wasOpen)',
-    replace: 'this.#rpc.failAll(error, false)',
+    find: 'this.#requests.failAll(error, wasOpen)',
+    replace: 'this.#requests.failAll(error, false)',
     suites: ['test/transport/tcp/requests.test.ts'],
   },
   {
