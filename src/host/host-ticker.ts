@@ -3,9 +3,13 @@
 import type { Peers } from '../node/cluster/peers.ts'
 import type { Config } from '../node/runtime/config.ts'
 import { type PendingWork, Ticker, type TickerParts } from '../node/runtime/ticker.ts'
+import type { Applier } from '../node/state/applier.ts'
 
 export type HostTickerOptions = Config<'id' | 'clock' | 'tickMs' | 'raft' | 'electionTimeoutMs'>
-export type HostTickerParts = TickerParts & { readonly peers: Peers }
+export type HostTickerParts = TickerParts & {
+  readonly applier: Pick<Applier, 'membership'>
+  readonly peers: Peers
+}
 
 /** Runs the timer once per heartbeat interval, and at every tick only around elections and retries. */
 export class HostTicker extends Ticker {

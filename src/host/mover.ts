@@ -80,7 +80,7 @@ export class Mover {
     node.on('termChanged', abort)
     this.#steps.set(name, step)
     try {
-      await member.reader.barrier('linearizable', context)
+      await member.reads.barrier('linearizable', context)
       const group = catalog.groups.get(name)
       if (group?.replicas.some(({ id }) => id === node.id) !== true || !catalog.moving.has(name)) return
       step.group = group
@@ -116,7 +116,7 @@ export class Mover {
 
   async #removeLeaving(
     group: Group,
-    { config, core, applier, peers, rpc, reader, succession, admin }: RunningReplica,
+    { config, core, applier, peers, rpc, reads, succession, admin }: RunningReplica,
     context: RequestContext,
   ): Promise<void> {
     const { id: self, electionTimeoutMs } = config
@@ -130,7 +130,7 @@ export class Mover {
       return void (await admin.transferAsLeader(successor, context))
     }
     // An earlier step may have timed out after appending a change that adds one of these replicas.
-    await reader.barrier(core.status().lastIndex, context)
+    await reads.barrier(core.status().lastIndex, context)
     // Removing an active voter before an inactive one may leave no quorum.
     leaving.sort((a, b) => Number(peers.isActive(a)) - Number(peers.isActive(b)))
     for (const id of leaving) await admin.changeAsLeader({ remove: id }, null, context)

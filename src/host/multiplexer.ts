@@ -233,7 +233,8 @@ export class Multiplexer {
   #send(host: string, request: Uint8Array, signal?: AbortSignal, isUrgent = false): Promise<Uint8Array> {
     const id = this.#hostIds().get(host)
     if (id === undefined) throw undelivered(`host ${host} is not a member`)
-    return this.#transport.request?.(id, request, signal, isUrgent) as Promise<Uint8Array>
+    // A connection that this request opens outlives the caller.
+    return detached(() => this.#transport.request?.(id, request, signal, isUrgent) as Promise<Uint8Array>)
   }
 
   // Inbound.

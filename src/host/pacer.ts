@@ -8,7 +8,7 @@
 import type { Scheduler } from '../node/runtime/scheduler.ts'
 
 /** The number of ticking replicas above which only the minimum is resumed. */
-const maxAwake = 500
+const maxTicking = 500
 /** The minimum guarantees progress on a host whose groups are all busy. */
 const resumesPerTick = { min: 2, max: 25 }
 
@@ -23,10 +23,10 @@ export class Pacer {
   /** The number of replicas that may be resumed or created in this tick. */
   get allowance(): number {
     const { isLate, size } = this.#scheduler
-    return Math.max(resumesPerTick.min, Math.min(resumesPerTick.max, isLate ? 0 : maxAwake - size))
+    return Math.max(resumesPerTick.min, Math.min(resumesPerTick.max, isLate ? 0 : maxTicking - size))
   }
 
-  /** Invokes `callback` once, at a later tick. */
+  /** Invokes `callback` once, at a tick whose allowance permits it. */
   add(callback: () => void): void {
     this.#queue.add(callback)
     this.#scheduler.add(this.#tick)

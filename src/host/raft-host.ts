@@ -24,6 +24,7 @@ import {
   unknownOutcomeError,
 } from '../node/runtime/waiters.ts'
 import { findMember, membersOf } from '../node/state/membership.ts'
+import { detached } from '../node/util/async-context.ts'
 import { deferred, promiseTry, settlesWithin } from '../node/util/async.ts'
 import { Balancer } from './balancer.ts'
 import {
@@ -278,7 +279,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     if (ifNotExists && backup !== undefined)
       throw new OptionsError('ifNotExists', 'omitted with `backup`', ifNotExists)
     if (options.hosts !== undefined) checkHostNames(options.hosts)
-    await this.#member.reader.barrier('linearizable', context)
+    await this.#member.reads.barrier('linearizable', context)
     this.#markCatalogCurrent()
     const existing = this.#catalog.groups.get(name)
     if (existing !== undefined && ifNotExists) return this.#describe(existing)
@@ -336,7 +337,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const serving = this.#servingNode(name)
     if (serving !== null && this.#canServe()) return serving
     checkGroupName(name)
-    const { tasks, reader, lifecycle } = this.#member
+    const { tasks, reads, lifecycle } = this.#member
     const context = beginRequest(this.#member, options)
     const notStarted = (cancellation: Cancellation): Error =>
       refusalError(`The replica of group ${name} has not started`, cancellation)
@@ -346,7 +347,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     const isExpected = this.#catalog.groups.get(name)?.target.includes(this.name) ?? true
     if ((isStored || isExpected) && state !== 'stopped' && state !== 'failed') {
       if (isStored) await tasks.until(() => this.#canServe(), context, notStarted)
-      else await reader.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
+      else await reads.barrier('linearizable', context).then(() => this.#markCatalogCurrent())
       await tasks.race(this.#replicas.synchronize(name), context, notStarted)
     }
     const node = this.#servingNode(name)
@@ -460,7 +461,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
    */
   async removeHost(name: string, options: CallOptions = {}): Promise<void> {
     const context = beginRequest(this.#member, options)
-    await this.#member.reader.barrier('linearizable', context)
+    await this.#member.reads.barrier('linearizable', context)
     const { id } = this.#findHost(name)
     const groups = [...this.#catalog.groups.values()].filter(({ replicas }) =>
       replicas.some(({ host }) => host.name === name),
@@ -582,7 +583,7 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
     })
     this.#multiplexer.stop()
     await attempt(() => shutdown.stop(timeoutMs, writeTimeoutMs))
-    if (this.#hasStarted) await attempt(() => this.#onStopped?.())
+    if (this.#hasStarted) await attempt(() => detached(() => this.#onStopped?.()))
     if (lifecycle.failure === null) this.#stopped.resolve()
     else this.#stopped.reject(lifecycle.failure)
     if (errors.length > 0) throw errors[0]
@@ -590,10 +591,10 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Waits until the catalog has everything that was committed before this host started. */
   async #catchUp(): Promise<void> {
-    const { lifecycle, reader, tasks } = this.#member
+    const { lifecycle, reads, tasks } = this.#member
     const { electionTimeoutMs } = this.#options
     while (lifecycle.isServing && !this.#replicas.isCatalogCurrent)
-      await reader.barrier('linearizable', tasks.backgroundContext(5 * electionTimeoutMs)).then(
+      await reads.barrier('linearizable', tasks.backgroundContext(5 * electionTimeoutMs)).then(
         () => this.#markCatalogCurrent(),
         () => {},
       )
@@ -637,14 +638,14 @@ export class RaftHost<Command, Result, Query = void, QueryResult = never> implem
 
   /** Waits until the catalog is current. The long default timeout of a move does not apply to this. */
   #readCatalog({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Promise<unknown> {
-    return this.#member.reader.barrier('linearizable', this.#member.tasks.context(timeoutMs, signal))
+    return this.#member.reads.barrier('linearizable', this.#member.tasks.context(timeoutMs, signal))
   }
 
   async #propose(command: CatalogCommand, context: RequestContext): Promise<void> {
-    const { config, proposer } = this.#member
+    const { config, proposals } = this.#member
     const bytes = config.codecs.command.encode(command)
     const operation = { type: 'command', requestId: null, idempotencyKey: null, command: bytes } as const
-    const refusal = (await proposer.propose(operation, context)).result as Refusal | null
+    const refusal = (await proposals.propose(operation, context)).result as Refusal | null
     if (refusal !== null) throw refusalToError(refusal)
   }
 

@@ -60,7 +60,7 @@ export class ReplicaTicker extends HostTicker {
   /** A host restarts thousands of replicas at once, so a stored one starts quiesced and is resumed in its turn. */
   override start(pending: () => PendingWork): void {
     super.start(pending)
-    if (!this.#parts.lifecycle.isActive) return
+    if (!this.#parts.lifecycle.isActive || this.#options.quiesceAfterMs === Infinity) return
     this.#quiesce()
     this.#options.pacer.add(this.#resume)
   }
@@ -123,8 +123,9 @@ export class ReplicaTicker extends HostTicker {
 
   override leaderElected(): readonly PeerMessage[] {
     this.#tieBreaker.recordLeader()
+    const { id, quiesceAfterMs } = this.#options
     // A quiesced peer that the new leader cannot reach would otherwise never learn of this term.
-    if (this.#parts.core.leader !== this.#options.id) return this.#resumePeers()
+    if (this.#parts.core.leader !== id && quiesceAfterMs !== Infinity) return this.#resumePeers()
     this.recordActivity()
     return []
   }
@@ -220,8 +221,8 @@ export class ReplicaTicker extends HostTicker {
 
   /** Returns whether this replica and its active peers are a majority of the voters. */
   #hasActiveQuorum(): boolean {
-    const { peers } = this.#parts
-    const { voters } = peers.membership.confState
+    const { applier, peers } = this.#parts
+    const { voters } = applier.membership.confState
     const active = voters.filter((id) => id === this.#options.id || peers.isActive(id))
     return 2 * active.length > voters.length
   }
@@ -240,10 +241,10 @@ export class ReplicaTicker extends HostTicker {
 
   /** Resumes the peers other than an active leader. An unsolicited heartbeat response tells them nothing but the term. */
   #resumePeers(): readonly PeerMessage[] {
-    const { lifecycle, core, peers } = this.#parts
+    const { lifecycle, core, applier, peers } = this.#parts
     const { id, term } = core.status()
     if (!lifecycle.isActive || term === 0) return []
-    return memberIds(peers.membership.confState)
+    return memberIds(applier.membership.confState)
       .filter((peer) => peer !== id && peer !== peers.activeLeader)
       .map((to) => ({ type: 'MsgHeartbeatResp', from: id, to, term, context: null }))
   }

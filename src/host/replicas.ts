@@ -279,8 +279,8 @@ export class Replicas {
     const hasCluster = (readMetadata(storage, {})?.cluster ?? null) !== null
     if (!hasCluster && !isListed) return
     const isInitialMember = !hasCluster && isListed && id < record.id + record.initialMembers.length
-    // The log is created before the database. If the host crashed in between and the group were then deleted, nothing
-    // would tell the host that there is a database to delete.
+    // The log is created before the database. In the opposite order, a crash could leave a database without a log. If the
+    // group were then deleted, nothing would tell the host to delete that database.
     if (storage.metadata() === null) await Identity.open({ ...options, id, storage })
     const stateMachine = await this.#createStateMachine(replica)
     const release = (): Promise<void> => promiseTry(() => this.#callbacks.onReplicaStopped?.(group, id))

@@ -175,12 +175,12 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
       idempotencyKey,
       command: encodeCommand(this.#node.config, command),
     } as const
-    return (await this.#node.proposer.propose(operation, context)) as Applied<Result>
+    return (await this.#node.proposals.propose(operation, context)) as Applied<Result>
   }
 
   /** Opens a client session, which applies each command exactly once (thesis §6.3). */
   async openSession(options: CallOptions = noOptions): Promise<Session<Command, Result>> {
-    const { index: id } = await this.#node.proposer.propose({ type: 'openSession' }, this.#begin(options))
+    const { index: id } = await this.#node.proposals.propose({ type: 'openSession' }, this.#begin(options))
     const client = new SessionClient(this.#node.config, this.#node, id)
     const close = async (closeOptions: CallOptions = noOptions): Promise<void> =>
       client.close(this.#begin(closeOptions))
@@ -200,7 +200,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   /** Closes a session by id and discards its cached results. Above 10,000 sessions, the least recently used one is evicted. */
   async closeSession(session: SessionId, options: CallOptions = noOptions): Promise<void> {
     checkInteger('session', session, 1)
-    await this.#node.proposer.propose({ type: 'closeSession', session }, this.#begin(options))
+    await this.#node.proposals.propose({ type: 'closeSession', session }, this.#begin(options))
   }
 
   /**
@@ -216,18 +216,18 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    */
   async read(query: Query, options: ReadOptions = noOptions): Promise<QueryResult> {
     const context = this.#begin(options, readOptions)
-    return (await this.#node.reader.query(readTarget(options), context, query)) as QueryResult
+    return (await this.#node.reads.query(readTarget(options), context, query)) as QueryResult
   }
 
   /** Waits until this node has applied every write that completed before the call. Returns the read index. */
   async barrier(options: CallOptions = noOptions): Promise<LogIndex> {
-    return this.#node.reader.barrier('linearizable', this.#begin(options))
+    return this.#node.reads.barrier('linearizable', this.#begin(options))
   }
 
   /** Waits until this node has applied all entries up to `index`. */
   async waitForApplied(index: LogIndex, options: CallOptions = noOptions): Promise<void> {
     checkInteger('index', index, 0)
-    await this.#node.reader.barrier(index, this.#begin(options))
+    await this.#node.reads.barrier(index, this.#begin(options))
   }
 
   /** Waits until this node knows a leader, and returns the leader's id. */
@@ -258,7 +258,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     const advice = 'Pass { add }, { promote }, { update, address }, { remove } or { replace }'
     assertValid(validateChange(change), 'a membership change', advice, change)
     // A name may have passed to another id.
-    if (hasName(change)) await this.#node.reader.barrier('linearizable', context)
+    if (hasName(change)) await this.#node.reads.barrier('linearizable', context)
     const resolved = resolveChange(change, this.#node.applier.membership)
     for (const [id, address] of addressesOf(resolved))
       this.#node.config.transport.validateAddress?.(id, address)
@@ -274,7 +274,7 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
   async transferLeadership(target?: NodeId | string, options: CallOptions = noOptions): Promise<NodeId> {
     if (target !== undefined && typeof target !== 'string') checkId('target', target)
     const context = this.#begin(options)
-    if (typeof target === 'string') await this.#node.reader.barrier('linearizable', context)
+    if (typeof target === 'string') await this.#node.reads.barrier('linearizable', context)
     const id =
       target === undefined ? null : resolveMember(this.#node.applier.membership, target, 'invalid-transferee')
     return this.#node.admin.transferLeadership(id, context)
@@ -316,9 +316,9 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
    * ```
    */
   async *backup(options: ReadOptions = noOptions): AsyncIterableIterator<Uint8Array> {
-    const { reader, snapshots, identity, config } = this.#node
+    const { reads, snapshots, identity, config } = this.#node
     const context = this.#begin(options, readOptions, Infinity)
-    await reader.barrier(readTarget(options), this.#begin(options, readOptions))
+    await reads.barrier(readTarget(options), this.#begin(options, readOptions))
     yield* snapshots.export(context, ({ index, term }, data) => {
       const { clusterId } = identity
       return encodeBackup({ clusterId, index, term, createdAt: config.clock.wallTime() }, data)

@@ -165,5 +165,8 @@ describe('quiescence', () => {
     await host.createGroup('g')
     await cluster.sleep(5000)
     expect(host.metrics()).toMatchObject({ leaders: 1, quiesced: 0 })
+    cluster.crash('a')
+    const restarted = await cluster.start('a', { members: undefined, quiesceAfterMs: Infinity })
+    expect(restarted.metrics()).toMatchObject({ replicas: 1, quiesced: 0 })
   })
 })

@@ -18,6 +18,11 @@ function createRecorder() {
       return super.apply(command)
     }
 
+    override snapshot(): ReturnType<ListMachine['snapshot']> {
+      if (this.items.length > 0) record('snapshot')
+      return super.snapshot()
+    }
+
     override query(): unknown {
       record('query')
       return super.query()
@@ -44,6 +49,7 @@ clusterTest('no callback of a node runs in the context of a caller or of the tra
       signal.addEventListener('abort', () => record('abort'))
     }),
   )
+  const cancel = leader.whileLeader(({ signal }) => signal.addEventListener('abort', () => record('abort')))
   const call = async (i: number): Promise<string | undefined> => {
     const node = cluster.node(1 + (i % 3))
     await (i % 2 === 0 ? node.propose(i) : node.read(null))
@@ -51,10 +57,13 @@ clusterTest('no callback of a node runs in the context of a caller or of the tra
   }
   const callers = range(12).map(String)
   expect(await Promise.all(callers.map((caller, i) => requests.run(caller, call, i)))).toEqual(callers)
+  requests.run('cancel', cancel)
   await requests.run('snapshot', () => leader.snapshot())
   await requests.run('transfer', () => leader.transferLeadership(2))
   await requests.run('stop', () => leader.stop())
-  expect(seen).toEqual(withoutContext('apply', 'query', 'log', 'listener', 'task', 'abort', 'onStopped'))
+  expect(seen).toEqual(
+    withoutContext('apply', 'query', 'snapshot', 'log', 'listener', 'task', 'abort', 'onStopped'),
+  )
 })
 
 hostTest('no callback of a host runs in the context of the call that starts a replica', async (cluster) => {

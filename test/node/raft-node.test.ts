@@ -195,6 +195,19 @@ describe('stop', () => {
     await cluster.until(() => stopping.outcome === 'ok')
   })
 
+  clusterTest('does not hide a failure whose write is still in flight', async (cluster) => {
+    const node = await cluster.bootstrap(3)
+    stallDisk(cluster.host(1))
+    track(node.propose('a'))
+    await cluster.sleep(5)
+    cluster.host(1).transport.send = () => {
+      throw new Error('cannot send')
+    }
+    const error = await cluster.failure(1)
+    expect(await outcomeOf(node.stop({ writeTimeoutMs: 100 }))).toBe('ShutdownTimeoutError')
+    await expect(node.stopped).rejects.toBe(error)
+  })
+
   clusterTest('stops the node even if the transport fails to stop', async (cluster) => {
     const node = await cluster.bootstrap(1)
     cluster.host(1).transport.stop = () => Promise.reject(new Error('socket error'))

@@ -200,3 +200,10 @@ describe('a snapshot in progress', () => {
     expect(cluster.host(1).snapshotFiles).toEqual(snapshotFiles)
   })
 })
+
+clusterTest('snapshot() resolves after its event', async (cluster) => {
+  const node = await cluster.bootstrap(1, { snapshots: false })
+  await node.propose('a')
+  const snapshot = await node.snapshot()
+  expect(cluster.host(1).eventsOf('snapshotTaken')).toMatchObject([snapshot])
+})

@@ -520,7 +520,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N02',
     description: 'read contexts repeat after a restart',
     file: 'src/node/requests/reads.ts',
-    find: '.uvarint(randomId(this.#random))',
+    find: '.uvarint(randomId(random))',
     replace: '.uvarint(0)',
   },
   {
@@ -549,7 +549,7 @@ export const fullStackMutants: readonly Mutant[] = [
   {
     id: 'N06',
     description: 'a leader appends a proposal that was forwarded in an earlier term',
-    file: 'src/node/requests/proposer.ts',
+    file: 'src/node/requests/proposals.ts',
     find: 'currentTerm !== term || ',
     replace: '',
   },
@@ -838,7 +838,7 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N46',
     description: 'a backup does not wait for the latest commands',
     file: 'src/node/raft-node.ts',
-    find: 'await reader.barrier(readTarget(options), this.#begin(options, readOptions))',
+    find: 'await reads.barrier(readTarget(options), this.#begin(options, readOptions))',
     replace: 'await Promise.resolve()',
   },
   {

@@ -6,6 +6,7 @@ import type { EventQueue } from '../api/events.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
+import type { Applier } from '../state/applier.ts'
 import { type Membership, membersOf } from '../state/membership.ts'
 import { noQuorumTimeouts, type Peers } from './peers.ts'
 
@@ -15,6 +16,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly events: EventQueue
   readonly core: Pick<CoreHandle, 'status'>
+  readonly applier: Pick<Applier, 'membership'>
   readonly peers: Peers
 }
 
@@ -80,9 +82,10 @@ export class Monitor {
   /** Reports a lost or restored quorum and, on a leader, lost and regained peers. */
   onTimer(): void {
     const { id, clock, log, electionTimeoutMs, watchesPeers } = this.#options
-    const { lifecycle, peers } = this.#parts
+    const { lifecycle, applier, peers } = this.#parts
     if (!lifecycle.isActive || lifecycle.isRemoved) return
-    const { activeLeader: leader, hasNoQuorum, membership } = peers
+    const { activeLeader: leader, hasNoQuorum } = peers
+    const { membership } = applier
     if (hasNoQuorum !== this.#hasReportedNoQuorum) {
       this.#hasReportedNoQuorum = hasNoQuorum
       const problem = `no leader for ${noQuorumTimeouts * electionTimeoutMs} ms: this node cannot reach a majority of the voters`

@@ -22,6 +22,7 @@ export const noQuorumTimeouts = 5
 export class Peers {
   readonly #options: Options
   readonly #parts: Parts
+  /** The membership whose addresses the transport has. */
   #membership = emptyMembership
   readonly #seenAt = new Map<NodeId, number>()
   /** Includes the members that a joining node knows only from discovery, and former members. */
@@ -35,11 +36,6 @@ export class Peers {
   constructor(options: Options, parts: Parts) {
     this.#options = options
     this.#parts = parts
-  }
-
-  /** The argument of the latest {@link Peers.update}. */
-  get membership(): Membership {
-    return this.#membership
   }
 
   /** The leader, unless this node has not heard from it recently. In the core, a learner never times out its leader. */
@@ -62,8 +58,8 @@ export class Peers {
     this.#leaderlessSince = hasLeader ? null : (this.#leaderlessSince ?? this.#options.clock.now())
   }
 
-  /** Passes new and changed addresses to the transport, and releases former members. */
-  update(membership: Membership): void {
+  /** Passes new and changed addresses to the transport, and releases former members. Returns the previous membership. */
+  update(membership: Membership): Membership {
     const before = this.#membership
     this.#membership = membership
     for (const id of memberIds(before.confState))
@@ -71,6 +67,7 @@ export class Peers {
     for (const id of memberIds(membership.confState))
       if (!isMember(before.confState, id)) this.#addedAt.set(id, this.#options.clock.now())
     this.introduce(membersOf(membership).filter(({ id, address }) => address !== before.addresses.get(id)))
+    return before
   }
 
   /** Passes addresses to the transport. Each is used until the membership records a new one. */

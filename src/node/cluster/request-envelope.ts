@@ -34,7 +34,7 @@ export const isConfAtIndex = (value: unknown): boolean =>
 
 export interface RequestEnvelope<Request> {
   readonly request: Request
-  /** Identifies the sender's cluster. It is not validated. */
+  /** Identifies the sender's cluster: a node's fingerprint, or whatever another table's requests use. It is not validated. */
   readonly fingerprint: unknown
   readonly payloads: readonly Uint8Array[]
 }

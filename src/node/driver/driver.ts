@@ -3,8 +3,8 @@
  * state machine (thesis §10.2.1).
  *
  * The inputs are messages, transport failures, completed writes and the timer. Requests wait in their own parts. A pass
- * then handles everything from one turn of the event loop together. The driver calls its parts, and none of them refers to
- * the driver; a part that has work for it schedules a pass with `Tasks.wake`.
+ * then handles everything from one turn of the event loop together. The driver calls its parts, and none of them holds the
+ * driver; a part that has work for it schedules a pass with `Tasks.wake`.
  */
 
 import { isJoint, isMember } from '../../core/conf-state.ts'
@@ -78,9 +78,9 @@ export class Driver {
     this.#pass()
   }
 
-  /** Appends a follower's proposals. See {@link Proposer.appendForwarded}. */
+  /** Appends a follower's proposals. See {@link Proposals.appendForwarded}. */
   receiveProposals(peer: NodeId, term: Term, entries: readonly Uint8Array[]): RpcResponses['propose'] {
-    const result = this.#parts.proposer.appendForwarded(entries, term)
+    const result = this.#parts.proposals.appendForwarded(entries, term)
     if ('index' in result) this.#outbox.expedite(peer, result.index + entries.length - 1)
     return result
   }
@@ -161,15 +161,15 @@ export class Driver {
 
   /** Does all the work that is possible now. */
   readonly #pass = (): void => {
-    const { lifecycle, ticker, formation, proposer, reader, applier, leaderTasks, snapshots, tasks, events } =
+    const { lifecycle, ticker, formation, proposals, reads, applier, leaderTasks, snapshots, tasks, events } =
       this.#parts
     if (!lifecycle.isStarted) return
     try {
       ticker.catchUp()
       if (lifecycle.isActive) {
         this.#acknowledgeWrites()
-        proposer.submit(this.#raw)
-        reader.submit(this.#raw)
+        proposals.submit(this.#raw)
+        reads.submit(this.#raw)
         this.#handleReadys()
         if (applier.membership.removed.has(this.#options.id)) lifecycle.markRemoved()
       } else formation.advance()
@@ -205,12 +205,12 @@ export class Driver {
   }
 
   #setLeader(leader: NodeId | null): void {
-    const { core, monitor, proposer, reads, formation, ticker, loop } = this.#parts
+    const { core, monitor, proposals, reads, formation, ticker, loop } = this.#parts
     const previous = core.leader
     core.setLeader(leader)
     monitor.setLeader(previous, leader, core.leaderTerm)
     if (leader === previous) return
-    proposer.leaderChanged()
+    proposals.leaderChanged()
     reads.requeue()
     if (leader === null) return
     formation.leaderElected()
@@ -221,7 +221,7 @@ export class Driver {
   /** Applies entries and runs queries for a limited time, so that a backlog delays neither heartbeats nor other nodes. */
   #applyAndRead(): void {
     const { clock, scheduler } = this.#options
-    const { applier, reader, proposals, writes, tasks, loop } = this.#parts
+    const { applier, reads, proposals, writes, tasks, loop } = this.#parts
     if (!applier.hasBacklog && tasks.requests.size === 0) return
     if (!scheduler.hasBudget) return loop.wake()
     const start = clock.now()
@@ -229,7 +229,7 @@ export class Driver {
     if (batch instanceof Promise) void tasks.spawn(batch.then(this.#pass))
     else if (batch !== null) this.#applied(batch)
     const isWriterWaiting = applier.hasBacklog || writes.snapshotToRestore !== null
-    const hasServedReads = reader.execute(isWriterWaiting)
+    const hasServedReads = reads.execute(isWriterWaiting)
     scheduler.spend(clock.now() - start)
     const isUnblocked = batch !== null && (proposals.queued > 0 || isWriterWaiting)
     if ((applier.isWritable && (applier.hasBacklog || isUnblocked)) || !hasServedReads) loop.wake()
@@ -256,8 +256,8 @@ export class Driver {
   #membershipChanged(): void {
     const { lifecycle, applier, peers, monitor, events } = this.#parts
     const { index, membership } = applier
-    monitor.membershipChanged(peers.membership, membership, index)
-    peers.update(membership)
+    const before = peers.update(membership)
+    monitor.membershipChanged(before, membership, index)
     events.enqueue('membershipChanged', { confState: membership.confState, index })
     if (membership.removed.has(this.#options.id)) lifecycle.markRemoved()
   }
@@ -274,7 +274,8 @@ export class Driver {
     try {
       const responses = await writes.write(write)
       if (lifecycle.hasStopped()) return
-      // This comes first, because the core verifies that the storage has the write.
+      // The core verifies that the storage has the write, and throws if it does not. Responding before that check would
+      // acknowledge entries that a faulty storage has dropped.
       this.#acknowledgeWrites()
       this.#send(responses)
     } catch (error) {
@@ -329,10 +330,10 @@ export class Driver {
   }
 
   readonly #trace = (event: TraceEvent): void => {
-    const { proposer, snapshots, monitor, ticker, events } = this.#parts
+    const { proposals, snapshots, monitor, ticker, events } = this.#parts
     if (event.type === 'committed') {
       this.#commitIndex = event.to
-      proposer.committed(event.to)
+      proposals.committed(event.to)
     } else if (event.type === 'snapshotWithheld') snapshots.request()
     else if (event.type === 'electionStarted' && !event.preVote) monitor.electionStarted(event.term)
     ticker.trace(event)

@@ -1,4 +1,4 @@
-/** Creates the parts of a node. Each receives only parts that were created before it, so their calls point one way. */
+/** Creates the parts of a node. Each receives only parts that were created before it. */
 
 import { describeCause } from '../../core/errors.ts'
 import { RawNode } from '../../core/raw-node.ts'
@@ -11,8 +11,6 @@ import { Formation } from '../formation/formation.ts'
 import { Checksums } from '../requests/checksums.ts'
 import { LeaderTasks } from '../requests/leader-tasks.ts'
 import { Proposals } from '../requests/proposals.ts'
-import { Proposer } from '../requests/proposer.ts'
-import { Reader } from '../requests/reader.ts'
 import { Reads } from '../requests/reads.ts'
 import { Succession } from '../requests/succession.ts'
 import type { NodeConfig } from '../runtime/config.ts'
@@ -40,9 +38,7 @@ export interface Parts {
   readonly rpc: RpcClient
   readonly monitor: Monitor
   readonly proposals: Proposals
-  readonly proposer: Proposer
   readonly reads: Reads
-  readonly reader: Reader
   readonly leaderTasks: LeaderTasks
   readonly checksums: Checksums
   readonly succession: Succession
@@ -54,7 +50,7 @@ export interface Parts {
 
 export type CreateTicker = (
   config: NodeConfig,
-  parts: TickerParts & Pick<Parts, 'events' | 'peers'>,
+  parts: TickerParts & Pick<Parts, 'events' | 'applier' | 'peers'>,
 ) => Ticker
 
 export function createParts(
@@ -78,12 +74,11 @@ export function createParts(
   const applier = new Applier(config, incarnation, identity.stateId)
 
   const peers = new Peers(config, { lifecycle, core })
-  const ticker = createTicker(config, { lifecycle, events, loop, core, peers })
+  const ticker = createTicker(config, { lifecycle, events, loop, core, applier, peers })
   const rpc = new RpcClient(config, { tasks, identity, peers })
-  const monitor = new Monitor(config, { lifecycle, events, core, peers })
+  const monitor = new Monitor(config, { lifecycle, events, core, applier, peers })
 
-  const proposals = new Proposals(config, incarnation, tasks.requests, peers)
-  const proposer = new Proposer(config, {
+  const proposals = new Proposals(config, incarnation, {
     lifecycle,
     tasks,
     core,
@@ -92,12 +87,10 @@ export function createParts(
     applier,
     peers,
     rpc,
-    proposals,
   })
-  const reads = new Reads(tasks.requests, clock, random)
-  const reader = new Reader(config, { lifecycle, tasks, core, ticker, applier, reads })
+  const reads = new Reads(config, { lifecycle, tasks, core, ticker, applier })
   const leaderTasks = new LeaderTasks(config, { lifecycle, tasks, core, applier })
-  const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposer })
+  const checksums = new Checksums(config, { events, tasks, core, applier, peers, proposals })
   const succession = new Succession(config, {
     lifecycle,
     tasks,
@@ -107,12 +100,12 @@ export function createParts(
     applier,
     peers,
     rpc,
-    reader,
+    reads,
   })
 
   const common = { lifecycle, events, tasks, core, applier, identity, peers, rpc }
   const snapshots = new Snapshots(config, { ...common, writes, proposals })
-  const formation = new Formation(config, { ...common, proposer, snapshots })
+  const formation = new Formation(config, { ...common, proposals, snapshots })
 
   return {
     ...common,
@@ -121,14 +114,12 @@ export function createParts(
     ticker,
     monitor,
     proposals,
-    proposer,
     reads,
-    reader,
     leaderTasks,
     checksums,
     succession,
     snapshots,
     formation,
-    periodic: [peers, monitor, checksums, succession, proposer, formation],
+    periodic: [peers, monitor, checksums, succession, proposals, formation],
   }
 }

@@ -14,7 +14,7 @@ import type { InitialMember } from '../api/members.ts'
 import type { Cluster, Hello, Identity } from '../cluster/identity.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient } from '../cluster/rpc.ts'
-import type { Proposer } from '../requests/proposer.ts'
+import type { Proposals } from '../requests/proposals.ts'
 import type { Config } from '../runtime/config.ts'
 import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
@@ -47,7 +47,7 @@ interface Parts {
   readonly identity: Identity
   readonly peers: Peers
   readonly rpc: RpcClient
-  readonly proposer: Pick<Proposer, 'propose'>
+  readonly proposals: Pick<Proposals, 'propose'>
   readonly snapshots: Pick<Snapshots, 'saveInitial' | 'load'>
 }
 
@@ -150,8 +150,8 @@ export class Formation {
   }
 
   /**
-   * Greets all members while the leader is silent. A leader stops sending to a node as soon as it applies its removal,
-   * which may be before that node has learned of it. The node would then wait for a leader forever, unless a peer tells it.
+   * Greets all members while the leader is silent. Once the leader has applied a node's removal, it stops sending to that
+   * node, which may not have learned of the removal yet. It would wait for a leader forever, unless a peer tells it.
    */
   onTimer(): void {
     const { clock, electionTimeoutMs, watchesPeers } = this.#options
@@ -176,7 +176,7 @@ export class Formation {
 
   async #receiveHello(peer: NodeId, hello: Hello): Promise<void> {
     const { id, name, electionTimeoutMs } = this.#options
-    const { lifecycle, tasks, core, applier, identity, proposer } = this.#parts
+    const { lifecycle, tasks, core, applier, identity, proposals } = this.#parts
     const verdict = await identity.receive(peer, hello, applier.membership)
     if (verdict.type === 'wiped') throw new WipedNodeError(id, peer, name)
     if (verdict.type === 'removed') lifecycle.markRemoved()
@@ -184,7 +184,7 @@ export class Formation {
     else if (verdict.type === 'peer-needs-admission' && core.leader === id) {
       const admission = { type: 'admit', node: peer, storageId: hello.storageId } as const
       // After a failure the peer sends another hello.
-      await promiseTry(() => proposer.propose(admission, tasks.context(2 * electionTimeoutMs))).catch(
+      await promiseTry(() => proposals.propose(admission, tasks.context(2 * electionTimeoutMs))).catch(
         () => {},
       )
     }

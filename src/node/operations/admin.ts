@@ -29,7 +29,7 @@ type Options = Config<
 >
 type Parts = Pick<
   AllParts,
-  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'reader' | 'succession'
+  'lifecycle' | 'tasks' | 'core' | 'applier' | 'peers' | 'rpc' | 'reads' | 'succession'
 >
 type ChangeResult = RpcResponses['changeMembership']
 
@@ -151,7 +151,7 @@ export class Admin {
     context: RequestContext,
     requester: NodeId = this.#options.id,
   ): Promise<ChangeResult> {
-    const { reader, applier } = this.#parts
+    const { reads, applier } = this.#parts
     this.#assertLeader()
     if (this.#isChanging)
       throw this.#refusal(
@@ -163,7 +163,7 @@ export class Admin {
       // The plan is based on the applied membership. A new leader may not have applied the changes of its predecessor, and
       // a deposed one does not know those of its successor (§8). Either could find that there is nothing to do, and report
       // a removal as complete although the node is a member.
-      await reader.barrier('linearizable', context).catch((error: unknown) => {
+      await reads.barrier('linearizable', context).catch((error: unknown) => {
         // A peer must not take this node's removal for its own.
         this.#assertLeader()
         throw error

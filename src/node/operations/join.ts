@@ -159,12 +159,12 @@ export async function completeStartup(
   parts: Parts,
   admin: Admin,
 ): Promise<void> {
-  const { tasks, lifecycle, reader, applier, peers } = parts
+  const { tasks, lifecycle, reads, applier, peers } = parts
   const { id, name, role, transport, electionTimeoutMs } = options
   const context = () => tasks.backgroundContext(5 * electionTimeoutMs)
   while (lifecycle.isServing) {
     try {
-      await reader.barrier('linearizable', context())
+      await reads.barrier('linearizable', context())
       const self = membersOf(applier.membership).find((member) => member.id === id)
       if (name === null || self === undefined) return lifecycle.markCaughtUp()
       const address = transport.advertisedAddress ?? self.address

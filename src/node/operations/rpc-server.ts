@@ -63,10 +63,12 @@ export class RpcServer {
     }
     formation.authorize(peer, fingerprint)
     // These requests come from a leader, which a lagging node may not know as a member yet.
-    if (request.type === 'snapshot')
-      return snapshots
-        .receive(peer, request, payloads, (message) => this.#driver.receiveSnapshot(message))
-        .then(() => null)
+    if (request.type === 'snapshot') {
+      const message = await snapshots.receive(peer, request, payloads)
+      if (message === null) return null
+      this.#driver.receiveSnapshot(message)
+      return snapshots.discardIfRejected(message.snapshot).then(() => null)
+    }
     if (request.type === 'readyToLead') return succession.confirmReady(request.index).then(() => null)
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(

@@ -39,7 +39,7 @@ export interface Session<Command, Result> extends AsyncDisposable {
 }
 
 type Options = Config<'clock' | 'tickMs' | 'electionTimeoutMs'>
-type Parts = Pick<AllParts, 'tasks' | 'proposer'>
+type Parts = Pick<AllParts, 'tasks' | 'proposals'>
 
 /** Numbers the commands of one session. */
 export class SessionClient {
@@ -74,20 +74,20 @@ export class SessionClient {
   async close(context: RequestContext): Promise<void> {
     if (this.#state === 'closed') return
     this.#state = 'closing'
-    await this.#parts.proposer.propose({ type: 'closeSession', session: this.#id }, context)
+    await this.#parts.proposals.propose({ type: 'closeSession', session: this.#id }, context)
     this.#state = 'closed'
   }
 
   /** Repeats a proposal while the cluster is overloaded. The node itself repeats it after any other transient failure. */
   async #submit(sequence: number, command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
-    const { tasks, proposer } = this.#parts
+    const { tasks, proposals } = this.#parts
     const { clock, tickMs, electionTimeoutMs } = this.#options
     let isInDoubt = false
     try {
       for (let delayMs = tickMs; ; delayMs = Math.min(2 * delayMs, electionTimeoutMs)) {
         const requestId = { session: this.#id, sequence, acknowledged: this.#acknowledged() }
         try {
-          return await proposer.propose(
+          return await proposals.propose(
             { type: 'command', requestId, idempotencyKey: null, command },
             context,
           )

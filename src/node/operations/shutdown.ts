@@ -44,8 +44,7 @@ export class Shutdown {
     await tasks.when(() => tasks.requests.size === 0 || clock.now() >= deadline)
     this.#driver.flush()
     lifecycle.stop({ reason: 'stopped', message: 'the node stopped' })
-    // After a failure, `stopped` has been rejected by then.
-    await this.#release(writeTimeoutMs).finally(this.#stopped.resolve)
+    await this.#release(writeTimeoutMs).finally(this.#settle)
   }
 
   /** Runs after all parts have cancelled their work. */
@@ -59,8 +58,13 @@ export class Shutdown {
     if (error !== null) events.enqueue('fatal', { error })
     events.flush()
     if (error === null) return
-    const reject = (): void => this.#stopped.reject(error)
-    this.#release(defaultWriteTimeoutMs).then(reject, reject)
+    this.#release(defaultWriteTimeoutMs).then(this.#settle, this.#settle)
+  }
+
+  readonly #settle = (): void => {
+    const { failure } = this.#parts.lifecycle
+    if (failure === null) this.#stopped.resolve()
+    else this.#stopped.reject(failure)
   }
 
   /** Waits for background work and the transport, then calls `onStopped`. That still happens after a timeout. */

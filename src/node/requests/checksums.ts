@@ -13,7 +13,7 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { AppliedBatch, Applier } from '../state/applier.ts'
 import type { ChecksumReport, Operation } from '../state/envelope.ts'
 import { promiseTry } from '../util/async.ts'
-import type { Proposer } from './proposer.ts'
+import type { Proposals } from './proposals.ts'
 
 type Options = Config<
   'id' | 'clock' | 'log' | 'storage' | 'stateMachine' | 'timeoutMs' | 'checksumIntervalMs'
@@ -25,7 +25,7 @@ interface Parts {
   readonly core: Pick<CoreHandle, 'leader'>
   readonly applier: Pick<Applier, 'index' | 'checksum'>
   readonly peers: Pick<Peers, 'nameOf'>
-  readonly proposer: Pick<Proposer, 'propose'>
+  readonly proposals: Pick<Proposals, 'propose'>
 }
 
 export class Checksums {
@@ -96,8 +96,8 @@ export class Checksums {
 
   /** The next interval repeats the comparison, so a failure needs no handling. */
   #propose(operation: Operation): void {
-    const { tasks, proposer } = this.#parts
+    const { tasks, proposals } = this.#parts
     const context = tasks.backgroundContext(this.#options.timeoutMs)
-    promiseTry(() => proposer.propose(operation, context)).catch(() => {})
+    promiseTry(() => proposals.propose(operation, context)).catch(() => {})
   }
 }

@@ -7,6 +7,7 @@ import type { CoreHandle } from '../runtime/core-handle.ts'
 import type { Lifecycle } from '../runtime/lifecycle.ts'
 import type { Tasks } from '../runtime/tasks.ts'
 import type { Applier } from '../state/applier.ts'
+import { detached } from '../util/async-context.ts'
 import { promiseTry } from '../util/async.ts'
 
 /** The argument of a {@link RaftNode.whileLeader} task. */
@@ -138,5 +139,5 @@ export class LeaderTasks {
 function abort(registration: Registration): void {
   const { run } = registration
   registration.run = null
-  run?.controller.abort()
+  if (run !== null) detached(() => run.controller.abort())
 }

@@ -1,30 +1,35 @@
 /**
- * This node's pending proposals.
+ * This node's proposals, from the call until they are applied. The leader appends them, and a follower forwards them.
  *
  * A proposal completes when this node applies its entry, whichever node appended it. Each submission is valid for one
  * term only. Terms never decrease along the log (§5.3), so once an entry of a later term is applied, an earlier
  * submission will never commit and the proposal can safely be submitted again.
  */
 
+import { describeCause } from '../../core/errors.ts'
 import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
-import { OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import { isRetryable, OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
+import type { RpcClient, RpcResponses } from '../cluster/rpc.ts'
 import type { Config } from '../runtime/config.ts'
+import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
+import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Ticker } from '../runtime/ticker.ts'
 import {
   type Cancellation,
   refusalError,
   type RequestContext,
   unknownOutcomeError,
   type Waiter,
-  type Waiters,
 } from '../runtime/waiters.ts'
-import type { Applied, Completion } from '../state/applier.ts'
-import { encodeEnvelope, type Operation } from '../state/envelope.ts'
-
-type Options = Config<'maxPendingEntries' | 'maxPendingBytes' | 'proposalQuota'>
+import type { WriteQueue } from '../runtime/write-queue.ts'
+import type { Applied, Applier, Completion } from '../state/applier.ts'
+import { decodeEnvelope, encodeEnvelope, type Operation, setTimestamp } from '../state/envelope.ts'
 
 /** One attempt to append a batch of proposals at consecutive indexes. */
-export interface Submission {
+interface Submission {
   readonly proposals: readonly Proposal[]
   readonly leader: NodeId
   readonly term: Term
@@ -47,25 +52,55 @@ interface Proposal extends Waiter {
   readonly reject: (error: Error) => void
 }
 
+type Options = Config<
+  | 'id'
+  | 'clock'
+  | 'codecs'
+  | 'forward'
+  | 'latencies'
+  | 'tickMs'
+  | 'electionTimeoutMs'
+  | 'maxPendingEntries'
+  | 'maxPendingBytes'
+  | 'maxMessageBytes'
+  | 'proposalQuota'
+>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader' | 'leaderTerm' | 'status' | 'request'>
+  readonly ticker: Pick<Ticker, 'recordActivity'>
+  readonly writes: Pick<WriteQueue, 'age'>
+  readonly applier: Pick<Applier, 'term' | 'hasBacklog'>
+  readonly peers: Pick<Peers, 'nameOf'>
+  readonly rpc: RpcClient
+}
+
 const maxBatchEntries = 1024
+const maxBatchBytes = 4 * 1024 * 1024
+/** Keeps the response small if every command of a batch is undecodable. */
+const maxProblemLength = 200
 
 export class Proposals {
   readonly #options: Options
   readonly #incarnation: number
-  readonly #waiters: Waiters
-  readonly #peers: Pick<Peers, 'nameOf'>
+  readonly #parts: Parts
+  readonly #commitLatency: CommitLatency
   readonly #pending = new Map<number, Proposal>()
   /** The pending proposals that are waiting to be submitted. */
   readonly #queue = new Set<Proposal>()
   #pendingBytes = 0
   #nextId = 1
   #appliedTerm: Term = 0
+  /** Delays the next submission after a refusal. */
+  #submitAt = -Infinity
 
-  constructor(options: Options, incarnation: number, waiters: Waiters, peers: Pick<Peers, 'nameOf'>) {
-    this.#peers = peers
+  constructor(options: Options, incarnation: number, parts: Parts) {
     this.#options = options
     this.#incarnation = incarnation
-    this.#waiters = waiters
+    this.#parts = parts
+    this.#commitLatency = new CommitLatency(options.clock, options.latencies.commit)
   }
 
   /** The number of proposals that are not settled. */
@@ -79,11 +114,15 @@ export class Proposals {
   }
 
   /**
-   * Queues an operation. Resolves when this node has applied it.
-   * @throws RefusedError if too many proposals are pending
+   * Queues an operation for the next pass, and resolves when this node has applied it.
+   * @throws RefusedError if the node does not accept requests, or too many proposals are pending
    */
-  add(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
+  propose(operation: Operation, context: RequestContext): Promise<Applied<unknown>> {
     const { maxPendingEntries, maxPendingBytes, proposalQuota } = this.#options
+    const { lifecycle, ticker, tasks } = this.#parts
+    lifecycle.assertServing()
+    ticker.recordActivity()
+    tasks.wake()
     const id = this.#nextId++
     const data = encodeEnvelope({ incarnation: this.#incarnation, proposal: id, operation })
     const { size } = this.#pending
@@ -111,66 +150,72 @@ export class Proposals {
       this.#pending.set(id, proposal)
       this.#pendingBytes += data.length
       this.#queue.add(proposal)
-      this.#waiters.add(proposal)
+      tasks.requests.add(proposal)
     })
   }
 
-  /** Removes a batch from the queue, for submission to `leader`. It has at least one proposal if any is queued. */
-  submit(leader: NodeId, term: Term, maxEntries: number, maxBytes: number): Submission {
-    const proposals: Proposal[] = []
-    const submission: Submission = { proposals, leader, term, index: null, snapshotIndex: 0 }
-    const limit = Math.min(maxEntries, maxBatchEntries)
-    let bytes = 0
-    for (const proposal of this.#queue) {
-      bytes += proposal.data.length
-      if (proposals.length > 0 && (proposals.length >= limit || bytes > maxBytes)) break
-      this.#queue.delete(proposal)
-      proposal.submission = submission
-      proposals.push(proposal)
+  /** Submits one batch of the queued proposals, if a leader can take it now. Part of each pass. */
+  submit(raw: CoreRequests): void {
+    const { id, clock, tickMs, forward } = this.#options
+    const { lifecycle, tasks, core, writes, applier, peers } = this.#parts
+    if (this.#queue.size === 0 || lifecycle.isRemoved || clock.now() < this.#submitAt) return
+    const { leader, term } = core.status()
+    if (leader === null) return
+    if (leader === id) {
+      // Proposals that arrive during a write form the next batch. The time limit lets followers commit if the disk stalls.
+      const isWriting = (writes.age ?? Infinity) < tickMs
+      if (isWriting || applier.term < term) return
+    } else if (!forward) {
+      const error = new RefusedError('not-leader', `Node ${peers.nameOf(id)} is not the leader`, leader)
+      for (const proposal of this.#queue) this.#refuse(proposal, error)
+      return
     }
-    return submission
-  }
-
-  /** Records that the leader appended the submission at `index`. */
-  appended(submission: Submission, index: LogIndex): void {
-    submission.index = index
-    const { snapshotIndex } = submission
-    submission.snapshotIndex = 0
-    if (snapshotIndex >= index) this.#coveredBySnapshot(submission, snapshotIndex - index + 1)
-  }
-
-  /** Queues the proposals again, after the leader refused them. */
-  retry(submission: Submission): void {
-    for (const proposal of currentProposals(submission)) this.#requeue(proposal)
-  }
-
-  /** Rejects the proposals, after the leader refused them. */
-  refuse(submission: Submission, error: RefusedError): void {
-    for (const proposal of currentProposals(submission)) this.#refuse(proposal, error)
-  }
-
-  /** Rejects the proposal at one position of a submission that the leader did not append. */
-  refuseOne(submission: Submission, position: number, error: RefusedError): void {
-    const proposal = submission.proposals[position]
-    if (proposal?.submission === submission) this.#refuse(proposal, error)
-  }
-
-  /** Rejects all queued proposals. */
-  refuseQueued(error: RefusedError): void {
-    for (const proposal of this.#queue) this.#refuse(proposal, error)
+    const submission = this.#takeBatch(leader, term)
+    const entries = submission.proposals.map(({ data }) => data)
+    if (leader !== id) void this.#forward(submission, entries)
+    else {
+      try {
+        this.#appended(submission, this.#append(raw, entries, term))
+      } catch (error) {
+        if (!(error instanceof RefusedError)) throw error
+        this.#submissionFailed(submission, error)
+      }
+    }
+    if (this.#queue.size > 0) tasks.wake()
   }
 
   /**
-   * Handles a submission that received no response. The leader may have appended it, and only the response may be lost, so
-   * submitting it again could apply a command twice. A proposal that is not idempotent therefore waits until this node
-   * applies either its entry or an entry of a later term.
+   * Appends a follower's proposals, or none of them if a command cannot be decoded. The follower has checked that with its
+   * own codec, but during an upgrade the leader's may differ.
+   * @throws RefusedError if the node cannot append entries now
+   * @throws RangeError if the request is malformed
    */
-  unanswered(submission: Submission): void {
-    for (const proposal of currentProposals(submission)) if (proposal.isIdempotent) this.#resubmit(proposal)
+  appendForwarded(entries: readonly Uint8Array[], term: Term): RpcResponses['propose'] {
+    if (entries.length === 0) throw new RangeError('malformed propose request')
+    this.#assertLeader(term)
+    const undecodable: [number, string][] = []
+    for (const [position, data] of entries.entries()) {
+      const { operation } = decodeEnvelope(data)
+      try {
+        if (operation.type === 'command') this.#options.codecs.command.decode(operation.command)
+      } catch (error) {
+        undecodable.push([position, describeCause(error).slice(0, maxProblemLength)])
+      }
+    }
+    if (undecodable.length > 0) return { undecodable }
+    return { index: this.#parts.core.request((raw) => this.#append(raw, entries, term)) }
   }
 
-  /** Queues the idempotent proposals that were submitted before `term` again, without waiting for their outcome. */
-  leaderElected(term: Term): void {
+  committed(index: LogIndex): void {
+    this.#commitLatency.committed(index)
+  }
+
+  /** Queues the idempotent proposals that were submitted to an earlier leader again, without waiting for their outcome. */
+  leaderChanged(): void {
+    const { leader, leaderTerm: term } = this.#parts.core
+    this.#submitAt = -Infinity
+    this.#commitLatency.leaderChanged()
+    if (leader === null) return
     for (const proposal of this.#pending.values())
       if (proposal.isIdempotent && (proposal.submission?.term ?? term) < term) this.#resubmit(proposal)
   }
@@ -205,8 +250,115 @@ export class Proposals {
     this.applied([], term)
   }
 
-  cancelAll(cancellation: Cancellation): void {
-    for (const proposal of this.#pending.values()) this.#cancel(proposal, cancellation)
+  /** Cancels the proposals of a removed node once it has applied its last entry, since no further ones will arrive. */
+  onTimer(): void {
+    const { lifecycle, core, applier } = this.#parts
+    if (!lifecycle.isRemoved || core.leader === this.#options.id || applier.hasBacklog) return
+    for (const proposal of this.#pending.values()) this.#cancel(proposal, removal)
+  }
+
+  /** Removes at least one proposal from the queue, for submission to `leader`. */
+  #takeBatch(leader: NodeId, term: Term): Submission {
+    const { maxPendingEntries, maxMessageBytes } = this.#options
+    const maxEntries = Math.min(maxBatchEntries, maxPendingEntries)
+    const maxBytes = Math.min(maxBatchBytes, maxMessageBytes / 4)
+    const proposals: Proposal[] = []
+    const submission: Submission = { proposals, leader, term, index: null, snapshotIndex: 0 }
+    let bytes = 0
+    for (const proposal of this.#queue) {
+      bytes += proposal.data.length
+      if (proposals.length > 0 && (proposals.length >= maxEntries || bytes > maxBytes)) break
+      this.#queue.delete(proposal)
+      proposal.submission = submission
+      proposals.push(proposal)
+    }
+    return submission
+  }
+
+  /**
+   * Appends entries as the leader of `term`, and returns the index of the first.
+   * @throws RefusedError if nothing was appended
+   */
+  #append(raw: CoreRequests, entries: readonly Uint8Array[], term: Term): LogIndex {
+    const { id, clock, maxPendingEntries } = this.#options
+    const { core, peers } = this.#parts
+    this.#assertLeader(term)
+    const { lastIndex, applied } = core.status()
+    const timestamp = clock.wallTime()
+    for (const data of entries) setTimestamp(data, timestamp)
+    const pending = lastIndex - applied
+    const isFull = pending > 0 && pending + entries.length > maxPendingEntries
+    const { index, dropped } = isFull
+      ? { index: undefined, dropped: 'overloaded' }
+      : raw.proposeBatch(entries)
+    if (index !== undefined) {
+      this.#commitLatency.appended(index + entries.length - 1)
+      return index
+    }
+    if (dropped === 'overloaded' || dropped === 'index-overflow')
+      throw new RefusedError('overloaded', `The leader has ${pending} entries that are not applied yet`, id)
+    throw new RefusedError('transferring', `Node ${peers.nameOf(id)} is giving up leadership`, id)
+  }
+
+  #assertLeader(term: Term): void {
+    const { id } = this.#options
+    const { core, applier, peers } = this.#parts
+    const { role, leader, term: currentTerm } = core.status()
+    // A submission is valid only in its own term. Once the proposer has applied an entry of a later term, it concludes that
+    // the submission is lost and submits the commands again. If a delayed copy of the first request were still appended,
+    // by this node after its re-election, the commands would be applied twice.
+    //
+    // The leader also waits until it has applied an entry of its own term. Before that, it may not know that the proposer
+    // has been removed from the cluster.
+    if (role !== 'leader' || currentTerm !== term || applier.term < term)
+      throw new RefusedError(
+        'not-leader',
+        `Node ${peers.nameOf(id)} is not the established leader of term ${term}`,
+        leader,
+      )
+  }
+
+  async #forward(submission: Submission, entries: readonly Uint8Array[]): Promise<void> {
+    const { tasks, peers, rpc } = this.#parts
+    const { leader, term, proposals } = submission
+    const timeoutMs = 4 * this.#options.electionTimeoutMs
+    try {
+      const response = await rpc.request(leader, { type: 'propose', term }, timeoutMs, entries)
+      if ('index' in response) return this.#appended(submission, response.index)
+      for (const [position, problem] of response.undecodable) {
+        const proposal = proposals[position]
+        const what = `The leader, node ${peers.nameOf(leader)}, cannot decode the command: ${problem}`
+        if (proposal?.submission === submission)
+          this.#refuse(proposal, new RefusedError('undecodable-command', what, leader))
+      }
+      for (const proposal of currentProposals(submission)) this.#requeue(proposal)
+      tasks.wake()
+    } catch (error) {
+      this.#submissionFailed(submission, error)
+    }
+  }
+
+  /** Records that the leader appended the submission at `index`. */
+  #appended(submission: Submission, index: LogIndex): void {
+    submission.index = index
+    const { snapshotIndex } = submission
+    submission.snapshotIndex = 0
+    if (snapshotIndex >= index) this.#coveredBySnapshot(submission, snapshotIndex - index + 1)
+  }
+
+  #submissionFailed(submission: Submission, error: unknown): void {
+    const { clock, tickMs } = this.#options
+    const proposals = currentProposals(submission)
+    if (!(error instanceof RefusedError)) {
+      // The leader may have appended the batch, and only the response may be lost, so submitting it again could apply a
+      // command twice. A proposal that is not idempotent waits until this node applies its entry or one of a later term.
+      for (const proposal of proposals) if (proposal.isIdempotent) this.#resubmit(proposal)
+    } else if (isRetryable(error)) for (const proposal of proposals) this.#requeue(proposal)
+    else {
+      for (const proposal of proposals) this.#refuse(proposal, error)
+      return
+    }
+    if (submission.leader === this.#parts.core.leader) this.#submitAt = clock.now() + tickMs
   }
 
   /** Handles the first `count` proposals of a submission, whose indexes are within a restored snapshot. */
@@ -245,7 +397,7 @@ export class Proposals {
     if (submission === null && !isInDoubt)
       return this.#settle(proposal, refusalError('No leader has accepted the request', cancellation))
     const recipient =
-      submission === null ? 'an earlier leader' : `node ${this.#peers.nameOf(submission.leader)}`
+      submission === null ? 'an earlier leader' : `node ${this.#parts.peers.nameOf(submission.leader)}`
     this.#settle(proposal, unknownOutcomeError(`The command was submitted to ${recipient}`, cancellation))
   }
 
@@ -255,7 +407,7 @@ export class Proposals {
     this.#options.proposalQuota.release(this.#pendingBytes, proposal.data.length)
     this.#pendingBytes -= proposal.data.length
     this.#queue.delete(proposal)
-    this.#waiters.delete(proposal)
+    this.#parts.tasks.requests.delete(proposal)
     if (outcome instanceof Error) proposal.reject(outcome)
     else proposal.resolve(outcome)
   }

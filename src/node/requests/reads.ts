@@ -1,28 +1,24 @@
 /** Pending reads. Each waits for the leader to confirm a read index, then for that index to be applied (thesis §6.4). */
 
 import { ByteWriter } from '../../codec/bytes.ts'
-import type { Random } from '../../core/random.ts'
 import type { LogIndex } from '../../core/types.ts'
-import {
-  type Cancellation,
-  refusalError,
-  type RequestContext,
-  type Waiter,
-  type Waiters,
-} from '../runtime/waiters.ts'
+import type { Config } from '../runtime/config.ts'
+import type { CoreHandle, CoreRequests } from '../runtime/core-handle.ts'
+import { type Lifecycle, removal } from '../runtime/lifecycle.ts'
+import type { Tasks } from '../runtime/tasks.ts'
+import type { Ticker } from '../runtime/ticker.ts'
+import { type Cancellation, refusalError, type RequestContext, type Waiter } from '../runtime/waiters.ts'
+import type { Applier } from '../state/applier.ts'
 import { promiseTry } from '../util/async.ts'
-import { type Clock, randomId } from '../util/clock.ts'
+import { randomId, timeSliceMs } from '../util/clock.ts'
 
 /** What a read waits for: a known index, or a read index that is confirmed by a quorum or by the leader's lease. */
 export type ReadTarget = LogIndex | 'linearizable' | 'lease'
 
 /** A request for a read index, shared by all reads that arrived in the same turn of the event loop. */
-export interface ReadIndexRequest {
+interface Round {
   readonly context: Uint8Array
   readonly requireQuorum: boolean
-}
-
-interface Round extends ReadIndexRequest {
   readonly reads: Set<Read>
   retryAt: number
 }
@@ -34,12 +30,21 @@ interface Read extends Waiter {
   readonly execute: () => void
 }
 
+type Options = Config<'clock' | 'random' | 'electionTimeoutMs'>
+
+interface Parts {
+  readonly lifecycle: Lifecycle
+  readonly tasks: Tasks
+  readonly core: Pick<CoreHandle, 'leader'>
+  readonly ticker: Pick<Ticker, 'recordActivity'>
+  readonly applier: Pick<Applier, 'index' | 'query' | 'isReadable' | 'hasRunningQueries'>
+}
+
 const maxReadsPerSlice = 1024
 
 export class Reads {
-  readonly #random: Random
-  readonly #waiters: Waiters
-  readonly #clock: Clock
+  readonly #options: Options
+  readonly #parts: Parts
   /** Reads for which no read index has been requested. */
   readonly #queued = { linearizable: new Set<Read>(), lease: new Set<Read>() }
   /** Requests in flight, by context. */
@@ -48,10 +53,10 @@ export class Reads {
   readonly #confirmed = new Map<LogIndex, Set<Read>>()
   #nextRound = 1
 
-  constructor(waiters: Waiters, clock: Clock, random: Random) {
-    this.#random = random
-    this.#waiters = waiters
-    this.#clock = clock
+  constructor(options: Options, parts: Parts) {
+    this.#options = options
+    this.#parts = parts
+    parts.lifecycle.onRemoved(() => this.#cancelAll(removal))
   }
 
   /** The number of reads that have not been executed. */
@@ -66,39 +71,34 @@ export class Reads {
     return this.#rounds.size + this.#queued.linearizable.size + this.#queued.lease.size > 0
   }
 
-  /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
-  add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const isIndex = typeof target === 'number'
-      const read: Read = {
-        context,
-        group: isIndex ? this.#groupAt(target) : this.#queued[target],
-        index: isIndex ? target : null,
-        execute: () => {
-          this.#delete(read)
-          resolve(promiseTry(() => query(read.index as LogIndex)))
-        },
-        cancel: (cancellation) => {
-          this.#delete(read)
-          const { index } = read
-          const what =
-            index === null ? 'No leader has confirmed the read' : `Index ${index} is not applied yet`
-          reject(refusalError(what, cancellation))
-        },
-      }
-      read.group.add(read)
-      this.#waiters.add(read)
+  /** Resolves with the index that `target` stands for, once this node has applied it. */
+  barrier(target: ReadTarget, context: RequestContext): Promise<LogIndex> {
+    return this.#add(target, context, (index) => index)
+  }
+
+  /** Runs a query on the state machine, once this node has applied `target`. */
+  query(target: ReadTarget, context: RequestContext, query: unknown): Promise<unknown> {
+    const { tasks, applier } = this.#parts
+    return this.#add(target, context, () => {
+      const result = applier.query(query)
+      if (!(result instanceof Promise)) return result
+      void tasks.spawn(Promise.allSettled([result]).then(() => tasks.wake()))
+      return tasks.race(result, context, (cancellation) =>
+        refusalError('The query has not completed', cancellation),
+      )
     })
   }
 
   /**
-   * Returns the requests to pass to `RawNode.readIndex`: new ones, and those unanswered for `retryMs`. A retry keeps its
-   * context, because the first response is valid for reads that began before the first request.
+   * Requests a read index for new reads, and repeats the requests that are unanswered after an election timeout. A retry keeps
+   * its context, because the first response is valid for reads that began before the first request. Part of each pass.
    *
    * A read never joins a request that is in flight. The leader may have chosen that read index already, and a write that
    * completed between that moment and the start of the read would be missing from the result.
    */
-  takeRequests(retryMs: number): readonly ReadIndexRequest[] {
+  submit(raw: CoreRequests): void {
+    const { clock, random, electionTimeoutMs } = this.#options
+    if (this.#parts.core.leader === null || !this.needsLeader) return
     for (const kind of ['linearizable', 'lease'] as const) {
       const reads = this.#queued[kind]
       if (reads.size === 0) continue
@@ -106,7 +106,7 @@ export class Reads {
       // The context is random because a counter alone restarts with the node. A response to a request from before the
       // restart could then arrive late, match a new read, and confirm it with an index that misses later writes.
       const context = new ByteWriter(16)
-        .uvarint(randomId(this.#random))
+        .uvarint(randomId(random))
         .uvarint(this.#nextRound++)
         .view()
       this.#rounds.set(context.join(), {
@@ -116,16 +116,14 @@ export class Reads {
         retryAt: -Infinity,
       })
     }
-    const requests: Round[] = []
-    const now = this.#clock.now()
+    const now = clock.now()
     for (const [key, round] of this.#rounds) {
       if (round.reads.size === 0) this.#rounds.delete(key)
       else if (round.retryAt <= now) {
-        round.retryAt = now + retryMs
-        requests.push(round)
+        round.retryAt = now + electionTimeoutMs
+        raw.readIndex(round.context, round.requireQuorum)
       }
     }
-    return requests
   }
 
   confirm(context: Uint8Array, index: LogIndex): void {
@@ -146,20 +144,58 @@ export class Reads {
     this.#rounds.clear()
   }
 
-  /** Executes the reads whose index is applied, until the clock reaches `deadline`. Returns false if some remain. */
-  execute(applied: LogIndex, deadline: number): boolean {
+  /**
+   * Executes the reads whose index is applied, for one time slice. Returns false if it ran out of time.
+   * @param isWriterWaiting - whether entries or a snapshot are waiting to be applied. The state cannot change while an
+   * asynchronous query runs, so if new queries kept overlapping with running ones, they would wait forever
+   */
+  execute(isWriterWaiting: boolean): boolean {
+    const { applier } = this.#parts
+    if (!applier.isReadable || (applier.hasRunningQueries && isWriterWaiting)) return true
+    const { clock } = this.#options
+    const applied = applier.index
+    const deadline = clock.now() + timeSliceMs
     let count = 0
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
       for (const read of reads) {
-        if (count++ > 0 && (count > maxReadsPerSlice || this.#clock.now() >= deadline)) return false
+        if (count++ > 0 && (count > maxReadsPerSlice || clock.now() >= deadline)) return false
         read.execute()
       }
     }
     return true
   }
 
-  cancelAll(cancellation: Cancellation): void {
+  /** Queues a read. Resolves with the return value of `query`, which is called once the target is applied. */
+  #add<T>(target: ReadTarget, context: RequestContext, query: (index: LogIndex) => T): Promise<T> {
+    const { lifecycle, ticker, tasks } = this.#parts
+    lifecycle.assertServing()
+    if (typeof target !== 'number') ticker.recordActivity()
+    tasks.wake()
+    return new Promise((resolve, reject) => {
+      const isIndex = typeof target === 'number'
+      const read: Read = {
+        context,
+        group: isIndex ? this.#groupAt(target) : this.#queued[target],
+        index: isIndex ? target : null,
+        execute: () => {
+          this.#delete(read)
+          resolve(promiseTry(() => query(read.index as LogIndex)))
+        },
+        cancel: (cancellation) => {
+          this.#delete(read)
+          const { index } = read
+          const what =
+            index === null ? 'No leader has confirmed the read' : `Index ${index} is not applied yet`
+          reject(refusalError(what, cancellation))
+        },
+      }
+      read.group.add(read)
+      tasks.requests.add(read)
+    })
+  }
+
+  #cancelAll(cancellation: Cancellation): void {
     this.requeue()
     for (const reads of [...Object.values(this.#queued), ...this.#confirmed.values()])
       for (const read of reads) read.cancel(cancellation)
@@ -172,7 +208,7 @@ export class Reads {
   }
 
   #delete(read: Read): void {
-    this.#waiters.delete(read)
+    this.#parts.tasks.requests.delete(read)
     read.group.delete(read)
     if (read.index !== null && read.group.size === 0) this.#confirmed.delete(read.index)
   }

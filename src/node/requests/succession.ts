@@ -11,20 +11,20 @@ import type { Tasks } from '../runtime/tasks.ts'
 import type { Ticker } from '../runtime/ticker.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
-import type { Reader } from './reader.ts'
+import type { Reads } from './reads.ts'
 
 type Options = Config<'id' | 'log' | 'electionTimeoutMs' | 'diskStallTimeoutMs' | 'assertCanLead'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
   readonly tasks: Tasks
-  readonly core: CoreHandle
+  readonly core: Pick<CoreHandle, 'leader' | 'status' | 'request'>
   readonly ticker: Pick<Ticker, 'recordActivity'>
   readonly writes: Pick<WriteQueue, 'age' | 'snapshots'>
   readonly applier: Pick<Applier, 'index'>
   readonly peers: Pick<Peers, 'nameOf'>
   readonly rpc: RpcClient
-  readonly reader: Pick<Reader, 'barrier'>
+  readonly reads: Pick<Reads, 'barrier'>
 }
 
 export class Succession {
@@ -40,8 +40,8 @@ export class Succession {
   /**
    * Whether this node is a leader whose disk has stalled for so long that it must send no messages.
    *
-   * Heartbeats need no disk. If no voter accepts the transfer, they would keep this node in office, although it cannot
-   * apply entries or serve its own callers. Without them, the followers time out and elect another leader.
+   * A leader with a stalled disk first tries to transfer leadership. If no voter accepts, its heartbeats would prevent an
+   * election, although it cannot apply entries. Without them, the followers time out and elect another leader.
    */
   get mustBeSilent(): boolean {
     return this.#isLeaderStalledFor(2 * this.#options.diskStallTimeoutMs)
@@ -74,8 +74,8 @@ export class Succession {
    */
   async confirmReady(index: LogIndex): Promise<void> {
     const { id, electionTimeoutMs, assertCanLead } = this.#options
-    const { lifecycle, tasks, writes, peers, reader } = this.#parts
-    await reader.barrier(index, tasks.context(2 * electionTimeoutMs))
+    const { lifecycle, tasks, writes, peers, reads } = this.#parts
+    await reads.barrier(index, tasks.context(2 * electionTimeoutMs))
     assertCanLead()
     lifecycle.assertServing()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)

@@ -3,7 +3,7 @@
 import { deferred } from '../util/async.ts'
 import type { Clock } from '../util/clock.ts'
 
-/** Pending conditions, which the driver evaluates after each pass and therefore at least once per tick. */
+/** Pending conditions, which the driver evaluates after each pass. */
 export class Conditions {
   readonly #clock: Clock
   /** Each returns true once it has settled its promise. */

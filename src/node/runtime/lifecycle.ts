@@ -14,7 +14,7 @@ export const removal: Cancellation = {
   message: 'the node has been removed from the cluster',
 }
 
-/** Each transition happens at most once. The parts of a node subscribe to those that concern them, and are called in that order. */
+/** Each transition happens at most once. Listeners are called in the order in which they were added. */
 export class Lifecycle {
   readonly #options: Options
   #phase: 'opening' | 'running' | 'stopping' | 'stopped' = 'opening'

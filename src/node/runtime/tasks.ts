@@ -98,6 +98,13 @@ export class Tasks {
     return this.#conditions.when(condition)
   }
 
+  /** Schedules a pass, and resolves when it has run or the node stops. */
+  nextPass(): Promise<void> {
+    let evaluations = 0
+    this.#loop.wake()
+    return this.#conditions.when(() => evaluations++ > 0)
+  }
+
   /** Like {@link Tasks.when}, but rejects with `toError(cancellation)` if the request is cancelled or the node stops. */
   until(condition: () => boolean, context: RequestContext, toError: ToError): Promise<void> {
     let isSettled = false
@@ -113,6 +120,7 @@ export class Tasks {
 
   /** Like {@link Tasks.race}, for work that no caller is waiting for directly. */
   timeout<T>(promise: Promise<T>, timeoutMs: number, toError: ToError): Promise<T> {
+    this.#loop.startTimer()
     return this.#timeouts.race(this.context(timeoutMs), promise, toError)
   }
 

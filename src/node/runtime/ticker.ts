@@ -11,8 +11,8 @@ type Options = Config<'id' | 'clock' | 'tickMs' | 'raft'>
 
 export interface TickerParts {
   readonly lifecycle: Lifecycle
-  readonly loop: Loop
-  readonly core: CoreHandle
+  readonly loop: Omit<Loop, 'attach'>
+  readonly core: Pick<CoreHandle, 'leader' | 'status' | 'timing'>
 }
 
 /** What a node is waiting for, which determines whether it can do with fewer ticks. */
@@ -56,7 +56,7 @@ export class Ticker {
   }
 
   /**
-   * Ticks for the time that has passed. The driver calls it before it gives the core any input.
+   * Ticks for the time that has passed. The driver calls it before each pass, and before it steps a peer's message.
    *
    * The core measures a lease in ticks (thesis §6.4.1). Suppose that a leader's process is paused for several seconds, and
    * that its followers elect another leader, which commits a write. If the old leader handled a waiting read before it
@@ -86,7 +86,7 @@ export class Ticker {
   /** Called when the timer fires, after the pass. */
   afterTimer(): void {}
 
-  /** Called for each message from a member of the cluster. Returns false to drop it. */
+  /** Called for each accepted message from this cluster. Returns false to drop it. */
   beforeStep(_message: PeerMessage): boolean {
     return true
   }

@@ -26,6 +26,7 @@ import {
 } from '../runtime/waiters.ts'
 import type { WriteQueue } from '../runtime/write-queue.ts'
 import type { Applier } from '../state/applier.ts'
+import { detached } from '../util/async-context.ts'
 import {
   type SendResult,
   SnapshotReceiver,
@@ -40,7 +41,7 @@ interface Parts {
   readonly lifecycle: Lifecycle
   readonly events: EventQueue
   readonly tasks: Tasks
-  readonly core: CoreHandle
+  readonly core: Pick<CoreHandle, 'status' | 'request'>
   readonly writes: WriteQueue
   readonly applier: Applier
   readonly identity: Pick<Identity, 'setRestoring'>
@@ -147,6 +148,8 @@ export class Snapshots {
         unknownOutcomeError('A snapshot was started', cancellation),
       )
       if ('error' in result) throw result.error
+      // The pass delivers `snapshotTaken`, which callers expect to precede the result.
+      await tasks.nextPass()
     }
     return this.#snapshotter.latest
   }
@@ -189,7 +192,7 @@ export class Snapshots {
     const { tasks } = this.#parts
     this.#isTaking = true
     tasks.wake()
-    const result = operation().finally(() => {
+    const result = detached(operation).finally(() => {
       this.#isTaking = false
       tasks.wake()
     })
@@ -216,7 +219,7 @@ export class Snapshots {
       await this.#snapshotter.deleteObsolete()
       return result
     })
-    // An error that `take` does not return is fatal.
+    // `Snapshotter.take` returns the errors that allow a retry. One that it throws is fatal.
     void tasks.spawn(taken)
     return taken
   }
@@ -305,18 +308,16 @@ export class Snapshots {
   // Receiving and installing.
 
   /**
-   * Stores a part of the leader's snapshot.
-   * @param deliver - called after the last part. If the core accepts the message, its write has started on return
+   * Stores a part of the leader's snapshot. After the last part, resolves with the message for the core.
    * @throws RefusedError if the transfer cannot start or continue
    */
   async receive(
     peer: NodeId,
     request: SnapshotRequest,
     payloads: readonly Uint8Array[],
-    deliver: (message: MsgSnap) => void,
-  ): Promise<void> {
+  ): Promise<MsgSnap | null> {
     const { id, log } = this.#options
-    const { lifecycle, tasks, core, writes, peers } = this.#parts
+    const { core, writes, peers } = this.#parts
     const { term, offset, last } = request
     if (term < core.status().term) throw new RefusedError('leadership-lost', `Term ${term} has ended`)
     // This bounds the number of snapshots on disk.
@@ -329,9 +330,14 @@ export class Snapshots {
         })
       throw err
     })
-    if (data === null || last === null) return
+    if (data === null || last === null) return null
     const snapshot = { index: last.index, term: last.term, confState: last.confState, data }
-    deliver({ type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot })
+    return { type: 'MsgSnap', from: peer, to: id, term, session: last.session, snapshot }
+  }
+
+  /** Deletes the data of a received snapshot, unless the core has accepted it and its write has started. */
+  async discardIfRejected({ data }: Snapshot): Promise<void> {
+    const { lifecycle, tasks, writes } = this.#parts
     const isAccepted = writes.snapshots.some((accepted) => accepted.data === data)
     if (!isAccepted && !lifecycle.hasStopped()) await tasks.spawn(this.#snapshotter.discard(data))
   }
@@ -346,7 +352,7 @@ export class Snapshots {
     const { tasks, writes, applier } = this.#parts
     const snapshot = writes.snapshotToRestore
     if (snapshot === null || snapshot.index <= applier.index) return
-    // A view of a database may read the very files that a restore replaces.
+    // A snapshot view reads the database's files. If a restore replaced them meanwhile, that snapshot would mix two states.
     const hasOpenView = this.#isTaking && applier.database !== null
     // The entries that the core has already handed out precede the snapshot. If they were applied after the restore, they
     // would change a state that already includes them.
