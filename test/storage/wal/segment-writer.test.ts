@@ -42,6 +42,14 @@ async function logOfLargeSegments(shouldBlock = () => true) {
   return { disk, storage, blocked, calls: recordCalls(disk) }
 }
 
+test('deletes compacted segments without another write', async () => {
+  const { disk, storage } = await logOfLargeSegments(() => false)
+  storage.compact(8)
+  await diskIdle()
+  expect(disk.usedBytes).toBeLessThan(3 * mebibyte)
+  expect(contentsOf(await openOn(disk.durableCopy()))).toBe(contentsOf(storage))
+})
+
 test('does not block writes while segments are deleted', async () => {
   const { storage, blocked } = await logOfLargeSegments()
   storage.compact(8)

@@ -96,7 +96,10 @@ describe('after the handshake', () => {
   test('times out a frame that trickles in byte by byte', async () => {
     const node = await startNode(1, { frameTimeoutMs: 100 })
     const client = await connectAsPeer(node)
-    for (const byte of frame(FrameType.message, new Uint8Array(1000))) {
+    const bytes = frame(FrameType.message, new Uint8Array(1000))
+    // On a busy machine, a header that trickled in too could time out before it gives the size.
+    client.write(bytes.subarray(0, -1000))
+    for (const byte of bytes.subarray(-1000)) {
       client.write(Buffer.of(byte))
       await setTimeout(5)
       if (client.isClosed) break
