@@ -1,4 +1,5 @@
-import { MemSharedStorage } from 'quorate'
+import { MemSharedStorage, MemStorage, RaftNode } from 'quorate'
+import { MemTransport } from 'quorate/testing'
 import { describe, expect } from 'vitest'
 import { ListMachine } from '../support/driver-cluster.ts'
 import { groupNames, hostTest } from '../support/host-cluster.ts'
@@ -206,4 +207,21 @@ describe('leaders', () => {
     await cluster.sleep(5000)
     expect(await b.balanceLeaders()).toEqual({ b: 6, c: 6 })
   })
+})
+
+hostTest('a host and a node that list each other as members report the mismatch', async (cluster) => {
+  const members = { a: 'a', b: 'b' }
+  await cluster.start('a', { members })
+  await RaftNode.start({
+    name: 'b',
+    members,
+    storage: new MemStorage(),
+    transport: new MemTransport(cluster.network, { address: 'b' }),
+    stateMachine: new ListMachine(),
+    clock: cluster.time.createClock(),
+    logger: false,
+  })
+  await cluster.until(() =>
+    cluster.machine('a').logs.some((line) => line.includes('A RaftHost cannot join a cluster of RaftNodes')),
+  )
 })

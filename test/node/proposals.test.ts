@@ -1,4 +1,4 @@
-import { jsonCodec, RefusedError } from 'quorate'
+import { CommandRejectedError, jsonCodec, RefusedError } from 'quorate'
 import { describe, expect } from 'vitest'
 import { encodeErrorResponse } from '../../src/node/cluster/request-envelope.ts'
 import { decodeEnvelope } from '../../src/node/state/envelope.ts'
@@ -51,6 +51,31 @@ describe('a command that the codec cannot decode', () => {
       expect(outcomes).toMatchObject([{ status: 'fulfilled' }, refused, refused, { status: 'fulfilled' }])
       expect(await cluster.converged()).toEqual([1, 2])
     })
+
+  clusterTest('is refused if the codec depends on a Buffer or on alignment', async (cluster) => {
+    for (const command of [
+      {
+        encode: (value: unknown) => Buffer.from(JSON.stringify(value)),
+        decode: (bytes: Uint8Array): unknown => JSON.parse(bytes.toString()),
+      },
+      {
+        encode: () => new Uint8Array(8),
+        decode: (bytes: Uint8Array) => new Float64Array(bytes.buffer, bytes.byteOffset, 1),
+      },
+    ]) {
+      const node = await cluster.bootstrap(1, { codecs: { command } })
+      expect(await outcomeOf(node.propose('a'))).toBe('UsageError')
+      await cluster.stop(1)
+    }
+  })
+
+  clusterTest('fails with the CommandRejectedError of the codec', async (cluster) => {
+    const reject = (): never => {
+      throw new CommandRejectedError('invalid')
+    }
+    await cluster.bootstrap(3, { codecs: { command: { ...json, decode: reject } } })
+    expect(await outcomeOf(cluster.node(2).propose('a'))).toBe('CommandRejectedError')
+  })
 
   clusterTest("is refused alone if only the leader's codec rejects it", async (cluster) => {
     await cluster.bootstrap(3, { codecs })

@@ -47,6 +47,22 @@ clusterTest('an acknowledged request is not applied again', async (cluster) => {
   expect(await cluster.converged()).toEqual(['a', 'b'])
 })
 
+clusterTest(
+  'a command that waits for a retry is not affected by a codec that reuses its buffer',
+  async (cluster) => {
+    const buffer = new Uint8Array(1)
+    const command = {
+      encode: (value: unknown) => buffer.fill(value as number),
+      decode: (bytes: Uint8Array) => bytes[0],
+    }
+    const session = await (
+      await cluster.bootstrap(1, { codecs: { command }, maxPendingEntries: 2 })
+    ).openSession()
+    await Promise.all(range(8).map((i) => session.propose(i)))
+    expect(new Set((await cluster.converged()) as number[])).toEqual(new Set(range(8)))
+  },
+)
+
 clusterTest('closing a session again after an abort closes it', async (cluster) => {
   const node = await cluster.bootstrap(1)
   const session = await node.openSession()

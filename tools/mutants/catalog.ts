@@ -535,8 +535,8 @@ export const fullStackMutants: readonly Mutant[] = [
     id: 'N04',
     description: 'a leader does not count the ticks that it missed during a pause, so its lease outlasts it',
     file: 'src/node/runtime/ticker.ts',
-    find: 'this.#parts.core.leader === id ? 2 * raft.electionTick : Math.ceil(raft.electionTick / 2)',
-    replace: '1',
+    find: '    for (let count = Math.min(overdue, limit); count > 0; count--) core.timing.tick()\n    if (overdue > limit) core.timing.releaseLease()\n',
+    replace: '    core.timing.tick()\n',
   },
   {
     id: 'N05',

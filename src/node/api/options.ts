@@ -205,7 +205,10 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * @defaultValue writes warnings and errors to stderr
    */
   readonly logger?: Logger | false | undefined
-  /** Releases resources such as the storage. Called once after the node has stopped or failed, but not if `start` rejects. */
+  /**
+   * Releases resources such as the storage. Called once after the node has stopped or failed, but not if `start` rejects.
+   * `stop()` waits for it, so it must not wait for `stop()`.
+   */
   readonly onStopped?: (() => void | Promise<void>) | undefined
   /** Advanced options, passed to the underlying `RawNode`. */
   readonly raft?:

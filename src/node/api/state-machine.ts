@@ -161,8 +161,9 @@ export interface Codec<T> {
   /** Encodes a value. The node copies the returned bytes. */
   encode(value: T): Uint8Array
   /**
-   * Decodes a value. The bytes belong to the log: do not retain or modify them. It may throw to reject a command, and is
-   * also called before a command is submitted, so it must have no side effects.
+   * Decodes a value. The bytes belong to the log: do not retain or modify them. They need not be a Buffer, and may start at
+   * any `byteOffset`. It may throw to refuse a command, and is also called before a command is submitted, so it must have no
+   * side effects.
    */
   decode(bytes: Uint8Array): T
 }

@@ -8,7 +8,7 @@
 
 import { memberIds } from '../../core/conf-state.ts'
 import type { NodeId } from '../../core/types.ts'
-import { RefusedError, StateMismatchError, WipedNodeError } from '../api/errors.ts'
+import { RefusedError, StateMismatchError, WipedNodeError, withoutFix } from '../api/errors.ts'
 import type { EventQueue } from '../api/events.ts'
 import type { InitialMember } from '../api/members.ts'
 import type { Cluster, Hello, Identity } from '../cluster/identity.ts'
@@ -168,7 +168,12 @@ export class Formation {
     const { lifecycle, applier, identity, rpc } = this.#parts
     this.#nextHelloAt.set(peer, Infinity)
     const request = { type: 'hello', kind, hello: identity.hello(peer, applier.membership) } as const
-    const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch(() => null)
+    const hello = await rpc.request(peer, request, 4 * electionTimeoutMs).catch((error: unknown) => {
+      // The peer is of another kind. Any other failure is transient.
+      if (error instanceof RefusedError && error.reason === 'invalid-conf-change')
+        this.reportMismatch(peer, withoutFix(error))
+      return null
+    })
     this.#nextHelloAt.set(peer, clock.now() + heartbeatIntervalMs)
     if (hello === null) identity.unreachable(peer)
     else if (!lifecycle.hasStopped()) await this.#receiveHello(peer, hello)

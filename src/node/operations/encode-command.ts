@@ -3,9 +3,13 @@
 import { argumentError, describeCause, unexpectedArgumentError } from '../../core/errors.ts'
 import { isBytes } from '../../core/validate.ts'
 import { isBuiltIn } from '../api/codecs.ts'
+import { CommandRejectedError } from '../api/errors.ts'
 import type { Config } from '../runtime/config.ts'
 
-/** @throws UsageError if the command is `undefined`, is too large, or does not survive the codec */
+/**
+ * @throws UsageError if the command is `undefined`, is too large, or does not survive the codec
+ * @throws CommandRejectedError if the codec throws one
+ */
 export function encodeCommand(
   { codecs, maxCommandBytes }: Config<'codecs' | 'maxCommandBytes'>,
   command: unknown,
@@ -24,8 +28,9 @@ export function encodeCommand(
   // Many codecs validate only in `decode`, as a schema parser does. Once such a command is committed, no node can skip it
   // without risking a different state, so every node would stop when it applies the entry.
   try {
-    if (!isBuiltIn(codec)) codec.decode(bytes)
+    if (!isBuiltIn(codec)) codec.decode(asInLog(bytes))
   } catch (cause) {
+    if (cause instanceof CommandRejectedError) throw cause
     throw argumentError(
       `Cannot propose the command, because the codec cannot decode it: ${describeCause(cause)}`,
       advice,
@@ -34,4 +39,14 @@ export function encodeCommand(
     )
   }
   return bytes
+}
+
+/**
+ * Returns a copy in the form that `apply` must expect: a plain Uint8Array at an unaligned offset. A codec that relies on a
+ * Buffer or on alignment would accept its own output, and then fail on the bytes from the log.
+ */
+function asInLog(bytes: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(1 + bytes.length).subarray(1)
+  copy.set(bytes)
+  return copy
 }

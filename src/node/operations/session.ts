@@ -60,9 +60,11 @@ export class SessionClient {
     this.#id = id
   }
 
-  async propose(command: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
+  async propose(encoded: Uint8Array, context: RequestContext): Promise<Applied<unknown>> {
     if (this.#state !== 'open')
       throw new UsageError('ERR_INVALID_ARGUMENT', `Session ${this.#id} is closed`, 'Open another session')
+    // The codec may reuse its buffer for the next command, while this one waits for a sequence number or a retry.
+    const command = new Uint8Array(encoded)
     const sequence = this.#takeSequence() ?? (await this.#awaitSequence(context))
     try {
       return await this.#submit(sequence, command, context)

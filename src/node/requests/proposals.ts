@@ -8,7 +8,13 @@
 
 import { describeCause } from '../../core/errors.ts'
 import type { EntryId, LogIndex, NodeId, Term } from '../../core/types.ts'
-import { isRetryable, OutcomeUnknownError, RefusedError, withoutFix } from '../api/errors.ts'
+import {
+  CommandRejectedError,
+  isRetryable,
+  OutcomeUnknownError,
+  RefusedError,
+  withoutFix,
+} from '../api/errors.ts'
 import { CommitLatency } from '../api/metrics.ts'
 import type { Peers } from '../cluster/peers.ts'
 import type { RpcClient, RpcResponses } from '../cluster/rpc.ts'
@@ -199,7 +205,9 @@ export class Proposals {
       try {
         if (operation.type === 'command') this.#options.codecs.command.decode(operation.command)
       } catch (error) {
-        undecodable.push([position, describeCause(error).slice(0, maxProblemLength)])
+        // A rejection is an ordinary result when the entry is applied.
+        if (!(error instanceof CommandRejectedError))
+          undecodable.push([position, describeCause(error).slice(0, maxProblemLength)])
       }
     }
     if (undecodable.length > 0) return { undecodable }

@@ -44,7 +44,7 @@ export class Scheduler {
 
   /** Invokes `callback` after the other input of this turn of the event loop. Callbacks run in order, within the budget. */
   defer(callback: () => void): void {
-    if (this.#deferred.push(callback) === 1) this.#clock.defer(this.#onDeferred)
+    if (this.#deferred.push(callback) === 1) this.#clock.defer(this.#runDeferred)
   }
 
   /** Invokes `callback` until it is removed: at each tick, or else once per heartbeat interval, together with all others. */
@@ -60,29 +60,26 @@ export class Scheduler {
     if (this.#timers.delete(callback)) this.#updateTimer()
   }
 
-  readonly #onDeferred = (): void => detached(() => this.#runDeferred())
-  readonly #onTimer = (): void => detached(() => this.#tick())
-
-  #runDeferred(): void {
+  readonly #runDeferred = (): void => {
     const callbacks = this.#deferred
     this.#deferred = []
     this.#budgetMs = timeSliceMs + extraBudgetMs * (callbacks.length - 1)
     let next = 0
-    while (next < callbacks.length && this.hasBudget) callbacks[next++]?.()
+    while (next < callbacks.length && this.hasBudget) detached(callbacks[next++] as () => void)
     if (next === callbacks.length) return
-    if (this.#deferred.length === 0) this.#clock.defer(this.#onDeferred)
+    if (this.#deferred.length === 0) this.#clock.defer(this.#runDeferred)
     // The remaining callbacks precede those of the nodes that have used up the budget.
     this.#deferred = callbacks.slice(next).concat(this.#deferred)
   }
 
-  #tick(): void {
+  readonly #tick = (): void => {
     const now = this.#clock.now()
     this.#isLate = now - (this.#timer?.dueAt ?? now) > this.#tickMs
     this.#timer = null
     const isHeartbeat = now >= this.#heartbeatAt - this.#tickMs / 2
     if (isHeartbeat) this.#heartbeatAt = now + ticksPerHeartbeat * this.#tickMs
     this.#updateTimer()
-    for (const callback of isHeartbeat ? this.#timers : this.#preciseTimers) callback()
+    for (const callback of isHeartbeat ? this.#timers : this.#preciseTimers) detached(callback)
   }
 
   #updateTimer(): void {
@@ -95,6 +92,6 @@ export class Scheduler {
     this.#timer?.cancel()
     this.#timer = isEmpty
       ? null
-      : { dueAt: now + delayMs, cancel: this.#clock.setTimer(delayMs, this.#onTimer) }
+      : { dueAt: now + delayMs, cancel: detached(() => this.#clock.setTimer(delayMs, this.#tick)) }
   }
 }
