@@ -1,4 +1,4 @@
-// The etcd-io/raft worker for `npm run bench:peers`.
+// The etcd-io/raft worker for `npm run bench -- core`.
 module quorate/bench/core/go
 
 go 1.26

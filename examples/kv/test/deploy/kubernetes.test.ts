@@ -118,6 +118,7 @@ test('after the first start, the initial members do not bootstrap a second clust
   )
 })
 
+// This starts more than a dozen processes in turn, which exceeds the default timeout on a loaded machine.
 test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes and a scale-down', async () => {
   const cluster = await createCluster(maxReplicas)
   const [initial, all] = [nodeIds(replicas), nodeIds(maxReplicas)]
@@ -188,4 +189,4 @@ test('loses no acknowledged write in a scale-up, a rolling restart, lost volumes
   for (const id of initial) await expectVoters(id, initial)
   for (const key of ['first', ...writers.flatMap(({ acknowledged }) => acknowledged)])
     expect((await cluster.request(1, 'GET', `/kv/${key}?consistency=local`)).text).toBe(key)
-})
+}, 300_000)
