@@ -70,6 +70,8 @@ export interface MessageObserver {
   identified(id: NodeId): void
   /** Observes a message before it is sent. */
   sent(message: TransportMessage): void
+  /** Observes a message before it is delivered. */
+  received(message: TransportMessage): void
   /** Reports a message from another cluster, just before it is delivered. */
   mustIgnore(message: TransportMessage, invariant: 'ClusterIsolation'): void
 }
@@ -124,6 +126,7 @@ export class SimulatedTransport implements Transport {
         const copy = decodeMessage(bytes)
         const receiver = peer.#endpoint.observer
         if (receiver?.history !== history) receiver?.mustIgnore(copy, 'ClusterIsolation')
+        receiver?.received(copy)
         peer.handler?.receive(copy)
       }
       const arrive = (): void => this.#atPeer(address, to, deliver, lost)

@@ -250,6 +250,12 @@ export class NodeProcess extends Process implements MessageObserver {
     this.computer.readContexts.set(context, this)
   }
 
+  /** A request from before a restart may be forwarded back to its origin, which then forwards it like any other. */
+  received(message: TransportMessage): void {
+    if (message.type === 'MsgReadIndex' && message.from === this.id)
+      this.computer.readContexts.delete(message.context.join())
+  }
+
   /** Fails the run if the node passes this message to its core. */
   mustIgnore(message: TransportMessage, invariant: Invariant): void {
     this.#forbidden.set(message, invariant)
