@@ -320,7 +320,7 @@ export class Replicas {
     )
     watchCatchUp(started)
     const node: AnyNode = RaftNode.from(started)
-    replica.running = { node, ...started }
+    replica.running = Object.assign(started, { node })
     replica.state = 'running'
     try {
       this.#callbacks.onReplicaStarted?.(group, node)

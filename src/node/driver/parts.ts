@@ -103,12 +103,40 @@ export function createParts(
     reads,
   })
 
-  const common = { lifecycle, events, tasks, core, applier, identity, peers, rpc }
-  const snapshots = new Snapshots(config, { ...common, writes, proposals })
-  const formation = new Formation(config, { ...common, proposals, snapshots })
+  const snapshots = new Snapshots(config, {
+    lifecycle,
+    events,
+    tasks,
+    core,
+    applier,
+    identity,
+    peers,
+    rpc,
+    writes,
+    proposals,
+  })
+  const formation = new Formation(config, {
+    lifecycle,
+    events,
+    tasks,
+    core,
+    applier,
+    identity,
+    peers,
+    rpc,
+    proposals,
+    snapshots,
+  })
 
   return {
-    ...common,
+    lifecycle,
+    events,
+    tasks,
+    core,
+    applier,
+    identity,
+    peers,
+    rpc,
     loop,
     writes,
     ticker,

@@ -44,7 +44,7 @@ export async function startNode(config: NodeConfig, createTicker?: CreateTicker)
     describe: () => describeCluster(config, parts),
   })
   driver.start()
-  return { ...parts, config, admin, shutdown }
+  return Object.assign(parts, { config, admin, shutdown })
 }
 
 /** Starts a node that bootstraps or joins its cluster by itself. See `RaftNode.start`. */
