@@ -3,7 +3,6 @@
 import { isRaftError } from '../../../core/errors.ts'
 import { invariants } from '../../../core/invariants.ts'
 import type { Raft } from '../../../core/raft/state.ts'
-import { statusOf } from '../../../core/status.ts'
 import type { NodeId } from '../../../core/types.ts'
 import { JoinError, WipedNodeError } from '../../../node/api/errors.ts'
 import type { Cluster } from '../../../node/cluster/identity.ts'
@@ -291,12 +290,11 @@ export class NodeProcess extends Process implements MessageObserver {
     // A node may take part before `start` resolves: while it joins, or while it checks that no other cluster is running.
     const state = this.node?.status().state
     if (this.#core === null || state === 'starting' || state === 'stopped') return
-    const status = statusOf(this.#core)
     const image = computer.disk.image as LogImage
     this.world.observers.delete(this.#awaitCluster)
     this.history = computer.history
     this.history.storages.set(id, image)
-    this.history.logs.started(id, image, status.confState, status.applied)
+    this.history.logs.started(id, image, this.#core.appliedConfig, this.#core.log.applied)
   }
 
   #listen(node: SimulatedNode): void {
