@@ -80,6 +80,7 @@ export type { StopOptions } from './node/operations/call-options.ts'
 export type {
   CallOptions,
   Codecs,
+  AutopilotOptions,
   BootstrapOptions,
   RaftNodeOptions,
   SnapshotPolicy,

@@ -86,6 +86,21 @@ export interface SnapshotPolicy {
   readonly maxRetainedBytes?: number | undefined
 }
 
+/** Controls how the leader replaces dead members. Use the same values on all members. */
+export interface AutopilotOptions {
+  /**
+   * The time after which a voter that is silent or cannot serve is exchanged for a learner, in milliseconds. May be
+   * `Infinity`.
+   * @defaultValue ten times `electionTimeoutMs`
+   */
+  readonly voterTimeoutMs?: number | undefined
+  /**
+   * The time after which a silent learner is removed, in milliseconds. It rejoins by itself if it returns. May be `Infinity`.
+   * @defaultValue 24 hours
+   */
+  readonly removalTimeoutMs?: number | undefined
+}
+
 /** Options of {@link RaftNode.start}. */
 export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
   /**
@@ -106,6 +121,12 @@ export interface RaftNodeOptions<Command, Result, Query, QueryResult> {
    * @defaultValue 'voter'
    */
   readonly role?: 'voter' | 'learner' | undefined
+  /**
+   * With `name`: the leader keeps three or five voters, exchanges a dead voter for a learner, and removes dead learners.
+   * With `false`, every member whose `role` is `'voter'` votes, and only the application removes members.
+   * @defaultValue see {@link AutopilotOptions}
+   */
+  readonly autopilot?: AutopilotOptions | false | undefined
   /**
    * How long a new node keeps trying to join, in milliseconds. May be `Infinity`.
    * @defaultValue 30_000
@@ -247,6 +268,7 @@ export interface ResolvedNodeOptions extends Defined<
     | 'name'
     | 'members'
     | 'join'
+    | 'autopilot'
     | 'stateMachine'
     | 'storage'
     | 'bootstrap'
@@ -262,6 +284,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly seeds: readonly string[]
   /** Whether the node has chosen its own id, and may choose another for as long as it is not part of a cluster. */
   readonly choosesId: boolean
+  /** `null` if it is turned off, or the node was started with an `id`. */
+  readonly autopilot: Defined<AutopilotOptions> | null
   readonly log: Log
   readonly stateMachine: AnyStateMachine
   readonly storage: AsyncStorage
@@ -287,6 +311,7 @@ const defaults = () => ({
   members: null,
   join: null,
   role: 'voter' as const,
+  autopilot: {},
   joinTimeoutMs: 30_000,
   id: null,
   stateMachine: undefined,
@@ -369,6 +394,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
     ...placement,
     storage: toAsyncStorage(options.storage),
     choosesId: name !== null,
+    autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
     log,
     codecs: resolveCodecs(options.codecs),
     snapshots: resolveSnapshotPolicy(options.snapshots),
@@ -418,6 +444,8 @@ function resolveId(input: AnyOptions): Placement {
   assertNodeId(id)
   for (const option of ['members', 'join', 'role'] as const)
     if (input[option] !== undefined) throw new OptionsError(option, 'omitted without `name`', input[option])
+  if (input.autopilot !== undefined && input.autopilot !== false)
+    throw new OptionsError('autopilot', 'omitted without `name`', input.autopilot)
   return {
     id,
     seeds: [],
@@ -481,6 +509,18 @@ export function resolveCodecs(codecs: Partial<Codecs<unknown, unknown>>): Codecs
   assertMethods('codecs.command', command, ['encode', 'decode'])
   assertMethods('codecs.result', result, ['encode', 'decode'])
   return { command, result }
+}
+
+function resolveAutopilot(
+  input: AutopilotOptions | false,
+  electionTimeoutMs: number,
+): Defined<AutopilotOptions> | null {
+  if (input === false) return null
+  const initial = { voterTimeoutMs: 10 * electionTimeoutMs, removalTimeoutMs: 24 * 3_600_000 }
+  assertKnownOptions('autopilot', input, Object.keys(initial))
+  const autopilot = withDefaults(input, () => initial)
+  for (const [option, value] of Object.entries(autopilot)) assertPositive(`autopilot.${option}`, value)
+  return autopilot
 }
 
 function resolveSnapshotPolicy(input: SnapshotPolicy | false): Defined<SnapshotPolicy> {

@@ -32,6 +32,8 @@ interface Environment {
   readonly assertCanLead: () => void
   /** Throws to refuse a membership change that the application has requested. */
   readonly assertCanChangeMembership: (change: unknown) => void
+  /** Returns whether the leader may remove a learner that has been silent for `autopilot.removalTimeoutMs`. */
+  readonly canEvict: (member: Member) => boolean | Promise<boolean>
   readonly phrases: Phrases
 }
 
@@ -65,6 +67,7 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     addressOf: ({ address }) => address,
     assertCanLead() {},
     assertCanChangeMembership() {},
+    canEvict: () => true,
     phrases: {
       bootstrapping: 'bootstrapping a new cluster',
       removed: ['warn', 'this node has been removed from the cluster and refuses all requests'],
