@@ -111,6 +111,17 @@ describe('changeMembership', () => {
     await (await cluster.restart(1)).changeMembership({ remove: 2 }, { expectedConfIndex })
   })
 
+  clusterTest('a learner is promoted only once it has restored the snapshot', async (cluster) => {
+    const leader = await cluster.bootstrap(1)
+    await cluster.start(2)
+    cluster.host(2).machine.restore = () => cluster.sleep(5000)
+    const change = track(leader.changeMembership({ add: 2 }, { timeoutMs: 10_000 }))
+    await cluster.sleep(4900)
+    expect(leader.status().confState).toMatchObject({ voters: [1], learners: [2] })
+    await cluster.until(() => change.outcome !== 'pending')
+    expect(leader.status().confState.voters).toEqual([1, 2])
+  })
+
   for (const [role, id] of [
     ['leader', 1],
     ['follower', 2],

@@ -123,6 +123,7 @@ describe('fuzzing', () => {
     // The last two may cause an election, after which `term` is out of date.
     return [
       { type: 'propose', term },
+      { type: 'applied', index: 1 },
       { type: 'readyToLead', index: 1 },
       {
         type: 'changeMembership',

@@ -51,6 +51,8 @@ export type RpcRequest =
   /** Appends the payloads as entries, if the recipient is the leader of `term`. */
   | { readonly type: 'propose'; readonly term: Term }
   | SnapshotRequest
+  /** Responds once the recipient has applied `index`. */
+  | { readonly type: 'applied'; readonly index: LogIndex }
   /** Responds once the recipient has applied `index` and could take over as leader. */
   | { readonly type: 'readyToLead'; readonly index: LogIndex }
   | { readonly type: 'transferLeadership'; readonly target: NodeId | null; readonly timeoutMs: number }
@@ -70,6 +72,7 @@ export interface RpcResponses {
     | { readonly index: LogIndex }
     | { readonly undecodable: readonly (readonly [position: number, problem: string])[] }
   snapshot: null
+  applied: null
   readyToLead: null
   /** The new leader. */
   transferLeadership: NodeId
@@ -103,6 +106,7 @@ export const nodeRequests: RequestTable<RpcRequest> = {
       isUint(transfer) && isUint(term) && isUint(offset) && (last === null || isConfAtIndex(last)),
     response: isNull,
   },
+  applied: { request: ({ index }) => isUint(index), response: isNull },
   readyToLead: { request: ({ index }) => isUint(index), response: isNull },
   transferLeadership: {
     request: ({ target, timeoutMs }) => (target === null || isNodeId(target)) && isTimeout(timeoutMs),

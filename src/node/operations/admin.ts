@@ -352,20 +352,41 @@ export class Admin {
   /**
    * Waits for a learner in rounds, each of which replicates the entries that existed at its start. The learner has caught
    * up after a round that was shorter than an election timeout (thesis §4.2.1).
+   *
+   * A round ends only when the learner confirms that it has also applied the entries. It acknowledges a snapshot as soon as
+   * that is stored, and the restore may then take minutes or fail. If it had replaced a voter by then, the cluster would have
+   * one copy of the state fewer than it appears to have.
    */
   async #catchUp(learner: NodeId, context: RequestContext): Promise<void> {
-    const { core, tasks } = this.#parts
+    const { core, tasks, applier, rpc } = this.#parts
     const { clock, electionTimeoutMs } = this.#options
-    let round = { target: core.status().lastIndex, start: clock.now() }
+    const newRound = () => ({ target: core.status().lastIndex, applied: applier.index, start: clock.now() })
+    let round = newRound()
+    let confirmed: LogIndex = 0
+    let askAt = -Infinity
+    const ask = async (index: LogIndex): Promise<void> => {
+      askAt = Infinity
+      try {
+        await rpc.request(learner, { type: 'applied', index }, 3 * electionTimeoutMs)
+        confirmed = index
+        askAt = -Infinity
+      } catch {
+        askAt = clock.now() + electionTimeoutMs / 4
+      }
+      tasks.wake()
+    }
     const hasCaughtUp = (): boolean => {
       this.#assertLeader()
-      const { progress, lastIndex } = core.status()
-      const match = progress.find(({ id }) => id === learner)?.match
+      const match = core.status().progress.find(({ id }) => id === learner)?.match
       if (match === undefined)
         throw this.#refusal('invalid-conf-change', `Node ${this.#nameOf(learner)} is not a member`)
       if (match < round.target) return false
+      if (confirmed < round.applied) {
+        if (clock.now() >= askAt) void ask(round.applied)
+        return false
+      }
       const duration = clock.now() - round.start
-      round = { target: lastIndex, start: clock.now() }
+      round = newRound()
       return duration < electionTimeoutMs
     }
     await tasks.until(hasCaughtUp, context, (cancellation) =>

@@ -69,6 +69,7 @@ export class RpcServer {
       this.#driver.receiveSnapshot(message)
       return snapshots.discardIfRejected(message.snapshot).then(() => null)
     }
+    if (request.type === 'applied') return succession.confirmApplied(request.index).then(() => null)
     if (request.type === 'readyToLead') return succession.confirmReady(request.index).then(() => null)
     if (!lifecycle.isServing || !isMember(applier.membership.confState, peer))
       throw new RefusedError(

@@ -69,13 +69,22 @@ export class Succession {
   }
 
   /**
+   * Resolves once this node has applied `index`.
+   * @throws RefusedError if that takes more than two election timeouts
+   */
+  async confirmApplied(index: LogIndex): Promise<void> {
+    const { tasks, reads } = this.#parts
+    await reads.barrier(index, tasks.context(2 * this.#options.electionTimeoutMs))
+  }
+
+  /**
    * Resolves once this node has applied `index` and could take over.
    * @throws RefusedError if it cannot
    */
   async confirmReady(index: LogIndex): Promise<void> {
     const { id, electionTimeoutMs, assertCanLead } = this.#options
-    const { lifecycle, tasks, writes, peers, reads } = this.#parts
-    await reads.barrier(index, tasks.context(2 * electionTimeoutMs))
+    const { lifecycle, writes, peers } = this.#parts
+    await this.confirmApplied(index)
     assertCanLead()
     lifecycle.assertServing()
     if (writes.snapshots.length > 0 || (writes.age ?? 0) >= electionTimeoutMs)
