@@ -7,7 +7,6 @@ import type { Multiplexer } from './multiplexer.ts'
 import { forEachConcurrently, type Replicas } from './replicas.ts'
 import type { BalanceRequest, LeaderReport, Transfer } from './requests.ts'
 
-const maxConcurrentTransfers = 64
 /** A transfer may fail, or an election may intervene. */
 const maxRounds = 3
 
@@ -68,13 +67,17 @@ export class Balancer {
 
   async #execute(transfers: readonly Transfer[], context: RequestContext): Promise<LeaderReport> {
     const { name, clock } = this.#catalog.config
-    await forEachConcurrently(transfers, maxConcurrentTransfers, async ({ group, to }) => {
-      const running = this.#replicas.all.get(group)?.running ?? null
-      if (running === null || clock.now() >= context.deadline || context.signal?.aborted === true) return
-      const target = findMember(running.applier.membership, to)
-      // The next round plans another transfer.
-      if (target !== undefined) await running.admin.transferAsLeader(target.id, context).catch(() => {})
-    })
+    await forEachConcurrently(
+      transfers,
+      this.#replicas.limits.maxConcurrentTransfers,
+      async ({ group, to }) => {
+        const running = this.#replicas.all.get(group)?.running ?? null
+        if (running === null || clock.now() >= context.deadline || context.signal?.aborted === true) return
+        const target = findMember(running.applier.membership, to)
+        // The next round plans another transfer.
+        if (target !== undefined) await running.admin.transferAsLeader(target.id, context).catch(() => {})
+      },
+    )
     const groups: LeaderReport['groups'][number][] = []
     for (const { group, id: self, running } of this.#replicas.all.values()) {
       if (running?.core.leader !== self) continue

@@ -8,11 +8,13 @@ import type { ResolvedNodeOptions } from '../node/api/options.ts'
 import { type Config, type NodeConfig, standalone } from '../node/runtime/config.ts'
 import { createSnapshotSlots } from '../node/runtime/slots.ts'
 import { Budget } from './budget.ts'
+import type { HostLimits } from './limits.ts'
 import { Pacer } from './pacer.ts'
 
 /** The configuration that all replicas of a host share. */
 export interface HostConfig extends NodeConfig {
   readonly quiesceAfterMs: number
+  readonly limits: HostLimits
   readonly pacer: Pacer
   /** The bytes of the proposals of all groups that are not applied yet. */
   readonly pendingBytes: Budget
@@ -29,7 +31,7 @@ export const hostLogFormat: LogFormat = {
 }
 
 export function hostConfig(
-  options: ResolvedNodeOptions,
+  options: ResolvedNodeOptions & { readonly limits: HostLimits },
   limits: {
     readonly quiesceAfterMs: number
     readonly maxSnapshots: number
@@ -42,13 +44,12 @@ export function hostConfig(
     ...config,
     kind: 'RaftHost',
     quiesceAfterMs: limits.quiesceAfterMs,
-    pacer: new Pacer(config.scheduler),
+    limits: options.limits,
+    pacer: new Pacer(config.scheduler, options.limits),
     pendingBytes,
     seeds: [],
     choosesId: false,
     snapshotSlots: createSnapshotSlots(limits.maxSnapshots),
-    // The transfers share a window with the entries of all groups.
-    maxSnapshotChunkBytes: 256 * 1024,
     proposalQuota: {
       reserve(held, size) {
         if (!pendingBytes.reserve(held, size))
@@ -73,7 +74,7 @@ export function catalogConfig(options: ResolvedNodeOptions, host: HostConfig): N
     ...config,
     kind: host.kind,
     scheduler: host.scheduler,
-    maxSnapshotChunkBytes: host.maxSnapshotChunkBytes,
+    limits: host.limits,
     log: (level, message, fields) => host.log(level, `catalog: ${message}`, fields),
     phrases: {
       ...config.phrases,

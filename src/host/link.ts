@@ -45,6 +45,8 @@ export interface LinkOptions {
   readonly timeoutTicks: number
   /** A batch is sent once it has this size. */
   readonly batchBytes: number
+  readonly windowBytes: number
+  readonly maxQueuedBytes: number
 }
 
 interface Batch {
@@ -56,8 +58,6 @@ interface Batch {
 /** The first byte of an item in a batch. */
 export const itemType = { message: 0, quiesce: 1, stopped: 2 } as const
 
-const windowBytes = 4 * 2 ** 20
-const maxQueuedBytes = 64 * 2 ** 20
 /** Each request counts as at least this much, which bounds the number in flight. */
 const minRequestBytes = 2048
 const keepalivesPerTimeout = 5
@@ -78,7 +78,7 @@ export class Link {
   readonly #inFlight = new Set<Batch>()
   #urgent: ByteWriter | null = null
   readonly #queues = new Map<NodeId, { readonly items: BulkItem[]; bytes: number }>()
-  readonly #budget = new Budget(maxQueuedBytes)
+  readonly #budget: Budget
   #windowUsed = 0
   #isFlushScheduled = false
   readonly #sent = { sentMessages: 0, sentBatches: 0, sentBytes: 0 }
@@ -86,6 +86,7 @@ export class Link {
   constructor(options: LinkOptions) {
     this.#options = options
     this.#epoch = options.initialEpoch
+    this.#budget = new Budget(options.maxQueuedBytes)
   }
 
   get isUp(): boolean {
@@ -166,7 +167,7 @@ export class Link {
   readonly #flush = (): void => {
     this.#isFlushScheduled = false
     this.#flushUrgent()
-    while (this.#queues.size > 0 && this.#windowUsed < windowBytes) this.#flushBulk()
+    while (this.#queues.size > 0 && this.#windowUsed < this.#options.windowBytes) this.#flushBulk()
   }
 
   #flushUrgent(): void {
@@ -184,7 +185,7 @@ export class Link {
     while (
       this.#queues.size > 0 &&
       size < this.#options.batchBytes &&
-      this.#windowUsed + size < windowBytes
+      this.#windowUsed + size < this.#options.windowBytes
     ) {
       const item = this.#dequeue()
       this.#sent.sentMessages++

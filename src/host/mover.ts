@@ -12,7 +12,6 @@ import type { Catalog, CatalogCommand, Group, Replica } from './catalog.ts'
 import type { Multiplexer } from './multiplexer.ts'
 import type { Replicas, RunningReplica } from './replicas.ts'
 
-const maxConcurrentSteps = 16
 /** A step that takes this many election timeouts gives its turn to another group. A snapshot transfer continues. */
 const stepTimeouts = 10
 
@@ -44,7 +43,7 @@ export class Mover {
       if (group !== undefined && group !== catalog.groups.get(name)) controller.abort()
     for (const [name, time] of this.#retryAt) if (time <= now) this.#retryAt.delete(name)
     for (const name of catalog.moving) {
-      if (this.#steps.size >= maxConcurrentSteps) return
+      if (this.#steps.size >= this.#replicas.limits.maxConcurrentMoveSteps) return
       const running = this.#replicas.all.get(name)?.running ?? null
       if (running === null || running.core.leader !== running.node.id) continue
       if (

@@ -65,7 +65,7 @@ export class Multiplexer {
   constructor(options: HostConfig) {
     this.#options = options
     this.#transport = options.transport
-    this.#batchBytes = Math.min(256 * 1024, Math.floor(options.maxMessageBytes / 8))
+    this.#batchBytes = Math.min(options.limits.linkBatchBytes, Math.floor(options.maxMessageBytes / 8))
   }
 
   /** The limit for one message or request of a node. It may be added to a batch that is almost full. */
@@ -210,6 +210,8 @@ export class Multiplexer {
       initialEpoch: randomId(random),
       timeoutTicks: Math.ceil(raft.electionTick / raft.heartbeatTick),
       batchBytes: this.#batchBytes,
+      windowBytes: this.#options.limits.linkWindowBytes,
+      maxQueuedBytes: this.#options.limits.maxLinkQueueBytes,
     })
     this.#links.set(host, link)
     return link

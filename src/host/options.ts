@@ -4,6 +4,7 @@ import { argumentError, describeValue, OptionsError } from '../core/errors.ts'
 import { resolveOptions } from '../core/options.ts'
 import type { NodeId } from '../core/types.ts'
 import { assertInteger, assertMethods, assertPositive, isObject } from '../core/validate.ts'
+import { internalsOf } from '../node/api/internals.ts'
 import { createLog } from '../node/api/logger.ts'
 import {
   assertKnownOptions,
@@ -18,6 +19,7 @@ import { MemStorage } from '../storage/mem-storage.ts'
 import type { SharedStorage } from '../storage/storage.ts'
 import { Catalog } from './catalog.ts'
 import { catalogConfig, hostConfig, type HostConfig, hostLogFormat } from './config.ts'
+import { defaultHostLimits } from './limits.ts'
 
 /**
  * Options of {@link RaftHost.start}. `members`, `join`, `role` and `joinTimeoutMs` make the host a member of the catalog, as
@@ -170,7 +172,11 @@ export function resolveHostOptions(input: AnyHostOptions): ResolvedHostOptions {
     maxPendingBytes: undefined,
   })
   const host = hostConfig(
-    { ...replica, log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat) },
+    {
+      ...replica,
+      limits: { ...defaultHostLimits, ...internalsOf(input).limits },
+      log: createLog(input.name, replica.clock, input.logger ?? undefined, hostLogFormat),
+    },
     {
       quiesceAfterMs: quiesceAfterMs ?? 3 * replica.heartbeatIntervalMs,
       maxSnapshots: maxConcurrentSnapshots,

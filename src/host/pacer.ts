@@ -6,24 +6,23 @@
  */
 
 import type { Scheduler } from '../node/runtime/scheduler.ts'
-
-/** The number of ticking replicas above which only the minimum is resumed. */
-const maxTicking = 500
-/** The minimum guarantees progress on a host whose groups are all busy. */
-const resumesPerTick = { min: 2, max: 25 }
+import type { HostLimits } from './limits.ts'
 
 export class Pacer {
   readonly #scheduler: Scheduler
+  readonly #limits: HostLimits
   readonly #queue = new Set<() => void>()
 
-  constructor(scheduler: Scheduler) {
+  constructor(scheduler: Scheduler, limits: HostLimits) {
+    this.#limits = limits
     this.#scheduler = scheduler
   }
 
   /** The number of replicas that may be resumed or created in this tick. */
   get allowance(): number {
     const { isLate, size } = this.#scheduler
-    return Math.max(resumesPerTick.min, Math.min(resumesPerTick.max, isLate ? 0 : maxTicking - size))
+    const { minResumesPerTick, maxResumesPerTick, maxTickingReplicas } = this.#limits
+    return Math.max(minResumesPerTick, Math.min(maxResumesPerTick, isLate ? 0 : maxTickingReplicas - size))
   }
 
   /** Invokes `callback` once, at a tick whose allowance permits it. */

@@ -65,6 +65,10 @@ export class Replicas {
     this.#onStorageFailure = onStorageFailure
   }
 
+  get limits(): HostConfig['limits'] {
+    return this.#options.limits
+  }
+
   get all(): ReadonlyMap<string, Readonly<LocalReplica>> {
     return this.#replicas
   }
@@ -92,7 +96,7 @@ export class Replicas {
     // All hosts resume their replicas in this order, so that the members of a group are awake at the same time.
     const replicas = [...this.#replicas.values()].sort((a, b) => a.id - b.id)
     const { clock, electionTimeoutMs } = this.#options
-    await forEachConcurrently(replicas, 32, async ({ group }) => {
+    await forEachConcurrently(replicas, this.limits.maxConcurrentStarts, async ({ group }) => {
       // A replica that takes long to load does not delay the host.
       await settlesWithin(clock, electionTimeoutMs, this.synchronize(group))
       await new Promise<void>((resolve) => clock.defer(resolve))

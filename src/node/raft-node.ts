@@ -321,7 +321,11 @@ export class RaftNode<Command, Result, Query = void, QueryResult = never> implem
     await reads.barrier(readTarget(options), this.#begin(options, readOptions))
     yield* snapshots.export(context, ({ index, term }, data) => {
       const { clusterId } = identity
-      return encodeBackup({ clusterId, index, term, createdAt: config.clock.wallTime() }, data)
+      return encodeBackup(
+        { clusterId, index, term, createdAt: config.clock.wallTime() },
+        data,
+        config.limits.backupFrameBytes,
+      )
     })
   }
 

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { ByteReader, ByteWriter } from '../../src/codec/bytes.ts'
 import { itemType, Link } from '../../src/host/link.ts'
+import { defaultHostLimits } from '../../src/host/limits.ts'
 import { Pacer } from '../../src/host/pacer.ts'
 import { Scheduler } from '../../src/node/runtime/scheduler.ts'
 import { VirtualTime } from '../../src/sim/env/virtual-clock.ts'
@@ -12,6 +13,8 @@ function createLink() {
   const batches: { senders: number[]; isUrgent: boolean; respond: () => void }[] = []
   const state = { interruptions: 0, failed: [] as number[] }
   const link = new Link({
+    windowBytes: defaultHostLimits.linkWindowBytes,
+    maxQueuedBytes: defaultHostLimits.maxLinkQueueBytes,
     send: (body, _, isUrgent) =>
       new Promise((resolve) => {
         const reader = new ByteReader(body)
@@ -107,7 +110,7 @@ describe('Scheduler', () => {
   test('paces callbacks, and slows down while many replicas are awake', async () => {
     const time = new VirtualTime()
     const scheduler = new Scheduler(time.createClock(), 20)
-    const pacer = new Pacer(scheduler)
+    const pacer = new Pacer(scheduler, defaultHostLimits)
     let awake = 0
     for (let i = 0; i < 5000; i++)
       pacer.add(() => {

@@ -19,6 +19,7 @@ import type { Transport } from '../../transport/transport.ts'
 import { promiseTry } from '../util/async.ts'
 import { type Clock, systemClock, systemRandom, ticksPerHeartbeat } from '../util/clock.ts'
 import { jsonCodec } from './codecs.ts'
+import { defaultLimits, type Internals, internalsOf, type Limits } from './internals.ts'
 import { createLog, type Log, type Logger } from './logger.ts'
 import { type InitialMember, isAddresses, isMemberName } from './members.ts'
 import {
@@ -300,6 +301,8 @@ export interface ResolvedNodeOptions extends Defined<
   readonly tickMs: number
   /** The transport's limit, or 1 GiB if it has none. */
   readonly maxMessageBytes: number
+  readonly limits: Limits
+  readonly observe: Internals['observe']
 }
 
 const MIB = 1024 * 1024
@@ -389,9 +392,13 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
   const raft = resolveRaftOptions(options.raft, maxMessageBytes)
   const placement = name === null ? resolveId(input) : resolveName(name, input)
   const log = createLog(name ?? String(placement.id), options.clock, options.logger ?? undefined)
+  const { limits: overrides, observe } = internalsOf(input)
+  const limits = { ...defaultLimits, ...overrides }
   return {
     ...options,
     ...placement,
+    limits,
+    observe,
     storage: toAsyncStorage(options.storage),
     choosesId: name !== null,
     autopilot: resolveAutopilot(name !== null && options.autopilot, electionTimeoutMs),
@@ -407,8 +414,7 @@ export function resolveNodeOptions(input: AnyOptions): ResolvedNodeOptions {
       heartbeatTick: ticksPerHeartbeat,
       readOnly: options.leases ? 'lease-based' : 'safe',
       maxUncommittedSize: options.maxPendingBytes,
-      // A backlog stays in the storage, from which the core reads this much at a time.
-      maxCommittedSizePerReady: 4 * MIB,
+      maxCommittedSizePerReady: limits.maxCommittedBytesPerReady,
       asyncStorageWrites: true,
       // MsgProp has no response and no term, so a lost one could not be retried safely.
       disableProposalForwarding: true,

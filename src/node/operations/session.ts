@@ -8,7 +8,6 @@ import type { Config } from '../runtime/config.ts'
 import { refusalError, type RequestContext } from '../runtime/waiters.ts'
 import type { Applied } from '../state/applier.ts'
 import type { SessionId } from '../state/envelope.ts'
-import { maxResultsPerSession } from '../state/session-table.ts'
 
 /**
  * Proposes commands exactly once. It numbers them, retries them until they are applied, and acknowledges their results.
@@ -38,7 +37,7 @@ export interface Session<Command, Result> extends AsyncDisposable {
   close(options?: CallOptions): Promise<void>
 }
 
-type Options = Config<'clock' | 'tickMs' | 'electionTimeoutMs'>
+type Options = Config<'clock' | 'tickMs' | 'electionTimeoutMs' | 'limits'>
 type Parts = Pick<AllParts, 'tasks' | 'proposals'>
 
 /** Numbers the commands of one session. */
@@ -121,7 +120,7 @@ export class SessionClient {
 
   /** Returns `null` if the cluster could not cache another result without discarding one that may be needed. */
   #takeSequence(): number | null {
-    if (this.#nextSequence - this.#acknowledged() > maxResultsPerSession) return null
+    if (this.#nextSequence - this.#acknowledged() > this.#options.limits.maxResultsPerSession) return null
     this.#pending.add(this.#nextSequence)
     return this.#nextSequence++
   }
@@ -132,7 +131,10 @@ export class SessionClient {
     this.#waiting.add(grant)
     try {
       return await this.#parts.tasks.race(granted, context, (cancellation) =>
-        refusalError(`The session has ${maxResultsPerSession} commands in flight`, cancellation),
+        refusalError(
+          `The session has ${this.#options.limits.maxResultsPerSession} commands in flight`,
+          cancellation,
+        ),
       )
     } catch (error) {
       if (!this.#waiting.delete(grant)) this.#release(await granted)

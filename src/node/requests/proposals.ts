@@ -70,6 +70,7 @@ type Options = Config<
   | 'maxPendingBytes'
   | 'maxMessageBytes'
   | 'proposalQuota'
+  | 'limits'
 >
 
 interface Parts {
@@ -83,8 +84,6 @@ interface Parts {
   readonly rpc: RpcClient
 }
 
-const maxBatchEntries = 1024
-const maxBatchBytes = 4 * 1024 * 1024
 /** Keeps the response small if every command of a batch is undecodable. */
 const maxProblemLength = 200
 
@@ -267,9 +266,9 @@ export class Proposals {
 
   /** Removes at least one proposal from the queue, for submission to `leader`. */
   #takeBatch(leader: NodeId, term: Term): Submission {
-    const { maxPendingEntries, maxMessageBytes } = this.#options
-    const maxEntries = Math.min(maxBatchEntries, maxPendingEntries)
-    const maxBytes = Math.min(maxBatchBytes, maxMessageBytes / 4)
+    const { maxPendingEntries, maxMessageBytes, limits } = this.#options
+    const maxEntries = Math.min(limits.maxProposalBatchEntries, maxPendingEntries)
+    const maxBytes = Math.min(limits.maxProposalBatchBytes, maxMessageBytes / 4)
     const proposals: Proposal[] = []
     const submission: Submission = { proposals, leader, term, index: null, snapshotIndex: 0 }
     let bytes = 0

@@ -30,7 +30,7 @@ interface Read extends Waiter {
   readonly execute: () => void
 }
 
-type Options = Config<'clock' | 'random' | 'electionTimeoutMs'>
+type Options = Config<'clock' | 'random' | 'electionTimeoutMs' | 'limits'>
 
 interface Parts {
   readonly lifecycle: Lifecycle
@@ -39,8 +39,6 @@ interface Parts {
   readonly ticker: Pick<Ticker, 'recordActivity'>
   readonly applier: Pick<Applier, 'index' | 'query' | 'isReadable' | 'hasRunningQueries'>
 }
-
-const maxReadsPerSlice = 1024
 
 export class Reads {
   readonly #options: Options
@@ -159,7 +157,8 @@ export class Reads {
     for (const [index, reads] of this.#confirmed) {
       if (index > applied) continue
       for (const read of reads) {
-        if (count++ > 0 && (count > maxReadsPerSlice || clock.now() >= deadline)) return false
+        if (count++ > 0 && (count > this.#options.limits.maxReadsPerSlice || clock.now() >= deadline))
+          return false
         read.execute()
       }
     }

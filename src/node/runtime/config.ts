@@ -14,7 +14,6 @@ interface Environment {
   readonly scheduler: Scheduler
   readonly latencies: Latencies
   readonly snapshotSlots: SnapshotSlots
-  readonly maxSnapshotChunkBytes: number
   /** Limits the bytes of pending proposals, in addition to `maxPendingBytes`. `held` is this node's share. */
   readonly proposalQuota: {
     /** @throws RefusedError if the bytes are not available */
@@ -61,7 +60,6 @@ export function standalone(options: ResolvedNodeOptions): NodeConfig {
     scheduler: new Scheduler(options.clock, options.tickMs),
     latencies: createLatencies(),
     snapshotSlots: createSnapshotSlots(Infinity),
-    maxSnapshotChunkBytes: 1024 * 1024,
     proposalQuota: { reserve() {}, release() {} },
     watchesPeers: true,
     addressOf: ({ address }) => address,

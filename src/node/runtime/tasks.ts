@@ -6,7 +6,7 @@ import type { Lifecycle } from './lifecycle.ts'
 import type { Loop } from './loop.ts'
 import { type Cancellation, type RequestContext, Waiters } from './waiters.ts'
 
-type Options = Config<'clock' | 'electionTimeoutMs'>
+type Options = Config<'clock' | 'electionTimeoutMs' | 'limits'>
 type ToError = (cancellation: Cancellation) => Error
 
 /** Nothing here sets a timer of its own. The driver calls `evaluate` after each pass, and `expire` when its timer fires. */
@@ -141,8 +141,8 @@ export class Tasks {
   }
 
   #expireRequests(explain: () => string | null): void {
-    const { clock } = this.#options
-    this.#isExpiring = !this.requests.expire(clock.now(), explain())
+    const { clock, limits } = this.#options
+    this.#isExpiring = !this.requests.expire(clock.now(), explain(), limits.maxTimeoutsPerTurn)
     if (this.#isExpiring) clock.defer(() => this.#expireRequests(explain))
   }
 }

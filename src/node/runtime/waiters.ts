@@ -52,9 +52,6 @@ export function abortCancellation(signal: AbortSignal): Cancellation {
   return { reason: 'aborted', message: 'the signal was aborted', cause: signal.reason }
 }
 
-/** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
-const maxExpiredPerCall = 250
-
 /** Cancels requests when they time out or their signal is aborted. Deadlines are polled, which saves a timer per request. */
 export class Waiters {
   readonly #waiters = new Set<Waiter>()
@@ -108,10 +105,10 @@ export class Waiters {
   }
 
   /**
-   * Cancels a limited number of the requests whose deadline has passed. Returns false if some remain.
+   * Cancels up to `limit` of the requests whose deadline has passed. Returns false if some remain.
    * @param explanation - a known cause of delays, to include in the errors
    */
-  expire(now: number, explanation: string | null = null): boolean {
+  expire(now: number, explanation: string | null = null, limit: number = Infinity): boolean {
     if (now < this.#earliest) return true
     const suffix = explanation === null ? '' : ` (${explanation})`
     let expired = 0
@@ -119,7 +116,7 @@ export class Waiters {
     for (const waiter of this.#waiters) {
       const { deadline, timeoutMs } = waiter.context
       if (deadline > now) this.#earliest = Math.min(this.#earliest, deadline)
-      else if (expired++ < maxExpiredPerCall)
+      else if (expired++ < limit)
         waiter.cancel({ reason: 'timeout', message: `timed out after ${Math.round(timeoutMs)} ms${suffix}` })
       else {
         this.#earliest = -Infinity

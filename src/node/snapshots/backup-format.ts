@@ -29,7 +29,11 @@ const magic = 'QRTB'
 const version = 1
 const maxFrameBytes = 256 * 1024
 
-export async function* encodeBackup(info: BackupInfo, data: Chunks): AsyncGenerator<Uint8Array> {
+export async function* encodeBackup(
+  info: BackupInfo,
+  data: Chunks,
+  frameBytes: number = maxFrameBytes,
+): AsyncGenerator<Uint8Array> {
   let crc = 0
   const frame = (payload: Uint8Array): Uint8Array => {
     crc = crc32(payload, crc)
@@ -42,8 +46,8 @@ export async function* encodeBackup(info: BackupInfo, data: Chunks): AsyncGenera
   yield Uint8Array.of(...encodeText(magic), version)
   yield frame(encodeText(JSON.stringify(info)))
   for await (const chunk of data)
-    for (let offset = 0; offset < chunk.length; offset += maxFrameBytes)
-      yield frame(chunk.subarray(offset, offset + maxFrameBytes))
+    for (let offset = 0; offset < chunk.length; offset += frameBytes)
+      yield frame(chunk.subarray(offset, offset + frameBytes))
   yield frame(new Uint8Array())
 }
 

@@ -16,7 +16,7 @@ export type TransferOptions = Config<
   | 'electionTimeoutMs'
   | 'snapshotSlots'
   | 'maxSnapshotRate'
-  | 'maxSnapshotChunkBytes'
+  | 'limits'
   | 'maxMessageBytes'
 >
 
@@ -47,9 +47,11 @@ export class SnapshotSender {
    * @param pause - waits for the given milliseconds, and returns false if the transfer should be cancelled
    */
   async send(message: MsgSnap, pause: (ms: number) => Promise<boolean>): Promise<SendResult> {
-    const { clock, random, maxSnapshotChunkBytes, maxSnapshotRate, maxMessageBytes } = this.#options
+    const { clock, random, limits, maxSnapshotRate, maxMessageBytes } = this.#options
     const { to, term, session, snapshot } = message
-    const chunkBytes = Math.ceil(Math.min(maxSnapshotChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10))
+    const chunkBytes = Math.ceil(
+      Math.min(limits.maxSnapshotChunkBytes, maxMessageBytes / 2, maxSnapshotRate / 10),
+    )
     const transfer = randomId(random)
     let offset = 0
     let nextSendAt = clock.now()

@@ -50,9 +50,6 @@ interface Parts {
   readonly proposals: Pick<Proposals, 'restored'>
 }
 
-/** The time after which a snapshot no longer counts toward the limit, so that one that hangs does not block all others. */
-const maxSlotMs = 60_000
-
 const incomplete = (cancellation: Cancellation): Error =>
   refusalError('The snapshot is not complete', cancellation)
 
@@ -196,7 +193,9 @@ export class Snapshots {
       this.#isTaking = false
       tasks.wake()
     })
-    const holdSlot = (): Promise<T> => tasks.race(result, tasks.backgroundContext(maxSlotMs), incomplete)
+    const { maxSnapshotSlotMs } = this.#options.limits
+    const holdSlot = (): Promise<T> =>
+      tasks.race(result, tasks.backgroundContext(maxSnapshotSlotMs), incomplete)
     this.#options.snapshotSlots.taking.run(holdSlot).catch(() => {})
     void tasks.spawn(Promise.allSettled([result]))
     return result

@@ -12,6 +12,7 @@ import {
   RefusedError,
   StateMachineError,
 } from '../api/errors.ts'
+import type { Limits, StateObserver } from '../api/internals.ts'
 import type { Codecs } from '../api/options.ts'
 import {
   type AnyStateMachine,
@@ -69,11 +70,6 @@ export interface AppliedBatch {
   readonly checksumReports: ChecksumReport[]
 }
 
-/** Limits a batch, and therefore the number of proposals whose promises resolve at once. */
-const maxBatchEntries = 1024
-/** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
-const maxAsyncBatchMs = 50
-
 export class Applier {
   /** `null` if the state machine is in memory. */
   readonly database: Database | null
@@ -81,7 +77,9 @@ export class Applier {
   readonly #codecs: Codecs<unknown, unknown>
   readonly #clock: Clock
   readonly #incarnation: number
-  #state = new SystemState()
+  readonly #limits: Limits
+  readonly #observer: StateObserver<SystemState> | undefined
+  #state: SystemState
   /** The state as of the last batch that was returned. `#state` is ahead while a batch is in progress. */
   #published: Pick<SystemState, 'index' | 'term' | 'membership'> = new SystemState()
   /** Committed entries, in the batches in which they arrived. `#offset` entries of the first one are applied. */
@@ -93,15 +91,19 @@ export class Applier {
   #runningQueries = 0
 
   constructor(
-    { stateMachine, codecs, clock }: Config<'stateMachine' | 'codecs' | 'clock'>,
+    config: Config<'id' | 'stateMachine' | 'codecs' | 'clock' | 'limits' | 'observe'>,
     incarnation: number,
     stateId: number,
   ) {
-    this.database = isDurable(stateMachine) ? new Database(stateMachine, stateId) : null
+    const { stateMachine, codecs, clock, limits } = config
+    this.database = isDurable(stateMachine) ? new Database(stateMachine, stateId, limits) : null
     this.#machine = stateMachine
     this.#codecs = codecs
     this.#clock = clock
     this.#incarnation = incarnation
+    this.#limits = limits
+    this.#observer = config.observe?.(config)
+    this.#state = new SystemState([], false, limits)
   }
 
   /** The index of the last applied entry. */
@@ -245,7 +247,7 @@ export class Applier {
 
   /** Makes the state machine's current state that of a new cluster, at index 1. */
   async initialize(membership: Membership): Promise<void> {
-    const state = new SystemState([], this.database !== null)
+    const state = new SystemState([], this.database !== null, this.#limits)
     Object.assign(state, { index: 1, term: 1, membership })
     await this.database?.replaceRecords(state)
     this.#publish(state)
@@ -280,7 +282,7 @@ export class Applier {
       }),
     })
     const load = async (): Promise<SystemState> => {
-      const state = await readHeader(snapshot, reader, this.database !== null)
+      const state = await readHeader(snapshot, reader, this.database !== null, this.#limits)
       await callStateMachine('restore', async () =>
         machine.restoreFrom === undefined
           ? machine.restore?.(await concatChunks(reader.rest()))
@@ -299,6 +301,7 @@ export class Applier {
 
   #publish(state: SystemState): void {
     const { index, term, membership } = state
+    if (state !== this.#state) this.#observer?.loaded(state)
     this.#state = state
     this.#published = { index, term, membership }
     this.#mode = 'idle'
@@ -320,6 +323,7 @@ export class Applier {
 
   *#applyEntries(): Steps<AppliedBatch> {
     const state = this.#state
+    const { maxApplyBatchEntries, maxAsyncBatchMs } = this.#limits
     const batch: AppliedBatch = {
       entries: [],
       bytes: 0,
@@ -345,9 +349,10 @@ export class Applier {
           yield pending
         }
       }
+      this.#observer?.applied(entry, state)
       const now = this.#clock.now()
       const isLast = batch.confChange !== null || batch.needsChecksum || this.#queue.length === 0
-      if (isLast || batch.entries.length === maxBatchEntries) return batch
+      if (isLast || batch.entries.length === maxApplyBatchEntries) return batch
       if (now < sliceEnd) continue
       if (!isAsync || now - batch.startedAt >= maxAsyncBatchMs) return batch
       // Promises alone never let timers and I/O run.

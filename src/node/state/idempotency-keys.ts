@@ -3,12 +3,8 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { crc32 } from '../../codec/crc32.ts'
 import type { LogIndex } from '../../core/types.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
-
-// These limits determine the replicated state, so they must be the same on every node.
-const retentionMs = 24 * 60 * 60 * 1000
-const maxKeys = 100_000
-const maxBytes = 32 * 1024 * 1024
 
 interface StoredKey {
   readonly key: string
@@ -23,13 +19,19 @@ interface StoredKey {
 export class IdempotencyKeys {
   readonly #keys = new Map<string, StoredKey>()
   readonly #changes: RecordChanges | null
+  readonly #limits: Limits
   #oldest: StoredKey | null = null
   #newest: StoredKey | null = null
   #bytes = 0
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(records: readonly StateRecord[], changes: RecordChanges | null) {
+  constructor(
+    records: readonly StateRecord[],
+    changes: RecordChanges | null,
+    limits: Limits = defaultLimits,
+  ) {
     this.#changes = changes
+    this.#limits = limits
     for (const [[index = 0], record] of recordsOfType(records, 'key'))
       this.#add(index, new Uint8Array(record))
   }
@@ -68,9 +70,11 @@ export class IdempotencyKeys {
   }
 
   #evict(now: number): void {
+    const { keyRetentionMs, maxKeys, maxKeyBytes } = this.#limits
     while (this.#oldest !== null) {
       const { key, index, timestamp, record, next } = this.#oldest
-      if (now - timestamp <= retentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxBytes) return
+      if (now - timestamp <= keyRetentionMs && this.#keys.size <= maxKeys && this.#bytes <= maxKeyBytes)
+        return
       this.#keys.delete(key)
       this.#bytes -= record.length
       this.#changes?.set(`key/${index}`, null)

@@ -2,12 +2,9 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { LogIndex } from '../../core/types.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
 import type { RequestId, SessionId } from './envelope.ts'
 import { type RecordChanges, recordsOfType, type StateRecord } from './records.ts'
-
-// These limits determine the replicated state, so they must be the same on every node.
-const maxSessions = 10_000
-export const maxResultsPerSession = 1000
 
 interface SessionState {
   readonly id: SessionId
@@ -21,10 +18,16 @@ export class SessionTable {
   /** Ordered from least to most recently used. */
   readonly #sessions = new Map<SessionId, SessionState>()
   readonly #changes: RecordChanges | null
+  readonly #limits: Limits
 
   /** @param changes - receives every change, unless it is `null` */
-  constructor(records: readonly StateRecord[], changes: RecordChanges | null) {
+  constructor(
+    records: readonly StateRecord[],
+    changes: RecordChanges | null,
+    limits: Limits = defaultLimits,
+  ) {
     this.#changes = changes
+    this.#limits = limits
     const sessions = recordsOfType(records, 'session').map(([[id = 0], value]): SessionState => {
       const reader = new ByteReader(value, RangeError)
       return { id, lastUsed: reader.uvarint(), acknowledged: reader.uvarint(), results: new Map() }
@@ -45,7 +48,7 @@ export class SessionTable {
   /** Opens a session, and evicts the least recently used one if there are too many. */
   open(id: SessionId): void {
     this.#touch({ id, lastUsed: id, acknowledged: 0, results: new Map() })
-    if (this.#sessions.size <= maxSessions) return
+    if (this.#sessions.size <= this.#limits.maxSessions) return
     const [oldest = 0] = this.#sessions.keys()
     this.close(oldest)
   }
@@ -79,7 +82,7 @@ export class SessionTable {
     const session = this.#sessions.get(id) as SessionState
     session.results.set(sequence, result)
     this.#changes?.set(`result/${id}/${sequence}`, result)
-    if (session.results.size <= maxResultsPerSession) return
+    if (session.results.size <= this.#limits.maxResultsPerSession) return
     this.#acknowledge(session, Math.min(...session.results.keys()))
     this.#touch(session)
   }

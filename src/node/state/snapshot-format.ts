@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { StorageError } from '../../core/errors.ts'
 import type { Snapshot } from '../../core/types.ts'
+import type { Limits } from '../api/internals.ts'
 import { type ChunkReader, encodeUint32 } from '../util/chunks.ts'
 import type { StateRecord } from './records.ts'
 import { SystemState } from './system-state.ts'
@@ -27,6 +28,7 @@ export async function readHeader(
   { index, term, confState }: Omit<Snapshot, 'data'>,
   data: ChunkReader,
   tracksChanges: boolean,
+  limits?: Limits,
 ): Promise<SystemState> {
   const problem = `The snapshot at index ${index} was not written by this version of RaftNode, or is in a snapshot store that is not in use`
   const prefix = await data.read(magic.length)
@@ -38,7 +40,7 @@ export async function readHeader(
     const reader = new ByteReader(header, RangeError)
     const records: StateRecord[] = []
     while (!reader.isAtEnd) records.push([reader.text(), reader.bytes()])
-    state = new SystemState(records, tracksChanges)
+    state = new SystemState(records, tracksChanges, limits)
   } catch (cause) {
     throw new StorageError(problem, index, cause)
   }

@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter, decodeText, encodeText } from '../../codec/bytes.ts'
 import type { LogIndex, Term } from '../../core/types.ts'
+import { defaultLimits, type Limits } from '../api/internals.ts'
 import { IdempotencyKeys } from './idempotency-keys.ts'
 import { decodeMembership, emptyMembership, encodeMembership, type Membership } from './membership.ts'
 import type { RecordChanges, StateRecord } from './records.ts'
@@ -24,10 +25,10 @@ export class SystemState {
    * @param tracksChanges - enables {@link SystemState.takeChanges}
    * @throws if a record is malformed
    */
-  constructor(records: readonly StateRecord[] = [], tracksChanges = false) {
+  constructor(records: readonly StateRecord[] = [], tracksChanges = false, limits: Limits = defaultLimits) {
     this.#changes = tracksChanges ? new Map() : null
-    this.sessions = new SessionTable(records, this.#changes)
-    this.keys = new IdempotencyKeys(records, this.#changes)
+    this.sessions = new SessionTable(records, this.#changes, limits)
+    this.keys = new IdempotencyKeys(records, this.#changes, limits)
     for (const [key, value] of records) {
       if (key === 'membership') this.membership = decodeMembership(decodeText(value))
       if (key !== 'applied') continue

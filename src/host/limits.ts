@@ -1,0 +1,33 @@
+/** The fixed limits of a host. The simulator lowers them, so that a short run reaches each one. */
+
+import { defaultLimits, type Limits } from '../node/api/internals.ts'
+
+export interface HostLimits extends Limits {
+  /** The bytes of entries and requests that are in flight to one other host. */
+  readonly linkWindowBytes: number
+  readonly maxLinkQueueBytes: number
+  readonly linkBatchBytes: number
+  /** The number of ticking replicas above which only `minResumesPerTick` are resumed. */
+  readonly maxTickingReplicas: number
+  /** Guarantees progress on a host whose groups are all busy. */
+  readonly minResumesPerTick: number
+  readonly maxResumesPerTick: number
+  readonly maxConcurrentStarts: number
+  readonly maxConcurrentMoveSteps: number
+  readonly maxConcurrentTransfers: number
+}
+
+export const defaultHostLimits: HostLimits = {
+  ...defaultLimits,
+  // The transfers share a window with the entries of all groups.
+  maxSnapshotChunkBytes: 256 * 1024,
+  linkWindowBytes: 4 * 2 ** 20,
+  maxLinkQueueBytes: 64 * 2 ** 20,
+  linkBatchBytes: 256 * 1024,
+  maxTickingReplicas: 500,
+  minResumesPerTick: 2,
+  maxResumesPerTick: 25,
+  maxConcurrentStarts: 32,
+  maxConcurrentMoveSteps: 16,
+  maxConcurrentTransfers: 64,
+}

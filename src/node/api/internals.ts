@@ -1,0 +1,69 @@
+/** The settings that are not part of the public API. The simulator and the tests pass them under a symbol. */
+
+import type { Entry } from '../../core/types.ts'
+
+/** The fixed limits of a node. The simulator lowers them, so that a short run reaches each one. */
+export interface Limits {
+  // These limits determine the replicated state, so they must be the same on every node.
+  readonly maxSessions: number
+  readonly maxResultsPerSession: number
+  readonly maxKeys: number
+  readonly maxKeyBytes: number
+  readonly keyRetentionMs: number
+
+  /** Limits a batch of the applier, and therefore the number of proposals whose promises resolve at once. */
+  readonly maxApplyBatchEntries: number
+  /** An asynchronous batch may span several time slices, so that the cost of its commit is shared by many commands. */
+  readonly maxAsyncBatchMs: number
+  /** A backlog stays in the storage, from which the core reads this much at a time. */
+  readonly maxCommittedBytesPerReady: number
+  readonly maxProposalBatchEntries: number
+  readonly maxProposalBatchBytes: number
+  readonly maxReadsPerSlice: number
+  /** Creating an error takes microseconds, so a mass timeout is spread over several turns of the event loop. */
+  readonly maxTimeoutsPerTurn: number
+  readonly maxSnapshotChunkBytes: number
+  /** The time after which a snapshot no longer counts toward the limit, so that one that hangs does not block all others. */
+  readonly maxSnapshotSlotMs: number
+  readonly backupFrameBytes: number
+}
+
+const MIB = 1024 * 1024
+
+export const defaultLimits: Limits = {
+  maxSessions: 10_000,
+  maxResultsPerSession: 1000,
+  maxKeys: 100_000,
+  maxKeyBytes: 32 * MIB,
+  keyRetentionMs: 24 * 60 * 60 * 1000,
+  maxApplyBatchEntries: 1024,
+  maxAsyncBatchMs: 50,
+  maxCommittedBytesPerReady: 4 * MIB,
+  maxProposalBatchEntries: 1024,
+  maxProposalBatchBytes: 4 * MIB,
+  maxReadsPerSlice: 1024,
+  maxTimeoutsPerTurn: 250,
+  maxSnapshotChunkBytes: MIB,
+  maxSnapshotSlotMs: 60_000,
+  backupFrameBytes: 256 * 1024,
+}
+
+/** Observes the replicated state of one node. `state` is the live `SystemState`, and must not be modified. */
+export interface StateObserver<State = unknown> {
+  applied(entry: Entry, state: State): void
+  /** Called when a snapshot or a database has replaced the state. */
+  loaded(state: State): void
+}
+
+export interface Internals {
+  readonly limits?: Partial<Limits>
+  /** Called for each node that starts, which on a host includes the catalog's node. */
+  readonly observe?: (node: { readonly id: number; readonly stateMachine: object }) => StateObserver
+}
+
+/** The key of {@link Internals} in the options of a node or a host. */
+export const internals: unique symbol = Symbol('internals')
+
+export function internalsOf(options: object): Internals {
+  return (options as { readonly [internals]?: Internals })[internals] ?? {}
+}
